@@ -21,7 +21,7 @@ pub use operate::{
 pub use serve::{core, dev, gateway};
 
 use crate::roles;
-use ::config::{Loaded, Roles};
+use ::config::{LoadedConfig, Roles};
 use operate::drain::Action::{Drain, Undrain};
 use ops::escaped::Escaped;
 
@@ -95,11 +95,11 @@ pub fn run(
 ) -> Exit {
     // All output is wrapped to escape control characters. `told` is a second handle of standard output, for the
     // subcommands that run until a signal.
-    let role_output = std::mem::replace(&mut streams.told, Box::new(io::sink()));
+    let second_stdout = std::mem::replace(&mut streams.told, Box::new(io::sink()));
     let streams = &mut Streams {
         input: &mut *streams.input,
         out: &mut Escaped(&mut *streams.out),
-        told: Box::new(Escaped(role_output)),
+        told: Box::new(Escaped(second_stdout)),
         err: &mut Escaped(&mut *streams.err),
     };
     let outcome = match help::parse(args) {
@@ -129,11 +129,11 @@ fn dispatch(
             serve::run(Roles::DEV, flags, environment, streams, roles::dev::run)
         }
         Command::Gateway(args) => {
-            let run = |loaded: Loaded, printer| roles::gateway::run(loaded.config, printer);
+            let run = |loaded: LoadedConfig, printer| roles::gateway::run(loaded.config, printer);
             serve::run(Roles::GATEWAY, &args.flags.0, environment, streams, run)
         }
         Command::Core(args) => {
-            let run = |loaded: Loaded, printer| {
+            let run = |loaded: LoadedConfig, printer| {
                 roles::core::run(loaded.config, args.until_input_ends, printer)
             };
             serve::run(Roles::CORE, &args.flags.0, environment, streams, run)

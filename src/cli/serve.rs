@@ -4,7 +4,7 @@ use std::{io, time::Duration};
 
 use crate::roles;
 use command::{Environment, Exit, Failure, Streams};
-use config::{Loaded, Roles, flags::Flags};
+use config::{LoadedConfig, Roles, flags::Flags};
 use ops::{printer::Printer, process, threads};
 
 /// Maximum time for which the process, when its work is finished, still waits for threads that are busy with files.
@@ -49,20 +49,20 @@ pub(super) fn run<F>(
     flags: &Flags,
     environment: Environment,
     streams: &mut Streams<'_>,
-    serve: impl FnOnce(Loaded, Printer) -> F,
+    serve: impl FnOnce(LoadedConfig, Printer) -> F,
 ) -> Result<Exit, Failure>
 where
     F: Future<Output = Result<(), roles::Error>>,
 {
-    let loaded = Loaded::of_role(role, environment, flags).map_err(Failure::usage)?;
+    let loaded = LoadedConfig::of_role(role, environment, flags).map_err(Failure::usage)?;
     if !loaded.config.core_dumps {
         process::forbid_core_dumps()?;
     }
     let threads = (role == Roles::CORE).then_some(CORE_THREADS);
     let runtime = threads::runtime("zen-fabric", threads)?;
     // `told` is a second handle of standard output, which the printer's thread takes over.
-    let out = std::mem::replace(&mut streams.told, Box::new(io::sink()));
-    let printer = Printer::start(out)?;
+    let stdout = std::mem::replace(&mut streams.told, Box::new(io::sink()));
+    let printer = Printer::start(stdout)?;
     let outcome = runtime.block_on(serve(loaded, printer));
     runtime.shutdown_timeout(RUNTIME_GRACE);
     outcome?;

@@ -14,7 +14,7 @@ use base::{
 };
 use config::Config;
 use ops::{
-    admin::{self, Admin, Late, token::Token},
+    admin::{self, Admin, DeferredRouter, token::Token},
     clock::FleetClock,
     metrics,
     ready::Readiness,
@@ -30,28 +30,28 @@ const MAX_WARNING_INTERVAL: Duration = Duration::from_mins(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Parts that every process has, whatever its role.
-pub(super) struct Base {
+pub(super) struct ProcessContext {
     pub(super) clock: Arc<dyn Clock>,
     /// The same clock as `clock`, in a type that can be corrected by the API server's time.
     pub(super) fleet_clock: Arc<FleetClock>,
     pub(super) registry: Registry,
     pub(super) readiness: Readiness,
     /// The admin port's routes other than probes and metrics. They answer 503 until the parts that serve them start.
-    pub(super) routes: Late,
+    pub(super) routes: DeferredRouter,
     pub(super) admin_address: SocketAddr,
     pub(super) tasks: Tasks,
 }
 
-impl Base {
+impl ProcessContext {
     /// Creates the data directory, the metrics and the clock, and opens the admin port. The `readiness_checks` of
     /// `/readyz` all start as failing, so that the process isn't ready before its last part has started.
     pub(super) async fn start(
         config: &Config,
-        gates: impl IntoIterator<Item = &'static str>,
+        readiness_checks: impl IntoIterator<Item = &'static str>,
     ) -> Result<Self, Error> {
         make_dir(&config.data_dir).map_err(write_failed(&config.data_dir))?;
         let readiness = Readiness::new();
-        for name in gates {
+        for name in readiness_checks {
             readiness.gate(name).shut("not started yet");
         }
         let registry = metrics::registry()?;
@@ -60,7 +60,7 @@ impl Base {
         let server = Admin::bind(config.admin.bind, config.admin.port).await?;
         let admin = server.address();
         let exported = if config.admin.hide_names {
-            metrics::nameless(registry.clone())?
+            metrics::without_object_names(registry.clone())?
         } else {
             registry.clone()
         };
@@ -68,17 +68,17 @@ impl Base {
             readiness: readiness.clone(),
             registry: exported,
         });
-        let routes = Late::default();
-        let openapi = admin::contract(format!("{:#}\n", manifests::openapi::document()));
+        let deferred = DeferredRouter::default();
+        let openapi = admin::openapi_route(format!("{:#}\n", manifests::openapi::document()));
         let public = probes.merge(openapi);
-        server.serve(public.merge(routes.routes()), &tasks);
+        server.serve(public.merge(deferred.routes()), &tasks);
         let fleet_clock = Arc::new(FleetClock::new(Arc::new(SystemClock)));
         Ok(Self {
             clock: Arc::<FleetClock>::clone(&fleet_clock),
             fleet_clock,
             registry,
             readiness,
-            routes,
+            routes: deferred,
             admin_address: admin,
             tasks,
         })
@@ -100,7 +100,7 @@ impl Base {
         let (mut waited, mut warn_after) = (Duration::ZERO, FIRST_WARNING_AFTER);
         let mut last_logged = None;
         loop {
-            let shut_gates = self.readiness.waiting();
+            let shut_gates = self.readiness.failing_checks();
             let Some((gate, why)) = shut_gates.first() else {
                 return;
             };

@@ -6,7 +6,7 @@ use kube::Client;
 use prometheus::IntGauge;
 use tracing::{info, warn};
 
-use super::{base::Base, error::Error, pod_name, spawn_until_stopped};
+use super::{base::ProcessContext, error::Error, pod_name, spawn_until_stopped};
 use config::Config;
 use ops::{
     clock::{FleetClock, TOLERATED},
@@ -33,12 +33,12 @@ struct SkewMonitor {
     offset_gauge: IntGauge,
     pod_name: String,
     /// Last logged number of seconds by which this machine's clock was ahead of the API server's; 0: it was right.
-    logged_seconds: i64,
+    logged_skew_seconds: i64,
 }
 
 /// Compares this machine's clock with the API server's, and repeats that in the background. Returns after the first
 /// comparison, so that all parts of the process start with the right time.
-pub(super) async fn monitor_skew(config: &Config, base: &Base) -> Result<(), Error> {
+pub(super) async fn monitor_skew(config: &Config, base: &ProcessContext) -> Result<(), Error> {
     // The monitor has its own client, so that each sample can come over a new connection. An error is ignored here:
     // the parts that need the cluster report it.
     let Ok((client, _)) = client::for_cluster(config.api.kubeconfig.as_deref()).await else {
@@ -54,7 +54,7 @@ pub(super) async fn monitor_skew(config: &Config, base: &Base) -> Result<(), Err
         clock: Arc::clone(&base.fleet_clock),
         offset_gauge: offset,
         pod_name: pod_name(config),
-        logged_seconds: 0,
+        logged_skew_seconds: 0,
     };
     let first = tokio::time::timeout(FIRST_TIMEOUT, monitor.correct_clock()).await;
     let mut has_answered = first.unwrap_or(false);
@@ -103,18 +103,22 @@ impl SkewMonitor {
     /// [`TOLERATED`] milliseconds counts as 0, and a change of up to that much isn't logged.
     fn log_skew(&mut self, ahead_ms: i64) {
         let is_wrong = ahead_ms.abs() > TOLERATED;
-        let seconds = if is_wrong { ahead_ms / 1_000 } else { 0 };
-        if (seconds - self.logged_seconds).abs() <= TOLERATED / 1_000 {
+        let skew_seconds = if is_wrong { ahead_ms / 1_000 } else { 0 };
+        if (skew_seconds - self.logged_skew_seconds).abs() <= TOLERATED / 1_000 {
             return;
         }
-        self.logged_seconds = seconds;
+        self.logged_skew_seconds = skew_seconds;
         let pod = &self.pod_name;
         if is_wrong {
-            let side = if seconds > 0 { "ahead of" } else { "behind" };
+            let side = if skew_seconds > 0 {
+                "ahead of"
+            } else {
+                "behind"
+            };
             warn!(
                 %pod,
                 "the machine's clock is {} s {side} the API server's, whose time this process uses instead: synchronise the machine's clock (NTP)",
-                seconds.abs()
+                skew_seconds.abs()
             );
         } else {
             info!(%pod, "the clock is right again");

@@ -7,7 +7,7 @@ use tokio::net::unix::pipe;
 use tracing::warn;
 
 use super::{
-    base::Base,
+    base::ProcessContext,
     clock,
     error::Error,
     process,
@@ -30,7 +30,7 @@ struct Ready<'a> {
 }
 
 struct Running {
-    base: Base,
+    base: ProcessContext,
     replica: Replica,
     /// Standard input, if the process is to stop at its end.
     stdin: Option<pipe::Receiver>,
@@ -48,7 +48,7 @@ pub async fn run(config: Config, until_input_ends: bool, printer: Printer) -> Re
 /// Starts the admin port and the replica. With `until_input_ends`, it also watches standard input.
 async fn start(config: &Config, until_input_ends: bool) -> Result<Running, Error> {
     let stdin = until_input_ends.then(open_stdin).transpose()?;
-    let base = Base::start(config, replica::GATES).await?;
+    let base = ProcessContext::start(config, replica::READINESS_CHECKS).await?;
     clock::monitor_skew(config, &base).await?;
     let token = base.write_token(config)?;
     let (client, _) = client::for_cluster(config.api.kubeconfig.as_deref()).await?;
@@ -96,7 +96,11 @@ impl process::Running for Running {
     }
 
     /// Waits until the core is ready, prints its addresses, and writes the ready file. Returns only on an error.
-    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
+    async fn announce_ready(
+        &self,
+        config: &Config,
+        printer: &Printer,
+    ) -> Result<Infallible, Error> {
         self.base.wait_until_ready().await;
         let holder = self.replica.holder();
         let ready = Ready {

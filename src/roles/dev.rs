@@ -18,13 +18,13 @@ use tracing::warn;
 
 use self::{api::ApiServer, children::ChildInfo, cores::Cores, hints::Hints, receiver::Receiver};
 use super::{
-    base::Base,
+    base::ProcessContext,
     error::Error,
-    ingress::{self, Ingress},
+    ingress::{self, GatewayStack},
     process, regions,
 };
 use base::tasks::Tasks;
-use config::{Bytes, Config, Loaded};
+use config::{Bytes, Config, LoadedConfig};
 use ops::{
     admin::token::Token,
     printer::Printer,
@@ -49,10 +49,10 @@ struct Ready<'a> {
 
 /// All running parts of `zen-fabric dev`. Their groups of tasks are stopped one after the other.
 struct Running {
-    base: Base,
+    base: ProcessContext,
     api: ApiServer,
     api_tasks: Tasks,
-    ingress: Ingress,
+    ingress: GatewayStack,
     /// Address at which gateways of other regions reach this one.
     region_address: Option<String>,
     cores: Cores,
@@ -72,7 +72,7 @@ const RECENT_BYTES: Bytes = Bytes(32 * 1_024 * 1_024);
 /// # Errors
 /// A part could not be started, an essential part has failed, or the process was ended before its work was
 /// finished.
-pub async fn run(mut loaded: Loaded, printer: Printer) -> Result<(), Error> {
+pub async fn run(mut loaded: LoadedConfig, printer: Printer) -> Result<(), Error> {
     if !loaded.is_set("shutdown-delay") {
         // Nobody balances load over one process, so its end needn't wait for balancers to notice.
         loaded.config.gateway.shutdown_delay = Duration::ZERO;
@@ -83,16 +83,17 @@ pub async fn run(mut loaded: Loaded, printer: Printer) -> Result<(), Error> {
     // This validates the gateway's settings, so it comes before anything is started or written.
     let mut options = gateway::Options::from_config(&loaded.config.gateway);
     options.receivers = receiver::loopback_networks();
-    let gateway = gateway::Prepared::of(options).await?;
+    let gateway = gateway::PreparedGateway::of(options).await?;
     let starting = start(&loaded, gateway);
     Box::pin(process::run(&loaded.config, starting, &printer)).await
 }
 
 /// Starts the parts of `dev` in the order in which they need each other: journal, API, gateway, cores.
-async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, Error> {
+async fn start(loaded: &LoadedConfig, gateway: gateway::PreparedGateway) -> Result<Running, Error> {
     let config = &loaded.config;
-    let gates = ingress::GATES.into_iter().chain(["api"]);
-    let base = Base::start(config, gates.chain(cores::gates(&config.fleet))).await?;
+    let gates = ingress::READINESS_CHECKS.into_iter().chain(["api"]);
+    let base =
+        ProcessContext::start(config, gates.chain(cores::readiness_checks(&config.fleet))).await?;
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
     let token = base.write_token(config)?;
@@ -110,7 +111,7 @@ async fn start(loaded: &Loaded, gateway: gateway::Prepared) -> Result<Running, E
     gate.open();
     let regions = regions::open_dev(config, &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
-    let ingress = Ingress::start(gateway, journal, api.client.clone(), &base).await?;
+    let ingress = GatewayStack::start(gateway, journal, api.client.clone(), &base).await?;
     let cores = Cores::start(loaded, &base, &api, &ingress).await?;
     let client = api.client.clone();
     let (region_address, region_routes) =
@@ -150,7 +151,11 @@ impl process::Running for Running {
 
     /// Waits until `dev` is ready, and prints the hints. Then it prints messages of the cores and the sample
     /// Destination, and keeps the ready file current. Returns only on an error.
-    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
+    async fn announce_ready(
+        &self,
+        config: &Config,
+        printer: &Printer,
+    ) -> Result<Infallible, Error> {
         let mut ready = pin!(async {
             tokio::join!(self.cores.wait_until_ready(), self.base.wait_until_ready());
         });

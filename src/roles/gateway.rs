@@ -5,10 +5,10 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 use serde::Serialize;
 
 use super::{
-    base::Base,
+    base::ProcessContext,
     clock,
     error::Error,
-    ingress::{self, Ingress},
+    ingress::{self, GatewayStack},
     process, regions,
     retirement::{self, GatewayRetirement},
 };
@@ -34,8 +34,8 @@ struct Ready<'a> {
 }
 
 struct Running {
-    base: Base,
-    ingress: Ingress,
+    base: ProcessContext,
+    ingress: GatewayStack,
     /// Address at which cores read the journal.
     journal_address: String,
     /// Address at which gateways of other regions reach this one.
@@ -51,20 +51,20 @@ struct Running {
 pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
     // This validates the gateway's settings, so it comes before anything is started or written.
     let options = gateway::Options::from_config(&config.gateway);
-    let gateway = gateway::Prepared::of(options).await?;
+    let gateway = gateway::PreparedGateway::of(options).await?;
     process::run(&config, start(&config, gateway), &printer).await
 }
 
 /// Starts the parts of a gateway in the order in which they need each other.
-async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, Error> {
-    let base = Base::start(config, ingress::GATES).await?;
+async fn start(config: &Config, gateway: gateway::PreparedGateway) -> Result<Running, Error> {
+    let base = ProcessContext::start(config, ingress::READINESS_CHECKS).await?;
     // The clock is corrected first, because opening the journal drops expired entries.
     clock::monitor_skew(config, &base).await?;
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
     let token = base.write_token(config)?;
-    let keeps_old_token = false;
-    let page_token = Token::write_page(&config.data_dir, keeps_old_token)?;
+    let reuse_old_token = false;
+    let page_token = Token::write_page(&config.data_dir, reuse_old_token)?;
     let (client, _) = client::for_cluster(config.api.kubeconfig.as_deref()).await?;
     // A gateway that was retired before its restart refuses all events from the start.
     let gateway = if retirement::is_retired(&config.journal_dir()) {
@@ -75,7 +75,7 @@ async fn start(config: &Config, gateway: gateway::Prepared) -> Result<Running, E
     let credentials = ingress::load_credentials(super::peer_files(&config.fleet), &base).await?;
     let regions = regions::open(config, Arc::clone(&credentials), &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
-    let ingress = Ingress::start(gateway, journal, client.clone(), &base).await?;
+    let ingress = GatewayStack::start(gateway, journal, client.clone(), &base).await?;
     let served = ingress.serve_journal(config, credentials, client.clone(), &base);
     let (journal_address, _) = served.await?;
     let (region_address, region_routes) =
@@ -108,7 +108,11 @@ impl process::Running for Running {
     }
 
     /// Waits until the gateway is ready, prints its addresses, and writes the ready file. Returns only on an error.
-    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error> {
+    async fn announce_ready(
+        &self,
+        config: &Config,
+        printer: &Printer,
+    ) -> Result<Infallible, Error> {
         self.base.wait_until_ready().await;
         let ready = Ready {
             pid: std::process::id(),

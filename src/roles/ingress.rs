@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tonic::service::Routes;
 
 use super::{
-    base::Base,
+    base::ProcessContext,
     error::{Error, peer_failed, write_failed},
     journal_gate, listen,
     map::{self, MapWatch},
@@ -33,10 +33,10 @@ use ops::{
 };
 
 /// Names of the conditions that the gateway and its journal must meet before this process reports that it is ready.
-pub(super) const GATES: [&str; 3] = [gateway::JOURNAL, gateway::ACCESS, gateway::GATE];
+pub(super) const READINESS_CHECKS: [&str; 3] = [gateway::JOURNAL, gateway::ACCESS, gateway::GATE];
 
 /// A running gateway and its journal.
-pub(super) struct Ingress {
+pub(super) struct GatewayStack {
     pub(super) journal: Arc<Wal>,
     pub(super) gateway: gateway::Handle,
     /// Owner of each bucket, which the web page shows.
@@ -48,9 +48,12 @@ pub(super) struct Ingress {
 
 /// Opens the journal, whose lock keeps other processes out of the data directory, and registers its metrics. Its
 /// readiness check fails while it is being opened, and later, by a background task, whenever it is full.
-pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal>, Error> {
-    let gate = base.readiness.gate(gateway::JOURNAL);
-    gate.shut("reading what is stored");
+pub(super) async fn open_journal(
+    config: &Config,
+    base: &ProcessContext,
+) -> Result<Arc<Wal>, Error> {
+    let ready_check = base.readiness.gate(gateway::JOURNAL);
+    ready_check.shut("reading what is stored");
     let path = config.journal_dir();
     make_dir(&path).map_err(write_failed(&path))?;
     require_volume_size(&path, config)?;
@@ -64,9 +67,9 @@ pub(super) async fn open_journal(config: &Config, base: &Base) -> Result<Arc<Wal
     };
     let metrics = JournalMetrics::new(Arc::<Wal>::clone(&journal))?;
     base.registry.register(Box::new(metrics))?;
-    gate.open();
+    ready_check.open();
     let max_record = config.largest_record();
-    journal_gate::shut_while_full(Arc::clone(&journal), max_record, gate, &base.tasks);
+    journal_gate::fail_while_full(Arc::clone(&journal), max_record, ready_check, &base.tasks);
     Ok(journal)
 }
 
@@ -94,7 +97,7 @@ fn journal_options(config: &Config) -> wal::Options {
 /// Loads the certificate by which other gateways and cores know this process.
 pub(super) async fn load_credentials(
     files: peer::Files,
-    base: &Base,
+    base: &ProcessContext,
 ) -> Result<Arc<peer::Credentials>, Error> {
     let loaded = peer::Credentials::load(files, &base.registry).await;
     loaded.map_err(peer_failed)
@@ -134,13 +137,13 @@ fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
     })
 }
 
-impl Ingress {
+impl GatewayStack {
     /// Starts the gateway, which stores accepted events in the open journal.
     pub(super) async fn start(
-        prepared: gateway::Prepared,
+        prepared: gateway::PreparedGateway,
         journal: Arc<Wal>,
         client: Client,
-        base: &Base,
+        base: &ProcessContext,
     ) -> Result<Self, Error> {
         let tasks = Tasks::new();
         let surroundings = Surroundings {
@@ -168,23 +171,28 @@ impl Ingress {
         config: &Config,
         credentials: Arc<peer::Credentials>,
         client: Client,
-        base: &Base,
+        base: &ProcessContext,
     ) -> Result<(String, MapWatch), Error> {
         let fleet = &config.fleet;
         credentials.follow(&self.tasks);
         let address = SocketAddr::new(fleet.journal_bind, fleet.journal_port);
         let (listener, bound_address) = listen(address, "cores", "journal-port").await?;
-        let shard_map = map::follow(client, fleet, &base.registry, &self.tasks)?;
+        let shard_map = map::start_watch(client, fleet, &base.registry, &self.tasks)?;
         self.update_fleet_view(shard_map.clone(), Arc::clone(&base.clock));
         let owners = Arc::new(map::BucketOwners::new(shard_map.clone(), &self.tasks));
         let source = Arc::new(self.local_source().of_gateway(pod_name(config).into()));
-        let limit = self.gateway.source_limit();
-        let service =
-            remote::server::service_within(limit, source, owners, &base.registry, &self.tasks)?;
+        let rate_limit = self.gateway.source_limit();
+        let service = remote::server::service_within(
+            rate_limit,
+            source,
+            owners,
+            &base.registry,
+            &self.tasks,
+        )?;
         peer::serve(
             listener,
             credentials,
-            peer::Expected::role(peer::Role::Core),
+            peer::ExpectedPeer::role(peer::Role::Core),
             Routes::new(service),
             &self.tasks,
             peer::Bounds::default(),
@@ -210,13 +218,13 @@ impl Ingress {
         token: Token,
         page_token: Token,
         config: &Config,
-        base: &Base,
+        base: &ProcessContext,
     ) -> Router {
-        let events = Events {
+        let dead_letter_state = Events {
             journal: Arc::<Wal>::clone(&self.journal),
             facts: self.gateway.facts(),
         };
-        let state = page::Page {
+        let state = page::PageServer {
             journal: Arc::<Wal>::clone(&self.journal),
             fact_source: self.gateway.facts(),
             recent: self.gateway.recent(),
@@ -229,8 +237,8 @@ impl Ingress {
             state: page::ServerState::default(),
         };
         let auth_layer = middleware::from_fn_with_state(page_token.clone(), token::guard);
-        let files = page::static_files().layer(middleware::from_fn(token::from_here));
-        admin::events::routes(events, token.or(&page_token))
+        let files = page::static_files().layer(middleware::from_fn(token::require_loopback));
+        admin::events::routes(dead_letter_state, token.or(&page_token))
             .merge(page::routes(Arc::new(state)).layer(auth_layer))
             .merge(files)
             .layer(middleware::map_response(page::add_security_headers))

@@ -22,7 +22,7 @@ const FULL_DIVISOR: u64 = 1_024;
 const ROOM_DIVISOR: u64 = 32;
 
 /// Keeps `gate` shut while the journal has no room for a record of the largest size, until `tasks` stop.
-pub(super) fn shut_while_full(journal: Arc<Wal>, largest_record: Bytes, gate: Gate, tasks: &Tasks) {
+pub(super) fn fail_while_full(journal: Arc<Wal>, largest_record: Bytes, gate: Gate, tasks: &Tasks) {
     spawn_until_stopped(tasks, "journal room", async move {
         let mut last_reason = None;
         loop {

@@ -73,7 +73,7 @@ pub(super) type MapWatch = watch::Receiver<Option<Arc<ShardMapSpec>>>;
 
 /// Watches the `ShardMap` of `fleet`. An invalid or outdated version is skipped, and counted in a metric in `registry`;
 /// it is up to the leader to fix it.
-pub(super) fn follow(
+pub(super) fn start_watch(
     client: Client,
     fleet: &config::Fleet,
     registry: &Registry,

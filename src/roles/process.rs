@@ -24,7 +24,8 @@ pub(super) trait Running: Sized {
 
     /// Waits until the process is ready, and reports this to the user and in the ready file. Then reports later
     /// changes for ever, and returns only when something could not be written.
-    async fn announce(&self, config: &Config, printer: &Printer) -> Result<Infallible, Error>;
+    async fn announce_ready(&self, config: &Config, printer: &Printer)
+    -> Result<Infallible, Error>;
 
     /// Stops the parts in the order in which events pass through them.
     async fn stop(self, draining: Draining, config: &Config, budget: &Budget) -> Result<(), Error>;
@@ -54,16 +55,16 @@ pub(super) async fn run<R: Running>(
             Ok(())
         }
         broken = running.wait_for_failure() => Err(broken),
-        Err(failed) = running.announce(config, printer) => Err(failed),
+        Err(failed) = running.announce_ready(config, printer) => Err(failed),
     };
     if let Err(error) = &stop_cause {
         error!(%error, "stopping");
     }
     // This begins the graceful shutdown, which a further Ctrl-C aborts.
     let draining = signals.stop();
-    let budget = Budget::of(config.gateway.grace_period, Arc::new(SystemClock));
-    let stopped = running.stop(draining, config, &budget).await;
-    telemetry.flush(budget.left()).await;
+    let time_budget = Budget::of(config.gateway.grace_period, Arc::new(SystemClock));
+    let stopped = running.stop(draining, config, &time_budget).await;
+    telemetry.flush(time_budget.left()).await;
     stop_cause.and(stopped)
 }
 

@@ -10,16 +10,16 @@ use tokio::sync::watch;
 use tracing::{info, warn};
 
 use super::{
-    base::Base,
+    base::ProcessContext,
     error::{Error, peer_failed},
-    ingress::Ingress,
+    ingress::GatewayStack,
     listen, spawn_until_stopped,
 };
 use config::Config;
 use journal::Journal as _;
 use ops::admin;
 use peer::{Credentials, PeerIdentity, Role, ca::Dev};
-use region::{OutageTracker, Ports, RegionState, Regions};
+use region::{Dependencies, OutageTracker, RegionState, Regions};
 
 /// Interval at which the gateway checks whether its region accepts events: as often as other regions ask.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -36,29 +36,32 @@ const DEV_DIR: &str = "region";
 pub(super) async fn open(
     config: &Config,
     credentials: Arc<Credentials>,
-    base: &Base,
+    base: &ProcessContext,
 ) -> Result<Option<Arc<Regions>>, Error> {
     let Some(file) = config.fleet.regions.clone() else {
         return Ok(None);
     };
-    let ports = Ports {
+    let dependencies = Dependencies {
         credentials,
         clock: Arc::clone(&base.clock),
         tasks: base.tasks.clone(),
     };
-    let regions = Regions::open(&config.fleet.region, file, ports, &base.registry);
+    let regions = Regions::open(&config.fleet.region, file, dependencies, &base.registry);
     Ok(Some(regions.await?))
 }
 
 /// Connects `dev` to other regions as [`open`] does. Its certificate comes from a CA of its own, which is created in
 /// the data directory at the first start and loaded afterwards.
-pub(super) async fn open_dev(config: &Config, base: &Base) -> Result<Option<Arc<Regions>>, Error> {
+pub(super) async fn open_dev(
+    config: &Config,
+    base: &ProcessContext,
+) -> Result<Option<Arc<Regions>>, Error> {
     if config.fleet.regions.is_none() {
         return Ok(None);
     }
-    let authority = Dev::kept(&config.data_dir.join(DEV_DIR)).map_err(peer_failed)?;
+    let ca = Dev::kept(&config.data_dir.join(DEV_DIR)).map_err(peer_failed)?;
     let identity = PeerIdentity::new(&config.fleet.name, Role::Gateway, None);
-    let files = authority.issue(&identity.map_err(peer_failed)?);
+    let files = ca.issue(&identity.map_err(peer_failed)?);
     // The metrics go to a throwaway registry: the credentials for the cores have registered the same names.
     let registry = Registry::new();
     let credentials = Credentials::load(files.map_err(peer_failed)?, &registry).await;
@@ -70,9 +73,9 @@ pub(super) async fn open_dev(config: &Config, base: &Base) -> Result<Option<Arc<
 pub(super) async fn serve(
     config: &Config,
     regions: Option<Arc<Regions>>,
-    ingress: &Ingress,
+    ingress: &GatewayStack,
     client: Client,
-    base: &Base,
+    base: &ProcessContext,
 ) -> Result<(Option<String>, Router), Error> {
     let Some(regions) = regions else {
         return Ok((None, Router::new()));
@@ -101,9 +104,9 @@ struct DrainState {
 async fn report_region_state(
     config: &Config,
     regions: Arc<Regions>,
-    ingress: &Ingress,
+    ingress: &GatewayStack,
     client: Client,
-    base: &Base,
+    base: &ProcessContext,
 ) {
     let config_maps: Api<ConfigMap> = Api::namespaced(client, &config.fleet.namespace);
     let marker_name = region::drain_config_map_name(&config.fleet.name);
@@ -119,19 +122,19 @@ async fn report_region_state(
     });
     let clock = Arc::clone(&base.clock);
     let (readiness, journal) = (base.readiness.clone(), Arc::clone(&ingress.journal));
-    let mut own_region = OutageTracker::default();
+    let mut outages = OutageTracker::default();
     let mut report = move || {
-        let mut shut_gates = readiness.waiting().into_iter();
-        let journal_gate = shut_gates.find(|(gate, _)| *gate == "journal");
+        let mut failing = readiness.failing_checks().into_iter();
+        let journal_check = failing.find(|(name, _)| *name == "journal");
         let drain = *drain_state.borrow();
         let has_cores = journal.stats().served > 0;
         let state = RegionState {
             drained: drain.is_drained,
-            full: journal_gate.map(|(_, failure_reason)| failure_reason),
+            full: journal_check.map(|(_, failure_reason)| failure_reason),
             cores: has_cores,
             api: drain.is_api_up,
         };
-        regions.set_availability(own_region.standing(clock.instant(), state));
+        regions.set_availability(outages.standing(clock.instant(), state));
     };
     report();
     spawn_until_stopped(&base.tasks, "region: standing", async move {

@@ -18,9 +18,9 @@ use tokio::sync::mpsc;
 use tracing::{debug, error, warn};
 
 use super::{
-    base::Base,
+    base::ProcessContext,
     error::{Error, peer_failed},
-    ingress::{self, Ingress},
+    ingress::{self, GatewayStack},
     listen, peer_files, spawn_until_stopped,
 };
 use ::{
@@ -51,7 +51,7 @@ use remote::resolve::{self, JournalChange};
 use wire::FleetNames;
 
 /// A core's readiness checks: it knows all Ingestors, it can process events, and it is a member of the fleet.
-pub(super) const GATES: [&str; 3] = [engine::GATES[0], engine::GATES[1], FLEET_GATE];
+pub(super) const READINESS_CHECKS: [&str; 3] = [engine::GATES[0], engine::GATES[1], FLEET_GATE];
 
 const FLEET_GATE: &str = "fleet";
 
@@ -70,7 +70,7 @@ pub(super) struct Replica {
     /// Threads that only process events. `None`: events are processed on the threads that the whole process shares.
     _threads: Option<Threads>,
     /// Tasks that divide the work with other replicas: heartbeats, elections, moves of buckets.
-    coordination: Tasks,
+    fleet_tasks: Tasks,
 }
 
 /// Two Kubernetes clients, so that requests for events, such as writes of Observations, don't hold up the heartbeats.
@@ -97,7 +97,7 @@ impl Replica {
     /// heartbeats and the answers to other replicas.
     pub(super) async fn start_standalone(
         config: &Config,
-        base: &Base,
+        base: &ProcessContext,
         client: Client,
     ) -> Result<Self, Error> {
         let fleet = &config.fleet;
@@ -114,19 +114,19 @@ impl Replica {
             coordination: client,
             engine: engine_client,
         };
-        let files = peer_files(fleet);
+        let tls_files = peer_files(fleet);
         let policy_check = warn_without_admission_policy(clients.coordination.clone());
         let (replica, credentials) =
-            Self::start(config, base, clients, Some(threads), pod, files).await?;
+            Self::start(config, base, clients, Some(threads), pod, tls_files).await?;
         let is_in_cluster = kubeconfig.is_none();
         if is_in_cluster {
-            spawn_until_stopped(&replica.coordination, "admission policy", policy_check);
+            spawn_until_stopped(&replica.fleet_tasks, "admission policy", policy_check);
         }
         let gateways = fleet.gateways.iter().flat_map(|text| text.split(','));
         let gateways = gateways.map(|entry| entry.trim().to_owned()).collect();
         let network = Arc::new(resolve::Peers::new(credentials));
-        let changes = resolve::follow(gateways, network, &replica.tasks);
-        let attaching = attach_journals(changes, replica.engine.clone());
+        let journal_changes = resolve::follow(gateways, network, &replica.tasks);
+        let attaching = attach_journals(journal_changes, replica.engine.clone());
         replica.tasks.spawn("replica: logs", attaching);
         Ok(replica)
     }
@@ -135,11 +135,11 @@ impl Replica {
     /// fleet.
     pub(super) async fn start_in_process(
         config: &Config,
-        base: &Base,
+        base: &ProcessContext,
         client: Client,
         pod: (&str, &str),
         files: peer::Files,
-        ingress: &Ingress,
+        ingress: &GatewayStack,
     ) -> Result<Self, Error> {
         let clients = Clients {
             coordination: client.clone(),
@@ -155,28 +155,34 @@ impl Replica {
     /// connects the two. Also returns its TLS credentials, which reload when their files change, for reading journals.
     async fn start(
         config: &Config,
-        base: &Base,
+        base: &ProcessContext,
         clients: Clients,
         threads: Option<Threads>,
         (pod, uid): (&str, &str),
-        files: peer::Files,
+        tls_files: peer::Files,
     ) -> Result<(Self, Arc<Credentials>), Error> {
         let tasks = threads.as_ref().map_or_else(Tasks::new, Threads::tasks);
-        let coordination = Tasks::new();
+        let fleet_tasks = Tasks::new();
         let gate = base.readiness.gate(FLEET_GATE);
         gate.shut(joining::JOINING);
-        let ports = Ports {
+        let dependencies = Ports {
             client: clients.engine,
             clock: Arc::clone(&base.clock),
         };
         let options = engine::Options::from_config(&config.engine, uid.to_owned(), rand::random());
-        let engine = Engine::start(options, ports, &base.registry, &base.readiness, &tasks)?;
-        let credentials = ingress::load_credentials(files, base).await?;
-        credentials.follow(&coordination);
+        let engine = Engine::start(
+            options,
+            dependencies,
+            &base.registry,
+            &base.readiness,
+            &tasks,
+        )?;
+        let credentials = ingress::load_credentials(tls_files, base).await?;
+        credentials.follow(&fleet_tasks);
         let address = SocketAddr::new(config.fleet.peer_bind, config.fleet.peer_port);
         let (listener, bound) = listen(address, "other replicas", "peer-port").await?;
         let peer_address = config.fleet.peer_address.clone().unwrap_or(bound);
-        let ports = edge::Ports {
+        let dependencies = edge::Ports {
             client: clients.coordination,
             credentials: Arc::clone(&credentials),
             listener,
@@ -184,10 +190,10 @@ impl Replica {
             clock: Arc::clone(&base.clock),
         };
         let options = fleet_options(config, base, (pod, uid), &peer_address);
-        let fleet =
-            edge::start(options, ports, &base.registry, &coordination).map_err(peer_failed)?;
+        let fleet = edge::start(options, dependencies, &base.registry, &fleet_tasks)
+            .map_err(peer_failed)?;
         if let Some(notices) = engine.notices() {
-            coordination.spawn("replica: notices", forward_notices(notices, fleet.clone()));
+            fleet_tasks.spawn("replica: notices", forward_notices(notices, fleet.clone()));
         }
         let admin_view = Arc::new(AdminView {
             fleet,
@@ -197,14 +203,14 @@ impl Replica {
             region: config.fleet.region.clone(),
         });
         let joining = joining::run(admin_view.fleet.clone(), engine.clone(), gate);
-        spawn_until_stopped(&coordination, "replica: joining", joining);
+        spawn_until_stopped(&fleet_tasks, "replica: joining", joining);
         let replica = Self {
             engine,
             admin_view,
             peer_address,
             tasks,
             _threads: threads,
-            coordination,
+            fleet_tasks,
         };
         Ok((replica, credentials))
     }
@@ -231,7 +237,7 @@ impl Replica {
         tokio::select! {
             biased;
             task = self.tasks.wait_for_panic() => Error::Panicked(task),
-            task = self.coordination.wait_for_panic() => Error::Panicked(task),
+            task = self.fleet_tasks.wait_for_panic() => Error::Panicked(task),
             () = engine_stopped.cancelled() => Error::EngineStopped,
         }
     }
@@ -249,7 +255,7 @@ impl Replica {
                 biased;
                 () = ended.cancelled() => {}
                 // A coordination task has panicked, so ownership is unknown and the engine must stop writing.
-                task = self.coordination.wait_for_panic() => {
+                task = self.fleet_tasks.wait_for_panic() => {
                     error!(%task, "coordination has ended; other cores take over the work of this one");
                     let may_write = false;
                     self.engine.gate(may_write);
@@ -266,7 +272,7 @@ impl Replica {
             );
         }
         self.engine.drain(grace / 8).await;
-        for tasks in [&self.coordination, &self.tasks] {
+        for tasks in [&self.fleet_tasks, &self.tasks] {
             // `stop` logs tasks that don't end; they are cut off with the process.
             tasks.stop(grace / 16).await.ok();
         }
@@ -310,7 +316,7 @@ async fn attach_journals(mut changes: mpsc::Receiver<JournalChange>, engine: eng
 /// fleet's Leases and `ShardMap` (`place`), and the function that assigns buckets to replicas (`assign`).
 fn fleet_options(
     config: &Config,
-    base: &Base,
+    base: &ProcessContext,
     (pod, uid): (&str, &str),
     peer_address: &str,
 ) -> edge::Options {
@@ -383,7 +389,7 @@ impl Fleet for AdminView {
         let snapshot = self.fleet.snapshot();
         let leader = snapshot.leader.as_deref();
         let me = snapshot.holder.as_deref();
-        let gate = if snapshot.gate_open { "open" } else { "shut" };
+        let write_gate = if snapshot.gate_open { "open" } else { "shut" };
         let members = snapshot.members.iter().map(|member| {
             let is_me = Some(&*member.holder) == me;
             Member {
@@ -396,13 +402,13 @@ impl Fleet for AdminView {
                 buckets: member.buckets,
                 epochs: member.epochs.clone(),
                 link: member.link.clone(),
-                gate: is_me.then(|| gate.to_owned()),
+                gate: is_me.then(|| write_gate.to_owned()),
                 backlog: is_me.then(|| self.engine.backlog()),
             }
         });
-        let shut_gates = self.readiness.waiting().into_iter();
+        let failing_checks = self.readiness.failing_checks().into_iter();
         let unready_reasons =
-            shut_gates.map(|(gate, why)| format!("{} waits for {gate}: {why}", self.pod));
+            failing_checks.map(|(check, why)| format!("{} waits for {check}: {why}", self.pod));
         Status {
             fleet: snapshot.fleet.clone(),
             region: self.region.clone(),

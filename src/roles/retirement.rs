@@ -14,7 +14,7 @@ use std::{
 use rustix::process::{Signal, getpid, kill_process};
 use tracing::{error, info, warn};
 
-use super::{base::Base, ingress::Ingress, remove_if_exists, spawn_until_stopped};
+use super::{base::ProcessContext, ingress::GatewayStack, remove_if_exists, spawn_until_stopped};
 use base::{disk::write_private, tasks::Tasks};
 use config::Config;
 use journal::{Journal as _, wal::Wal};
@@ -77,7 +77,7 @@ pub fn remove_marker(journal_dir: &Path) -> io::Result<bool> {
 
 impl GatewayRetirement {
     /// Prepares a running gateway for its retirement. One that was retired before its restart stays retired.
-    pub(super) fn new(config: &Config, ingress: &Ingress, base: &Base) -> Self {
+    pub(super) fn new(config: &Config, ingress: &GatewayStack, base: &ProcessContext) -> Self {
         let shutdown_delay = config.gateway.effective_shutdown_delay();
         let retirement = Self {
             gateway: ingress.gateway.clone(),
@@ -183,7 +183,7 @@ impl Gateway for GatewayRetirement {
     /// dead letters. A gateway counts as retired as soon as it begins to retire.
     fn status(&self) -> Status {
         let stats = self.journal.stats();
-        let failing_checks = self.readiness.waiting().into_iter();
+        let failing_checks = self.readiness.failing_checks().into_iter();
         let unready_reasons = failing_checks.map(|(check, why)| format!("{check}: {why}"));
         Status {
             gateway: self.gateway.url().to_owned(),

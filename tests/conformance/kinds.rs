@@ -1,5 +1,4 @@
-//! Tests this project's own kinds: the objects that an API server accepts and refuses, and how users find and see
-//! them.
+//! Tests this project's own kinds: the objects that an API server accepts and refuses, and how users find and see them.
 //!
 //! The cases are in the tables of `tests/data/kinds`, which also describe their form.
 

@@ -69,13 +69,13 @@ impl Fabric {
         engine.attach(Arc::new(log));
         engine.alone("core").await;
         let waiting = async {
-            while !readiness.waiting().is_empty() {
+            while !readiness.failing_checks().is_empty() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
         tokio::time::timeout(PATIENCE, waiting)
             .await
-            .unwrap_or_else(|_| panic!("not ready: {:?}", readiness.waiting()));
+            .unwrap_or_else(|_| panic!("not ready: {:?}", readiness.failing_checks()));
         Self {
             gateway,
             engine,

@@ -23,7 +23,7 @@ use zen_fabric::{
             events::{self, Events},
             token::Token,
         },
-        escaped::is_obeyed,
+        escaped::is_terminal_control,
         metrics::{self, journal::JournalMetrics},
         ready::Readiness,
         tasks::Tasks,
@@ -240,9 +240,9 @@ async fn dead_letter_is_replayed_once() {
         assert_contains(&out, part);
     }
     let why = "a message can't write to the terminal";
-    assert!(!out.contains(is_obeyed), "{why}");
+    assert!(!out.contains(is_terminal_control), "{why}");
     let out = port.events(&format!("show {id}")).await.ok();
-    assert!(!out.contains(is_obeyed), "{why}");
+    assert!(!out.contains(is_terminal_control), "{why}");
     let shown: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(shown["message"], SENT);
     assert_eq!(shown["body"], r#"{"n":1}"#);

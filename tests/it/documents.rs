@@ -1,6 +1,5 @@
-//! Checks that everything exists which the documentation names: files, headings, flags, commands, values of the
-//! chart, targets of the Makefile, alerts and conditions. `charts/metrics.rs` checks metrics, `charts/alerts.rs`
-//! runbooks.
+//! Checks that everything exists which the documentation names: files, headings, flags, commands, values of the chart,
+//! targets of the Makefile, alerts and conditions. `charts/metrics.rs` checks metrics, `charts/alerts.rs` runbooks.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -12,7 +12,7 @@ use serde_json::json;
 use zen_fabric::{
     embedded::{
         Server,
-        faults::{Fault, On, Verb},
+        faults::{Fault, RequestMatcher, Verb},
     },
     ops::{tasks::Tasks, time::SystemClock},
 };
@@ -35,7 +35,7 @@ fn status_of<T: std::fmt::Debug>(result: Result<T, kube::Error>) -> kube::core::
 async fn planned_faults_hit_their_requests() {
     let server = Server::in_memory(Arc::new(SystemClock), &Tasks::new());
     let api: Api<ConfigMap> = Api::default_namespaced(server.client());
-    let creates = || On::verb(Verb::Create).resource("configmaps");
+    let creates = || RequestMatcher::verb(Verb::Create).resource("configmaps");
     let create = async |name: &str| api.create(&PostParams::default(), &config_map(name)).await;
     let faults = server.faults();
     faults.plan(1, creates().name("b"), Fault::Conflict);
@@ -55,7 +55,7 @@ async fn planned_faults_hit_their_requests() {
         api.get_opt("a").await.unwrap().is_some(),
         "done, though the answer was lost"
     );
-    faults.plan(1, On::verb(Verb::Get), Fault::Silence);
+    faults.plan(1, RequestMatcher::verb(Verb::Get), Fault::Silence);
     let silent = tokio::time::timeout(Duration::from_millis(50), api.get("a")).await;
     assert!(silent.is_err());
     assert_eq!(faults.pending(), 0);

@@ -5,11 +5,11 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use feed::{Feed, FeedState, Following, Initial, Progress, Scope};
+use feed::{Feed, FeedSettings, FeedState, Initial, Progress, Scope};
 use informer::{Informer, SharedWatches};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Client, client::Body};
-use resources::objects::{Objects, Which};
+use resources::objects::{ObjectReader, ObjectSelector};
 use serde_json::{Value, json};
 use zen_fabric::ops::time::SystemClock;
 
@@ -21,18 +21,18 @@ async fn create(cluster: &Cluster, name: &str) {
 }
 
 fn informer(client: &Client, stored: Progress) -> Informer {
-    let which = Which {
+    let which = ObjectSelector {
         version: "v1".into(),
         resource: "configmaps".into(),
         namespace: Some("team-a".into()),
-        ..Which::default()
+        ..ObjectSelector::default()
     };
-    let following = Following {
+    let following = FeedSettings {
         initial: Initial::Emit,
         scope: Scope::Namespace,
         deletions: false,
     };
-    let objects = Objects::own(client.clone(), which);
+    let objects = ObjectReader::own(client.clone(), which);
     Informer::new(Feed::new(following, stored), objects)
 }
 

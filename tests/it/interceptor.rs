@@ -11,10 +11,10 @@ use tokio::sync::watch;
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        Bucket, Claim, Ended, Epoch, Fenced, FetchLimit, Fetched, Holder, IngestorUid, LogId,
-        Millis, Position, Source, SpecText, Subscription, SubscriptionError, Tally,
-        batch::{Batch, BatchCounts, NotTaken},
-        facts::Facts,
+        Bucket, Claim, Epoch, EventOutcome, Fenced, FetchLimit, Fetched, Holder, IngestorUid,
+        LogId, Millis, Position, Source, SpecText, Subscription, SubscriptionError, Tally,
+        batch::{Batch, BatchCounts, BatchError},
+        facts::IngestorState,
     },
 };
 
@@ -108,10 +108,10 @@ impl Source for InterceptedSource {
     fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
         self.source.tallies()
     }
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
         self.source.facts(ingestor)
     }
-    fn all_facts(&self) -> Vec<(IngestorUid, Facts)> {
+    fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)> {
         self.source.all_facts()
     }
     fn changes(&self) -> watch::Receiver<u64> {
@@ -120,13 +120,13 @@ impl Source for InterceptedSource {
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
         self.source.spec_in_force(ingestor)
     }
-    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
+    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         async move {
             if self.interceptor.is_old() {
-                return Err(NotTaken::Unsupported);
+                return Err(BatchError::Unsupported);
             }
             let passed = self.interceptor.pass(Call::Append).await;
-            passed.map_err(|error| NotTaken::Unreachable(error.to_string()))?;
+            passed.map_err(|error| BatchError::Unreachable(error.to_string()))?;
             self.source.append(batch).await
         }
         .boxed()
@@ -209,7 +209,7 @@ impl Subscription for InterceptedSubscription {
     fn commit(
         &self,
         ingestor: &IngestorUid,
-        ends: Vec<Ended>,
+        ends: Vec<EventOutcome>,
     ) -> BoxFuture<'_, Result<(), SubscriptionError>> {
         let ingestor = ingestor.clone();
         async move {

@@ -1,5 +1,4 @@
-//! Runs the conformance tests of the journal on a real and on a simulated disk, and declares the journal's other
-//! tests.
+//! Runs the conformance tests of the journal on a real and on a simulated disk, and declares the journal's other tests.
 
 mod crash;
 mod faults;
@@ -16,8 +15,8 @@ use std::{path::PathBuf, sync::Arc};
 use futures::future::BoxFuture;
 use zen_fabric::{
     journal::{
-        AppendError, Appended, Ended, Epoch, Event, Holder, IngestorUid, Journal, KeyHash, LogId,
-        Millis, RecordId, SpecDigest, SpecText, Stats, Subscription, SubscriptionError,
+        AppendError, Appended, Epoch, Event, EventOutcome, Holder, IngestorUid, Journal, KeyHash,
+        LogId, Millis, RecordId, SpecDigest, SpecText, Stats, Subscription, SubscriptionError,
         cases::{CASES, LOG, Limits, LogStorage, Storage},
         port::Log,
         wal::{Options, Wal},
@@ -132,7 +131,7 @@ impl Log for OnlyLog {
         fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool;
         fn subscribe(&self, holder: Holder) -> Result<Arc<dyn Subscription>, SubscriptionError>;
         fn highest_epoch(&self) -> Epoch;
-        fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>>;
+        fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<EventOutcome>>;
         fn stats(&self) -> Stats;
         fn close(&self) -> BoxFuture<'_, ()>;
     }

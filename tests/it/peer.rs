@@ -22,7 +22,7 @@ use tower::{Service as _, ServiceExt as _};
 use zen_fabric::{
     ops::tasks::Tasks,
     peer::{
-        self, Bounds, Credentials, Expected, Files, PeerIdentity, Region, Role, ca::Dev,
+        self, Bounds, Credentials, ExpectedPeer, Files, PeerIdentity, Region, Role, ca::Dev,
         refusal::Reason,
     },
 };
@@ -31,8 +31,8 @@ use crate::common::{PATIENCE, assert_contains, assert_matches, counter, soon, tl
 
 const FREE_PORT: &str = "127.0.0.1:0";
 
-fn any_core() -> Expected {
-    Expected::role(Role::Core)
+fn any_core() -> ExpectedPeer {
+    ExpectedPeer::role(Role::Core)
 }
 
 fn identity(fleet: &str, role: Role, pod: &str) -> PeerIdentity {
@@ -69,11 +69,11 @@ impl Process {
     }
 
     /// Serves the route `/who`, which names the caller, and returns the address.
-    async fn serve(&self, allowed: Expected) -> String {
+    async fn serve(&self, allowed: ExpectedPeer) -> String {
         self.serve_at(FREE_PORT, allowed, Bounds::default()).await
     }
 
-    async fn serve_at(&self, address: &str, allowed: Expected, bounds: Bounds) -> String {
+    async fn serve_at(&self, address: &str, allowed: ExpectedPeer, bounds: Bounds) -> String {
         let listener = TcpListener::bind(address).await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let who = |Extension(peer): Extension<PeerIdentity>| async move {
@@ -112,9 +112,9 @@ async fn ask(channel: &mut Channel) -> Result<String, Box<dyn std::error::Error 
 async fn server_admits_only_expected_peer() {
     let (PeerCa { ca, dir: _dir }, other) = (PeerCa::new(), PeerCa::new());
     let server = Process::issued(&ca, &identity("f", Role::Gateway, "gw-0")).await;
-    let only = Expected::pod(Role::Core, "core-0");
+    let only = ExpectedPeer::pod(Role::Core, "core-0");
     let address = server.serve(only).await;
-    let gateway = Expected::pod(Role::Gateway, "gw-0");
+    let gateway = ExpectedPeer::pod(Role::Gateway, "gw-0");
     let right = Process::core(&ca, "core-0").await;
     let mut channel = peer::connect(&address, &right.credentials, &gateway);
     let named = ask(&mut channel).await.unwrap();
@@ -214,9 +214,9 @@ async fn regions_are_known_by_ca() {
     let [eu, us, ap] = ["eu", "us", "ap"].map(authority);
     let gateway = PeerIdentity::new("f", Role::Gateway, None).unwrap();
     let server = Process::issued(&eu, &gateway).await;
-    let allowed = Expected::gateways_of([region("us").unwrap()]);
+    let allowed = ExpectedPeer::gateways_of([region("us").unwrap()]);
     let address = server.serve(allowed).await;
-    let at_eu = Expected::gateways_of([region("eu").unwrap()]);
+    let at_eu = ExpectedPeer::gateways_of([region("eu").unwrap()]);
 
     let other_fleet = PeerIdentity::new("g", Role::Gateway, None).unwrap();
     for (who, fleet) in [(&gateway, "f"), (&other_fleet, "g")] {
@@ -238,7 +238,7 @@ async fn regions_are_known_by_ca() {
         until("it is counted", || server.refused(why) > before).await;
     }
     let caller = Process::issued(&us, &gateway).await;
-    let at_ap = Expected::gateways_of([region("ap").unwrap()]);
+    let at_ap = ExpectedPeer::gateways_of([region("ap").unwrap()]);
     let error = peer::open(&address, &caller.credentials, &at_ap).await;
     let error = error.unwrap_err();
     assert_eq!(error.reason, Reason::UnknownIssuer);
@@ -251,7 +251,7 @@ async fn regions_are_known_by_ca() {
 async fn client_refuses_unexpected_server() {
     let (PeerCa { ca, dir: _dir }, other) = (PeerCa::new(), PeerCa::new());
     let client = Process::core(&ca, "core-0").await;
-    let expected = Expected::pod(Role::Core, "core-1");
+    let expected = ExpectedPeer::pod(Role::Core, "core-1");
     let right = identity("f", Role::Core, "core-1");
     let issue = |fleet, role, pod| ca.issue(&identity(fleet, role, pod)).unwrap();
     for (files, why) in &[

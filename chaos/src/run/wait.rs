@@ -1,5 +1,4 @@
-//! Waits until the gateways and cores of a chaos scenario work normally again, so that the next measurement can
-//! begin.
+//! Waits until the gateways and cores of a chaos scenario work normally again, so that the next measurement can begin.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

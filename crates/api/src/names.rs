@@ -6,11 +6,11 @@ use super::limits::SUBDOMAIN;
 /// what the schemas' pattern and [`SUBDOMAIN`] accept.
 #[must_use]
 pub fn is_subdomain(text: &str) -> bool {
-    text.len() <= SUBDOMAIN && text.split('.').all(is_label)
+    text.len() <= SUBDOMAIN && text.split('.').all(is_dns_label)
 }
 
 /// Returns whether `text` has the syntax of a DNS label (RFC 1123). The length is not checked.
-fn is_label(text: &str) -> bool {
+fn is_dns_label(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let has_outer_dash = text.starts_with('-') || text.ends_with('-');
     !text.is_empty() && !has_outer_dash && text.bytes().all(is_allowed)

@@ -182,12 +182,12 @@ impl Claims {
         let Some(candidates) = self.by_path.get_mut(&path) else {
             return Vec::new();
         };
-        let rivals = rivals_if_owner(candidates, &candidate);
+        let other_uids = rivals_if_owner(candidates, &candidate);
         candidates.remove(&candidate);
         if candidates.is_empty() {
             self.by_path.remove(&path);
         }
-        rivals
+        other_uids
     }
 
     /// Returns the other Ingestor that owns the webhook path of `ingestor`; `None` if `ingestor` owns it itself.

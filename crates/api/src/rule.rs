@@ -23,7 +23,7 @@ use super::{
 const NAMESPACES: usize = 64;
 
 /// Maximum number of variables that a rule gives to its Jobs.
-const VARIABLES: usize = 32;
+const MAX_ENV_VARIABLES: usize = 32;
 
 /// CEL rule for the action `run`. Its Jobs have the rule's name in a label.
 const RUN: &str = "!has(self.spec.action.run) || self.metadata.name.size() <= 63";
@@ -158,7 +158,7 @@ const fn default_at_once() -> u32 {
 /// Returns the schema of a Job's `env`: names with CEL expressions of at most `EXPRESSION` characters as values.
 fn env_schema(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({
-        "type": "object", "maxProperties": VARIABLES,
+        "type": "object", "maxProperties": MAX_ENV_VARIABLES,
         "additionalProperties": { "type": "string", "minLength": 1, "maxLength": EXPRESSION },
         "x-kubernetes-validations": [rule(
             "self.all(name, name.matches('^[A-Za-z_][A-Za-z0-9_]*$'))",

@@ -27,7 +27,7 @@ const EXCERPT_CHARS: usize = 40;
 
 /// Limits of a tenant, which is a namespace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Allowance {
+pub struct TenantLimits {
     /// Rate limit that all endpoints of the namespace share. `None`: each endpoint has only a limit of its own.
     pub rate: Option<RateLimit>,
     /// Shortest time for which a gateway remembers a delivery, to recognise it when it is repeated.
@@ -50,9 +50,9 @@ pub fn invalid_annotations(annotations: &BTreeMap<String, String>) -> Vec<Unusab
     // Assume some default rate: a burst annotation alone is valid if a gateway's flags set the rate.
     let (requests_per_second, default_burst) = (1, 0);
     let rate = rate(requests_per_second, default_burst);
-    let defaults = Allowance {
+    let defaults = TenantLimits {
         rate,
-        ..Allowance::default()
+        ..TenantLimits::default()
     };
     let (_limits, invalid) = defaults.with(annotations);
     invalid
@@ -72,7 +72,7 @@ pub fn rate(requests_per_second: u32, burst: u32) -> Option<RateLimit> {
     })
 }
 
-impl Allowance {
+impl TenantLimits {
     /// Overrides these limits by the annotations of a Namespace: `RATE`, `BURST`, and the idempotency `WINDOW`. Also
     /// returns an error (`Unusable`) for each invalid annotation, which changes nothing.
     #[must_use]
@@ -113,13 +113,15 @@ fn parse_number(text: &str, max: u32) -> Result<u32, String> {
 
 /// Names of earlier releases.
 #[doc(hidden)]
-pub use self::{MAX_RATE_LIMIT as MOST, invalid_annotations as complaints};
+pub use self::{
+    MAX_RATE_LIMIT as MOST, TenantLimits as Allowance, invalid_annotations as complaints,
+};
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const USUAL: Allowance = Allowance {
+    const USUAL: TenantLimits = TenantLimits {
         rate: Some(RateLimit {
             requests_per_second: 100,
             burst: 300,
@@ -127,7 +129,7 @@ mod tests {
         window: Duration::ZERO,
     };
 
-    fn read(usual: Allowance, annotations: &[(&str, &str)]) -> (Allowance, Vec<String>) {
+    fn read(usual: TenantLimits, annotations: &[(&str, &str)]) -> (TenantLimits, Vec<String>) {
         let annotations = annotations.iter();
         let annotations =
             annotations.map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
@@ -167,7 +169,7 @@ mod tests {
                 "zen.io/replay-window: \"3d\" is no duration: write hours, minutes and seconds such as 24h, 10m or 1h30m",
             ]
         );
-        let alone = read(Allowance::default(), &[(BURST, "5")]).1;
+        let alone = read(TenantLimits::default(), &[(BURST, "5")]).1;
         assert_eq!(
             alone,
             ["zen.io/burst: says nothing without zen.io/requests-per-second"]

@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::time::Clock;
 
 /// Awaits the future in the `Option` and then clears it, as a branch of `select!`. Never returns if it is `None`.
-pub async fn optional<F: Future + Unpin>(future: &mut Option<F>) -> F::Output {
+pub async fn await_and_clear<F: Future + Unpin>(future: &mut Option<F>) -> F::Output {
     match future {
         Some(running) => {
             let value = running.await;

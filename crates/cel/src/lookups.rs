@@ -43,7 +43,7 @@ impl Program {
     /// Returns whether the expression's result can't be a list, for example because it counts or compares.
     #[must_use]
     pub fn never_lists(&self) -> bool {
-        never_lists(&self.tree)
+        is_never_a_list(&self.tree)
     }
 }
 
@@ -65,7 +65,7 @@ const SCALAR_FUNCTIONS: [&str; 13] = [
 ];
 
 /// Returns whether this part of an expression surely gives no list. False means that it may give one.
-fn never_lists(node: &Node) -> bool {
+fn is_never_a_list(node: &Node) -> bool {
     match &node.kind {
         // `explode` reads null as an empty list, and an optional may hold a list.
         Kind::Const(value) => !matches!(value, Value::List(_) | Value::Null | Value::Optional(_)),
@@ -77,10 +77,12 @@ fn never_lists(node: &Node) -> bool {
         | Kind::Map(_) => true,
         Kind::If(parts) => {
             let [_, then, otherwise] = &**parts;
-            never_lists(then) && never_lists(otherwise)
+            is_never_a_list(then) && is_never_a_list(otherwise)
         }
         // Only `+` can give a list, and only if both operands are lists.
-        Kind::Binary(operator, pair) => *operator != Operator::Add || pair.iter().any(never_lists),
+        Kind::Binary(operator, pair) => {
+            *operator != Operator::Add || pair.iter().any(is_never_a_list)
+        }
         Kind::Fold(fold) => !matches!(fold.kind, FoldKind::Map | FoldKind::Filter),
         Kind::Call { function, .. } => SCALAR_FUNCTIONS.contains(&function.name()),
         Kind::Regex { operation, .. } => *operation == RegexOperation::Matches,

@@ -138,7 +138,7 @@ pub fn parse_any(input: &str) -> Result<Option<Timestamp>, UnclearZone> {
         return Ok(parse_dotnet(inner));
     }
     let input = normalize_date(input);
-    let Some(zone) = zone_name(&input) else {
+    let Some(zone) = zone_abbreviation(&input) else {
         return Ok(parse_common(&input));
     };
     if RFC2822_ZONES.contains(&zone)
@@ -151,8 +151,8 @@ pub fn parse_any(input: &str) -> Result<Option<Timestamp>, UnclearZone> {
         return Ok(None);
     };
     let entry = ZONES.iter().find(|(name, _)| *name == zone);
-    let (_, minutes) = entry.ok_or_else(|| UnclearZone(zone.to_owned()))?;
-    Ok(Timestamp::from_second(local.as_second() - minutes * 60).ok())
+    let (_, offset_minutes) = entry.ok_or_else(|| UnclearZone(zone.to_owned()))?;
+    Ok(Timestamp::from_second(local.as_second() - offset_minutes * 60).ok())
 }
 
 /// Reads the inner part of .NET's `/Date(1797757687123+0100)/`: milliseconds in UTC. The sender's offset is ignored.
@@ -182,7 +182,7 @@ fn normalize_date(input: &str) -> Cow<'_, str> {
 
 /// Returns the zone abbreviation, such as `CET`, that follows the time of day. Returns `None` if the text has a numeric
 /// offset, or names UTC or GMT, which need no conversion.
-fn zone_name(input: &str) -> Option<&str> {
+fn zone_abbreviation(input: &str) -> Option<&str> {
     let mut words = input.split_whitespace();
     let time = words.find(|word| word.contains(':'))?;
     let has_offset = |word: &str| word.contains(['+', '-']);

@@ -84,11 +84,11 @@ fn clap_argument(setting: &Setting, defaults: &mut Config) -> Arg {
     // `place` is the accessor of the setting's field, and needs a `&mut Config` even for reading.
     let default_field = (setting.place)(defaults);
     let default = default_field.show();
-    let (help, variable) = (setting.help, setting.variable());
+    let (help, env_var) = (setting.help, setting.variable());
     let help = if default.is_empty() {
-        format!("{help} [env: {variable}]")
+        format!("{help} [env: {env_var}]")
     } else {
-        format!("{help} [default: {default}] [env: {variable}]")
+        format!("{help} [default: {default}] [env: {env_var}]")
     };
     let placeholder = setting.form;
     let argument = Arg::new(setting.name)

@@ -24,7 +24,7 @@ impl fmt::Display for Origin {
 
 /// A complete configuration, with the origin of each value.
 #[derive(Clone, Debug)]
-pub struct Loaded {
+pub struct LoadedConfig {
     pub config: Config,
     origins: BTreeMap<&'static str, Origin>,
 }
@@ -82,7 +82,7 @@ const PER_PROCESS_SETTINGS: [&str; 5] = [
     "kubeconfig",
 ];
 
-impl Loaded {
+impl LoadedConfig {
     /// Loads the configuration of a process of `role` from defaults, environment variables and flags. Fails if a value
     /// is invalid, or if a setting that this role needs is missing.
     pub fn of_role(
@@ -91,8 +91,7 @@ impl Loaded {
         flags: &flags::Flags,
     ) -> Result<Self, Invalid> {
         let loaded = Self::of(environment, flags)?;
-        let problems =
-            relations::missing_settings(role, &loaded.config, &|name| loaded.is_set(name));
+        let problems = relations::role_problems(role, &loaded.config, &|name| loaded.is_set(name));
         if problems.is_empty() {
             Ok(loaded)
         } else {

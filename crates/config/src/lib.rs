@@ -23,7 +23,7 @@ use std::{path::PathBuf, time::Duration};
 use base::with_defaults;
 
 pub use self::{
-    layers::{ENV_PREFIX, Effective, Invalid, Loaded, Origin, Problem, environment},
+    layers::{ENV_PREFIX, Effective, Invalid, LoadedConfig, Origin, Problem, environment},
     settings::{
         Admin, ApiServer, CORE_ROLE, CORES_DIR, DEV_ROLE, Engine, Fleet, GATEWAY_ROLE, Gateway,
         Journal, Roles, SETTINGS, Setting, Telemetry,
@@ -115,6 +115,10 @@ impl Config {
             .unwrap_or_else(|| self.data_dir.join("kubeconfig"))
     }
 }
+
+/// Name of [`LoadedConfig`] in earlier releases.
+#[doc(hidden)]
+pub use LoadedConfig as Loaded;
 
 /// Names of earlier releases.
 #[doc(hidden)]

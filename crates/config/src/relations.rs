@@ -17,7 +17,7 @@ use api::{
     tenant::MAX_RATE_LIMIT,
 };
 use coordination::timing::Timing;
-use wire::MEMBER;
+use wire::MEMBER_LEASE_INFIX;
 
 /// Returns an error for every pair or group of settings that contradict each other. `is_set` says whether somebody
 /// set a value.
@@ -39,7 +39,7 @@ pub(super) fn contradictions(config: &Config, is_set: &dyn Fn(&str) -> bool) -> 
 }
 
 /// Returns an error for each setting that `role` needs and lacks, and for a grace period that is too short for a core.
-pub(super) fn missing_settings(
+pub(super) fn role_problems(
     role: Roles,
     config: &Config,
     is_set: &dyn Fn(&str) -> bool,
@@ -105,9 +105,11 @@ fn check_fleet(config: &Config, problems: &mut Problems) {
     let message =
         "must be a Pod's name: lower-case letters, digits, `-` and `.`, 253 characters at most";
     problems.require(pod.is_none_or(is_subdomain), "pod-name", message);
-    let lease_name_length = pod.map_or(0, |pod| fleet.name.len() + MEMBER.len() + pod.len());
+    let lease_name_length = pod.map_or(0, |pod| {
+        fleet.name.len() + MEMBER_LEASE_INFIX.len() + pod.len()
+    });
     let message = format!(
-        "must leave room for the name of its Lease, {}{MEMBER}POD, which has \
+        "must leave room for the name of its Lease, {}{MEMBER_LEASE_INFIX}POD, which has \
          {SUBDOMAIN} characters at most",
         fleet.name
     );

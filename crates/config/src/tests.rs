@@ -17,13 +17,13 @@ fn parse(line: &str) -> (Vec<(String, String)>, Flags) {
     (environment.collect(), flags)
 }
 
-fn load(line: &str) -> Result<Loaded, Invalid> {
+fn load(line: &str) -> Result<LoadedConfig, Invalid> {
     let (environment, flags) = parse(line);
-    Loaded::of(environment, &flags)
+    LoadedConfig::of(environment, &flags)
 }
 
 /// Returns the settings that a failed load blames.
-fn places(loaded: Result<Loaded, Invalid>) -> Vec<String> {
+fn places(loaded: Result<LoadedConfig, Invalid>) -> Vec<String> {
     let problems = loaded.err().into_iter().flat_map(|invalid| invalid.0);
     problems.map(|problem| problem.place).collect()
 }
@@ -91,7 +91,7 @@ fn each_setting_takes_only_its_values() {
         ("peer-address", &["core-0.core:8083"], &["core-0.core"]),
     ];
     for (name, valid, invalid) in cases {
-        let load = |value: &str| Loaded::of([], &Flags::default().with(name, value));
+        let load = |value: &str| LoadedConfig::of([], &Flags::default().with(name, value));
         for value in *valid {
             assert!(load(value).is_ok(), "{name}={value}");
         }
@@ -268,7 +268,7 @@ fn each_role_has_its_flags_and_no_others() {
 
 #[test]
 fn missing_required_settings_are_named() {
-    let missing = |role, line: &str| places(Loaded::of_role(role, [], &parse(line).1));
+    let missing = |role, line: &str| places(LoadedConfig::of_role(role, [], &parse(line).1));
     assert!(missing(Roles::DEV, "").is_empty());
     let required = ["data-dir", "peer-ca", "peer-cert", "peer-key"];
     assert_eq!(missing(Roles::GATEWAY, ""), required);

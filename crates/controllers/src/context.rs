@@ -13,9 +13,9 @@ use crate::ingestors::{Ingestors, Namespaces};
 use api::Owner;
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use journal::{
-    batch::{Batch, BatchCounts, NotTaken},
-    facts::Facts,
-    outgoing::{Answer, NotSent, Sending},
+    batch::{Batch, BatchCounts, BatchError},
+    facts::IngestorState,
+    outgoing::{Answer, NotSent, SendRequest},
 };
 use ops::kube::accounts::CoreAccount;
 
@@ -45,17 +45,17 @@ pub trait Gateway: Send + Sync {
     fn log(&self) -> LogId;
 
     /// Returns what it has last reported about an Ingestor.
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState>;
 
     /// Stores the events of a source in its journal.
     fn append<'a>(
         &'a self,
         batch: Batch,
         clock: &'a dyn Clock,
-    ) -> BoxFuture<'a, Result<BatchCounts, NotTaken>>;
+    ) -> BoxFuture<'a, Result<BatchCounts, BatchError>>;
 
     /// Sends Observations to the receiver of a Destination.
-    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>>;
+    fn send(&self, sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>>;
 }
 
 pub struct Context {

@@ -25,7 +25,7 @@ use kube::{
 use parking_lot::Mutex;
 
 pub use self::metrics::Metrics;
-use crate::{Context, loops::Loops};
+use crate::{Context, loops::ControlLoops};
 use api::Destination;
 use base::{Bucket, IngestorUid};
 use informer::SharedWatches;
@@ -48,21 +48,22 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
     let (store, writer) = reflector::store();
     let events = watcher(api, client::watch_config()).backoff(WatchBackoff::default());
     let mut events = pin!(events.reflect(writer));
-    let mut trouble = LogThrottle::default();
-    let mut loops = Loops::new("engine: destination", context.tasks.clone(), &context.stop);
-    let common = SharedState {
+    let mut log_throttle = LogThrottle::default();
+    let mut loops = ControlLoops::new("engine: destination", context.tasks.clone(), &context.stop);
+    let shared = SharedState {
         metrics,
         watches: SharedWatches::default(),
         queued_bytes: Arc::default(),
     };
     while let ControlFlow::Continue(event) = context.next_resync(events.next()).await {
         if let Some(Err(error)) = event {
-            let wait = trouble.log_interruption("Destinations", &error, context.clock.instant());
+            let wait =
+                log_throttle.log_interruption("Destinations", &error, context.clock.instant());
             let backoff = tokio::time::sleep(wait);
             context.stop.run_until_cancelled(backoff).await;
         }
         let all = store.state();
-        let owned_by_uid = owned_destinations(&context, &all);
+        let owned_by_uid = owned_destinations_by_uid(&context, &all);
         let owned = owned_by_uid.iter();
         let generations = owned.map(|(uid, it)| (uid.clone(), it.metadata.generation));
         let now = context.clock.instant();
@@ -71,8 +72,8 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
                 continue;
             };
             loops.start(uid.clone(), generation, now, |stop, _| {
-                let (context, common) = (Arc::clone(&context), common.clone());
-                Box::pin(run::run(context, common, uid, destination.clone(), stop))
+                let (context, shared) = (Arc::clone(&context), shared.clone());
+                Box::pin(run::run(context, shared, uid, destination.clone(), stop))
             });
         }
     }
@@ -80,7 +81,7 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
 
 /// Returns the Destinations whose buckets (shards) this core owns, by UID. Destinations are sharded by UID like
 /// Ingestors, so their UIDs use the type `IngestorUid`.
-fn owned_destinations<'a>(
+fn owned_destinations_by_uid<'a>(
     context: &Context,
     all: &'a [Arc<DeserializeGuard<Destination>>],
 ) -> HashMap<IngestorUid, &'a Destination> {

@@ -19,7 +19,7 @@ use tracing::warn;
 use self::index::IngestorIndex;
 use api::{Ingestor, paths::Owner};
 use base::{Bucket, IngestorUid};
-use journal::changes::{Cursor, Since};
+use journal::changes::{ChangeSet, Cursor};
 
 /// Cache of the Ingestors that the watch has shown. Readers never wait for the watch.
 #[derive(Debug, Default)]
@@ -59,7 +59,7 @@ impl Ingestors {
 
     /// Returns the next cursor, and the Ingestors that were changed, deleted or lost their URL path since `cursor`.
     #[must_use]
-    pub fn since(&self, cursor: Cursor) -> (Cursor, Since<IngestorUid>) {
+    pub fn since(&self, cursor: Cursor) -> (Cursor, ChangeSet<IngestorUid>) {
         self.cache.write().index.changes.since(cursor)
     }
 

@@ -16,8 +16,8 @@ use base::tasks::Tasks;
 const RESTART_AFTER: Duration = Duration::from_secs(10);
 
 /// One task per object, by its key `K`, started for its version `V`. All stop when this value is dropped.
-pub(crate) struct Loops<K, V> {
-    name: &'static str,
+pub(crate) struct ControlLoops<K, V> {
+    task_name: &'static str,
     tasks: Tasks,
     stop: CancellationToken,
     running: HashMap<K, RunningLoop<V>>,
@@ -34,11 +34,11 @@ struct RunningLoop<V> {
     ended: CancellationToken,
 }
 
-impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
+impl<K: Clone + Eq + Hash, V: PartialEq> ControlLoops<K, V> {
     /// Creates an empty set of tasks, one per object (key `K`, version `V`), which all stop when `stop` is cancelled.
-    pub(crate) fn new(name: &'static str, tasks: Tasks, stop: &CancellationToken) -> Self {
+    pub(crate) fn new(task_name: &'static str, tasks: Tasks, stop: &CancellationToken) -> Self {
         Self {
-            name,
+            task_name,
             tasks,
             stop: stop.clone(),
             running: HashMap::new(),
@@ -79,7 +79,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
         };
         let work = work(stop, Arc::clone(&running.wake));
         let guard = running.ended.clone().drop_guard();
-        self.tasks.spawn_contained(self.name, async move {
+        self.tasks.spawn_contained(self.task_name, async move {
             let _guard = guard;
             work.await;
         });
@@ -94,7 +94,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
     /// Keeps a running loop only if its key and version are `wanted`; dropping the others cancels them. Returns the
     /// wanted objects that have no loop, which includes those whose loops have ended and may restart.
     pub(crate) fn reconcile(&mut self, mut wanted: HashMap<K, V>, now: Instant) -> HashMap<K, V> {
-        self.take_ended(now);
+        self.remove_ended(now);
         self.running
             .retain(|key, running| wanted.get(key) == Some(&running.version));
         wanted.retain(|key, _| !self.running.contains_key(key));
@@ -102,7 +102,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> Loops<K, V> {
     }
 
     /// Removes the loops that have ended by themselves, as after a panic, and may restart now. Returns their keys.
-    pub(crate) fn take_ended(&mut self, now: Instant) -> Vec<K> {
+    pub(crate) fn remove_ended(&mut self, now: Instant) -> Vec<K> {
         let may_restart = |running: &RunningLoop<V>| {
             let age = now.saturating_duration_since(running.started_at);
             running.ended.is_cancelled() && age >= RESTART_AFTER
@@ -132,19 +132,19 @@ mod tests {
 
     #[tokio::test]
     async fn a_loop_that_panics_starts_again_later() {
-        let mut loops = Loops::new("test", Tasks::new(), &CancellationToken::new());
+        let mut loops = ControlLoops::new("test", Tasks::new(), &CancellationToken::new());
         let now = SystemClock.instant();
         loops.start("a", 1, now, |_, _| async { panic!("planted") });
         loops.start("b", 1, now, |stop, _| async move { stop.cancelled().await });
         loops.running["a"].ended.cancelled().await;
-        assert!(loops.take_ended(now).is_empty());
-        assert_eq!(loops.take_ended(now + RESTART_AFTER), ["a"]);
+        assert!(loops.remove_ended(now).is_empty());
+        assert_eq!(loops.remove_ended(now + RESTART_AFTER), ["a"]);
         assert_eq!(loops.version(&"b"), Some(&1));
     }
 
     #[tokio::test]
     async fn loops_of_changed_objects_stop() {
-        let mut loops = Loops::new("test", Tasks::new(), &CancellationToken::new());
+        let mut loops = ControlLoops::new("test", Tasks::new(), &CancellationToken::new());
         let now = SystemClock.instant();
         for key in ["same", "changed", "gone"] {
             loops.start(key, 1, now, |stop, _| async move { stop.cancelled().await });

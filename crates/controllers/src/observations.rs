@@ -2,34 +2,34 @@
 
 use std::time::Duration;
 
-use feed::{Feed, Following, Initial, Progress, Scope, WatchEvent, WatchPosition};
+use feed::{Feed, FeedSettings, Initial, Progress, Scope, WatchEvent, WatchPosition};
 use informer::InformerEvent;
 use kube::core::ObjectMeta;
-use resources::objects::Which;
+use resources::objects::ObjectSelector;
 
 /// How often an idle status is written. Its `resourceVersion` must stay recent: API servers forget changes after 75 s.
 pub(crate) const IDLE_STATUS_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Builds the description of what to list and watch: the Observations with a field selector, in a namespace or in all.
-pub(crate) fn selector(namespace: Option<String>, fields: String) -> Which {
-    Which {
+pub(crate) fn selector(namespace: Option<String>, field_selector: String) -> ObjectSelector {
+    ObjectSelector {
         group: "zen.watcher.io".to_owned(),
         version: "v1".to_owned(),
         resource: "observations".to_owned(),
         namespace,
         labels: String::new(),
-        fields,
+        fields: field_selector,
     }
 }
 
 /// Creates a list/watch state machine that resumes from `progress`, and skips existing objects and deletions.
 pub(crate) fn feed(scope: Scope, progress: Progress) -> Feed {
-    let following = Following {
+    let settings = FeedSettings {
         initial: Initial::Skip,
         scope,
         deletions: false,
     };
-    Feed::new(following, progress)
+    Feed::new(settings, progress)
 }
 
 /// Returns an object's `resourceVersion` as a watch position. A new Destination or rule begins to watch there.

@@ -35,7 +35,7 @@ use kube::{
 use tracing::info;
 
 use self::namespace::NamespaceRemediations;
-use crate::{Context, loops::Loops};
+use crate::{Context, loops::ControlLoops};
 use api::{RemediationRule, ZenAgentRemediation};
 use base::{Bucket, IngestorUid};
 use ops::kube::{
@@ -65,15 +65,16 @@ enum LoopKey {
 /// The loops that the whole cluster needs. The loop of a `RemediationRule` has the rule as its value.
 type WantedLoops = HashMap<LoopKey, Option<RemediationRule>>;
 
-type Meta = PartialObjectMeta<ZenAgentRemediation>;
+type RemediationMeta = PartialObjectMeta<ZenAgentRemediation>;
 type Rule = DeserializeGuard<RemediationRule>;
 
 /// Carries out remediations and applies rules in the namespaces whose buckets this core owns, until the core stops.
 pub async fn manage(context: Arc<Context>) {
     context.load_core_account().await;
     let (remediations, writer) = reflector::store();
-    let drop_managed_fields = |remediation: &mut Meta| remediation.metadata.managed_fields = None;
-    let api: Api<Meta> = Api::all(context.client.clone());
+    let drop_managed_fields =
+        |remediation: &mut RemediationMeta| remediation.metadata.managed_fields = None;
+    let api: Api<RemediationMeta> = Api::all(context.client.clone());
     let updates = watcher(api, client::watch_config()).modify(drop_managed_fields);
     let updates = updates.backoff(WatchBackoff::default()).reflect(writer);
     let updates = updates.map(|event| event.map(|event| changed_namespace(&event)));
@@ -85,7 +86,7 @@ pub async fn manage(context: Arc<Context>) {
     let rule_updates = rule_updates.map(|event| event.map(|_| WatchUpdate::Rules));
     let rule_updates = retry_on_error(rule_updates, &context);
     let mut updates = pin!(stream::select(updates, rule_updates));
-    let mut loops = Loops::new("engine: remediations", context.tasks.clone(), &context.stop);
+    let mut loops = ControlLoops::new("engine: remediations", context.tasks.clone(), &context.stop);
     let mut wanted = WantedLoops::new();
     while let ControlFlow::Continue(event) = context.next_resync(updates.next()).await {
         if event.is_some() {
@@ -114,18 +115,18 @@ fn retry_on_error<'s>(
     watching: impl Stream<Item = watcher::Result<WatchUpdate>> + 's,
     context: &'s Context,
 ) -> impl Stream<Item = WatchUpdate> + 's {
-    let mut trouble = LogThrottle::default();
+    let mut log_throttle = LogThrottle::default();
     watching.filter_map(move |event| match event {
         Ok(changed) => ready(Some(changed)).left_future(),
         Err(error) => {
-            let wait = log_watch_error(&error, &mut trouble, context.clock.instant());
+            let wait = log_watch_error(&error, &mut log_throttle, context.clock.instant());
             tokio::time::sleep(wait).map(|()| None).right_future()
         }
     })
 }
 
 /// Returns the namespace of the remediation that was changed or deleted; `None` if it may be any namespace.
-fn changed_namespace(event: &Event<Meta>) -> WatchUpdate {
+fn changed_namespace(event: &Event<RemediationMeta>) -> WatchUpdate {
     WatchUpdate::Remediations(match event {
         Event::Apply(object) | Event::Delete(object) => object.metadata.namespace.clone(),
         Event::Init | Event::InitApply(_) | Event::InitDone => None,
@@ -134,7 +135,7 @@ fn changed_namespace(event: &Event<Meta>) -> WatchUpdate {
 
 /// Returns the control loops that the cluster needs: one for each namespace with remediations (value `None`), and one
 /// for each `RemediationRule` that can be deserialized (the rule is the value).
-fn wanted_loops(remediations: &[Arc<Meta>], rules: &[Arc<Rule>]) -> WantedLoops {
+fn wanted_loops(remediations: &[Arc<RemediationMeta>], rules: &[Arc<Rule>]) -> WantedLoops {
     let namespaces = remediations.iter().filter_map(|remediation| {
         let namespace = remediation.metadata.namespace.clone()?;
         Some((LoopKey::Namespace(namespace), None))
@@ -150,12 +151,16 @@ fn wanted_loops(remediations: &[Arc<Meta>], rules: &[Arc<Rule>]) -> WantedLoops 
 
 /// Logs why remediations can't be watched, and returns how long to wait. A 403 or 404 means that remediation is off:
 /// the chart grants its RBAC permissions only with `remediation.enabled`.
-fn log_watch_error(error: &watcher::Error, trouble: &mut LogThrottle, now: Instant) -> Duration {
-    let code = trouble::code(error);
-    if !matches!(code, Some(403 | 404)) {
-        return trouble.log_interruption("remediations", error, now);
+fn log_watch_error(
+    error: &watcher::Error,
+    log_throttle: &mut LogThrottle,
+    now: Instant,
+) -> Duration {
+    let http_status = trouble::code(error);
+    if !matches!(http_status, Some(403 | 404)) {
+        return log_throttle.log_interruption("remediations", error, now);
     }
-    if trouble.should_log(code, now) {
+    if log_throttle.should_log(http_status, now) {
         info!("remediation is off: deploy/rbac/remediation.yaml isn't applied");
     }
     DISABLED_RETRY
@@ -166,25 +171,25 @@ fn log_watch_error(error: &watcher::Error, trouble: &mut LogThrottle, now: Insta
 fn reconcile(
     context: &Arc<Context>,
     wanted: &WantedLoops,
-    loops: &mut Loops<LoopKey, IngestorUid>,
+    loops: &mut ControlLoops<LoopKey, IngestorUid>,
 ) {
     let owned_buckets = context.ownership.owned();
     let owned_loops = wanted.keys().filter_map(|key| {
         let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key;
-        let uid = IngestorUid(context.namespaces.uid(namespace)?);
-        let is_owned = owned_buckets.contains(&Bucket::of(&uid));
-        is_owned.then_some((key.clone(), uid))
+        let namespace_uid = IngestorUid(context.namespaces.uid(namespace)?);
+        let is_owned = owned_buckets.contains(&Bucket::of(&namespace_uid));
+        is_owned.then_some((key.clone(), namespace_uid))
     });
     let now = context.clock.instant();
-    for (key, uid) in loops.reconcile(owned_loops.collect(), now) {
+    for (key, namespace_uid) in loops.reconcile(owned_loops.collect(), now) {
         let context = Arc::clone(context);
         let rule = wanted.get(&key).cloned().flatten();
         let (LoopKey::Namespace(namespace) | LoopKey::Rule(namespace, ..)) = key.clone();
-        loops.start(key, uid.clone(), now, |stop, wake| async move {
+        loops.start(key, namespace_uid.clone(), now, |stop, wake| async move {
             // A loop without a rule is that of a namespace, which carries out its remediations.
             let work = match rule {
-                Some(rule) => rules::run(context, uid, rule).boxed(),
-                None => NamespaceRemediations::new(context, namespace, uid)
+                Some(rule) => rules::run(context, namespace_uid, rule).boxed(),
+                None => NamespaceRemediations::new(context, namespace, namespace_uid)
                     .run(wake)
                     .boxed(),
             };

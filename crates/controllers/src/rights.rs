@@ -54,20 +54,20 @@ fn quoted(namespace: &str) -> String {
 pub fn source_yaml(
     source: ClusterSource<'_>,
     namespace: &str,
-    verb: &str,
-    core: Option<&CoreAccount>,
+    denied_verb: &str,
+    core_account: Option<&CoreAccount>,
 ) -> String {
     let (kind, scope) = (resource(source), describe_scope(source, namespace));
     let watched = source.watched();
     let denied = match watched.subresource {
-        Some(subresource) if verb == "get" => format!("{kind}/{subresource}"),
+        Some(subresource) if denied_verb == "get" => format!("{kind}/{subresource}"),
         _ => kind.clone(),
     };
     let suffix = watched.subresource.map(|it| format!("-{it}"));
     let role_namespace = (!watched.all_namespaces).then_some(namespace);
     grant_yaml(
-        &format!("{verb} {denied} {scope}"),
-        (namespace, ACCOUNT, core),
+        &format!("{denied_verb} {denied} {scope}"),
+        (namespace, ACCOUNT, core_account),
         &format!("{ACCOUNT}-{kind}{}", suffix.unwrap_or_default()),
         role_namespace,
         &source_rules(&watched),
@@ -91,23 +91,38 @@ pub(crate) fn grant_yaml(
     } else {
         format!("{own_namespace}-")
     };
-    let names = (role_name, &*format!("{prefix}{role_name}"));
+    let object_names = (role_name, &*format!("{prefix}{role_name}"));
     let Some(core) = core.filter(|_| !is_own_namespace) else {
-        let granted = role_and_binding(role_namespace, names, rules, (own_namespace, account));
+        let granted = role_and_binding(
+            role_namespace,
+            object_names,
+            rules,
+            (own_namespace, account),
+        );
         return format!("# {own_namespace}/{account} may not {denied}. This grants it:\n{granted}");
     };
-    let (account, namespace) = (
-        &*CoreAccount::elsewhere(account, own_namespace),
+    let (proxy_account, namespace) = (
+        &*CoreAccount::cross_namespace_name(account, own_namespace),
         &*core.namespace,
     );
-    let granted = role_and_binding(role_namespace, names, rules, (namespace, account));
+    let granted = role_and_binding(
+        role_namespace,
+        object_names,
+        rules,
+        (namespace, proxy_account),
+    );
     let rule = format!(
-        "  - {{ apiGroups: [\"\"], resources: [serviceaccounts], resourceNames: [{account}], verbs: [impersonate] }}\n"
+        "  - {{ apiGroups: [\"\"], resources: [serviceaccounts], resourceNames: [{proxy_account}], verbs: [impersonate] }}\n"
     );
     let subject = (namespace, &*core.name);
-    let impersonation = role_and_binding(Some(namespace), (account, account), &rule, subject);
+    let impersonation = role_and_binding(
+        Some(namespace),
+        (proxy_account, proxy_account),
+        &rule,
+        subject,
+    );
     format!(
-        "# {namespace}/{account} may not {denied}. This grants it:\n{granted}---\n{impersonation}"
+        "# {namespace}/{proxy_account} may not {denied}. This grants it:\n{granted}---\n{impersonation}"
     )
 }
 

@@ -30,13 +30,13 @@ use self::{
     ingestor_metrics::{IngestorMetrics, SourceGauges},
     metrics::Metrics,
 };
-use crate::{Context, loops::Loops};
+use crate::{Context, loops::ControlLoops};
 use api::{
     Ingestor,
     ingestor::{ClusterSource, Followed},
 };
 use base::{Bucket, IngestorUid, time::Clock};
-use journal::changes::{Cursor, Since};
+use journal::changes::{ChangeSet, Cursor};
 
 #[doc(hidden)]
 pub use self::{SourceState as Told, cursor as kept};
@@ -55,7 +55,7 @@ pub struct SourceState {
 #[derive(Debug)]
 pub struct Sources {
     metrics: Metrics,
-    by_ingestor: IngestorMetrics,
+    ingestor_metrics: IngestorMetrics,
     states: Mutex<States>,
 }
 
@@ -72,11 +72,11 @@ impl Sources {
     /// # Errors
     /// A metric with one of these names is registered already.
     pub fn new(registry: &Registry, clock: Arc<dyn Clock>) -> prometheus::Result<Self> {
-        let by_ingestor = IngestorMetrics::new(clock)?;
-        registry.register(Box::new(by_ingestor.clone()))?;
+        let ingestor_metrics = IngestorMetrics::new(clock)?;
+        registry.register(Box::new(ingestor_metrics.clone()))?;
         Ok(Self {
             metrics: Metrics::register(registry)?,
-            by_ingestor,
+            ingestor_metrics,
             states: Mutex::default(),
         })
     }
@@ -103,7 +103,7 @@ impl Sources {
         if stop.is_cancelled() {
             return;
         }
-        self.by_ingestor.set(uid, Some(gauges));
+        self.ingestor_metrics.set(uid, Some(gauges));
         states.by_uid.insert(uid.clone(), Arc::new(state));
         states.changed.insert(uid.clone());
     }
@@ -111,7 +111,7 @@ impl Sources {
     /// Removes the metrics and the state of a source that this core has stopped, and marks its Ingestor as changed.
     fn remove(&self, uid: &IngestorUid) {
         let mut states = self.states.lock();
-        self.by_ingestor.set(uid, None);
+        self.ingestor_metrics.set(uid, None);
         states.by_uid.remove(uid);
         states.changed.insert(uid.clone());
     }
@@ -121,7 +121,7 @@ struct Manager {
     context: Arc<Context>,
     sources: Arc<Sources>,
     /// The version of a loop is the digest of the source's fields: a source starts anew when they change.
-    loops: Loops<IngestorUid, String>,
+    loops: ControlLoops<IngestorUid, String>,
     owned: BTreeSet<Bucket>,
     cursor: Cursor,
 }
@@ -132,7 +132,7 @@ pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
     let mut manager = Manager {
         context: Arc::clone(&context),
         sources,
-        loops: Loops::new("engine: source", context.tasks.clone(), &context.stop),
+        loops: ControlLoops::new("engine: source", context.tasks.clone(), &context.stop),
         owned: BTreeSet::new(),
         cursor: Cursor::default(),
     };
@@ -151,8 +151,8 @@ impl Manager {
         let (cursor, changed) = self.context.ingestors.since(self.cursor);
         self.cursor = cursor;
         let changed = match changed {
-            Since::These(uids) => uids,
-            Since::All => {
+            ChangeSet::These(uids) => uids,
+            ChangeSet::All => {
                 let all = self.context.ingestors.all().into_iter();
                 let all = all.map(|(uid, _)| uid);
                 all.chain(self.loops.keys().cloned()).collect()
@@ -162,7 +162,7 @@ impl Manager {
         for uid in changed.into_iter().chain(moved) {
             self.reconcile_source(&uid);
         }
-        for uid in self.loops.take_ended(self.context.clock.instant()) {
+        for uid in self.loops.remove_ended(self.context.clock.instant()) {
             self.reconcile_source(&uid);
         }
         let running = i64::try_from(self.loops.len()).unwrap_or(i64::MAX);

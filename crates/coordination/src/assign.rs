@@ -33,7 +33,7 @@ use super::{
 use base::{Bucket, IngestorUid};
 
 use deal::Assigner;
-use slots::Slots;
+use slots::PodTable;
 
 /// Buckets that a pod owns today, their total load, and the maximum load that the pod may be given.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,23 +55,23 @@ pub struct Account {
 /// A pod may stay above its limit if no single move improves the balance by [`Wanted::gain_percent`], or while
 /// rebalancing is paused ([`Balance::Held`]).
 #[must_use]
-pub fn assign(wanted: &Wanted) -> Layout {
-    let slots = Slots::new(wanted);
+pub fn assign(input: &Wanted) -> Layout {
+    let pods = PodTable::new(input);
     let mut layout = Layout::new();
-    for mut group in split_by_load(&slots, wanted) {
+    for mut group in split_by_load(&pods, input) {
         group.assign_unowned();
-        match wanted.balance {
-            Balance::Free => group.balance(wanted.gain_percent),
+        match input.balance {
+            Balance::Free => group.balance(input.gain_percent),
             Balance::Held => {}
         }
         let standbys = group.standbys();
         for (bucket, owner) in group.owners() {
-            let Some(owner) = slots.holder(owner).cloned() else {
+            let Some(owner) = pods.holder(owner).cloned() else {
                 continue;
             };
             let standby = standbys
                 .get(&bucket)
-                .and_then(|id| slots.holder(*id))
+                .and_then(|id| pods.holder(*id))
                 .cloned();
             layout.insert(bucket, Placement { owner, standby });
         }
@@ -81,22 +81,22 @@ pub fn assign(wanted: &Wanted) -> Layout {
 
 /// Returns for each pod that owns buckets (shards), or may own some, its buckets, their load, and its load limit.
 #[must_use]
-pub fn accounts(wanted: &Wanted) -> BTreeMap<Holder, Account> {
-    let slots = Slots::new(wanted);
+pub fn accounts(input: &Wanted) -> BTreeMap<Holder, Account> {
+    let pods = PodTable::new(input);
     // The load limit (`bound`) concerns only buckets with load, so the group of idle buckets is ignored.
-    let [loaded, _] = split_by_load(&slots, wanted);
-    let bounds = wanted.candidates.keys().map(|holder| {
+    let [loaded, _] = split_by_load(&pods, input);
+    let limits = input.candidates.keys().map(|holder| {
         let account = Account {
-            bound: slots.slot(holder).map(|id| loaded.bound(id)),
+            bound: pods.index_of(holder).map(|id| loaded.load_limit(id)),
             ..Account::default()
         };
         (holder.clone(), account)
     });
-    let mut accounts: BTreeMap<Holder, Account> = bounds.collect();
-    for (bucket, holder) in &wanted.current {
+    let mut accounts: BTreeMap<Holder, Account> = limits.collect();
+    for (bucket, holder) in &input.current {
         let account = accounts.entry(holder.clone()).or_default();
         account.buckets.insert(*bucket);
-        account.load += u64::from(wanted.loads.get(bucket).copied().unwrap_or(0));
+        account.load += u64::from(input.loads.get(bucket).copied().unwrap_or(0));
     }
     accounts
 }
@@ -104,16 +104,16 @@ pub fn accounts(wanted: &Wanted) -> BTreeMap<Holder, Account> {
 /// Returns the identities of the pods that may own `bucket` (a shard), the most preferred on the consistent-hash ring
 /// first. Pods with a weight of 0 are left out.
 #[must_use]
-pub fn choices(wanted: &Wanted, bucket: Bucket) -> Vec<Holder> {
-    let slots = Slots::new(wanted);
-    let holders = slots.choices(bucket).filter_map(|id| slots.holder(id));
+pub fn choices(input: &Wanted, bucket: Bucket) -> Vec<Holder> {
+    let pods = PodTable::new(input);
+    let holders = pods.ranked_for(bucket).filter_map(|id| pods.holder(id));
     holders.cloned().collect()
 }
 
 /// Returns whether a rolling update is under way: the pods that may own buckets run different builds.
 #[must_use]
-pub fn rolling(wanted: &Wanted) -> bool {
-    let builds: BTreeSet<&str> = wanted.candidates.values().map(|c| &*c.build).collect();
+pub fn rolling(input: &Wanted) -> bool {
+    let builds: BTreeSet<&str> = input.candidates.values().map(|c| &*c.build).collect();
     builds.len() > 1
 }
 
@@ -130,25 +130,25 @@ pub fn counted<'a>(ingestors: impl IntoIterator<Item = &'a IngestorUid>) -> BTre
 
 /// Splits the buckets (shards) into two groups that are assigned to pods separately: those with load, and idle ones,
 /// which count as 1 each. Each group has a slack, the load that a pod is allowed above its fair share.
-fn split_by_load<'a>(slots: &'a Slots<'a>, wanted: &Wanted) -> [Assigner<'a>; 2] {
+fn split_by_load<'a>(pods: &'a PodTable<'a>, input: &Wanted) -> [Assigner<'a>; 2] {
     let (mut loaded, mut idle) = (Vec::new(), Vec::new());
-    for bucket in (0..wanted.buckets).map(Bucket) {
-        match wanted.loads.get(&bucket).copied().unwrap_or(0) {
+    for bucket in (0..input.buckets).map(Bucket) {
+        match input.loads.get(&bucket).copied().unwrap_or(0) {
             0 => idle.push((bucket, 1)),
             load => loaded.push((bucket, u64::from(load))),
         }
     }
     let heaviest = loaded.iter().map(|(_, load)| *load).max().unwrap_or(0);
-    let idle_slack = u64::from(wanted.buckets / EMPTY_PER_SLACK).max(1);
+    let idle_slack = u64::from(input.buckets / IDLE_BUCKETS_PER_SLACK).max(1);
     [
-        Assigner::new(slots, loaded, heaviest, &wanted.current),
-        Assigner::new(slots, idle, idle_slack, &wanted.current),
+        Assigner::new(pods, loaded, heaviest, &input.current),
+        Assigner::new(pods, idle, idle_slack, &input.current),
     ]
 }
 
 /// A pod may exceed its fair share of idle buckets by one for each 128 buckets of the fleet (8 of 1,024), or by 10 % if
 /// that is more. Idle buckets cost nothing, so a small imbalance isn't worth a write of the ShardMap.
-const EMPTY_PER_SLACK: u16 = 128;
+const IDLE_BUCKETS_PER_SLACK: u16 = 128;
 
 #[cfg(test)]
 mod tests;

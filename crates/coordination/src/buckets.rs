@@ -88,18 +88,18 @@ impl Buckets {
 
     #[must_use]
     pub fn union(&self, other: &Self) -> Self {
-        self.zip(other, |a, b| a | b)
+        self.combine(other, |a, b| a | b)
     }
 
     #[must_use]
     pub fn intersection(&self, other: &Self) -> Self {
-        self.zip(other, |a, b| a & b)
+        self.combine(other, |a, b| a & b)
     }
 
     /// Returns the buckets of this set that aren't in `other`.
     #[must_use]
     pub fn minus(&self, other: &Self) -> Self {
-        self.zip(other, |a, b| a & !b)
+        self.combine(other, |a, b| a & !b)
     }
 
     /// Returns the first and the last bucket of each range of consecutive buckets in the set, in rising order.
@@ -128,12 +128,12 @@ impl Buckets {
     }
 
     /// Combines two bitsets of buckets word by word, with a bitwise operation such as AND.
-    fn zip(&self, other: &Self, join: impl Fn(u64, u64) -> u64) -> Self {
-        let mut joined = *self;
-        for (word, other) in joined.0.iter_mut().zip(other.0) {
-            *word = join(*word, other);
+    fn combine(&self, other: &Self, op: impl Fn(u64, u64) -> u64) -> Self {
+        let mut result = *self;
+        for (word, other) in result.0.iter_mut().zip(other.0) {
+            *word = op(*word, other);
         }
-        joined
+        result
     }
 
     fn word(&self, bucket: Bucket) -> Option<u64> {

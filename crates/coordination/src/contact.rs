@@ -11,38 +11,38 @@ use std::time::Duration;
 
 use super::{
     port::Moment,
-    protocol::{Protocol, planted},
+    protocol::{Protocol, injected_bug},
     timing::Timing,
 };
 
 /// Tracks since when the API server has confirmed this replica's Lease renewals without a gap.
 #[derive(Clone, Debug)]
-pub(super) struct Contact {
+pub(super) struct ApiServerContact {
     /// Maximum time between two confirmed renewals. After a longer one, the contact counts as lost.
     max_gap: Duration,
     max_latency: Duration,
     last_renewal: Option<Moment>,
     unbroken_since: Moment,
-    protocol: Protocol,
+    test_hooks: Protocol,
 }
 
-impl Contact {
+impl ApiServerContact {
     /// Starts without contact to the API server: `unbroken_since` counts only after the first confirmed Lease renewal.
     /// `timing.late` is the time that the API server may take to confirm a renewal.
-    pub(super) fn new(timing: &Timing, protocol: Protocol) -> Self {
+    pub(super) fn new(timing: &Timing, test_hooks: Protocol) -> Self {
         Self {
             max_gap: timing.renew_member + timing.late,
             max_latency: timing.late,
             last_renewal: None,
             unbroken_since: Moment(0),
-            protocol,
+            test_hooks,
         }
     }
 
     /// Records that the API server has confirmed a renewal of this replica's Lease, which was sent at `sent`. A gap
     /// before it, or a slow answer, restarts the period of unbroken contact.
-    pub(super) fn on_renewal(&mut self, sent: Moment, now: Moment) {
-        if self.unbroken_since(now).is_none() || now.since(sent) > self.max_latency {
+    pub(super) fn on_renewal(&mut self, sent_at: Moment, now: Moment) {
+        if self.unbroken_since(now).is_none() || now.since(sent_at) > self.max_latency {
             self.unbroken_since = now;
         }
         self.last_renewal = Some(now);
@@ -50,7 +50,7 @@ impl Contact {
 
     /// Returns since when this replica's contact with the API server is unbroken. `None`: there is no contact now.
     pub(super) fn unbroken_since(&self, now: Moment) -> Option<Moment> {
-        if planted!(self.protocol, ClocksRunThroughOutage) {
+        if injected_bug!(self.test_hooks, ClocksRunThroughOutage) {
             return Some(Moment(0));
         }
         let last = self.last_renewal?;
@@ -75,8 +75,8 @@ mod tests {
         Moment(secs * 1_000_000)
     }
 
-    fn contact() -> Contact {
-        Contact::new(&Timing::default(), Protocol::default())
+    fn contact() -> ApiServerContact {
+        ApiServerContact::new(&Timing::default(), Protocol::default())
     }
 
     #[test]

@@ -7,24 +7,24 @@ use super::port::Moment;
 
 /// Penalty of a leader that was deposed while it still ran: it may take the leader Lease only once that has expired.
 #[derive(Clone, Debug)]
-pub(super) struct Damping {
-    base: Duration,
-    max: Duration,
+pub(super) struct ElectionPenalty {
+    base_duration: Duration,
+    max_duration: Duration,
     /// Number of times that `base_duration` is doubled for the next penalty. Each deposal adds 1.
     doublings: u32,
-    until: Moment,
+    ends_at: Moment,
     /// End of the last penalty. From then on, the next penalty halves each time that `base_duration` has passed.
     decay_from: Moment,
 }
 
-impl Damping {
+impl ElectionPenalty {
     /// Creates the exponential hold-down that keeps a deposed leader from taking over again too soon. None is active.
-    pub(super) const fn new(base: Duration, max: Duration) -> Self {
+    pub(super) const fn new(base_duration: Duration, max_duration: Duration) -> Self {
         Self {
-            base,
-            max,
+            base_duration,
+            max_duration,
             doublings: 0,
-            until: Moment(0),
+            ends_at: Moment(0),
             decay_from: Moment(0),
         }
     }
@@ -33,22 +33,22 @@ impl Damping {
     pub(super) fn penalize(&mut self, now: Moment) {
         self.decay(now);
         let penalty = self
-            .base
+            .base_duration
             .saturating_mul(1 << self.doublings.min(20))
-            .min(self.max);
-        self.until = now.after(penalty);
-        self.decay_from = self.until;
+            .min(self.max_duration);
+        self.ends_at = now.after(penalty);
+        self.decay_from = self.ends_at;
         self.doublings = (self.doublings + 1).min(20);
     }
 
     /// Returns until when this deposed leader may not take over again early. `None`: it has no penalty.
     pub(super) fn penalty_end(&self, now: Moment) -> Option<Moment> {
-        (now < self.until).then_some(self.until)
+        (now < self.ends_at).then_some(self.ends_at)
     }
 
     /// Halves the next penalty once for each `base_duration` that has passed since the last penalty ended.
     fn decay(&mut self, now: Moment) {
-        let base_micros = self.base.as_micros().max(1);
+        let base_micros = self.base_duration.as_micros().max(1);
         let steps = now.since(self.decay_from).as_micros() / base_micros;
         self.doublings = self
             .doublings
@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn penalty_doubles_and_decays() {
         let (first, most) = (Duration::from_secs(15), Duration::from_secs(600));
-        let mut damping = Damping::new(first, most);
+        let mut damping = ElectionPenalty::new(first, most);
         let mut now = Moment(1);
         assert_eq!(damping.penalty_end(now), None);
         let mut pauses = Vec::new();

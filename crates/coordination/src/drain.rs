@@ -12,10 +12,10 @@ use super::{
     elector::Elector,
     event::Event,
     names::{Holder, newer},
-    out::Out,
-    owner::Owner,
+    out::Outbox,
+    owner::BucketOwner,
     port::Moment,
-    protocol::planted,
+    protocol::injected_bug,
     records::MemberState,
     register::Membership,
     view::View,
@@ -26,7 +26,7 @@ use super::{
 /// goes on without a deadline, and keeps the buckets that no other replica can take.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Drain {
-    since: Option<Moment>,
+    started_at: Option<Moment>,
     leaving: bool,
 }
 
@@ -35,20 +35,20 @@ pub(super) struct DrainParts<'a> {
     pub(super) view: &'a View,
     pub(super) membership: &'a mut Membership,
     pub(super) elector: &'a mut Elector,
-    pub(super) owner: &'a mut Owner,
-    pub(super) out: &'a mut Out,
+    pub(super) owner: &'a mut BucketOwner,
+    pub(super) out: &'a mut Outbox,
 }
 
 impl Drain {
     /// Begins to drain this replica, which gives all its buckets away. A second call doesn't extend the deadline.
     pub(super) fn begin(&mut self, now: Moment) {
-        self.since.get_or_insert(now);
+        self.started_at.get_or_insert(now);
     }
 
     /// Cancels this replica's drain. Returns false if that is too late: the drain is over, and the replica is leaving.
     pub(super) fn cancel(&mut self) -> bool {
         if !self.leaving {
-            self.since = None;
+            self.started_at = None;
         }
         !self.leaving
     }
@@ -61,8 +61,8 @@ impl Drain {
     /// Returns whether this replica is handing the leadership to another one. It then no longer writes the ShardMap: a
     /// bucket that it began to move now would have no worker until the next leader completes the move.
     pub(super) fn is_stepping_down(&self, now: Moment, view: &View) -> bool {
-        let is_draining = match self.since {
-            Some(since) => now < since.after(view.timing.drain),
+        let is_draining = match self.started_at {
+            Some(started_at) => now < started_at.after(view.timing.drain),
             None => view.cordoned,
         };
         is_draining && successor(view).is_some()
@@ -72,7 +72,7 @@ impl Drain {
     /// or the deadline has passed, then leaves the fleet. A cordoned replica only gives up the leadership.
     pub(super) fn step(&mut self, now: Moment, parts: DrainParts<'_>) {
         // Without a start time, no drain is under way.
-        let Some(since) = self.since else {
+        let Some(started_at) = self.started_at else {
             if parts.view.cordoned {
                 step_down(now, parts);
             }
@@ -92,7 +92,7 @@ impl Drain {
             membership.end(out);
             return;
         };
-        let deadline = since.after(view.timing.drain);
+        let deadline = started_at.after(view.timing.drain);
         if self.leaving {
             // The last write of the Lease gets `timing.late` as a grace period. It is optional: without it, other
             // replicas detect the exit by themselves.
@@ -127,8 +127,9 @@ impl Drain {
         );
         let handed_over =
             owner.held_count() == 0 && !is_assigned && excluded && membership.lease_shows_drain();
-        let done =
-            handed_over || (alone && owner.is_idle()) || planted!(view.protocol, EarlyGoodbye);
+        let done = handed_over
+            || (alone && owner.is_idle())
+            || injected_bug!(view.test_hooks, EarlyGoodbye);
         if !done && !overdue {
             out.wake_at(deadline);
             return;
@@ -143,7 +144,7 @@ impl Drain {
             return;
         }
         self.leaving = true;
-        owner.drop_all(out);
+        owner.drop_all_buckets(out);
         membership.leave();
         out.wake_at(deadline.after(view.timing.late));
     }

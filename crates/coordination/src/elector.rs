@@ -16,19 +16,19 @@ use std::sync::Arc;
 use self::opening::Vacancy;
 use super::{
     chance::{Backoff, Rng},
-    damping::Damping,
+    damping::ElectionPenalty,
     event::{Deposed, Event},
     names::{Holder, REACHABLE},
-    out::{Out, Purpose},
+    out::{Outbox, Purpose},
     port::{Answer, Moment, Object, Op, Record, ResourceVersion},
-    protocol::planted,
+    protocol::injected_bug,
     records::LeaderRecord,
     view::View,
 };
 
 /// This replica's leadership, as the API server last confirmed it.
 #[derive(Clone, Debug)]
-struct Leading {
+struct Leadership {
     record: LeaderRecord,
     resource_version: ResourceVersion,
     renew_at: Moment,
@@ -37,14 +37,14 @@ struct Leading {
 /// Takes, renews and releases the leader Lease on behalf of this replica.
 #[derive(Clone, Debug)]
 pub(super) struct Elector {
-    leading: Option<Leading>,
+    leading: Option<Leadership>,
     /// True if the leader Lease must be read before the next write, because its stored state is uncertain.
-    must_read: bool,
+    must_read_lease: bool,
     /// True if the next write of the leader Lease must raise the term, to tell this leadership from earlier ones.
-    must_bump: bool,
+    must_raise_term: bool,
     /// Highest term that this process has had or tried to get.
     max_term: u64,
-    damping: Damping,
+    penalty: ElectionPenalty,
     penalty_logged: bool,
     backoff: Backoff,
     vacancy: Option<Vacancy>,
@@ -57,10 +57,10 @@ impl Elector {
         let timing = &view.timing;
         Self {
             leading: None,
-            must_read: true,
-            must_bump: false,
+            must_read_lease: true,
+            must_raise_term: false,
             max_term: 0,
-            damping: Damping::new(timing.lease, timing.damp_most),
+            penalty: ElectionPenalty::new(timing.lease, timing.damp_most),
             penalty_logged: false,
             backoff: Backoff::new(timing.retry, timing.retry_most),
             vacancy: None,
@@ -77,31 +77,31 @@ impl Elector {
     pub(super) fn penalty_end(&self, view: &View, now: Moment) -> Option<Moment> {
         // A replica without peers can't disturb another leader, so it needs no penalty.
         let alone = !view.may_have_peers();
-        if alone || planted!(view.protocol, NoDamping) {
+        if alone || injected_bug!(view.test_hooks, NoDamping) {
             return None;
         }
-        self.damping.penalty_end(now)
+        self.penalty.penalty_end(now)
     }
 
     /// Makes the next write of the leader Lease raise the term, because the stored ShardMap is missing or was written
     /// by another leader, or because the API server refuses the present term.
-    pub(super) const fn bump_term(&mut self) {
-        self.must_bump = true;
+    pub(super) const fn raise_term(&mut self) {
+        self.must_raise_term = true;
     }
 
     /// Returns whether the term must still be raised. Until then nothing should be written under the present term.
-    pub(super) const fn is_bumping(&self) -> bool {
-        self.must_bump
+    pub(super) const fn is_raising_term(&self) -> bool {
+        self.must_raise_term
     }
 
     /// Ends this replica's leadership, if any, because the replica was declared dead or replaced by another process. A
     /// penalty then keeps it from taking over again too soon.
-    pub(super) fn on_death(&mut self, now: Moment, out: &mut Out) {
+    pub(super) fn on_death(&mut self, now: Moment, out: &mut Outbox) {
         if self.leading.take().is_some() {
-            self.damping.penalize(now);
+            self.penalty.penalize(now);
             out.emit(Event::Deposed(Deposed::Died));
         }
-        self.must_bump = false;
+        self.must_raise_term = false;
     }
 
     /// Schedules a read of the leader Lease if this replica leads, and a watch shows a state that it didn't write.
@@ -115,7 +115,7 @@ impl Elector {
                 // One renewal may be stored but not confirmed yet.
                 && record.renewals <= leading.record.renewals + 1
         });
-        self.must_read |= !ours;
+        self.must_read_lease |= !ours;
     }
 
     /// Releases the leader Lease, so that `successor` can take it first. Does nothing while the Lease must be read
@@ -124,19 +124,21 @@ impl Elector {
         &mut self,
         now: Moment,
         view: &View,
-        heir: Option<Holder>,
-        out: &mut Out,
+        successor: Option<Holder>,
+        out: &mut Outbox,
     ) {
         let Some(leading) = &self.leading else {
             return;
         };
-        if out.in_flight(&Object::Leader) || self.must_read || self.backoff.retry_at(now).is_some()
+        if out.in_flight(&Object::Leader)
+            || self.must_read_lease
+            || self.backoff.retry_at(now).is_some()
         {
             return;
         }
         let record = LeaderRecord {
             holder: None,
-            heir,
+            heir: successor,
             renewals: leading.record.renewals + 1,
             renewed: now,
             pod_uid: Arc::clone(&view.me.pod_uid),
@@ -147,7 +149,7 @@ impl Elector {
     }
 
     /// Queues the next API request about the leader Lease, if one is due: a read, a renewal, or a bid to acquire it.
-    pub(super) fn step(&mut self, now: Moment, view: &View, out: &mut Out) {
+    pub(super) fn step(&mut self, now: Moment, view: &View, out: &mut Outbox) {
         if view.identity.is_none() {
             return;
         }
@@ -158,8 +160,8 @@ impl Elector {
             out.wake_at(until);
             return;
         }
-        if self.must_read {
-            self.must_read = false;
+        if self.must_read_lease {
+            self.must_read_lease = false;
             out.request(now, Object::Leader, Purpose::Read, Op::Read);
             return;
         }
@@ -170,9 +172,9 @@ impl Elector {
     }
 
     /// Renews the leader Lease if that is due, or writes it with a higher term.
-    fn renew_if_due(&mut self, now: Moment, view: &View, leading: Leading, out: &mut Out) {
-        if self.must_bump || now >= leading.renew_at {
-            let term = if self.must_bump {
+    fn renew_if_due(&mut self, now: Moment, view: &View, leading: Leadership, out: &mut Outbox) {
+        if self.must_raise_term || now >= leading.renew_at {
+            let term = if self.must_raise_term {
                 self.next_term(view, leading.record.term)
             } else {
                 leading.record.term
@@ -184,7 +186,7 @@ impl Elector {
                 ..leading.record.clone()
             };
             // An empty resourceVersion would make the write unconditional.
-            let resource_version = if planted!(view.protocol, RenewWithoutCas) {
+            let resource_version = if injected_bug!(view.test_hooks, RenewWithoutCas) {
                 Arc::from("")
             } else {
                 Arc::clone(&leading.resource_version)
@@ -197,7 +199,7 @@ impl Elector {
     }
 
     /// Acquires the leader Lease if it is vacant and this replica's wait is over. Candidates are staggered by rank.
-    fn campaign(&mut self, now: Moment, view: &View, out: &mut Out) {
+    fn campaign(&mut self, now: Moment, view: &View, out: &mut Outbox) {
         let Some(observed) = &view.leader_lease else {
             out.request(now, Object::Leader, Purpose::Read, Op::Read);
             return;
@@ -207,26 +209,26 @@ impl Elector {
             out.request(now, Object::Leader, Purpose::Read, Op::Read);
             return;
         }
-        if !view.may_lead() || view.contact.unbroken_since(now).is_none() {
+        if !view.may_lead() || view.api_contact.unbroken_since(now).is_none() {
             self.vacancy = None;
             return;
         }
         self.vacancy = Vacancy::detect(now, view, self.vacancy.as_ref());
         let Some(vacancy) = &self.vacancy else {
-            if let Some(until) = Vacancy::expiry(now, view) {
+            if let Some(until) = Vacancy::lease_expiry(now, view) {
                 out.wake_at(until);
             }
             return;
         };
         let mut acquire_at = vacancy.acquire_at(view);
         // A recently deposed leader waits until its penalty ends or the Lease expires. `Event::Damped` logs that once.
-        if let Some(until) = self.penalty_end(view, now).filter(|_| vacancy.unexpired) {
+        if let Some(until) = self.penalty_end(view, now).filter(|_| vacancy.is_early) {
             if !self.penalty_logged {
                 out.emit(Event::Damped);
             }
             self.penalty_logged = true;
             acquire_at = acquire_at.max(until);
-            if let Some(expiry) = Vacancy::expiry(now, view) {
+            if let Some(expiry) = Vacancy::lease_expiry(now, view) {
                 acquire_at = acquire_at.min(expiry);
             }
         } else {
@@ -245,7 +247,7 @@ impl Elector {
         now: Moment,
         view: &View,
         version: Option<ResourceVersion>,
-        out: &mut Out,
+        out: &mut Outbox,
     ) {
         let stored = view.leader_lease.as_ref().and_then(|l| l.record.as_ref());
         let term = self.next_term(view, stored.map_or(0, |record| record.term));
@@ -263,7 +265,7 @@ impl Elector {
             return;
         };
         // An empty resourceVersion would make the write unconditional.
-        let version = if planted!(view.protocol, TakeByPatch) {
+        let version = if injected_bug!(view.test_hooks, TakeByPatch) {
             Arc::from("")
         } else {
             version
@@ -273,17 +275,17 @@ impl Elector {
 
     /// Returns the term for the next leadership. It is above all terms under which anything could still be written: the
     /// Lease's, the ShardMap's, and those that this process has tried or knows of.
-    fn next_term(&mut self, view: &View, stored: u64) -> u64 {
-        let (own, known) = if planted!(view.protocol, TermFromLeaseAlone) {
+    fn next_term(&mut self, view: &View, lease_term: u64) -> u64 {
+        let (own_term, reported) = if injected_bug!(view.test_hooks, TermFromLeaseAlone) {
             (0, 0)
         } else {
             (self.max_term, view.max_known_term())
         };
-        self.max_term = [stored, view.max_map_term(), own]
+        self.max_term = [lease_term, view.max_map_term(), own_term]
             .into_iter()
             // Terms from `REACHABLE` on are too near the maximum to be valid. A term that some replica only reports
             // having seen is ignored even just below that limit.
-            .chain((known + 1 < REACHABLE).then_some(known))
+            .chain((reported + 1 < REACHABLE).then_some(reported))
             .filter(|term| *term < REACHABLE)
             .fold(0, u64::max)
             + 1;
@@ -298,21 +300,21 @@ impl Elector {
         request: (&Purpose, Moment),
         answer: &Answer,
         view: &View,
-        (rng, out): (&mut Rng, &mut Out),
+        (rng, out): (&mut Rng, &mut Outbox),
     ) {
         match answer {
             Answer::Done(_) | Answer::Absent => {
                 self.backoff.reset();
                 self.adopt_stored_lease(now, request, view, out);
             }
-            Answer::Conflict | Answer::Exists => self.must_read = true,
+            Answer::Conflict | Answer::Exists => self.must_read_lease = true,
             Answer::Refused(why) => {
                 out.emit(Event::WriteRefused(Arc::clone(why)));
-                self.must_read = true;
+                self.must_read_lease = true;
                 self.backoff.on_failure(now, rng);
             }
             Answer::Unknown => {
-                self.must_read = true;
+                self.must_read_lease = true;
                 self.backoff.on_failure(now, rng);
             }
         }
@@ -325,9 +327,9 @@ impl Elector {
         now: Moment,
         request: (&Purpose, Moment),
         view: &View,
-        out: &mut Out,
+        out: &mut Outbox,
     ) {
-        let (purpose, sent) = request;
+        let (purpose, sent_at) = request;
         let own_lease = view.leader_lease.as_ref().and_then(|observed| {
             let record = observed.record.clone()?;
             let holder = record.holder.clone()?;
@@ -339,36 +341,36 @@ impl Elector {
             Some((record, resource_version)) => {
                 let term = record.term;
                 if *purpose == Purpose::RenewLead {
-                    self.must_bump = false;
+                    self.must_raise_term = false;
                 }
                 // This process never wrote such a term, so it comes from a manual edit. Another leader may have used
                 // it, so it is raised before anything is written under it.
-                self.must_bump |= *purpose == Purpose::Read && term != self.max_term;
+                self.must_raise_term |= *purpose == Purpose::Read && term != self.max_term;
                 self.max_term = self.max_term.max(term);
                 // A record that a read found may be about to expire: it is renewed at once.
                 let renew_at = if *purpose == Purpose::Read {
                     now
                 } else {
-                    sent.after(view.timing.renew_leader)
+                    sent_at.after(view.timing.renew_leader)
                 };
                 if before.is_none_or(|before| before.record.term != term) {
                     out.emit(Event::Leads { term });
                 }
                 self.vacancy = None;
-                self.leading = Some(Leading {
+                self.leading = Some(Leadership {
                     record,
                     resource_version,
                     renew_at,
                 });
             }
             None if before.is_some() => {
-                self.must_bump = false;
+                self.must_raise_term = false;
                 if *purpose == Purpose::Release {
                     out.emit(Event::Deposed(Deposed::Released));
                 } else {
                     // The penalty applies only if another replica took over, not if the Lease was deleted by hand.
                     if view.leader_id().is_some() {
-                        self.damping.penalize(now);
+                        self.penalty.penalize(now);
                     }
                     out.emit(Event::Deposed(Deposed::Lost));
                 }
@@ -383,7 +385,7 @@ fn replace_lease(
     purpose: Purpose,
     record: LeaderRecord,
     resource_version: ResourceVersion,
-    out: &mut Out,
+    out: &mut Outbox,
 ) {
     let op = Op::Replace {
         record: Record::Leader(record),

@@ -29,7 +29,7 @@ use super::{
     event::{Event, Evidence as Why},
     message::{Body, Vote},
     names::Holder,
-    out::{Out, Purpose},
+    out::{Outbox, Purpose},
     port::{Answer, Link, Moment, Object, Op, Record},
     records::{Challenge, Life, MemberRecord},
     timing::Timing,
@@ -47,13 +47,13 @@ pub(super) struct Role {
 
 /// Evidence that this replica has collected against other replicas that may be dead.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Detector {
+pub(super) struct FailureDetector {
     suspects: BTreeMap<Holder, Suspect>,
     /// Since when this replica leads the fleet. `None`: it doesn't lead.
     leader_since: Option<Moment>,
 }
 
-impl Detector {
+impl FailureDetector {
     /// Records whether this replica itself reaches the replica `suspect`, and sends the result as a vote: to the
     /// leader, or to all others if there is no leader or the leader is the suspect.
     pub(super) fn on_link(
@@ -62,10 +62,10 @@ impl Detector {
         view: &View,
         suspect: &Holder,
         link: Link,
-        out: &mut Out,
+        out: &mut Outbox,
     ) {
         let entry = self.suspects.entry(suspect.clone()).or_default();
-        let before = entry.set_own_link(link, now);
+        let before = entry.set_own_vote(link, now);
         if link == Link::Reached && before.is_none_or(|before| before == Link::Reached) {
             return;
         }
@@ -98,7 +98,7 @@ impl Detector {
         if Some(&vote.suspect) == view.identity.as_ref() || vote.age > view.timing.vote {
             return;
         }
-        let known = view.listed_holders().contains(&vote.suspect);
+        let known = view.listed_peers().contains(&vote.suspect);
         if known {
             let at = now.before(vote.age);
             let entry = self.suspects.entry(vote.suspect.clone()).or_default();
@@ -124,27 +124,27 @@ impl Detector {
 
     /// Runs failure detection on each replica that a Lease or the ShardMap lists as alive. Nobody is checked while this
     /// replica isn't a member or has no contact with the API server, since it would miss the others' renewals.
-    pub(super) fn step(&mut self, now: Moment, view: &View, role: Role, out: &mut Out) {
+    pub(super) fn step(&mut self, now: Moment, view: &View, role: Role, out: &mut Outbox) {
         self.leader_since = match (role.leads, self.leader_since) {
             (true, None) => Some(now),
             (true, since) => since,
             (false, _) => None,
         };
-        let listed = view.listed_holders();
-        self.suspects.retain(|holder, _| {
-            (listed.contains(holder) || view.links.contains_key(holder))
-                && view.liveness(holder) != Liveness::Dead
+        let listed = view.listed_peers();
+        self.suspects.retain(|peer, _| {
+            (listed.contains(peer) || view.links.contains_key(peer))
+                && view.liveness(peer) != Liveness::Dead
         });
-        if view.identity.is_none() || view.contact.unbroken_since(now).is_none() {
+        if view.identity.is_none() || view.api_contact.unbroken_since(now).is_none() {
             return;
         }
-        for holder in listed {
-            if view.liveness(&holder) == Liveness::Dead {
+        for peer in listed {
+            if view.liveness(&peer) == Liveness::Dead {
                 continue;
             }
-            let suspect = self.suspects.entry(holder.clone()).or_default();
-            suspect.update_reach(now, view, &holder, self.leader_since, out);
-            judge(now, view, role, (&holder, suspect), out);
+            let suspect = self.suspects.entry(peer.clone()).or_default();
+            suspect.update_unreachable(now, view, &peer, self.leader_since, out);
+            check_suspect(now, view, role, (&peer, suspect), out);
         }
     }
 
@@ -153,21 +153,21 @@ impl Detector {
     pub(super) fn on_answer(
         &mut self,
         now: Moment,
-        holder: &Holder,
+        peer: &Holder,
         request: (&Purpose, Moment),
         answer: &Answer,
-        (timing, rng, out): (&Timing, &mut Rng, &mut Out),
+        (timing, rng, out): (&Timing, &mut Rng, &mut Outbox),
     ) {
-        let (purpose, sent) = request;
-        let suspect = self.suspects.entry(holder.clone()).or_default();
+        let (purpose, sent_at) = request;
+        let suspect = self.suspects.entry(peer.clone()).or_default();
         match (answer, purpose) {
-            (Answer::Done(_), Purpose::Mark(_, why)) => {
-                out.emit(Event::Marked(holder.clone(), *why));
+            (Answer::Done(_), Purpose::DeclareDead(_, why)) => {
+                out.emit(Event::Marked(peer.clone(), *why));
                 suspect.request_answered();
             }
             (Answer::Done(stored), Purpose::Challenge(_)) => {
-                out.emit(Event::Challenged(holder.clone()));
-                suspect.on_challenged(sent, now, timing, Arc::clone(&stored.resource_version));
+                out.emit(Event::Challenged(peer.clone()));
+                suspect.on_challenged(sent_at, now, timing, Arc::clone(&stored.resource_version));
             }
             (Answer::Done(_) | Answer::Absent, _) => suspect.request_answered(),
             (Answer::Conflict | Answer::Exists, _) => suspect.discard_evidence(),
@@ -181,7 +181,7 @@ impl Detector {
 }
 
 /// Writes a liveness challenge into the member Lease of `holder`, which must renew the Lease to prove it lives.
-fn challenge(now: Moment, view: &View, holder: &Holder, out: &mut Out) {
+fn challenge(now: Moment, view: &View, holder: &Holder, out: &mut Outbox) {
     let Some(by) = view.identity.clone() else {
         return;
     };
@@ -205,22 +205,22 @@ fn challenge(now: Moment, view: &View, holder: &Holder, out: &mut Out) {
 
 /// Declares `peer` dead: sets its member Lease to `Marked` by compare-and-swap, or creates such a Lease if there is
 /// none. Only an injected test bug sets `unconditional`, which skips the check by an empty resourceVersion.
-fn mark_dead(
+fn declare_dead(
     now: Moment,
     view: &View,
-    holder: &Holder,
+    peer: &Holder,
     (why, unconditional): (Why, bool),
-    out: &mut Out,
+    out: &mut Outbox,
 ) {
-    let observed = view.leases.get(&holder.pod);
+    let observed = view.leases.get(&peer.pod);
     let stored = observed.and_then(|observed| observed.record.clone());
     let record = MemberRecord {
         life: Life::Marked,
         challenge: None,
-        ..stored.unwrap_or_else(|| placeholder_record(view, holder))
+        ..stored.unwrap_or_else(|| placeholder_record(view, peer))
     };
     let record = Record::Member(MemberRecord {
-        holder: holder.clone(),
+        holder: peer.clone(),
         ..record
     });
     let version = observed.and_then(|observed| observed.resource_version.clone());
@@ -235,16 +235,16 @@ fn mark_dead(
         },
         None => Op::Create(record),
     };
-    let object = Object::Member(holder.pod.clone());
-    out.request(now, object, Purpose::Mark(holder.clone(), why), op);
+    let object = Object::Member(peer.pod.clone());
+    out.request(now, object, Purpose::DeclareDead(peer.clone(), why), op);
 }
 
 /// Creates a member Lease that only says that `peer` is dead (`Marked`), for a replica whose own Lease is gone. The
 /// other fields, such as the nonce (`claim`) and the ShardMap versions (`seen`, `released`), are mere fillers.
-fn placeholder_record(view: &View, holder: &Holder) -> MemberRecord {
+fn placeholder_record(view: &View, peer: &Holder) -> MemberRecord {
     let empty: Arc<str> = Arc::from("");
     MemberRecord {
-        holder: holder.clone(),
+        holder: peer.clone(),
         claim: 0,
         pod_uid: Arc::clone(&empty),
         address: Arc::clone(&empty),
@@ -268,17 +268,17 @@ fn placeholder_record(view: &View, holder: &Holder) -> MemberRecord {
 /// Returns the earliest time at which this replica may declare `peer` dead. `None`: never. The leader may do so at
 /// once. A follower may declare only the leader dead: after `timing.step` for each successor that ranks before it, and
 /// not during its own penalty for having been deposed as leader.
-fn earliest_mark(
+fn may_declare_dead_at(
     now: Moment,
     view: &View,
     role: Role,
-    holder: &Holder,
+    peer: &Holder,
     suspect: &Suspect,
 ) -> Option<Moment> {
     if role.leads {
         return Some(now);
     }
-    if view.leader_id() != Some(holder) || !view.may_lead() {
+    if view.leader_id() != Some(peer) || !view.may_lead() {
         return None;
     }
     let term = view.leader_lease.as_ref()?.record.as_ref()?.term;
@@ -289,14 +289,14 @@ fn earliest_mark(
 
 /// Takes the next step against a replica that may be dead: reads its member Lease, challenges it (writes a note into
 /// the Lease that it must clear in time), or declares it dead.
-fn judge(
+fn check_suspect(
     now: Moment,
     view: &View,
     role: Role,
-    (holder, suspect): (&Holder, &mut Suspect),
-    out: &mut Out,
+    (peer, suspect): (&Holder, &mut Suspect),
+    out: &mut Outbox,
 ) {
-    let object = Object::Member(holder.pod.clone());
+    let object = Object::Member(peer.pod.clone());
     if out.in_flight(&object) {
         return;
     }
@@ -304,20 +304,20 @@ fn judge(
         out.wake_at(until);
         return;
     }
-    let Some(not_before) = earliest_mark(now, view, role, holder, suspect) else {
+    let Some(not_before) = may_declare_dead_at(now, view, role, peer, suspect) else {
         return;
     };
-    match suspect.verdict(now, view, holder, not_before) {
+    match suspect.verdict(now, view, peer, not_before) {
         Verdict::Nothing => {}
-        Verdict::Later(moment) => out.wake_at(moment),
-        Verdict::Read => out.request(now, object, Purpose::ReadPeer(holder.clone()), Op::Read),
+        Verdict::CheckAt(moment) => out.wake_at(moment),
+        Verdict::ReadLease => out.request(now, object, Purpose::ReadPeer(peer.clone()), Op::Read),
         Verdict::Answered => {
-            out.emit(Event::Answered(holder.clone()));
+            out.emit(Event::Answered(peer.clone()));
             out.wake_at(now);
         }
-        Verdict::Challenge => challenge(now, view, holder, out),
-        Verdict::Mark(why, unconditional) => {
-            mark_dead(now, view, holder, (why, unconditional), out);
+        Verdict::Challenge => challenge(now, view, peer, out),
+        Verdict::DeclareDead(why, unconditional) => {
+            declare_dead(now, view, peer, (why, unconditional), out);
         }
     }
 }

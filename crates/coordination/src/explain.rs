@@ -76,7 +76,7 @@ pub fn wanted(
     loads: BTreeMap<Bucket, u32>,
     builds: &BTreeMap<Holder, Arc<str>>,
 ) -> Wanted {
-    let mut wanted = Wanted {
+    let mut input = Wanted {
         buckets: map.buckets,
         loads,
         gain_percent: GAIN_PERCENT,
@@ -92,21 +92,21 @@ pub fn wanted(
                     .get(&holder)
                     .map_or_else(|| Arc::from(""), Arc::clone),
             };
-            wanted.candidates.insert(holder, candidate);
+            input.candidates.insert(holder, candidate);
         } else {
-            wanted.zones.insert(holder, Arc::clone(&member.zone));
+            input.zones.insert(holder, Arc::clone(&member.zone));
         }
     }
     for (bucket, grant) in &map.grants {
         let to = map.moves.get(bucket).map(|listed| &listed.to);
         let owner = to.unwrap_or(&grant.owner).clone();
-        wanted.current.insert(*bucket, owner);
+        input.current.insert(*bucket, owner);
     }
     // The leader ends this hold after a while, but only the leader knows when the update began.
-    if rolling(&wanted) {
-        wanted.balance = Balance::Held;
+    if rolling(&input) {
+        input.balance = Balance::Held;
     }
-    wanted
+    input
 }
 
 /// Minimum improvement of the balance for which a bucket moves. It equals the leader's `Timing::gain_percent`.
@@ -117,53 +117,53 @@ const GAIN_PERCENT: u32 = 5;
 #[must_use]
 pub fn explain(
     map: &ShardMapSpec,
-    wanted: &Wanted,
+    input: &Wanted,
     bucket: Bucket,
     standby: Option<Holder>,
 ) -> Explanation {
-    let accounts = accounts(wanted);
-    let choices: Vec<Choice> = choices(wanted, bucket)
+    let pod_loads = accounts(input);
+    let ranked_pods: Vec<Choice> = choices(input, bucket)
         .into_iter()
-        .map(|holder| to_choice(wanted, &accounts, holder))
+        .map(|holder| describe_pod(input, &pod_loads, holder))
         .collect();
-    let load = wanted.loads.get(&bucket).copied().unwrap_or(0);
+    let load = input.loads.get(&bucket).copied().unwrap_or(0);
     let grant = map.grants.get(&bucket);
     Explanation {
-        why: find_reason(map, wanted, bucket, &choices),
+        why: find_reason(map, input, bucket, &ranked_pods),
         bucket,
         load: Some(load),
         owner: grant.map(|grant| (grant.owner.clone(), grant.epoch)),
         standby,
-        choices,
+        choices: ranked_pods,
     }
 }
 
 /// Describes a pod as a possible owner of a bucket: its zone, its load and its load limit (`bound`), or 0 without one.
-fn to_choice(wanted: &Wanted, accounts: &BTreeMap<Holder, Account>, holder: Holder) -> Choice {
-    let account = accounts.get(&holder);
-    let zone = wanted
+fn describe_pod(input: &Wanted, loads: &BTreeMap<Holder, Account>, holder: Holder) -> Choice {
+    let pod_load = loads.get(&holder);
+    let zone = input
         .candidates
         .get(&holder)
         .map(|candidate| &candidate.zone);
     Choice {
         zone: zone.map_or_else(|| Arc::from(""), Arc::clone),
-        load: Some(account.map_or(0, |account| account.load)),
-        bound: Some(account.and_then(|account| account.bound).unwrap_or(0)),
+        load: Some(pod_load.map_or(0, |pod_load| pod_load.load)),
+        bound: Some(pod_load.and_then(|pod_load| pod_load.bound).unwrap_or(0)),
         holder,
     }
 }
 
 /// Returns why a bucket (shard) has its present owner. `ranking` has the eligible pods, the most preferred first.
 /// `Why::First` means that this first pod is the owner. A pod's `bound` is its load limit.
-fn find_reason(map: &ShardMapSpec, wanted: &Wanted, bucket: Bucket, choices: &[Choice]) -> Why {
+fn find_reason(map: &ShardMapSpec, input: &Wanted, bucket: Bucket, ranking: &[Choice]) -> Why {
     let Some(grant) = map.grants.get(&bucket) else {
         return Why::Unowned;
     };
-    if let Some(listed) = map.moves.get(&bucket) {
+    if let Some(mv) = map.moves.get(&bucket) {
         return Why::Moving {
-            to: listed.to.clone(),
-            since: listed.since,
-            stage: listed.stage,
+            to: mv.to.clone(),
+            since: mv.since,
+            stage: mv.stage,
         };
     }
     match map.state(&grant.owner) {
@@ -173,11 +173,11 @@ fn find_reason(map: &ShardMapSpec, wanted: &Wanted, bucket: Bucket, choices: &[C
         }
         Some(MemberState::Active) => {}
     }
-    let Some(first) = choices.first().filter(|first| first.holder != grant.owner) else {
+    let Some(first) = ranking.first().filter(|first| first.holder != grant.owner) else {
         return Why::First;
     };
-    let build = |holder| wanted.candidates.get(holder).map_or("", |c| &*c.build);
-    let load = u64::from(wanted.loads.get(&bucket).copied().unwrap_or(0));
+    let build = |holder| input.candidates.get(holder).map_or("", |c| &*c.build);
+    let load = u64::from(input.loads.get(&bucket).copied().unwrap_or(0));
     if newer(build(&grant.owner), build(&first.holder)).is_gt() {
         Why::FirstIsOlder(first.clone())
     } else if first.load.unwrap_or(0).saturating_add(load) > first.bound.unwrap_or(0) {
@@ -193,7 +193,7 @@ impl Explanation {
     #[must_use]
     pub fn without_loads(mut self) -> Self {
         self.load = None;
-        let forget = |choice: &mut Choice| (choice.load, choice.bound) = (None, None);
+        let forget = |pod: &mut Choice| (pod.load, pod.bound) = (None, None);
         self.choices.iter_mut().for_each(forget);
         match &mut self.why {
             Why::FirstIsFull(first) | Why::FirstIsOlder(first) | Why::Stays(first) => forget(first),
@@ -212,15 +212,15 @@ fn load_text(number: Option<u64>) -> String {
 
 /// Describes a pod's load and its load limit (`bound`, shown as its share), in events a second. The load may exceed the
 /// limit, because buckets (shards) are indivisible and move only if that improves the balance enough.
-fn describe_load(choice: &Choice) -> String {
-    match (choice.load, choice.bound) {
-        (Some(load), Some(bound)) if load > bound => {
-            format!("carries {load}, more than its share of {bound}")
+fn describe_load(pod: &Choice) -> String {
+    match (pod.load, pod.bound) {
+        (Some(load), Some(limit)) if load > limit => {
+            format!("carries {load}, more than its share of {limit}")
         }
-        (load, bound) => format!(
+        (load, limit) => format!(
             "carries {} of at most {}",
             load_text(load),
-            load_text(bound)
+            load_text(limit)
         ),
     }
 }

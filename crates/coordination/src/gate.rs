@@ -8,29 +8,29 @@
 use std::time::Duration;
 
 use super::{
-    out::Out,
+    out::Outbox,
     port::{Action, Moment},
-    protocol::{Protocol, planted},
+    protocol::{Protocol, injected_bug},
     timing::Timing,
 };
 
 /// Switch for the writes of this pod's workers. It is shut while the pod can't confirm that it still owns its buckets.
 #[derive(Clone, Debug)]
-pub(super) struct Gate {
+pub(super) struct WriteGate {
     timeout: Duration,
     open: bool,
     map_seen_at: Option<Moment>,
-    protocol: Protocol,
+    test_hooks: Protocol,
 }
 
-impl Gate {
+impl WriteGate {
     /// Creates the shut switch for this pod's writes. A confirmation of its ownership is valid for `timing.gate`.
-    pub(super) const fn new(timing: &Timing, protocol: Protocol) -> Self {
+    pub(super) const fn new(timing: &Timing, test_hooks: Protocol) -> Self {
         Self {
             timeout: timing.gate,
             open: false,
             map_seen_at: None,
-            protocol,
+            test_hooks,
         }
     }
 
@@ -50,13 +50,13 @@ impl Gate {
 
     /// Opens or shuts the gate, which lets this pod's workers start writes. It is open while both the last confirmed
     /// renewal of the member Lease (`None`: not a member) and the view of the ShardMap are younger than the timeout.
-    pub(super) fn step(&mut self, now: Moment, renewed: Option<Moment>, out: &mut Out) {
-        let until = match (renewed, self.map_seen_at) {
-            (Some(renewed), Some(mapped)) => Some(renewed.min(mapped).after(self.timeout)),
+    pub(super) fn update(&mut self, now: Moment, renewed_at: Option<Moment>, out: &mut Outbox) {
+        let until = match (renewed_at, self.map_seen_at) {
+            (Some(renewed_at), Some(seen_at)) => Some(renewed_at.min(seen_at).after(self.timeout)),
             (None, _) | (_, None) => None,
         };
         let open = until.is_some_and(|until| now < until)
-            || (self.open && planted!(self.protocol, GateStaysOpen));
+            || (self.open && injected_bug!(self.test_hooks, GateStaysOpen));
         if let Some(until) = until.filter(|until| now < *until) {
             out.wake_at(until);
         }
@@ -77,7 +77,7 @@ mod tests {
         Moment(secs * 1_000_000)
     }
 
-    fn gates(out: &mut Out) -> Vec<bool> {
+    fn gates(out: &mut Outbox) -> Vec<bool> {
         std::iter::from_fn(|| out.poll())
             .filter_map(|action| match action {
                 Action::Gate { open } => Some(open),
@@ -88,22 +88,22 @@ mod tests {
 
     #[test]
     fn gate_needs_fresh_lease_and_map() {
-        let mut out = Out::new(Arc::from("f"), 1);
-        let mut gate = Gate::new(&Timing::default(), Protocol::default());
-        gate.step(secs(0), Some(secs(0)), &mut out);
+        let mut out = Outbox::new(Arc::from("f"), 1);
+        let mut gate = WriteGate::new(&Timing::default(), Protocol::default());
+        gate.update(secs(0), Some(secs(0)), &mut out);
         assert_eq!(gates(&mut out), Vec::<bool>::new());
         gate.confirm_map(secs(1));
-        gate.step(secs(1), Some(secs(0)), &mut out);
+        gate.update(secs(1), Some(secs(0)), &mut out);
         assert_eq!(gates(&mut out), [true]);
         assert_eq!(out.next_wake(), Some(secs(10)));
-        gate.step(secs(10), Some(secs(5)), &mut out);
+        gate.update(secs(10), Some(secs(5)), &mut out);
         assert_eq!(gates(&mut out), Vec::<bool>::new());
-        gate.step(secs(11), Some(secs(5)), &mut out);
+        gate.update(secs(11), Some(secs(5)), &mut out);
         assert_eq!(gates(&mut out), [false], "the map's view is 10 s old");
         gate.confirm_map(secs(12));
-        gate.step(secs(12), Some(secs(5)), &mut out);
+        gate.update(secs(12), Some(secs(5)), &mut out);
         assert_eq!(gates(&mut out), [true]);
-        gate.step(secs(12), None, &mut out);
+        gate.update(secs(12), None, &mut out);
         assert_eq!(gates(&mut out), [false]);
     }
 }

@@ -34,13 +34,13 @@ use super::{
     chance::{Backoff, Rng},
     elector::Elector,
     event::Event,
-    evidence::Detector,
+    evidence::FailureDetector,
     layout::{Assign, Balance},
     message::Body,
     names::Holder,
-    out::{Out, Purpose},
+    out::{Outbox, Purpose},
     port::{Answer, Moment, Object, Op, ResourceVersion},
-    protocol::planted,
+    protocol::injected_bug,
     records::{Grant, ShardMapSpec},
     view::{Liveness, ObjectState, View},
 };
@@ -48,26 +48,26 @@ use base::{Bucket, Epoch};
 
 /// Part of the replica that writes the ShardMap while this replica leads.
 #[derive(Clone, Debug)]
-pub(super) struct Leader {
+pub(super) struct MapWriter {
     /// Term in which this replica leads. `None`: it doesn't lead.
     term: Option<u64>,
     /// True if the ShardMap must be read before the next write, because its stored state is uncertain.
-    pub(super) must_read: bool,
-    /// Values of [`View::changes`] and `replan_triggers` at the last plan. `None`: a new plan is needed in any case.
-    planned: Option<(u64, u64)>,
+    pub(super) must_read_map: bool,
+    /// Values of [`View::change_count`] and `replan_triggers` at the last plan. `None`: a new plan is needed in any case.
+    last_plan_inputs: Option<(u64, u64)>,
     /// Counter of news that may call for a new ShardMap and isn't counted by the view, such as a passed deadline.
-    input_count: u64,
+    replan_triggers: u64,
     moves: Moves,
     recovery: Option<Recovery>,
     /// Buckets whose owner's writes a journal or a status refuses, with the epoch and replica that are stored there.
-    fences: BTreeMap<Bucket, (Epoch, Holder)>,
+    refused_writes: BTreeMap<Bucket, (Epoch, Holder)>,
     loads: BTreeMap<Bucket, u32>,
     /// Loads at the last check of the balance. Plans use this copy, so that not every measurement moves buckets.
     load_snapshot: BTreeMap<Bucket, u32>,
     /// Highest ShardMap version that was known anywhere at the last read. An older answer means that the map is lost.
-    known_at_read: u64,
+    max_version_at_read: u64,
     /// True if the API server has refused a recreated ShardMap. The stored one may be impossible to exceed.
-    must_delete: bool,
+    must_delete_map: bool,
     unreachable: BTreeSet<Holder>,
     /// Since when a rolling update of the fleet is under way.
     rollout_since: Option<Moment>,
@@ -83,27 +83,27 @@ pub(super) struct Leader {
 pub(super) struct LeaderContext<'a> {
     pub(super) view: &'a mut View,
     pub(super) elector: &'a mut Elector,
-    pub(super) detector: &'a Detector,
+    pub(super) detector: &'a FailureDetector,
     pub(super) assign: Assign,
     pub(super) rng: &'a mut Rng,
-    pub(super) out: &'a mut Out,
+    pub(super) out: &'a mut Outbox,
 }
 
-impl Leader {
+impl MapWriter {
     /// Creates the ShardMap's writer, which is idle until this replica leads.
     pub(super) fn new(view: &View) -> Self {
         Self {
             term: None,
-            must_read: false,
-            planned: None,
-            input_count: 0,
+            must_read_map: false,
+            last_plan_inputs: None,
+            replan_triggers: 0,
             moves: Moves::default(),
             recovery: None,
-            fences: BTreeMap::new(),
+            refused_writes: BTreeMap::new(),
             loads: BTreeMap::new(),
             load_snapshot: BTreeMap::new(),
-            known_at_read: 0,
-            must_delete: false,
+            max_version_at_read: 0,
+            must_delete_map: false,
             unreachable: BTreeSet::new(),
             rollout_since: None,
             rebalance_at: Moment(0),
@@ -123,20 +123,20 @@ impl Leader {
         version: u64,
     ) {
         for (bucket, _) in buckets {
-            self.input_count += u64::from(self.moves.record_ack(now, *bucket, from, version));
+            self.replan_triggers += u64::from(self.moves.record_ack(now, *bucket, from, version));
         }
     }
 
     /// Records that a journal or a status refuses the writes of a bucket's owner, because `writer` has written there
     /// with `epoch` (a fencing token). A new report triggers a new plan, which gives the bucket a higher epoch.
-    pub(super) fn on_fenced(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
+    pub(super) fn on_fenced(&mut self, bucket: Bucket, epoch: Epoch, writer: &Holder) {
         let known = self
-            .fences
+            .refused_writes
             .get(&bucket)
             .is_some_and(|(known, _)| *known >= epoch);
         if !known {
-            self.fences.insert(bucket, (epoch, holder.clone()));
-            self.input_count += 1;
+            self.refused_writes.insert(bucket, (epoch, writer.clone()));
+            self.replan_triggers += 1;
         }
     }
 
@@ -147,14 +147,14 @@ impl Leader {
 
     /// Records an answer to the leader's query about a lost ShardMap: the highest version that a replica, journal or
     /// status knows of. Only replicas send the `query_id` and perhaps a copy of the `map`.
-    pub(super) fn on_recalled(
+    pub(super) fn on_recovery_answer(
         &mut self,
         query_id: Option<u64>,
         highest: u64,
         map: Option<&Arc<ShardMapSpec>>,
     ) {
         if let Some(recovery) = &mut self.recovery {
-            recovery.on_recalled(query_id, highest, map);
+            recovery.on_answer(query_id, highest, map);
         }
     }
 
@@ -178,17 +178,17 @@ impl Leader {
         };
         if self.term != Some(term) {
             // A new leader begins with what is stored, not with what a watch last showed.
-            self.must_read |= self.term.is_none();
+            self.must_read_map |= self.term.is_none();
             self.term = Some(term);
-            self.planned = None;
+            self.last_plan_inputs = None;
         }
         let unreachable = context.detector.all_unreachable();
         if unreachable != self.unreachable || self.moves.is_overdue(now) || self.rebalance_at <= now
         {
             self.unreachable = unreachable;
-            self.input_count += 1;
+            self.replan_triggers += 1;
         }
-        if context.out.in_flight(&Object::Map) || context.elector.is_bumping() {
+        if context.out.in_flight(&Object::Map) || context.elector.is_raising_term() {
             return;
         }
         if let Some(sent) = self.write_sent_at.take() {
@@ -198,9 +198,9 @@ impl Leader {
             context.out.wake_at(until);
             return;
         }
-        if self.must_read || matches!(context.view.stored_map, ObjectState::Unread) {
-            self.must_read = false;
-            self.known_at_read = context.view.max_known_version();
+        if self.must_read_map || matches!(context.view.stored_map, ObjectState::Unread) {
+            self.must_read_map = false;
+            self.max_version_at_read = context.view.max_known_version();
             context
                 .out
                 .request(now, Object::Map, Purpose::Read, Op::Read);
@@ -211,7 +211,7 @@ impl Leader {
             // Owners may have reported that they stopped a moving bucket before the write of this map was confirmed.
             let timing = &context.view.timing;
             self.moves.track(now, map, timing);
-            self.input_count += self.moves.read_acks(now, map, context.view.peers());
+            self.replan_triggers += self.moves.read_acks(now, map, context.view.peers());
             // Waits about as long as a write takes for more owners to stop, so that one write completes several moves.
             let wait = self.write_time.clamp(timing.gather, timing.gather_most);
             let batch_end = self.moves.batch_deadline(now, wait);
@@ -233,10 +233,10 @@ impl Leader {
     fn stand_down(&mut self) {
         self.moves = Moves::default();
         self.recovery = None;
-        self.fences.clear();
-        self.planned = None;
+        self.refused_writes.clear();
+        self.last_plan_inputs = None;
         self.write_sent_at = None;
-        self.must_read = false;
+        self.must_read_map = false;
     }
 
     /// Plans and writes the next version of the ShardMap if any input has changed, or recreates a lost ShardMap.
@@ -251,9 +251,9 @@ impl Leader {
             } => Some((Arc::clone(resource_version), Arc::clone(uid))),
         };
         let Some(map) = current_map(context.view).cloned() else {
-            if self.known_at_read < context.view.max_known_version() {
+            if self.max_version_at_read < context.view.max_known_version() {
                 // A newer version has become known since the read, so the map may not be lost: read it again.
-                self.must_read = true;
+                self.must_read_map = true;
                 context.out.wake_at(now);
             } else {
                 self.recreate_map(now, term, stored, context);
@@ -264,27 +264,27 @@ impl Leader {
         let me = context.view.identity.clone();
         // If another leader has written under this term or a later one, this leader needs a higher term first.
         let is_foreign = map.term > term || (map.term == term && Some(&map.leader) != me.as_ref());
-        if is_foreign && !planted!(context.view.protocol, TermFromLeaseAlone) {
-            context.elector.bump_term();
+        if is_foreign && !injected_bug!(context.view.test_hooks, TermFromLeaseAlone) {
+            context.elector.raise_term();
             return;
         }
-        let inputs = (context.view.changes, self.input_count);
-        if self.planned == Some(inputs) {
+        let inputs = (context.view.change_count, self.replan_triggers);
+        if self.last_plan_inputs == Some(inputs) {
             return;
         }
-        self.planned = Some(inputs);
+        self.last_plan_inputs = Some(inputs);
         if self.rebalance_at <= now {
             self.rebalance_at = now.after(context.view.timing.rebalance);
             self.load_snapshot.clone_from(&self.loads);
         }
-        if let Some(next) = self.plan(now, term, &map, context) {
+        if let Some(next) = self.plan_next_map(now, term, &map, context) {
             self.write_sent_at = Some(now);
             write_map(now, next, stored.map(|(version, _)| version), context.out);
         }
     }
 
     /// Computes the next ShardMap after `map`, and emits the plan's events for the logs. `None`: nothing changes.
-    fn plan(
+    fn plan_next_map(
         &mut self,
         now: Moment,
         term: u64,
@@ -292,7 +292,7 @@ impl Leader {
         context: &mut LeaderContext<'_>,
     ) -> Option<Arc<ShardMapSpec>> {
         let view = &*context.view;
-        let balance = self.balance(now, map, view);
+        let balance = self.balance_policy(now, map, view);
         let plan = Plan {
             now,
             term,
@@ -300,7 +300,7 @@ impl Leader {
             detector: context.detector,
             assign: context.assign,
             moves: &self.moves,
-            fences: &self.fences,
+            refused_writes: &self.refused_writes,
             loads: &self.load_snapshot,
             balance,
         };
@@ -314,8 +314,8 @@ impl Leader {
     /// Returns whether rebalancing is allowed (`Free`) or paused (`Held`), and notes when a rolling update begins. An
     /// update pauses it, since a bucket (shard) that moves to an old pod must move again. The pause ends after
     /// `timing.rolling`, in case the update is stuck.
-    fn balance(&mut self, now: Moment, map: &ShardMapSpec, view: &View) -> Balance {
-        if !rolling(&view.assign_input(map)) {
+    fn balance_policy(&mut self, now: Moment, map: &ShardMapSpec, view: &View) -> Balance {
+        if !rolling(&view.assignment_input(map)) {
             self.rollout_since = None;
             return Balance::Free;
         }
@@ -339,7 +339,7 @@ impl Leader {
         stored: Option<(ResourceVersion, Arc<str>)>,
         context: &mut LeaderContext<'_>,
     ) {
-        if std::mem::take(&mut self.must_delete) {
+        if std::mem::take(&mut self.must_delete_map) {
             // The API server refused the replacement, perhaps because the stored version or term can't be exceeded. The
             // CRD checks that only on updates, so the object is deleted and then created anew.
             delete_map(now, stored, context.out);
@@ -350,7 +350,7 @@ impl Leader {
             self.recovery = Some(Recovery::begin(now, view, context.rng, context.out));
             // The lost map may have the present term (number of the leadership), and the new one needs a higher one.
             if view.max_map_term() > 0 {
-                context.elector.bump_term();
+                context.elector.raise_term();
             }
         }
         let Some(recovery) = &self.recovery else {
@@ -360,17 +360,17 @@ impl Leader {
             context.out.wake_at(due);
             return;
         }
-        context.view.recalled_term = context.view.recalled_term.max(recovery.term());
+        context.view.recovered_term = context.view.recovered_term.max(recovery.term());
         if context.view.max_map_term() >= term {
-            context.elector.bump_term();
+            context.elector.raise_term();
             return;
         }
         let Some(draft) = recovery.draft_map(context.view, context.rng) else {
             return;
         };
-        let planned = self.plan(now, term, &Arc::new(draft), context);
+        let planned = self.plan_next_map(now, term, &Arc::new(draft), context);
         if let Some(next) = planned {
-            self.planned = None;
+            self.last_plan_inputs = None;
             write_map(now, next, stored.map(|(version, _)| version), context.out);
         }
     }
@@ -388,34 +388,34 @@ impl Leader {
             (Answer::Done(_), Purpose::WriteMap(next)) => self.on_written(next, &mut context),
             (Answer::Done(_) | Answer::Absent, _) => self.backoff.reset(),
             (Answer::Conflict | Answer::Exists, _) => {
-                self.must_read = true;
+                self.must_read_map = true;
                 // The plan wasn't written, so it is made again even if the stored map is unchanged.
-                self.planned = None;
+                self.last_plan_inputs = None;
             }
             (Answer::Refused(why), _) => {
                 context.out.emit(Event::WriteRefused(Arc::clone(why)));
                 // The term may be too low, so it is raised. If a recreated map was refused, the stored one is deleted.
-                self.must_delete = self.recovery.is_some();
-                self.must_read = true;
-                self.planned = None;
+                self.must_delete_map = self.recovery.is_some();
+                self.must_read_map = true;
+                self.last_plan_inputs = None;
                 self.backoff.on_failure(now, context.rng);
-                context.elector.bump_term();
+                context.elector.raise_term();
             }
             (Answer::Unknown, Purpose::WriteMap(next)) => {
-                if planted!(context.view.protocol, UnknownIsDone) {
-                    context.view.follow(now, Arc::clone(next));
+                if injected_bug!(context.view.test_hooks, UnknownIsDone) {
+                    context.view.adopt_map(now, Arc::clone(next));
                     self.on_written(next, &mut context);
                 }
-                self.on_unknown(now, context.rng);
+                self.on_unknown_outcome(now, context.rng);
             }
-            (Answer::Unknown, _) => self.on_unknown(now, context.rng),
+            (Answer::Unknown, _) => self.on_unknown_outcome(now, context.rng),
         }
     }
 
     /// Handles a request about the ShardMap whose outcome is unknown: after a backoff, the map is read and replanned.
-    fn on_unknown(&mut self, now: Moment, rng: &mut Rng) {
-        self.must_read = true;
-        self.planned = None;
+    fn on_unknown_outcome(&mut self, now: Moment, rng: &mut Rng) {
+        self.must_read_map = true;
+        self.last_plan_inputs = None;
         self.backoff.on_failure(now, rng);
     }
 
@@ -424,10 +424,10 @@ impl Leader {
     fn on_written(&mut self, map: &Arc<ShardMapSpec>, context: &mut LeaderContext<'_>) {
         self.backoff.reset();
         self.recovery = None;
-        self.fences.retain(|bucket, (epoch, holder)| {
+        self.refused_writes.retain(|bucket, (epoch, writer)| {
             map.grants
                 .get(bucket)
-                .is_none_or(|grant| fences_out(*epoch, holder, grant))
+                .is_none_or(|grant| fences_out_owner(*epoch, writer, grant))
         });
         let issued = map
             .grants
@@ -447,7 +447,7 @@ impl Leader {
 }
 
 /// Returns whether a store refuses the owner in `grant`, after a write of `holder` with `epoch` (a fencing token).
-pub(super) fn fences_out(epoch: Epoch, holder: &Holder, grant: &Grant) -> bool {
+pub(super) fn fences_out_owner(epoch: Epoch, holder: &Holder, grant: &Grant) -> bool {
     epoch > grant.epoch || (epoch == grant.epoch && *holder != grant.owner)
 }
 

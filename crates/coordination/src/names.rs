@@ -93,7 +93,7 @@ impl From<&Holder> for base::Holder {
 pub fn newer(one: &str, other: &str) -> Ordering {
     let (mut one, mut other) = (one.as_bytes(), other.as_bytes());
     loop {
-        let ((a, rest), (b, others_rest)) = (split_part(one), split_part(other));
+        let ((a, rest), (b, others_rest)) = (split_token(one), split_token(other));
         let by_value = match (a.first(), b.first()) {
             (Some(x), Some(y)) if x.is_ascii_digit() && y.is_ascii_digit() => {
                 a.len().cmp(&b.len()).then_with(|| a.cmp(b))
@@ -109,7 +109,7 @@ pub fn newer(one: &str, other: &str) -> Ordering {
 }
 
 /// Splits a build version into its first token and the rest. A token is a number without leading zeros, or one byte.
-fn split_part(text: &[u8]) -> (&[u8], &[u8]) {
+fn split_token(text: &[u8]) -> (&[u8], &[u8]) {
     let digits = text.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let (run, rest) = text.split_at_checked(digits.max(1)).unwrap_or((text, &[]));
     let zeros = run.iter().take_while(|byte| **byte == b'0').count();

@@ -38,7 +38,7 @@ pub(super) enum Purpose {
     /// The request asks another replica, which may be dead, whether it lives.
     Challenge(Holder),
     /// The request writes into another replica's member Lease that it is dead, for this reason.
-    Mark(Holder, Evidence),
+    DeclareDead(Holder, Evidence),
     /// The request deletes the member Lease of a replica that has been dead for long.
     DeleteLease,
 }
@@ -48,7 +48,7 @@ pub(super) enum Purpose {
 pub(super) struct Pending {
     pub(super) object: Object,
     pub(super) purpose: Purpose,
-    pub(super) sent: Moment,
+    pub(super) sent_at: Moment,
 }
 
 /// Collects the actions that the parts of this replica request, until the caller carries them out.
@@ -56,33 +56,33 @@ pub(super) struct Pending {
 /// At most one request per object is under way: so the answers about an object come in the order in
 /// which they were true, and each is at least as new as what was known when it was asked.
 #[derive(Clone, Debug)]
-pub(super) struct Out {
-    fleet: Arc<str>,
-    protocol: u32,
-    seen_version: u64,
+pub(super) struct Outbox {
+    fleet_name: Arc<str>,
+    protocol_version: u32,
+    seen_map_version: u64,
     actions: VecDeque<Action>,
     next_wake: Option<Moment>,
-    last_id: u64,
+    last_request_id: u64,
     pending: BTreeMap<RequestId, Pending>,
 }
 
-impl Out {
+impl Outbox {
     /// Creates the empty queue of a replica's actions: API requests, messages to peers, and commands to its workers.
-    pub(super) fn new(fleet: Arc<str>, protocol: u32) -> Self {
+    pub(super) fn new(fleet_name: Arc<str>, protocol_version: u32) -> Self {
         Self {
-            fleet,
-            protocol,
-            seen_version: 0,
+            fleet_name,
+            protocol_version,
+            seen_map_version: 0,
             actions: VecDeque::new(),
             next_wake: None,
-            last_id: 0,
+            last_request_id: 0,
             pending: BTreeMap::new(),
         }
     }
 
     /// Sets the highest ShardMap version seen so far. Each message carries it, so that peers learn of newer versions.
     pub(super) const fn set_seen_version(&mut self, version: u64) {
-        self.seen_version = version;
+        self.seen_map_version = version;
     }
 
     /// Clears the wake-up time. The caller then runs all parts of the replica, and each sets its timer anew.
@@ -110,9 +110,9 @@ impl Out {
     /// Queues a message to another replica.
     pub(super) fn send(&mut self, to: &Holder, body: Body) {
         let message = Message {
-            fleet: Arc::clone(&self.fleet),
-            protocol: self.protocol,
-            version: self.seen_version,
+            fleet: Arc::clone(&self.fleet_name),
+            protocol: self.protocol_version,
+            version: self.seen_map_version,
             body,
         };
         self.push(Action::Send {
@@ -131,12 +131,12 @@ impl Out {
     /// Queues an API request about a Lease or the ShardMap. `purpose` is kept to route and interpret the answer. The
     /// caller has checked that no request about this object is in flight.
     pub(super) fn request(&mut self, now: Moment, object: Object, purpose: Purpose, op: Op) {
-        self.last_id += 1;
-        let id = RequestId(self.last_id);
+        self.last_request_id += 1;
+        let id = RequestId(self.last_request_id);
         let pending = Pending {
             object: object.clone(),
             purpose,
-            sent: now,
+            sent_at: now,
         };
         self.pending.insert(id, pending);
         self.push(Action::Request { id, object, op });

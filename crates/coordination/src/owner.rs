@@ -27,9 +27,9 @@ use super::{
     layout::Assign,
     message::Body,
     names::Holder,
-    out::Out,
+    out::Outbox,
     port::{Action, Moment},
-    protocol::{Protocol, planted},
+    protocol::{Protocol, injected_bug},
     records::ShardMapSpec,
     replica::inspect::Progress,
     view::View,
@@ -45,34 +45,34 @@ enum Stage {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Work {
+struct BucketWork {
     epoch: Epoch,
     stage: Stage,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Owner {
-    work: BTreeMap<Bucket, Work>,
+pub(super) struct BucketOwner {
+    held: BTreeMap<Bucket, BucketWork>,
     /// ShardMap that this pod last reconciled its work with, and its identity then. `None`: it must reconcile again.
-    applied: Option<(Arc<ShardMapSpec>, Holder)>,
-    standby: Vec<Bucket>,
+    applied_map: Option<(Arc<ShardMapSpec>, Holder)>,
+    standby_buckets: Vec<Bucket>,
     /// When this pod reports again that it has stopped work on buckets that are to move.
     resend_at: Option<Moment>,
     /// Since when stopped buckets wait for other pods, without any being taken. `None`: no bucket waits.
     stopped_since: Option<Moment>,
     /// True if this pod must stop work on all buckets, even on those that no other pod can take.
     stopping_all: bool,
-    protocol: Protocol,
+    test_hooks: Protocol,
 }
 
-impl Owner {
+impl BucketOwner {
     /// Creates the part of a replica that starts and stops work on buckets (shards). It holds none yet.
-    pub(super) const fn new(protocol: Protocol) -> Self {
+    pub(super) const fn new(test_hooks: Protocol) -> Self {
         Self {
-            protocol,
-            work: BTreeMap::new(),
-            applied: None,
-            standby: Vec::new(),
+            test_hooks,
+            held: BTreeMap::new(),
+            applied_map: None,
+            standby_buckets: Vec::new(),
             resend_at: None,
             stopped_since: None,
             stopping_all: false,
@@ -82,7 +82,7 @@ impl Owner {
     /// Returns the buckets (shards) that this pod still holds, each with its epoch (fencing token) and the progress of
     /// the work. A stopped bucket is listed until another pod has taken it.
     pub(super) fn buckets(&self) -> impl Iterator<Item = (Bucket, Epoch, Progress)> {
-        self.work.iter().map(|(bucket, work)| {
+        self.held.iter().map(|(bucket, work)| {
             let progress = match work.stage {
                 Stage::Working => Progress::Working,
                 Stage::Stopping => Progress::Stopping,
@@ -94,18 +94,18 @@ impl Owner {
 
     /// Returns how many buckets this pod still holds.
     pub(super) fn held_count(&self) -> usize {
-        self.work.len()
+        self.held.len()
     }
 
     /// Returns whether this pod's workers have stopped work on all of its buckets.
     pub(super) fn is_idle(&self) -> bool {
-        self.work.values().all(|work| work.stage == Stage::Stopped)
+        self.held.values().all(|work| work.stage == Stage::Stopped)
     }
 
-    /// Stops this pod's work on all buckets. Only [`Owner::resume`] lets it start again.
-    pub(super) fn stop_all(&mut self, out: &mut Out) {
+    /// Stops this pod's work on all buckets. Only [`BucketOwner::resume`] lets it start again.
+    pub(super) fn stop_all(&mut self, out: &mut Outbox) {
         self.stopping_all = true;
-        for (bucket, work) in &mut self.work {
+        for (bucket, work) in &mut self.held {
             if work.stage == Stage::Working {
                 work.stage = Stage::Stopping;
                 out.push(Action::Release {
@@ -119,18 +119,18 @@ impl Owner {
     /// Resumes work on the buckets that the ShardMap gives to this pod, because its drain was cancelled.
     pub(super) fn resume(&mut self) {
         self.stopping_all = false;
-        self.applied = None;
+        self.applied_map = None;
     }
 
     /// Abandons all buckets (shards) at once, without a handover, and clears the list of standby buckets.
-    pub(super) fn drop_all(&mut self, out: &mut Out) {
-        for bucket in std::mem::take(&mut self.work).into_keys() {
+    pub(super) fn drop_all_buckets(&mut self, out: &mut Outbox) {
+        for bucket in std::mem::take(&mut self.held).into_keys() {
             out.push(Action::Drop { bucket });
         }
-        if !std::mem::take(&mut self.standby).is_empty() {
+        if !std::mem::take(&mut self.standby_buckets).is_empty() {
             out.push(Action::Standby(Vec::new()));
         }
-        self.applied = None;
+        self.applied_map = None;
         self.resend_at = None;
     }
 
@@ -141,20 +141,20 @@ impl Owner {
         now: Moment,
         (bucket, epoch): (Bucket, Epoch),
         view: &View,
-        out: &mut Out,
+        out: &mut Outbox,
     ) {
         let Some(work) = self
-            .work
+            .held
             .get_mut(&bucket)
             .filter(|work| work.stage == Stage::Stopping && work.epoch == epoch)
         else {
             return;
         };
         work.stage = Stage::Stopped;
-        if let Some((map, me)) = self.applied.clone() {
+        if let Some((map, me)) = self.applied_map.clone() {
             // The bucket is reconciled again, since the map may have changed while the workers were stopping.
             let is_moving = map.moves.contains_key(&bucket);
-            if !(is_moving && planted!(self.protocol, ResumesWhileMoving)) {
+            if !(is_moving && injected_bug!(self.test_hooks, ResumesWhileMoving)) {
                 self.reconcile_bucket(&map, &me, bucket, out);
             }
             self.acknowledge(&[bucket], view, out);
@@ -168,31 +168,33 @@ impl Owner {
     pub(super) fn on_peer_released(
         &mut self,
         bucket: Bucket,
-        version: u64,
+        map_version: u64,
         view: &View,
-        out: &mut Out,
+        out: &mut Outbox,
     ) {
-        if !planted!(view.protocol, StartOnAcknowledgement) || self.work.contains_key(&bucket) {
+        if !injected_bug!(view.test_hooks, StartOnAcknowledgement)
+            || self.held.contains_key(&bucket)
+        {
             return;
         }
-        let epoch = Epoch(version);
+        let epoch = Epoch(map_version);
         let stage = Stage::Working;
-        self.work.insert(bucket, Work { epoch, stage });
+        self.held.insert(bucket, BucketWork { epoch, stage });
         out.push(Action::Own { bucket, epoch });
     }
 
     /// Starts and stops work on buckets if the ShardMap has changed. Also tells the leader and the next owners at
     /// intervals on which buckets this pod has stopped work, because a single message may be lost.
-    pub(super) fn step(&mut self, now: Moment, view: &View, assign: Assign, out: &mut Out) {
+    pub(super) fn step(&mut self, now: Moment, view: &View, assign: Assign, out: &mut Outbox) {
         let (Some(map), Some(me)) = (&view.map, &view.identity) else {
             return;
         };
         let is_applied = self
-            .applied
+            .applied_map
             .as_ref()
             .is_some_and(|(last, holder)| Arc::ptr_eq(last, map) && holder == me);
         if !is_applied {
-            self.applied = Some((Arc::clone(map), me.clone()));
+            self.applied_map = Some((Arc::clone(map), me.clone()));
             self.reconcile(map, me, view, out);
             self.update_standby(view, map, me, assign, out);
             self.resend_at = None;
@@ -201,13 +203,13 @@ impl Owner {
     }
 
     /// Reconciles each bucket (shard) that this pod holds or newly gets. Entries edited by hand start no new work.
-    fn reconcile(&mut self, map: &ShardMapSpec, me: &Holder, view: &View, out: &mut Out) {
+    fn reconcile(&mut self, map: &ShardMapSpec, me: &Holder, view: &View, out: &mut Outbox) {
         let mine = map
             .grants
             .iter()
-            .filter(|(bucket, grant)| grant.owner == *me && !view.edited.contains_key(bucket))
+            .filter(|(bucket, grant)| grant.owner == *me && !view.before_edit.contains_key(bucket))
             .map(|(bucket, _)| *bucket);
-        let buckets: BTreeSet<Bucket> = mine.chain(self.work.keys().copied()).collect();
+        let buckets: BTreeSet<Bucket> = mine.chain(self.held.keys().copied()).collect();
         for bucket in buckets {
             self.reconcile_bucket(map, me, bucket, out);
         }
@@ -215,9 +217,15 @@ impl Owner {
 
     /// Reconciles this pod's work on one bucket (shard) with the ShardMap: starts it (`Own`), stops it gracefully for a
     /// handover (`Release`), or abandons it at once because it has another owner (`Drop`).
-    fn reconcile_bucket(&mut self, map: &ShardMapSpec, me: &Holder, bucket: Bucket, out: &mut Out) {
+    fn reconcile_bucket(
+        &mut self,
+        map: &ShardMapSpec,
+        me: &Holder,
+        bucket: Bucket,
+        out: &mut Outbox,
+    ) {
         let Some(grant) = map.grants.get(&bucket).filter(|grant| grant.owner == *me) else {
-            if self.work.remove(&bucket).is_some() {
+            if self.held.remove(&bucket).is_some() {
                 self.stopped_since = None;
                 out.push(Action::Drop { bucket });
             }
@@ -226,9 +234,9 @@ impl Owner {
         let must_stop =
             self.stopping_all || map.moves.get(&bucket).is_some_and(|mv| mv.from == *me);
         let epoch = grant.epoch;
-        let next = match (self.work.get(&bucket), must_stop) {
+        let next = match (self.held.get(&bucket), must_stop) {
             // A bucket that was never started has nothing in flight.
-            (None, true) => Work {
+            (None, true) => BucketWork {
                 epoch,
                 stage: Stage::Stopped,
             },
@@ -237,7 +245,7 @@ impl Owner {
                     bucket,
                     epoch: work.epoch,
                 });
-                Work {
+                BucketWork {
                     epoch: work.epoch,
                     stage: Stage::Stopping,
                 }
@@ -246,7 +254,7 @@ impl Owner {
             (Some(work), _) if work.stage == Stage::Stopping => *work,
             // A stopped bucket stays stopped.
             (Some(work), true)
-                if self.stopping_all || !planted!(self.protocol, ResumesWhileMoving) =>
+                if self.stopping_all || !injected_bug!(self.test_hooks, ResumesWhileMoving) =>
             {
                 *work
             }
@@ -255,24 +263,24 @@ impl Owner {
             // Work starts, resumes, or goes on under a higher epoch.
             (Some(_), true) | (Some(_) | None, false) => {
                 out.push(Action::Own { bucket, epoch });
-                Work {
+                BucketWork {
                     epoch,
                     stage: Stage::Working,
                 }
             }
         };
-        self.work.insert(bucket, next);
+        self.held.insert(bucket, next);
     }
 
     /// Tells the next owners and the leader that this pod has stopped work on `buckets`.
-    fn acknowledge(&self, buckets: &[Bucket], view: &View, out: &mut Out) {
+    fn acknowledge(&self, buckets: &[Bucket], view: &View, out: &mut Outbox) {
         let (Some(map), Some(me)) = (&view.map, &view.identity) else {
             return;
         };
         let mut by_recipient: BTreeMap<&Holder, Vec<(Bucket, Epoch)>> = BTreeMap::new();
         for bucket in buckets {
             let stopped = self
-                .work
+                .held
                 .get(bucket)
                 .filter(|work| work.stage == Stage::Stopped);
             let listed = map.moves.get(bucket).filter(|mv| mv.from == *me);
@@ -295,7 +303,7 @@ impl Owner {
 
     /// Returns the buckets (shards) on which this pod has stopped work, each with its epoch (fencing token).
     pub(super) fn stopped(&self) -> impl Iterator<Item = (Bucket, Epoch)> {
-        self.work
+        self.held
             .iter()
             .filter(|(_, work)| work.stage == Stage::Stopped)
             .map(|(bucket, work)| (*bucket, work.epoch))
@@ -305,7 +313,7 @@ impl Owner {
     /// It is given once this pod has stopped all buckets (shards) that it must give away, if the leader can't be
     /// reached or hasn't reacted to messages within one resend interval (`timing.repeat`).
     pub(super) fn ack_version(&self, now: Moment, view: &View) -> u64 {
-        let (Some((map, me)), Some(since)) = (&self.applied, self.stopped_since) else {
+        let (Some((map, me)), Some(since)) = (&self.applied_map, self.stopped_since) else {
             return 0;
         };
         let reached = view
@@ -315,7 +323,7 @@ impl Owner {
             return 0;
         }
         let stopped = |bucket| {
-            let work = self.work.get(bucket);
+            let work = self.held.get(bucket);
             work.is_some_and(|work| work.stage == Stage::Stopped)
         };
         let mut mine = map.moves.iter().filter(|(_, mv)| mv.from == *me).peekable();
@@ -325,8 +333,8 @@ impl Owner {
 
     /// Acknowledges again to the leader and the next owners that this pod has stopped work on moving buckets (shards).
     /// Messages may be lost, so this repeats every `timing.repeat`.
-    fn resend_acks(&mut self, now: Moment, view: &View, out: &mut Out) {
-        let stopped = self.work.values().any(|work| work.stage == Stage::Stopped);
+    fn resend_acks(&mut self, now: Moment, view: &View, out: &mut Outbox) {
+        let stopped = self.held.values().any(|work| work.stage == Stage::Stopped);
         if !stopped {
             self.resend_at = None;
             self.stopped_since = None;
@@ -351,22 +359,22 @@ impl Owner {
         map: &ShardMapSpec,
         me: &Holder,
         assign: Assign,
-        out: &mut Out,
+        out: &mut Outbox,
     ) {
-        let layout = assign(&view.assign_input(map));
+        let layout = assign(&view.assignment_input(map));
         let standby: Vec<Bucket> = layout
             .iter()
-            .filter(|(bucket, place)| {
+            .filter(|(bucket, plan)| {
                 let owned = map
                     .grants
                     .get(bucket)
                     .is_some_and(|grant| grant.owner == *me);
-                !owned && (place.standby.as_ref() == Some(me) || place.owner == *me)
+                !owned && (plan.standby.as_ref() == Some(me) || plan.owner == *me)
             })
             .map(|(bucket, _)| *bucket)
             .collect();
-        if standby != self.standby {
-            self.standby.clone_from(&standby);
+        if standby != self.standby_buckets {
+            self.standby_buckets.clone_from(&standby);
             out.push(Action::Standby(standby));
         }
     }

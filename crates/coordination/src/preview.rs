@@ -130,36 +130,32 @@ pub fn diff(
 ///
 /// # Errors
 /// The pod or zone in `change` doesn't exist in the fleet.
-pub fn preview(wanted: &Wanted, change: &FleetChange) -> Result<Diff, NoSuch> {
-    let mut changed = wanted.clone();
+pub fn preview(input: &Wanted, change: &FleetChange) -> Result<Diff, NoSuch> {
+    let mut changed = input.clone();
     match change {
         FleetChange::Without(pod) => {
             remove_pods(&mut changed, |holder, _| holder.pod == *pod).ok_or_else(|| {
                 NoSuch::Pod {
                     name: pod.to_string(),
-                    known: wanted
-                        .candidates
-                        .keys()
-                        .map(|h| h.pod.to_string())
-                        .collect(),
+                    known: input.candidates.keys().map(|h| h.pod.to_string()).collect(),
                 }
             })?;
         }
         FleetChange::ZoneDown(zone) => {
             remove_pods(&mut changed, |_, candidate| candidate.zone == *zone).ok_or_else(|| {
-                let zones: BTreeSet<&str> = wanted.candidates.values().map(|c| &*c.zone).collect();
+                let zones: BTreeSet<&str> = input.candidates.values().map(|c| &*c.zone).collect();
                 NoSuch::Zone {
                     name: zone.to_string(),
                     known: zones.into_iter().map(str::to_owned).collect(),
                 }
             })?;
         }
-        FleetChange::Add(more) => (0..*more).for_each(|_| add_pod(&mut changed)),
+        FleetChange::Add(count) => (0..*count).for_each(|_| add_pod(&mut changed)),
     }
     Ok(diff(
-        &wanted.current,
+        &input.current,
         &owners(&assign(&changed)),
-        &wanted.loads,
+        &input.loads,
     ))
 }
 
@@ -172,17 +168,17 @@ pub fn owners(layout: &Layout) -> BTreeMap<Bucket, Holder> {
 }
 
 /// Removes the matching pods from those that may own buckets, and notes their zones. `None`: no pod matched.
-fn remove_pods(wanted: &mut Wanted, gone: impl Fn(&Holder, &Candidate) -> bool) -> Option<()> {
-    let (gone, left) = std::mem::take(&mut wanted.candidates)
+fn remove_pods(input: &mut Wanted, matches: impl Fn(&Holder, &Candidate) -> bool) -> Option<()> {
+    let (removed, remaining) = std::mem::take(&mut input.candidates)
         .into_iter()
-        .partition(|(holder, candidate)| gone(holder, candidate));
-    wanted.candidates = left;
-    let gone: BTreeMap<Holder, Candidate> = gone;
-    let found = !gone.is_empty();
-    let zones = gone
+        .partition(|(holder, candidate)| matches(holder, candidate));
+    input.candidates = remaining;
+    let removed: BTreeMap<Holder, Candidate> = removed;
+    let found = !removed.is_empty();
+    let zones = removed
         .into_iter()
         .map(|(holder, candidate)| (holder, candidate.zone));
-    wanted.zones.extend(zones);
+    input.zones.extend(zones);
     found.then_some(())
 }
 
@@ -191,8 +187,8 @@ const USUAL_WEIGHT: u32 = 100;
 
 /// Adds a made-up pod to those that may own buckets (shards), to preview a scale-up. It gets the next free ordinal, the
 /// newest build (`newer` compares versions), and the zone with the fewest pods.
-fn add_pod(wanted: &mut Wanted) {
-    let pods: BTreeSet<&str> = wanted
+fn add_pod(input: &mut Wanted) {
+    let pods: BTreeSet<&str> = input
         .candidates
         .keys()
         .map(|holder| &*holder.pod.0)
@@ -209,11 +205,11 @@ fn add_pod(wanted: &mut Wanted) {
         .find(|name| !pods.contains(name.as_str()))
         .unwrap_or(stem);
     let mut zones: BTreeMap<&Arc<str>, usize> = BTreeMap::new();
-    for candidate in wanted.candidates.values() {
+    for candidate in input.candidates.values() {
         *zones.entry(&candidate.zone).or_default() += 1;
     }
     let emptiest = zones.into_iter().min_by_key(|(_, pods)| *pods);
-    let builds = wanted.candidates.values().map(|candidate| &candidate.build);
+    let builds = input.candidates.values().map(|candidate| &candidate.build);
     let newest = builds.max_by(|a, b| super::names::newer(a, b));
     let unknown = || Arc::from("");
     let candidate = Candidate {
@@ -226,7 +222,7 @@ fn add_pod(wanted: &mut Wanted) {
         pod: PodName(Arc::from(name)),
         incarnation: 1,
     };
-    wanted.candidates.insert(holder, candidate);
+    input.candidates.insert(holder, candidate);
 }
 
 #[cfg(test)]

@@ -84,26 +84,26 @@ impl Mutation {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Protocol {
     #[cfg(any(test, feature = "testing"))]
-    broken: Option<Mutation>,
+    mutation: Option<Mutation>,
 }
 
 #[cfg(any(test, feature = "testing"))]
 impl Protocol {
     /// Injects one bug into the coordination protocol, for a mutation test.
     #[must_use]
-    pub const fn with(broken: Mutation) -> Self {
+    pub const fn with(mutation: Mutation) -> Self {
         Self {
-            broken: Some(broken),
+            mutation: Some(mutation),
         }
     }
 
     pub(super) fn has(self, mutation: Mutation) -> bool {
-        self.broken == Some(mutation)
+        self.mutation == Some(mutation)
     }
 }
 
 /// Returns whether a test has injected this bug: `injected_bug!(test_hooks, Name)`. In production it is `false`.
-macro_rules! planted {
+macro_rules! injected_bug {
     ($protocol:expr, $name:ident) => {{
         #[cfg(any(test, feature = "testing"))]
         let planted = $protocol.has($crate::protocol::Mutation::$name);
@@ -115,4 +115,4 @@ macro_rules! planted {
         planted
     }};
 }
-pub(super) use planted;
+pub(super) use injected_bug;

@@ -7,10 +7,10 @@
 use std::collections::BTreeMap;
 
 use super::{
-    leader::{Leader, fences_out},
+    leader::{MapWriter, fences_out_owner},
     message::Body,
     names::{Holder, REACHABLE},
-    out::Out,
+    out::Outbox,
     port::Moment,
     view::View,
 };
@@ -18,22 +18,22 @@ use base::{Bucket, Epoch};
 
 /// Buckets whose writes by this pod a journal or a status refuses, with the epoch and replica that are stored there.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Refusals {
+pub(super) struct RefusedWrites {
     by_bucket: BTreeMap<Bucket, (Epoch, Holder)>,
     /// When to tell the leader again that this pod's writes were refused.
     resend_at: Option<Moment>,
 }
 
-impl Refusals {
+impl RefusedWrites {
     /// Records that this pod's write for a bucket (shard) was fenced out: `writer` has written to the same journal or
     /// Ingestor status with `epoch` (a fencing token). Clearing `resend_at` makes the report to the leader due at once.
-    pub(super) fn add(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
+    pub(super) fn add(&mut self, bucket: Bucket, epoch: Epoch, writer: &Holder) {
         let is_new = self
             .by_bucket
             .get(&bucket)
             .is_none_or(|(known, _)| *known < epoch);
         if is_new {
-            self.by_bucket.insert(bucket, (epoch, holder.clone()));
+            self.by_bucket.insert(bucket, (epoch, writer.clone()));
             self.resend_at = None;
         }
     }
@@ -49,14 +49,15 @@ impl Refusals {
         &mut self,
         now: Moment,
         view: &View,
-        mut leader: Option<&mut Leader>,
-        out: &mut Out,
+        mut leader: Option<&mut MapWriter>,
+        out: &mut Outbox,
     ) {
         let map = view.map.as_ref();
-        self.by_bucket.retain(|bucket, (epoch, holder)| {
+        self.by_bucket.retain(|bucket, (epoch, writer)| {
             let grant = map.and_then(|map| map.grants.get(bucket));
             grant.is_some_and(|grant| {
-                Some(&grant.owner) == view.identity.as_ref() && fences_out(*epoch, holder, grant)
+                Some(&grant.owner) == view.identity.as_ref()
+                    && fences_out_owner(*epoch, writer, grant)
             })
         });
         if self.by_bucket.is_empty() {
@@ -64,14 +65,14 @@ impl Refusals {
             return;
         }
         if self.resend_at.is_none_or(|at| at <= now) {
-            for (bucket, (epoch, holder)) in &self.by_bucket {
+            for (bucket, (epoch, writer)) in &self.by_bucket {
                 if let Some(leader) = &mut leader {
-                    leader.on_fenced(*bucket, *epoch, holder);
+                    leader.on_fenced(*bucket, *epoch, writer);
                 } else if let Some(leader) = view.leader_id() {
                     let body = Body::Fenced {
                         bucket: *bucket,
                         epoch: *epoch,
-                        holder: holder.clone(),
+                        holder: writer.clone(),
                     };
                     out.send(&leader.clone(), body);
                 }
@@ -97,7 +98,7 @@ mod tests {
         tests::fixtures::{drain, holder, lease, map, ms, out, stored, view},
     };
 
-    fn sent_reports(out: &mut Out) -> Vec<(Holder, Bucket)> {
+    fn sent_reports(out: &mut Outbox) -> Vec<(Holder, Bucket)> {
         let sent = drain(out).into_iter().filter_map(|action| match action {
             Action::Send { to, message } => Some((to, message.body)),
             _ => None,
@@ -123,7 +124,7 @@ mod tests {
 
     #[test]
     fn refusal_is_reported_until_epoch_rises() {
-        let (mut view, mut out, mut refusals) = (view(3, 1), out(), Refusals::default());
+        let (mut view, mut out, mut refusals) = (view(3, 1), out(), RefusedWrites::default());
         led(&mut view, "l1", None);
         refusals.add(Bucket(0), Epoch(9), &holder(2));
         refusals.step(ms(1), &view, None, &mut out);
@@ -148,14 +149,14 @@ mod tests {
             epoch: Epoch(10),
         };
         next.grants.insert(Bucket(0), grant);
-        view.follow(ms(2_000), Arc::new(next));
+        view.adopt_map(ms(2_000), Arc::new(next));
         refusals.step(ms(60_000), &view, None, &mut out);
         assert!(sent_reports(&mut out).is_empty(), "it is passed");
     }
 
     #[test]
     fn former_owner_just_stops() {
-        let (view, mut out, mut refusals) = (view(3, 1), out(), Refusals::default());
+        let (view, mut out, mut refusals) = (view(3, 1), out(), RefusedWrites::default());
         refusals.add(Bucket(1), Epoch(9), &holder(2));
         refusals.step(ms(1), &view, None, &mut out);
         assert!(sent_reports(&mut out).is_empty());
@@ -163,7 +164,7 @@ mod tests {
 
     #[test]
     fn maximum_epoch_is_reported_once() {
-        let (view, mut out, mut refusals) = (view(3, 1), out(), Refusals::default());
+        let (view, mut out, mut refusals) = (view(3, 1), out(), RefusedWrites::default());
         refusals.add(Bucket(0), Epoch(REACHABLE), &holder(2));
         refusals.step(ms(1), &view, None, &mut out);
         assert_eq!(sent_reports(&mut out).len(), 1);

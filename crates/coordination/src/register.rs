@@ -16,9 +16,9 @@ use super::{
     chance::{Backoff, Rng},
     event::{Death, Event},
     names::{Holder, REACHABLE},
-    out::{Out, Purpose},
+    out::{Outbox, Purpose},
     port::{Action, Answer, Moment, Object, Op, Record, ResourceVersion, Stored},
-    protocol::planted,
+    protocol::injected_bug,
     records::{Life, MemberRecord},
     view::View,
 };
@@ -53,7 +53,7 @@ pub(super) struct Membership {
     phase: Phase,
     lease: OwnLease,
     /// True if a watch showed something unexpected. A read that is under way may be older, so another one is needed.
-    must_read: bool,
+    must_read_lease: bool,
     nonce: u64,
     /// Highest incarnation, the number after `#` in `core-0#3`, that this process has had or tried to get.
     incarnation: u64,
@@ -70,7 +70,7 @@ impl Membership {
         Self {
             phase: Phase::Joining,
             lease: OwnLease::Unknown,
-            must_read: false,
+            must_read_lease: false,
             nonce: rng.next_u64(),
             incarnation: 0,
             renewals: 0,
@@ -89,7 +89,7 @@ impl Membership {
     }
 
     /// Ends this replica, whether or not the API server has stored that it left the fleet.
-    pub(super) fn end(&mut self, out: &mut Out) {
+    pub(super) fn end(&mut self, out: &mut Outbox) {
         if self.phase != Phase::Ended {
             self.phase = Phase::Ended;
             out.push(Action::Ended);
@@ -117,7 +117,7 @@ impl Membership {
             ..
         }) = stored
         else {
-            self.must_read = true;
+            self.must_read_lease = true;
             return None;
         };
         if let Some(death) = self.death_in_lease(view, record) {
@@ -128,7 +128,7 @@ impl Membership {
             && record.renewals <= self.renewals
             && record.challenge.is_none();
         let known = matches!(&self.lease, OwnLease::Present(known, _) if known == resource_version);
-        self.must_read |= !is_own_write && !known;
+        self.must_read_lease |= !is_own_write && !known;
         None
     }
 
@@ -146,7 +146,8 @@ impl Membership {
             return Some(Death::Superseded);
         }
         // `Marked` means that another replica has declared this one dead.
-        let marked = matches!(record.life, Life::Marked) && !planted!(view.protocol, MarkedGoesOn);
+        let marked =
+            matches!(record.life, Life::Marked) && !injected_bug!(view.test_hooks, MarkedGoesOn);
         let gone = record.life == Life::Gone && self.phase == Phase::Live;
         (marked || gone).then_some(Death::Marked)
     }
@@ -157,7 +158,7 @@ impl Membership {
         let member = map.members.get(&holder.pod)?;
         let is_dead = member.incarnation > holder.incarnation
             || (member.incarnation == holder.incarnation && !member.state.lives());
-        (is_dead && !planted!(view.protocol, MarkedGoesOn)).then_some(Death::Down)
+        (is_dead && !injected_bug!(view.test_hooks, MarkedGoesOn)).then_some(Death::Down)
     }
 
     /// Gives up this replica's identity `pod#incarnation`, and draws a new nonce, so that writes of its member Lease
@@ -174,7 +175,7 @@ impl Membership {
 
     /// Queues the next request about this replica's member Lease, if one is due: to read it, join, renew, or leave
     /// (`Life::Gone`). Returns a `Death` if the replica may have been declared dead, and so needs a new identity.
-    pub(super) fn step(&mut self, now: Moment, view: &View, out: &mut Out) -> Option<Death> {
+    pub(super) fn step(&mut self, now: Moment, view: &View, out: &mut Outbox) -> Option<Death> {
         if self.phase == Phase::Ended {
             return None;
         }
@@ -190,8 +191,8 @@ impl Membership {
             out.wake_at(until);
             return None;
         }
-        if self.must_read || matches!(self.lease, OwnLease::Unknown) {
-            self.must_read = false;
+        if self.must_read_lease || matches!(self.lease, OwnLease::Unknown) {
+            self.must_read_lease = false;
             out.request(now, object, Purpose::Read, Op::Read);
             return None;
         }
@@ -200,7 +201,7 @@ impl Membership {
             Phase::Live => return self.renew(now, view, out),
             Phase::Leaving => {
                 let record = self.build_record(now, view, Life::Gone);
-                self.write(now, out, Purpose::Leave, record);
+                self.write_lease(now, out, Purpose::Leave, record);
             }
             Phase::Ended => {}
         }
@@ -209,7 +210,7 @@ impl Membership {
 
     /// Joins the fleet by writing the identity `pod#incarnation` into this pod's member Lease. The incarnation must
     /// exceed those of the pod's earlier processes. The ShardMap may still name one, so it must have been read first.
-    fn join(&mut self, now: Moment, view: &View, out: &mut Out) {
+    fn join(&mut self, now: Moment, view: &View, out: &mut Outbox) {
         // A drain that no operator has asked for comes from SIGTERM. Such a process doesn't join any more.
         let terminating = view.draining && !view.cordoned;
         if matches!(view.stored_map, super::view::ObjectState::Unread) || terminating {
@@ -228,27 +229,27 @@ impl Membership {
             .into_iter()
             .filter(|number| *number + 1 < REACHABLE)
             .fold(0, u64::max);
-        self.incarnation = if planted!(view.protocol, IncarnationReused) && in_lease > 0 {
+        self.incarnation = if injected_bug!(view.test_hooks, IncarnationReused) && in_lease > 0 {
             in_lease
         } else {
             highest + 1
         };
         self.renewals = 0;
         let record = self.build_record(now, view, Life::Live);
-        self.write(now, out, Purpose::Join, record);
+        self.write_lease(now, out, Purpose::Join, record);
     }
 
     /// Renews this replica's member Lease when that is due, or at once if the Lease is outdated, damaged or has a
     /// liveness challenge from another replica. Returns why the replica must give up its identity, if it must.
-    fn renew(&mut self, now: Moment, view: &View, out: &mut Out) -> Option<Death> {
+    fn renew(&mut self, now: Moment, view: &View, out: &mut Outbox) -> Option<Death> {
         // A stored Lease has its writer's nonce (`claim`), and the ShardMap version of an acknowledged handover
         // (`released`; 0: none). An unreadable or unknown Lease is rewritten at once.
-        let (is_urgent, is_published) = match &self.lease {
+        let (is_urgent, is_up_to_date) = match &self.lease {
             OwnLease::Present(_, Some(stored)) => (
                 stored.challenge.is_some() || stored.claim != self.nonce,
                 stored.ready == view.ready
                     && stored.draining == view.draining
-                    && (view.ack_version == 0 || stored.released == view.ack_version),
+                    && (view.acked_map_version == 0 || stored.released == view.acked_map_version),
             ),
             OwnLease::Present(_, None) | OwnLease::Unknown => (true, true),
             OwnLease::Absent => {
@@ -263,13 +264,13 @@ impl Membership {
                 (true, true)
             }
         };
-        if !is_urgent && is_published && now < self.renew_at {
+        if !is_urgent && is_up_to_date && now < self.renew_at {
             out.wake_at(self.renew_at);
             return None;
         }
         self.renewals += 1;
         let record = self.build_record(now, view, Life::Live);
-        self.write(now, out, Purpose::Renew, record);
+        self.write_lease(now, out, Purpose::Renew, record);
         None
     }
 
@@ -294,7 +295,7 @@ impl Membership {
             draining: view.draining,
             seen: view.max_known_version(),
             term: view.max_known_term(),
-            released: view.ack_version,
+            released: view.acked_map_version,
             renewals: self.renewals,
             renewed: now,
             life,
@@ -303,7 +304,7 @@ impl Membership {
     }
 
     /// Queues a write of this replica's member Lease: a compare-and-swap at the known version, or else a create.
-    fn write(&self, now: Moment, out: &mut Out, purpose: Purpose, record: MemberRecord) {
+    fn write_lease(&self, now: Moment, out: &mut Outbox, purpose: Purpose, record: MemberRecord) {
         let object = Object::Member(record.holder.pod.clone());
         let record = Record::Member(record);
         let op = match &self.lease {
@@ -324,9 +325,9 @@ impl Membership {
         request: (&Purpose, Moment),
         answer: &Answer,
         view: &mut View,
-        (rng, out): (&mut Rng, &mut Out),
+        (rng, out): (&mut Rng, &mut Outbox),
     ) -> Option<Death> {
-        let (purpose, sent) = request;
+        let (purpose, sent_at) = request;
         let is_read = !matches!(purpose, Purpose::Join | Purpose::Renew | Purpose::Leave);
         match answer {
             Answer::Done(stored) => {
@@ -345,7 +346,7 @@ impl Membership {
                     return record.and_then(|record| self.death_in_lease(view, &record));
                 }
                 self.backoff.reset();
-                self.on_stored(now, sent, purpose, view, out);
+                self.on_stored(now, sent_at, purpose, view, out);
             }
             Answer::Absent if is_read => self.lease = OwnLease::Absent,
             Answer::Absent | Answer::Exists | Answer::Conflict => self.lease = OwnLease::Unknown,
@@ -369,10 +370,10 @@ impl Membership {
     fn on_stored(
         &mut self,
         now: Moment,
-        sent: Moment,
+        sent_at: Moment,
         purpose: &Purpose,
         view: &mut View,
-        out: &mut Out,
+        out: &mut Outbox,
     ) {
         if *purpose == Purpose::Leave {
             self.end(out);
@@ -396,9 +397,9 @@ impl Membership {
             out.push(Action::Became(holder.clone()));
             out.emit(Event::Joined(holder));
         }
-        self.renewed_at = Some(sent);
-        self.renew_at = sent.after(view.timing.renew_member);
-        view.contact.on_renewal(sent, now);
+        self.renewed_at = Some(sent_at);
+        self.renew_at = sent_at.after(view.timing.renew_member);
+        view.api_contact.on_renewal(sent_at, now);
     }
 
     /// Returns when the last confirmed renewal of this replica's member Lease was sent.

@@ -18,16 +18,16 @@ use super::{
     drain::{Drain, DrainParts},
     elector::Elector,
     event::{Death, Event, MessageRejection},
-    evidence::{Detector, Role},
-    gate::Gate,
+    evidence::{FailureDetector, Role},
+    gate::WriteGate,
     layout::Assign,
-    leader::{Leader, LeaderContext},
+    leader::{LeaderContext, MapWriter},
     names::{Holder, PodName},
-    out::{Out, Pending, Purpose},
-    owner::Owner,
+    out::{Outbox, Pending, Purpose},
+    owner::BucketOwner,
     port::{Action, Answer, Input, Moment, Object, Op, Record, Stored},
     protocol::Protocol,
-    refusals::Refusals,
+    refusals::RefusedWrites,
     register::Membership,
     timing::{Timing, TimingError},
     view::{MapComparison, View},
@@ -77,13 +77,13 @@ pub use ReplicaStatus as Standing;
 pub struct Replica {
     view: View,
     rng: Rng,
-    out: Out,
+    out: Outbox,
     membership: Membership,
-    gate: Gate,
-    detector: Detector,
+    write_gate: WriteGate,
+    detector: FailureDetector,
     elector: Elector,
-    leader: Leader,
-    owner: Owner,
+    map_writer: MapWriter,
+    bucket_owner: BucketOwner,
     drain: Drain,
     assign: Assign,
     /// True if the ShardMap must be read: a watch showed something odd, or another replica has seen a newer one.
@@ -92,12 +92,12 @@ pub struct Replica {
     read_map_at: Option<Moment>,
     map_backoff: Backoff,
     /// Version of the stored ShardMap that was last reported as unusable, so that each is reported only once.
-    bad_version: Option<u64>,
+    logged_bad_version: Option<u64>,
     /// Pods whose messages were ignored, and why: each pair is reported once.
     logged_senders: BTreeSet<(PodName, MessageRejection)>,
     /// Number of ignored messages of other replicas, by reason.
     ignored: BTreeMap<MessageRejection, u64>,
-    refusals: Refusals,
+    refused_writes: RefusedWrites,
 }
 
 impl Replica {
@@ -112,33 +112,33 @@ impl Replica {
         timing: Timing,
         assign: Assign,
         seed: u64,
-        protocol: Protocol,
+        test_hooks: Protocol,
     ) -> Result<Self, TimingError> {
         timing.check()?;
-        let out = Out::new(Arc::clone(&me.fleet), me.protocol);
-        let gate = Gate::new(&timing, protocol);
+        let out = Outbox::new(Arc::clone(&me.fleet), me.protocol);
+        let write_gate = WriteGate::new(&timing, test_hooks);
         let map_backoff = Backoff::new(timing.retry, timing.retry_most);
-        let view = View::new(me, timing, protocol);
+        let view = View::new(me, timing, test_hooks);
         let mut rng = Rng::new(seed);
         Ok(Self {
             membership: Membership::new(&view, &mut rng),
             elector: Elector::new(&view),
-            leader: Leader::new(&view),
-            detector: Detector::default(),
-            owner: Owner::new(protocol),
+            map_writer: MapWriter::new(&view),
+            detector: FailureDetector::default(),
+            bucket_owner: BucketOwner::new(test_hooks),
             drain: Drain::default(),
             view,
             rng,
             out,
-            gate,
+            write_gate,
             assign,
             must_read_map: false,
             read_map_at: None,
             map_backoff,
-            bad_version: None,
+            logged_bad_version: None,
             logged_senders: BTreeSet::new(),
             ignored: BTreeMap::new(),
-            refusals: Refusals::default(),
+            refused_writes: RefusedWrites::default(),
         })
     }
 
@@ -146,8 +146,8 @@ impl Replica {
     /// SIGTERM (`Drain`), or an operator's cordon (`Vacate`). `now` must be monotonic.
     pub fn handle(&mut self, now: Moment, input: Input) {
         // The process may have been paused, so its permission to write is rechecked before any input.
-        self.gate
-            .step(now, self.membership.renewed_at(), &mut self.out);
+        self.write_gate
+            .update(now, self.membership.renewed_at(), &mut self.out);
         match input {
             Input::Answer { request, answer } => {
                 if let Some(pending) = self.out.take_pending(request) {
@@ -155,12 +155,12 @@ impl Replica {
                 }
             }
             Input::Seen { object, stored } => self.on_watch_event(now, &object, stored.as_ref()),
-            Input::Current => self.gate.confirm_map(now),
+            Input::Current => self.write_gate.confirm_map(now),
             Input::Link { holder, link } => self.on_link(now, holder, link),
             Input::Message { from, message } => self.on_message(now, &from, message),
             Input::Load(loads) => self.on_load(loads),
             Input::Released { bucket, epoch } => {
-                self.owner
+                self.bucket_owner
                     .on_released(now, (bucket, epoch), &self.view, &mut self.out);
             }
             Input::Fenced {
@@ -169,28 +169,28 @@ impl Replica {
                 holder,
             } => self.on_fenced(bucket, epoch, &holder),
             // A stored epoch helps to recover a lost ShardMap. It comes without a query id or a copy of the map.
-            Input::Surveyed(epoch) => self.leader.on_recalled(None, epoch.0, None),
+            Input::Surveyed(epoch) => self.map_writer.on_recovery_answer(None, epoch.0, None),
             Input::Ready => {
                 self.view.ready = true;
-                self.view.changes += 1;
+                self.view.change_count += 1;
             }
             Input::Drain => {
                 self.drain.begin(now);
                 self.view.draining = true;
                 self.view.cordoned = false;
-                self.view.changes += 1;
+                self.view.change_count += 1;
             }
             Input::Vacate => {
                 self.view.draining = true;
                 self.view.cordoned = true;
-                self.view.changes += 1;
+                self.view.change_count += 1;
             }
             Input::Undrain => {
                 if self.drain.cancel() {
                     self.view.draining = false;
                     self.view.cordoned = false;
-                    self.view.changes += 1;
-                    self.owner.resume();
+                    self.view.change_count += 1;
+                    self.bucket_owner.resume();
                 }
             }
         }
@@ -222,7 +222,7 @@ impl Replica {
             holder: self.view.identity.clone(),
             term: self.elector.term(),
             version: self.view.map.as_ref().map_or(0, |map| map.version),
-            open: self.gate.is_open(),
+            open: self.write_gate.is_open(),
             draining: self.view.draining,
         }
     }
@@ -235,7 +235,7 @@ impl Replica {
         if self.membership.has_ended() {
             return;
         }
-        self.out.set_seen_version(self.view.max_version);
+        self.out.set_seen_version(self.view.max_map_version);
         let map_death = Membership::death_in_map(&self.view);
         let death = map_death.or_else(|| self.membership.step(now, &self.view, &mut self.out));
         if let Some(death) = death {
@@ -247,15 +247,15 @@ impl Replica {
                 "a life that was never claimed can't end"
             );
         }
-        self.gate
-            .step(now, self.membership.renewed_at(), &mut self.out);
+        self.write_gate
+            .update(now, self.membership.renewed_at(), &mut self.out);
         self.drain.step(
             now,
             DrainParts {
                 view: &self.view,
                 membership: &mut self.membership,
                 elector: &mut self.elector,
-                owner: &mut self.owner,
+                owner: &mut self.bucket_owner,
                 out: &mut self.out,
             },
         );
@@ -273,23 +273,26 @@ impl Replica {
         let leads = self.elector.term().is_some();
         for (bucket, before) in self.view.hand_edited_buckets() {
             // A new leader may not know the bucket's previous owner, so the edit is reported like a refused write.
-            self.refusals.add(*bucket, before.epoch, &before.owner);
+            self.refused_writes
+                .add(*bucket, before.epoch, &before.owner);
         }
-        let leader = leads.then_some(&mut self.leader);
-        self.refusals.step(now, &self.view, leader, &mut self.out);
+        let leader = leads.then_some(&mut self.map_writer);
+        self.refused_writes
+            .step(now, &self.view, leader, &mut self.out);
         if !leads || !self.drain.is_stepping_down(now, &self.view) {
-            self.step_leader(now);
+            self.step_map_writer(now);
         }
-        self.read_map(now);
-        let held_before = self.owner.held_count();
-        self.owner.step(now, &self.view, self.assign, &mut self.out);
-        let ack_version = self.owner.ack_version(now, &self.view);
-        if ack_version != self.view.ack_version {
-            self.view.ack_version = ack_version;
+        self.read_map_if_due(now);
+        let held_before = self.bucket_owner.held_count();
+        self.bucket_owner
+            .step(now, &self.view, self.assign, &mut self.out);
+        let ack_version = self.bucket_owner.ack_version(now, &self.view);
+        if ack_version != self.view.acked_map_version {
+            self.view.acked_map_version = ack_version;
             // Another pass writes this acknowledgement of a handover into the member Lease.
             self.out.wake_at(now);
         }
-        if self.view.draining && self.owner.held_count() < held_before {
+        if self.view.draining && self.bucket_owner.held_count() < held_before {
             // The drain was stepped before this bucket was dropped, and may be waiting for it: run again.
             self.out.wake_at(now);
         }
@@ -297,16 +300,16 @@ impl Replica {
 
     /// Steps the writer of the ShardMap. A leader sends itself no messages, so the buckets (shards) that it has
     /// released (stopped for a handover) are reported to the writer directly.
-    fn step_leader(&mut self, now: Moment) {
+    fn step_map_writer(&mut self, now: Moment) {
         if let Some(me) = self
             .view
             .identity
             .clone()
             .filter(|_| self.elector.term().is_some())
         {
-            let stopped: Vec<_> = self.owner.stopped().collect();
+            let stopped: Vec<_> = self.bucket_owner.stopped().collect();
             let version = self.view.map.as_ref().map_or(0, |map| map.version);
-            self.leader.on_released(now, &me, &stopped, version);
+            self.map_writer.on_released(now, &me, &stopped, version);
         }
         let context = LeaderContext {
             view: &mut self.view,
@@ -316,23 +319,26 @@ impl Replica {
             rng: &mut self.rng,
             out: &mut self.out,
         };
-        self.leader.step(now, context);
+        self.map_writer.step(now, context);
         // The writer may have asked for a higher term, which the elector must store in the leader Lease first.
-        if self.elector.is_bumping() {
+        if self.elector.is_raising_term() {
             self.elector.step(now, &self.view, &mut self.out);
         }
     }
 
     /// Reads the ShardMap from the API server if this replica may have missed a newer version, or if nothing has
     /// confirmed the known one for 5 s (the renewal interval of the member Lease).
-    fn read_map(&mut self, now: Moment) {
+    fn read_map_if_due(&mut self, now: Moment) {
         let wait = self.view.timing.renew_member;
-        let due = self.gate.map_seen_at().map_or(now, |last| last.after(wait));
+        let due = self
+            .write_gate
+            .map_seen_at()
+            .map_or(now, |last| last.after(wait));
         let due = match self
             .read_map_at
-            .filter(|_| self.view.peer_version > self.view.max_version)
+            .filter(|_| self.view.peer_map_version > self.view.max_map_version)
         {
-            Some(hint) => due.min(hint),
+            Some(scheduled_at) => due.min(scheduled_at),
             None => due,
         };
         if !self.must_read_map && now < due {
@@ -355,11 +361,11 @@ impl Replica {
     /// its workers' writes (`None`: no valid renewal), abandons its buckets (shards), and gives up the leadership.
     fn end_identity(&mut self, now: Moment, death: Death) {
         self.view.identity = None;
-        self.view.changes += 1;
+        self.view.change_count += 1;
         self.membership.reset_identity(now, &mut self.rng);
-        self.gate.step(now, None, &mut self.out);
-        self.owner.drop_all(&mut self.out);
-        self.refusals.clear();
+        self.write_gate.update(now, None, &mut self.out);
+        self.bucket_owner.drop_all_buckets(&mut self.out);
+        self.refused_writes.clear();
         self.elector.on_death(now, &mut self.out);
         self.out.emit(Event::Died(death));
     }
@@ -370,8 +376,8 @@ impl Replica {
     fn on_watch_event(&mut self, now: Moment, object: &Object, stored: Option<&Stored>) {
         match object {
             Object::Map => match self.view.observe_map(now, stored, None) {
-                MapComparison::Newer | MapComparison::Same => self.gate.confirm_map(now),
-                MapComparison::Late | MapComparison::Unusable => self.must_read_map = true,
+                MapComparison::Newer | MapComparison::Same => self.write_gate.confirm_map(now),
+                MapComparison::Stale | MapComparison::Unusable => self.must_read_map = true,
             },
             Object::Leader => {
                 self.view.observe_lease(now, object, stored, None);
@@ -394,16 +400,17 @@ impl Replica {
         let Pending {
             object,
             purpose,
-            sent,
+            sent_at,
         } = pending;
         match answer {
-            Answer::Done(stored) => self
-                .view
-                .observe_lease(now, object, Some(stored), Some(*sent)),
-            Answer::Absent => self.view.observe_lease(now, object, None, Some(*sent)),
+            Answer::Done(stored) => {
+                self.view
+                    .observe_lease(now, object, Some(stored), Some(*sent_at));
+            }
+            Answer::Absent => self.view.observe_lease(now, object, None, Some(*sent_at)),
             Answer::Exists | Answer::Conflict | Answer::Refused(_) | Answer::Unknown => {}
         }
-        let request = (purpose, *sent);
+        let request = (purpose, *sent_at);
         match object {
             Object::Map => self.on_map_answer(now, request, answer),
             Object::Leader => {
@@ -423,7 +430,7 @@ impl Replica {
             Object::Member(pod) => {
                 if let Purpose::ReadPeer(holder)
                 | Purpose::Challenge(holder)
-                | Purpose::Mark(holder, _) = purpose
+                | Purpose::DeclareDead(holder, _) = purpose
                 {
                     let context = (&self.view.timing, &mut self.rng, &mut self.out);
                     self.detector
@@ -442,28 +449,28 @@ impl Replica {
     /// Handles the API server's answer about the ShardMap, and passes it on to the local map writer. A current map lets
     /// the workers go on writing; an unusable one is logged once. `request` is the purpose and the time of sending.
     fn on_map_answer(&mut self, now: Moment, request: (&Purpose, Moment), answer: &Answer) {
-        let (purpose, sent) = request;
+        let (purpose, sent_at) = request;
         let comparison = match answer {
-            Answer::Done(stored) => self.view.observe_map(now, Some(stored), Some(sent)),
-            Answer::Absent => self.view.observe_map(now, None, Some(sent)),
+            Answer::Done(stored) => self.view.observe_map(now, Some(stored), Some(sent_at)),
+            Answer::Absent => self.view.observe_map(now, None, Some(sent_at)),
             Answer::Exists | Answer::Conflict | Answer::Refused(_) | Answer::Unknown => {
                 MapComparison::Unusable
             }
         };
         if let (MapComparison::Unusable, Answer::Done(stored)) = (&comparison, answer)
             && let Record::Map(spec) = &stored.record
-            && self.bad_version != Some(spec.version)
+            && self.logged_bad_version != Some(spec.version)
         {
-            self.bad_version = Some(spec.version);
+            self.logged_bad_version = Some(spec.version);
             let version = spec.version;
             self.out.emit(Event::NotFollowed { version });
         }
         // A failed request says nothing about the stored map, so the map is read again.
         self.must_read_map |= matches!(answer, Answer::Unknown | Answer::Refused(_));
         match comparison {
-            MapComparison::Newer | MapComparison::Same | MapComparison::Late => {
+            MapComparison::Newer | MapComparison::Same | MapComparison::Stale => {
                 self.map_backoff.reset();
-                self.gate.confirm_map(sent);
+                self.write_gate.confirm_map(sent_at);
             }
             // Nothing confirms that the known map is current, so the next read waits for a backoff.
             MapComparison::Unusable => self.map_backoff.on_failure(now, &mut self.rng),
@@ -476,6 +483,6 @@ impl Replica {
             rng: &mut self.rng,
             out: &mut self.out,
         };
-        self.leader.on_answer(now, purpose, answer, context);
+        self.map_writer.on_answer(now, purpose, answer, context);
     }
 }

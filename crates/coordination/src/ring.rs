@@ -28,42 +28,42 @@ pub struct Seat {
 /// Order in which pods are preferred as owners of each bucket (rendezvous hashing). Equal pods give an equal order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ring {
-    seats: Vec<Seat>,
+    pods: Vec<Seat>,
     /// Flattened table with one row for each bucket: the indexes in `pods`, the most preferred first.
-    order: Vec<u16>,
+    rankings: Vec<u16>,
 }
 
 impl Ring {
     /// Ranks the pods for each bucket (shard) by weighted rendezvous hashing. In a tie, the pod that comes first in
     /// `pods` is preferred. Pods beyond the 65,536th are left out.
     #[must_use]
-    pub fn new(buckets: u16, seats: Vec<Seat>) -> Self {
-        let hashes: Vec<u64> = seats
+    pub fn new(buckets: u16, pods: Vec<Seat>) -> Self {
+        let hashes: Vec<u64> = pods
             .iter()
-            .map(|seat| fnv1a(seat.pod.0.as_bytes()))
+            .map(|member| fnv1a(member.pod.0.as_bytes()))
             .collect();
-        let same_weights = seats.windows(2).all(|pair| match pair {
+        let same_weights = pods.windows(2).all(|pair| match pair {
             [a, b] => a.weight == b.weight,
             _ => true,
         });
-        let mut order = Vec::with_capacity(seats.len() * usize::from(buckets));
-        let mut scored: Vec<(Score, u16)> = Vec::with_capacity(seats.len());
+        let mut rankings = Vec::with_capacity(pods.len() * usize::from(buckets));
+        let mut scored: Vec<(Score, u16)> = Vec::with_capacity(pods.len());
         for bucket in 0..buckets {
             scored.clear();
-            let all = (0..=u16::MAX).zip(&seats).zip(&hashes);
-            scored.extend(all.map(|((n, seat), hash)| {
+            let all = (0..=u16::MAX).zip(&pods).zip(&hashes);
+            scored.extend(all.map(|((n, member), hash)| {
                 let mixed = mix_bits(hash ^ mix_bits(u64::from(bucket)));
                 let score = if same_weights {
                     Score::unweighted(mixed)
                 } else {
-                    Score::weighted(mixed, seat.weight)
+                    Score::weighted(mixed, member.weight)
                 };
                 (score, n)
             }));
             scored.sort_unstable();
-            order.extend(scored.iter().map(|(_, n)| *n));
+            rankings.extend(scored.iter().map(|(_, n)| *n));
         }
-        Self { seats, order }
+        Self { pods, rankings }
     }
 
     /// Returns the pods in the order in which they are preferred for a bucket.
@@ -83,20 +83,20 @@ impl Ring {
     pub fn second(&self, bucket: Bucket) -> Option<&PodName> {
         let mut others = self.ranked(bucket);
         let first = others.next()?;
-        let other_zone = others.clone().find(|seat| seat.zone != first.zone);
-        other_zone.or_else(|| others.next()).map(|seat| &seat.pod)
+        let other_zone = others.clone().find(|other| other.zone != first.zone);
+        other_zone.or_else(|| others.next()).map(|other| &other.pod)
     }
 
     /// Returns a bucket's row of the flattened table of rankings: the indexes in `pods`, the preferred owner first.
     pub(super) fn ranking(&self, bucket: Bucket) -> &[u16] {
-        let start = usize::from(bucket.0) * self.seats.len();
-        let ranking = self.order.get(start..start + self.seats.len());
+        let start = usize::from(bucket.0) * self.pods.len();
+        let ranking = self.rankings.get(start..start + self.pods.len());
         ranking.unwrap_or_default()
     }
 
     fn ranked(&self, bucket: Bucket) -> impl Iterator<Item = &Seat> + Clone {
         let indexes = self.ranking(bucket).iter();
-        indexes.filter_map(|n| self.seats.get(usize::from(*n)))
+        indexes.filter_map(|n| self.pods.get(usize::from(*n)))
     }
 }
 

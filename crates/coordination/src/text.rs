@@ -321,21 +321,21 @@ pub fn size(map: &ShardMapSpec) -> usize {
 /// bytes, owners get one new epoch for all their buckets that aren't moving, which merges their lists. If the map still
 /// has [`FULL`] bytes or more, new moves are postponed, but one entry of `moves` is always kept.
 pub fn fit(map: &mut ShardMapSpec) -> Fitted {
-    let mut fitted = Fitted::default();
+    let mut report = Fitted::default();
     let mut bytes = size(map);
     if bytes > MERGE_ABOVE {
         for owner in fragmented_owners(map) {
             if bytes <= MERGE_ABOVE {
                 break;
             }
-            fitted.merged += merge_epochs(map, &owner);
+            report.merged += merge_epochs(map, &owner);
             bytes = size(map);
         }
     }
-    while bytes >= FULL && postpone_moves(map, &mut fitted) {
+    while bytes >= FULL && postpone_moves(map, &mut report) {
         bytes = size(map);
     }
-    fitted
+    report
 }
 
 /// Returns the owners whose buckets have several epochs (versions at which they were assigned), the one with the most
@@ -368,7 +368,7 @@ fn merge_epochs(map: &mut ShardMapSpec, owner: &Holder) -> usize {
 /// Shrinks an oversized ShardMap by postponing its last new entry of `moves`, and returns whether it did. An entry
 /// groups buckets (shards) by start version, stage, owner and next owner. It is new if it starts at this version, in
 /// the first stage (`Ask`). The only entry is never removed, so that some buckets still move.
-fn postpone_moves(map: &mut ShardMapSpec, fitted: &mut Fitted) -> bool {
+fn postpone_moves(map: &mut ShardMapSpec, report: &mut Fitted) -> bool {
     let version = map.version;
     let is_new = |(since, stage, ..): &(u64, Stage, &Holder, &Holder)| {
         *since == version && *stage == Stage::Ask
@@ -382,7 +382,7 @@ fn postpone_moves(map: &mut ShardMapSpec, fitted: &mut Fitted) -> bool {
         return false;
     };
     map.moves.retain(|bucket, _| !buckets.contains(*bucket));
-    fitted.postponed += buckets.len();
+    report.postponed += buckets.len();
     true
 }
 

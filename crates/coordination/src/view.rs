@@ -13,11 +13,11 @@ use self::observed::map_relevant_fields;
 pub(super) use self::observed::{ObjectState, Observed};
 use super::{
     chance::mix_bits,
-    contact::Contact,
+    contact::ApiServerContact,
     layout::{Balance, Candidate, Wanted},
     names::{HEALABLE, Holder, PodName, REACHABLE},
     port::{Link, Moment, Object, Record, Stored},
-    protocol::{Protocol, planted},
+    protocol::{Protocol, injected_bug},
     records::{Grant, LeaderRecord, Life, MemberRecord, MemberState, ShardMapSpec},
     replica::Me,
     timing::Timing,
@@ -38,7 +38,7 @@ pub(super) enum Liveness {
 pub(super) struct View {
     pub(super) me: Me,
     pub(super) timing: Timing,
-    pub(super) protocol: Protocol,
+    pub(super) test_hooks: Protocol,
     /// Identity `pod#incarnation` under which this replica acts. `None`: it isn't a member of the fleet at present.
     pub(super) identity: Option<Holder>,
     pub(super) ready: bool,
@@ -48,16 +48,16 @@ pub(super) struct View {
     /// Newest ShardMap that this replica has seen, by which it works. `None`: it has seen none.
     pub(super) map: Option<Arc<ShardMapSpec>>,
     /// When this replica adopted the ShardMap in `map`.
-    followed_at: Moment,
+    map_adopted_at: Moment,
     /// Highest version of the ShardMap that this replica has seen.
-    pub(super) max_version: u64,
+    pub(super) max_map_version: u64,
     /// Highest version of the ShardMap that another replica has told of in a message.
-    pub(super) peer_version: u64,
+    pub(super) peer_map_version: u64,
     /// Usually 0. After two different ShardMaps with the same version, such as 7, this is 8. The replica reports in its
     /// member Lease that it has seen version 8, which makes the leader write a newer ShardMap in place of both.
-    bumped_version: u64,
+    bumped_map_version: u64,
     /// Highest term in the copies of a lost ShardMap that other replicas have sent. Its recreation needs a higher one.
-    pub(super) recalled_term: u64,
+    pub(super) recovered_term: u64,
     /// Highest term that this replica has seen in the leader Lease. Members report it in their own Leases: a leader
     /// that has just begun may need it if somebody deletes the leader Lease and the ShardMap.
     pub(super) lease_term: u64,
@@ -68,13 +68,13 @@ pub(super) struct View {
     pub(super) leader_lease: Option<Observed<LeaderRecord>>,
     /// Latest result of this replica's own attempts to reach each of the others.
     pub(super) links: BTreeMap<Holder, Link>,
-    pub(super) contact: Contact,
+    pub(super) api_contact: ApiServerContact,
     /// Previous entries of buckets that were edited by hand. Nobody starts work on them until they have a new epoch.
-    pub(super) edited: BTreeMap<Bucket, Grant>,
+    pub(super) before_edit: BTreeMap<Bucket, Grant>,
     /// ShardMap version whose moves this replica acknowledges in its member Lease, since messages fail. Usually 0.
-    pub(super) ack_version: u64,
+    pub(super) acked_map_version: u64,
     /// Counter of changes that may call for a new version of the ShardMap.
-    pub(super) changes: u64,
+    pub(super) change_count: u64,
 }
 
 /// Result of comparing a received ShardMap with the one that this replica has adopted.
@@ -84,7 +84,7 @@ pub(super) enum MapComparison {
     Newer,
     Same,
     /// The answer is ignored, because this replica requested it before it saw its current ShardMap.
-    Late,
+    Stale,
     /// The received ShardMap is older, differs from another one of the same version, is unreadable, or is gone.
     Unusable,
 }
@@ -100,30 +100,30 @@ impl View {
     }
 
     /// Creates this replica's knowledge of its fleet, still empty: no identity, no Leases and no ShardMap.
-    pub(super) fn new(me: Me, timing: Timing, protocol: Protocol) -> Self {
+    pub(super) fn new(me: Me, timing: Timing, test_hooks: Protocol) -> Self {
         Self {
-            contact: Contact::new(&timing, protocol),
+            api_contact: ApiServerContact::new(&timing, test_hooks),
             me,
             timing,
-            protocol,
+            test_hooks,
             identity: None,
             ready: false,
             draining: false,
             cordoned: false,
             map: None,
-            followed_at: Moment(0),
-            max_version: 0,
-            peer_version: 0,
-            bumped_version: 0,
-            recalled_term: 0,
+            map_adopted_at: Moment(0),
+            max_map_version: 0,
+            peer_map_version: 0,
+            bumped_map_version: 0,
+            recovered_term: 0,
             lease_term: 0,
             stored_map: ObjectState::Unread,
             leases: BTreeMap::new(),
             leader_lease: None,
             links: BTreeMap::new(),
-            edited: BTreeMap::new(),
-            ack_version: 0,
-            changes: 0,
+            before_edit: BTreeMap::new(),
+            acked_map_version: 0,
+            change_count: 0,
         }
     }
 
@@ -177,7 +177,7 @@ impl View {
             }
             Object::Map => false,
         };
-        self.changes += u64::from(changed);
+        self.change_count += u64::from(changed);
     }
 
     /// Restarts the wait before a dead replica's member Lease is deleted, because an attempt has failed.
@@ -210,32 +210,32 @@ impl View {
         }
         let version = spec.as_ref().map(|spec| spec.version);
         let newer = spec.filter(|spec| {
-            spec.version > self.max_version || planted!(self.protocol, OlderMapFollowed)
+            spec.version > self.max_map_version || injected_bug!(self.test_hooks, OlderMapFollowed)
         });
-        if newer.is_none() && sent_at.is_some_and(|sent_at| sent_at < self.followed_at) {
-            return MapComparison::Late;
+        if newer.is_none() && sent_at.is_some_and(|sent_at| sent_at < self.map_adopted_at) {
+            return MapComparison::Stale;
         }
         if sent_at.is_some() || newer.is_some() {
             self.stored_map = state;
-            self.changes += 1;
+            self.change_count += 1;
         }
         let Some(newer) = newer else {
-            if sent_at.is_some() && version == Some(self.max_version) {
+            if sent_at.is_some() && version == Some(self.max_map_version) {
                 // Two different maps have this version, and the leader may not know it. Reporting a higher version in
                 // this replica's Lease makes the leader recreate the map.
-                self.bumped_version = self.max_version + 1;
+                self.bumped_map_version = self.max_map_version + 1;
             }
             return MapComparison::Unusable;
         };
-        self.follow(now, newer);
+        self.adopt_map(now, newer);
         MapComparison::Newer
     }
 
     /// Makes `spec` the ShardMap that this replica works by. Forgets the reachability of dead or replaced replicas, and
     /// remembers the previous entry (`Grant`: owner and epoch) of each bucket that was edited by hand.
-    pub(super) fn follow(&mut self, now: Moment, spec: Arc<ShardMapSpec>) {
-        self.max_version = self.max_version.max(spec.version);
-        self.followed_at = now;
+    pub(super) fn adopt_map(&mut self, now: Moment, spec: Arc<ShardMapSpec>) {
+        self.max_map_version = self.max_map_version.max(spec.version);
+        self.map_adopted_at = now;
         for pod in spec.members.keys() {
             // If a member's Lease was never seen, its expiry timer starts now.
             self.leases
@@ -254,21 +254,21 @@ impl View {
                 let old = before.grants.get(bucket)?;
                 let reassigned = old.owner != grant.owner
                     && grant.epoch <= old.epoch
-                    && !planted!(self.protocol, EpochKept);
-                let old_edit = self.edited.get(bucket).filter(|_| old == grant);
+                    && !injected_bug!(self.test_hooks, EpochKept);
+                let old_edit = self.before_edit.get(bucket).filter(|_| old == grant);
                 let new_edit = (reassigned || grant.epoch < old.epoch).then_some(old);
                 Some((*bucket, new_edit.or(old_edit)?.clone()))
             };
-            self.edited = spec.grants.iter().filter_map(find_edit).collect();
+            self.before_edit = spec.grants.iter().filter_map(find_edit).collect();
         }
         self.map = Some(spec);
     }
 
     /// Returns this replica's buckets (shards) that were edited by hand in the ShardMap, with their previous entries.
     pub(super) fn hand_edited_buckets(&self) -> impl Iterator<Item = (&Bucket, &Grant)> {
-        self.edited.iter().filter(|(bucket, _)| {
-            let grant = self.map.as_ref().and_then(|map| map.grants.get(bucket));
-            grant.is_some_and(|grant| Some(&grant.owner) == self.identity.as_ref())
+        self.before_edit.iter().filter(|(bucket, _)| {
+            let current = self.map.as_ref().and_then(|map| map.grants.get(bucket));
+            current.is_some_and(|current| Some(&current.owner) == self.identity.as_ref())
         })
     }
 
@@ -388,9 +388,9 @@ impl View {
             .values()
             .filter_map(|observed| observed.record.as_ref())
             .map(|record| record.seen)
-            .chain([self.bumped_version])
+            .chain([self.bumped_map_version])
             .filter(|seen| *seen < HEALABLE)
-            .fold(self.max_version.max(self.peer_version), u64::max)
+            .fold(self.max_map_version.max(self.peer_map_version), u64::max)
     }
 
     /// Returns the highest term (number of a leadership) that any replica is known to have seen. Terms near the maximum
@@ -407,7 +407,7 @@ impl View {
     /// Returns the highest term (number of a leadership) in any known ShardMap: the stored one, the adopted one, and
     /// the copies that other replicas sent for the recovery of a lost one.
     pub(super) fn max_map_term(&self) -> u64 {
-        if planted!(self.protocol, TermFromLeaseAlone) {
+        if injected_bug!(self.test_hooks, TermFromLeaseAlone) {
             return 0;
         }
         let stored = match &self.stored_map {
@@ -415,12 +415,12 @@ impl View {
             ObjectState::Unread | ObjectState::Absent => 0,
         };
         let followed = self.map.as_ref().map_or(0, |map| map.term);
-        stored.max(followed).max(self.recalled_term)
+        stored.max(followed).max(self.recovered_term)
     }
 
     /// Builds the input for assigning buckets (shards) to pods, without loads and with rebalancing allowed. Active
     /// members become candidates; of the others only the zones are kept. A moving bucket counts as its next owner's.
-    pub(super) fn assign_input(&self, map: &ShardMapSpec) -> Wanted {
+    pub(super) fn assignment_input(&self, map: &ShardMapSpec) -> Wanted {
         let candidates = map
             .holders()
             .filter(|(_, member)| member.state == MemberState::Active)
@@ -438,7 +438,7 @@ impl View {
                 (holder, candidate)
             })
             .collect();
-        let mut wanted = Wanted {
+        let mut input = Wanted {
             buckets: map.buckets,
             candidates,
             current: map
@@ -456,15 +456,15 @@ impl View {
             gain_percent: self.timing.gain_percent,
         };
         for (bucket, mv) in &map.moves {
-            if wanted.candidates.contains_key(&mv.to) {
-                wanted.current.insert(*bucket, mv.to.clone());
+            if input.candidates.contains_key(&mv.to) {
+                input.current.insert(*bucket, mv.to.clone());
             }
         }
-        wanted
+        input
     }
 
     /// Returns every replica of another pod that a Lease or the ShardMap names as alive.
-    pub(super) fn listed_holders(&self) -> BTreeSet<Holder> {
+    pub(super) fn listed_peers(&self) -> BTreeSet<Holder> {
         let in_map = self.map.iter().flat_map(|map| map.holders());
         let alive = in_map
             .filter(|(_, member)| member.state.lives())

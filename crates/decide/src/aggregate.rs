@@ -35,11 +35,11 @@ impl ItemId {
 /// Returns whether an aggregated Observation has already counted `item`. `last_counted` is its `spec.applied`: for each
 /// journal, the position and index of the last item that it has counted.
 #[must_use]
-pub fn covers(applied: &[Applied], item: ItemId) -> bool {
-    let log = item.record.log.to_string();
-    applied
+pub fn covers(last_counted: &[Applied], item: ItemId) -> bool {
+    let journal_id = item.record.log.to_string();
+    last_counted
         .iter()
-        .filter(|entry| entry.log == log)
+        .filter(|entry| entry.log == journal_id)
         .any(|entry| (entry.position, entry.index) >= item.position_and_index())
 }
 
@@ -59,16 +59,16 @@ pub fn precedes_creator(item: ItemId, created_by: &str) -> bool {
 /// advances `applied` (the last counted item of each journal). No item may have been counted before.
 #[must_use]
 pub fn add<'a>(
-    mut base: ObservationSpec,
+    mut aggregate: ObservationSpec,
     items: impl IntoIterator<Item = (ItemId, &'a ObservationSpec)>,
 ) -> ObservationSpec {
     for (id, spec) in items {
-        base.count = base.count.saturating_add(spec.count);
-        base.first_seen = earlier(base.first_seen, spec.first_seen.as_ref());
-        base.last_seen = later(base.last_seen, spec.last_seen.as_ref());
-        mark_applied(&mut base.applied, id);
+        aggregate.count = aggregate.count.saturating_add(spec.count);
+        aggregate.first_seen = earlier(aggregate.first_seen, spec.first_seen.as_ref());
+        aggregate.last_seen = later(aggregate.last_seen, spec.last_seen.as_ref());
+        mark_applied(&mut aggregate.applied, id);
     }
-    base
+    aggregate
 }
 
 /// Advances the entry for `item`'s journal in `applied`, the list of the last counted item from each journal.

@@ -68,7 +68,7 @@ pub fn parse(content_type: &str, body: &[u8]) -> Result<Value, BodyError> {
         }
         BodyFormat::Urlencoded => {
             let pairs = pairs(&String::from_utf8_lossy(body)).ok_or(BodyError::TooManyFields)?;
-            Ok(payload_object(&pairs).unwrap_or_else(|| joined(&pairs)))
+            Ok(json_from_payload_field(&pairs).unwrap_or_else(|| joined(&pairs)))
         }
         BodyFormat::Text => Ok(Value::text(
             &media::decode_text(content_type, body)
@@ -118,7 +118,7 @@ pub fn wrapped(content_type: &str, body: &[u8]) -> Option<String> {
 
 /// Parses the JSON object in a form whose only field is `payload`; `None` for any other form. So the same CEL
 /// expressions work for JSON and for such a form. The original text stays in the object as `payload`.
-fn payload_object(pairs: &[(String, String)]) -> Option<Value> {
+fn json_from_payload_field(pairs: &[(String, String)]) -> Option<Value> {
     let [(name, text)] = pairs else { return None };
     if name != "payload" {
         return None;

@@ -22,34 +22,34 @@ use cel::{Budget, Inputs, Scope, Value, Variable};
 const MAX_EVENT_ID_CHARS: usize = 512;
 
 #[derive(Debug)]
-pub(super) struct Compiled {
+pub(super) struct CompiledSpec {
     spec: DecisionSpec,
-    explode: Option<explode::Compiled>,
-    normalize: normalize::Compiled,
-    filters: Vec<filter::Compiled>,
-    dedup: dedup::Compiled,
+    explode: Option<explode::CompiledExplode>,
+    normalize: normalize::Normalizer,
+    filters: Vec<filter::CompiledFilter>,
+    dedup: dedup::DedupRule,
     /// Variables that at least one CEL expression of the spec uses. The others are not computed.
     used_variables: Scope,
 }
 
-impl Compiled {
+impl CompiledSpec {
     /// Compiles an Ingestor's `explode` (which splits events), `normalize`, filters and `dedup`, and collects all
     /// errors. A `Scope` is a set of CEL variables.
     pub(super) fn new(spec: DecisionSpec) -> Result<Self, Vec<CompileError>> {
         let mut errors = Vec::new();
-        let scope = match spec.explode {
+        let variables = match spec.explode {
             Some(_) => Scope::REQUEST.with(Variable::Item),
             None => Scope::REQUEST,
         };
         let text = spec.explode.as_deref();
-        let explode = text.and_then(|text| explode::Compiled::new(text, &mut errors));
-        let normalize = normalize::Compiled::new(&spec.normalize, scope, &mut errors);
+        let explode = text.and_then(|text| explode::CompiledExplode::new(text, &mut errors));
+        let normalize = normalize::Normalizer::new(&spec.normalize, variables, &mut errors);
         let numbered = spec.filters.iter().enumerate();
         let filters: Vec<_> = numbered
-            .filter_map(|(index, f)| filter::Compiled::new(index, f, scope, &mut errors))
+            .filter_map(|(index, f)| filter::CompiledFilter::new(index, f, variables, &mut errors))
             .collect();
-        let dedup = dedup::Compiled::new(&spec.dedup, scope, &mut errors);
-        check_bounds(&spec, &mut errors);
+        let dedup = dedup::DedupRule::new(&spec.dedup, variables, &mut errors);
+        check_size_limits(&spec, &mut errors);
         if spec.normalize.ended.is_some() && spec.dedup.strategy == Strategy::Aggregate {
             errors.push(CompileError::at(
                 "normalize.ended",
@@ -59,14 +59,16 @@ impl Compiled {
         if !errors.is_empty() {
             return Err(errors);
         }
-        let uses = [
-            explode.as_ref().map(explode::Compiled::uses),
-            Some(normalize.uses()),
-            Some(dedup.uses()),
+        let used_variables = [
+            explode
+                .as_ref()
+                .map(explode::CompiledExplode::used_variables),
+            Some(normalize.used_variables()),
+            Some(dedup.used_variables()),
         ]
         .into_iter()
         .flatten()
-        .chain(filters.iter().map(filter::Compiled::uses))
+        .chain(filters.iter().map(filter::CompiledFilter::used_variables))
         .fold(Scope::default(), Scope::union);
         Ok(Self {
             spec,
@@ -74,7 +76,7 @@ impl Compiled {
             normalize,
             filters,
             dedup,
-            used_variables: uses,
+            used_variables,
         })
     }
 
@@ -166,7 +168,7 @@ impl Compiled {
                 inputs: &mut inputs,
                 budget: &mut *budget,
                 errors: &mut *errors,
-                absent_fields: Vec::new(),
+                absence_reasons: Vec::new(),
                 max_details_bytes: details_bytes_each.min(limits::DETAILS_BYTES),
                 dialect: self.spec.dialect,
             };
@@ -211,7 +213,7 @@ impl Compiled {
                 return Verdict::Dead(dead_letter(index, "RequiredFieldAbsent", missing.message));
             }
         };
-        let identity = self.dedup.identify(
+        let identity = self.dedup.observation_name(
             ingestor,
             &event.event_id,
             index,
@@ -258,11 +260,11 @@ impl Compiled {
     fn annotations(
         &self,
         record: &Record,
-        index: u32,
+        item_index: u32,
         dedup: DedupKind,
     ) -> BTreeMap<String, String> {
         let event = &record.event;
-        let payload: String = event.payload.0.iter().map(|b| format!("{b:02x}")).collect();
+        let payload_hex: String = event.payload.0.iter().map(|b| format!("{b:02x}")).collect();
         let mut entries = BTreeMap::from([
             (
                 annotations::RECEIVED_AT,
@@ -272,8 +274,8 @@ impl Compiled {
                 annotations::EVENT_ID,
                 clip(&event.event_id, MAX_EVENT_ID_CHARS),
             ),
-            (annotations::RECORD, format!("{}/{index}", record.id)),
-            (annotations::PAYLOAD, payload),
+            (annotations::RECORD, format!("{}/{item_index}", record.id)),
+            (annotations::PAYLOAD, payload_hex),
             (annotations::INGESTOR_UID, self.spec.ingestor.uid.clone()),
         ]);
         if let Some(traceparent) = &event.traceparent {
@@ -324,16 +326,16 @@ fn indices_to_process(origin: &Origin, count: u32) -> Result<Range<u32>, Letter>
 }
 
 /// Builds the dead letter for one item of an event, or with the index [`WHOLE`] for all of the event.
-fn dead_letter(index: u32, reason: &str, message: String) -> Letter {
+fn dead_letter(item_index: u32, reason: &str, message: String) -> Letter {
     Letter {
-        index,
+        index: item_index,
         reason: reason.into(),
         message,
     }
 }
 
 /// Checks the size limits again, since the journal may hold specs from before the API server enforced them.
-fn check_bounds(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
+fn check_size_limits(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
     let mut check_count = |field: &str, count: usize, limit: usize| {
         if count > limit {
             errors.push(CompileError::at(

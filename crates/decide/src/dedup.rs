@@ -36,13 +36,13 @@ const FIELDS: [&str; 11] = [
 
 /// The compiled `dedup` of an Ingestor: the rule by which events count as duplicates.
 #[derive(Clone, Debug)]
-pub(super) enum Compiled {
+pub(super) enum DedupRule {
     /// Strategy `event`: items with the same event id and the same index are duplicates.
-    Event,
+    ByEventId,
     /// Strategies `fingerprint` and `aggregate`: items with the same hash of `fields` in one window are duplicates.
-    Window {
+    ByFingerprint {
         fields: Vec<FingerprintField>,
-        millis: i64,
+        window_ms: i64,
         aggregates: bool,
     },
 }
@@ -93,14 +93,14 @@ impl Window {
     }
 }
 
-impl Compiled {
+impl DedupRule {
     /// Compiles an Ingestor's `dedup`. Mistakes are pushed to `errors`, and the result then has placeholder values.
     pub(super) fn new(dedup: &Dedup, scope: Scope, errors: &mut Vec<CompileError>) -> Self {
         if dedup.strategy == Strategy::Event {
-            return Self::Event;
+            return Self::ByEventId;
         }
         let window = duration::parse_within(&dedup.window, &duration::DEDUP_WINDOW);
-        let millis = match window {
+        let window_ms = match window {
             Ok(window) => i64::try_from(window.as_millis()).unwrap_or(i64::MAX),
             Err(error) => {
                 errors.push(CompileError::at("dedup.window", error.to_string()));
@@ -120,7 +120,7 @@ impl Compiled {
                 let path = format!("dedup.fields[{index}]");
                 let source = match observation_field(text) {
                     Some(field) => Source::Field(field),
-                    None => Source::Expression(Box::new(CompileError::collect(
+                    None => Source::Expression(Box::new(CompileError::ok_or_push(
                         Program::compile(text, scope),
                         &path,
                         errors,
@@ -133,18 +133,18 @@ impl Compiled {
                 })
             })
             .collect();
-        Self::Window {
+        Self::ByFingerprint {
             fields,
-            millis,
+            window_ms,
             aggregates: dedup.strategy == Strategy::Aggregate,
         }
     }
 
     /// Returns the set of CEL variables that the fingerprint needs. The variable `event` has the Observation's fields.
-    pub(super) fn uses(&self) -> Scope {
+    pub(super) fn used_variables(&self) -> Scope {
         match self {
-            Self::Event => Scope::default(),
-            Self::Window { fields, .. } => {
+            Self::ByEventId => Scope::default(),
+            Self::ByFingerprint { fields, .. } => {
                 let scopes = fields.iter().map(|field| match &field.source {
                     Source::Field(_) => Scope::default().with(Variable::Event),
                     Source::Expression(program) => program.uses(),
@@ -159,23 +159,26 @@ impl Compiled {
     ///
     /// # Errors
     /// The event's CEL cost budget is used up.
-    pub(super) fn identify(
+    pub(super) fn observation_name(
         &self,
         ingestor: &Identity,
         event_id: &str,
-        index: u32,
+        item_index: u32,
         accepted_at: Millis,
         evaluation: &mut Evaluation<'_>,
     ) -> Result<(String, DedupKind), Fault> {
         match self {
-            Self::Event => Ok((names::event(ingestor, event_id, index), DedupKind::Event)),
-            Self::Window {
+            Self::ByEventId => Ok((
+                names::event(ingestor, event_id, item_index),
+                DedupKind::Event,
+            )),
+            Self::ByFingerprint {
                 fields,
-                millis,
+                window_ms,
                 aggregates: is_aggregate,
             } => {
                 let fingerprint = fingerprint(fields, evaluation)?;
-                let window = Window::of(&fingerprint, accepted_at, *millis);
+                let window = Window::of(&fingerprint, accepted_at, *window_ms);
                 let name = names::window(ingestor, &fingerprint, window.number);
                 let window_end = window.end;
                 let kind = if *is_aggregate {

@@ -30,7 +30,7 @@ pub struct Document {
     /// Number of the object in its file, from 1.
     pub number: usize,
     pub object: Value,
-    lines: Lines,
+    lines: LineTree,
 }
 
 /// Error for a file that can't be read as YAML or JSON.
@@ -44,7 +44,7 @@ pub struct Unreadable {
 
 /// Line numbers of an object's fields in a YAML file, nested like the object.
 #[derive(Clone, Debug, Default)]
-struct Lines {
+struct LineTree {
     line: Option<u64>,
     /// The field's name as kubectl reads it, if that differs: an unquoted `on` becomes `true`.
     kubectl_name: Option<String>,
@@ -56,9 +56,9 @@ struct Lines {
 #[derive(Clone, Debug, Default)]
 enum ChildLines {
     #[default]
-    Nothing,
-    Fields(Vec<(String, Lines)>),
-    Items(Vec<Lines>),
+    Leaf,
+    Fields(Vec<(String, LineTree)>),
+    Items(Vec<LineTree>),
 }
 
 impl Document {
@@ -134,16 +134,16 @@ fn looks_like_json(text: &str) -> bool {
 }
 
 /// Reads JSON documents, without line numbers. A YAML reader would give escapes other meanings.
-fn read_json(text: &str) -> Result<Vec<(Value, Lines)>, String> {
+fn read_json(text: &str) -> Result<Vec<(Value, LineTree)>, String> {
     serde_json::Deserializer::from_str(text)
         .into_iter::<Value>()
-        .map(|value| value.map(|value| (value, Lines::default())))
+        .map(|value| value.map(|value| (value, LineTree::default())))
         .collect::<Result<_, _>>()
         .map_err(|error| error.to_string())
 }
 
 /// Parses each YAML document of `text` into JSON, with the line numbers of its fields.
-fn read_yaml(text: &str) -> Result<Vec<(Value, Lines)>, String> {
+fn read_yaml(text: &str) -> Result<Vec<(Value, LineTree)>, String> {
     let nodes: Vec<Spanned<Node>> =
         serde_saphyr::from_multiple(text).map_err(|error| error.to_string())?;
     nodes
@@ -157,7 +157,7 @@ fn read_yaml(text: &str) -> Result<Vec<(Value, Lines)>, String> {
 }
 
 /// Returns the items of a Kubernetes list, each with its line numbers. Any other object is returned alone.
-fn list_items(object: Value, lines: Lines) -> Vec<(Value, Lines)> {
+fn list_items(object: Value, lines: LineTree) -> Vec<(Value, LineTree)> {
     let is_list = object
         .get("kind")
         .and_then(Value::as_str)
@@ -176,13 +176,13 @@ fn list_items(object: Value, lines: Lines) -> Vec<(Value, Lines)> {
         .map(|(index, item)| {
             (
                 item.clone(),
-                item_lines.item(index).cloned().unwrap_or_default(),
+                item_lines.list_entry(index).cloned().unwrap_or_default(),
             )
         })
         .collect()
 }
 
-impl Lines {
+impl LineTree {
     /// Returns the subtree for the field `name`, if this node is a YAML mapping.
     fn field(&self, name: &str) -> Option<&Self> {
         match &self.children {
@@ -190,22 +190,22 @@ impl Lines {
                 .iter()
                 .find(|(field, _)| field == name)
                 .map(|(_, l)| l),
-            ChildLines::Nothing | ChildLines::Items(_) => None,
+            ChildLines::Leaf | ChildLines::Items(_) => None,
         }
     }
 
     /// Returns the subtree for the entry at `index`, if this node is a YAML list.
-    fn item(&self, index: usize) -> Option<&Self> {
+    fn list_entry(&self, index: usize) -> Option<&Self> {
         match &self.children {
             ChildLines::Items(items) => items.get(index),
-            ChildLines::Nothing | ChildLines::Fields(_) => None,
+            ChildLines::Leaf | ChildLines::Fields(_) => None,
         }
     }
 
     /// Returns all nodes below this YAML node, which is at `path`, each with its own path such as `spec.filters[1]`.
     fn descendants(&self, path: &str) -> Vec<(String, &Self)> {
         let children: Vec<(String, &Self)> = match &self.children {
-            ChildLines::Nothing => Vec::new(),
+            ChildLines::Leaf => Vec::new(),
             ChildLines::Fields(fields) => {
                 let fields = fields.iter();
                 let dot = if path.is_empty() { "" } else { "." };
@@ -240,10 +240,10 @@ impl Lines {
     /// so that the path `a.b.c` can begin with the field `a` or with the field `a.b`: the longest name is taken.
     fn first_path_segment<'p>(&self, path: &'p str) -> Option<(&Self, &'p str)> {
         match &self.children {
-            ChildLines::Nothing => None,
+            ChildLines::Leaf => None,
             ChildLines::Items(_) => {
                 let (index, rest) = path.strip_prefix('[')?.split_once(']')?;
-                Some((self.item(index.parse().ok()?)?, rest))
+                Some((self.list_entry(index.parse().ok()?)?, rest))
             }
             ChildLines::Fields(fields) => fields
                 .iter()
@@ -327,7 +327,7 @@ fn to_json_and_lines(
     text: &str,
     depth: usize,
     in_flow: bool,
-) -> Option<(Value, Lines)> {
+) -> Option<(Value, LineTree)> {
     let depth = depth.checked_sub(1)?;
     let line = Some(node.referenced.line()).filter(|line| *line > 0);
     let is_plain_value = is_plain(node.referenced, text);
@@ -339,9 +339,9 @@ fn to_json_and_lines(
     let (value, children) = match node.value {
         Node::Scalar(Value::String(word)) if is_plain_value => {
             let value = vocabulary::yaml_bool(&word).map_or(Value::String(word), Value::Bool);
-            (value, ChildLines::Nothing)
+            (value, ChildLines::Leaf)
         }
-        Node::Scalar(value) => (value, ChildLines::Nothing),
+        Node::Scalar(value) => (value, ChildLines::Leaf),
         Node::Fields(fields) => {
             let mut object = serde_json::Map::new();
             let mut field_lines = Vec::new();
@@ -364,7 +364,7 @@ fn to_json_and_lines(
             (Value::Array(values), ChildLines::Items(lines))
         }
     };
-    let lines = Lines {
+    let lines = LineTree {
         line,
         kubectl_name: None,
         needs_quotes,

@@ -12,7 +12,7 @@ use cel::{Budget, Inputs, Program, Scope, Value};
 
 /// The compiled CEL expression `explode` of an Ingestor, which splits an event into a list of items.
 #[derive(Clone, Debug)]
-pub(super) struct Compiled {
+pub(super) struct CompiledExplode {
     text: String,
     program: Program,
 }
@@ -25,17 +25,17 @@ pub(super) struct ExplodeError {
     why: String,
 }
 
-impl Compiled {
+impl CompiledExplode {
     /// Compiles the CEL expression that splits an event into items. On failure, pushes to `errors` and returns `None`.
     pub(super) fn new(text: &str, errors: &mut Vec<CompileError>) -> Option<Self> {
         let program = Program::compile(text, Scope::REQUEST);
         Some(Self {
             text: text.to_owned(),
-            program: CompileError::collect(program, "explode", errors)?,
+            program: CompileError::ok_or_push(program, "explode", errors)?,
         })
     }
 
-    pub(super) fn uses(&self) -> Scope {
+    pub(super) fn used_variables(&self) -> Scope {
         self.program.uses()
     }
 

@@ -67,7 +67,8 @@ impl Field {
             (Some(value), None) => ("value", Source::Constant(value.as_str().into())),
             (None, Some(text)) => {
                 let path = format!("{path}.expression");
-                let program = CompileError::collect(Program::compile(text, scope), &path, errors)?;
+                let program =
+                    CompileError::ok_or_push(Program::compile(text, scope), &path, errors)?;
                 let replacements = field.map.iter();
                 let source = Source::Expression {
                     text: text.as_str().into(),
@@ -93,7 +94,7 @@ impl Field {
         })
     }
 
-    pub(super) fn uses(&self) -> Scope {
+    pub(super) fn used_variables(&self) -> Scope {
         match &self.source {
             Source::Constant(_) => Scope::default(),
             Source::Expression { program, .. } => program.uses(),
@@ -146,7 +147,7 @@ impl Field {
         if let Some(value) = self.value(evaluation) {
             match convert(&value) {
                 Ok(Some(converted)) => return Some(converted),
-                Ok(None) => evaluation.record_empty(&self.path, &value),
+                Ok(None) => evaluation.record_placeholder(&self.path, &value),
                 Err(message) => evaluation.record_failure(&self.path, message),
             }
         }
@@ -161,7 +162,7 @@ pub(super) struct Evaluation<'r> {
     pub(super) budget: &'r mut Budget,
     pub(super) errors: &'r mut Vec<ExpressionError>,
     /// Reasons why the current item's Observation lacks fields. Of several for one field, the first counts.
-    pub(super) absent_fields: Vec<ExpressionError>,
+    pub(super) absence_reasons: Vec<ExpressionError>,
     /// Maximum size, in bytes, of the `details` of the Observation that is being made.
     pub(super) max_details_bytes: usize,
     /// Version of the rules by which severities and times are read, from [`api::DecisionSpec::dialect`].
@@ -204,13 +205,13 @@ impl Evaluation<'_> {
         {
             self.errors.push(error.clone());
         }
-        self.absent_fields.push(error);
+        self.absence_reasons.push(error);
     }
 
     /// Records that the field at `path` stays absent, because its expression gave a placeholder such as `N/A`. The
     /// reason only explains a missing required field, and isn't reported as a failed expression.
-    fn record_empty(&mut self, path: &Arc<str>, value: &Value) {
-        self.absent_fields.push(ExpressionError {
+    fn record_placeholder(&mut self, path: &Arc<str>, value: &Value) {
+        self.absence_reasons.push(ExpressionError {
             field: Arc::clone(path),
             message: format!(
                 "it gave {:?}, which says nothing",

@@ -8,13 +8,13 @@ use super::{field::Evaluation, pipeline::CompileError};
 use cel::{Program, Scope, Value, Variable};
 
 #[derive(Clone, Debug)]
-pub(super) struct Compiled {
+pub(super) struct CompiledFilter {
     name: Arc<str>,
     path: Arc<str>,
     program: Program,
 }
 
-impl Compiled {
+impl CompiledFilter {
     /// Compiles the filter at `index` of `spec.filters`. On failure, pushes to `errors` and returns `None`.
     pub(super) fn new(
         index: usize,
@@ -26,12 +26,12 @@ impl Compiled {
         let program = Program::compile(&filter.keep_if, scope.with(Variable::Event));
         Some(Self {
             name: filter.name.as_str().into(),
-            program: CompileError::collect(program, &path, errors)?,
+            program: CompileError::ok_or_push(program, &path, errors)?,
             path: path.into(),
         })
     }
 
-    pub(super) fn uses(&self) -> Scope {
+    pub(super) fn used_variables(&self) -> Scope {
         self.program.uses()
     }
 }
@@ -39,7 +39,7 @@ impl Compiled {
 /// Returns the name of the first filter that drops an item. Only the result `false` drops it. If a filter fails or
 /// returns no bool, the item is kept and the failure is recorded, so that a wrong expression loses no events.
 pub(super) fn dropped_by(
-    filters: &[Compiled],
+    filters: &[CompiledFilter],
     evaluation: &mut Evaluation<'_>,
 ) -> Option<Arc<str>> {
     filters.iter().find_map(|filter| {

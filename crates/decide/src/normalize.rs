@@ -31,7 +31,7 @@ const LATEST_DIALECT: u32 = u32::MAX;
 
 /// The compiled `normalize` of an Ingestor: the mapping of an event to the fields of its Observation.
 #[derive(Clone, Debug)]
-pub(super) struct Compiled {
+pub(super) struct Normalizer {
     source: Option<Field>,
     category: Option<Field>,
     severity: Option<Field>,
@@ -62,7 +62,7 @@ pub(super) struct MissingField {
     pub(super) message: String,
 }
 
-impl Compiled {
+impl Normalizer {
     /// Compiles the fields of `normalize`, and adds mistakes to `errors`. Each field's closure validates its constants.
     pub(super) fn new(normalize: &Normalize, scope: Scope, errors: &mut Vec<CompileError>) -> Self {
         let mut field = |name: &str, field, check| {
@@ -119,7 +119,7 @@ impl Compiled {
         compiled
     }
 
-    pub(super) fn uses(&self) -> Scope {
+    pub(super) fn used_variables(&self) -> Scope {
         let required = [
             &self.source,
             &self.category,
@@ -134,7 +134,7 @@ impl Compiled {
             .chain(&self.ended)
             .chain(resource)
             .chain(self.details.iter().map(|(_, field)| field))
-            .map(Field::uses)
+            .map(Field::used_variables)
             .fold(Scope::default(), Scope::union)
     }
 
@@ -180,17 +180,18 @@ impl Compiled {
 
     /// Evaluates the Observation's `resource`; `None` if all parts are absent. The constants are their maximum lengths.
     fn resource(&self, evaluation: &mut Evaluation<'_>) -> Option<Resource> {
-        let mut part = |field: &Option<Field>, max_chars: usize| {
-            let part = |value: &Value| Ok(Some(scalar_text(value)?).filter(|text| !is_blank(text)));
-            let sanitized = field.as_ref()?.read(evaluation, part)?;
+        let mut evaluate = |field: &Option<Field>, max_chars: usize| {
+            let nonblank_text =
+                |value: &Value| Ok(Some(scalar_text(value)?).filter(|text| !is_blank(text)));
+            let sanitized = field.as_ref()?.read(evaluation, nonblank_text)?;
             Some(clip(&sanitized, max_chars))
         };
         let [api_version, kind, namespace, name] = self.resource.as_ref()?;
         let resource = Resource {
-            api_version: part(api_version, API_VERSION),
-            kind: part(kind, LABEL),
-            namespace: part(namespace, SUBDOMAIN),
-            name: part(name, RESOURCE_NAME),
+            api_version: evaluate(api_version, API_VERSION),
+            kind: evaluate(kind, LABEL),
+            namespace: evaluate(namespace, SUBDOMAIN),
+            name: evaluate(name, RESOURCE_NAME),
         };
         (resource != Resource::default()).then_some(resource)
     }
@@ -211,7 +212,7 @@ impl Compiled {
         evaluation: &Evaluation<'_>,
     ) -> MissingField {
         let reason = field.and_then(|field| {
-            let mut reasons = evaluation.absent_fields.iter();
+            let mut reasons = evaluation.absence_reasons.iter();
             reasons.find(|reason| reason.field == field.path)
         });
         let expression = field.map(Field::expression).unwrap_or_default();

@@ -13,7 +13,7 @@ pub const WHOLE: u32 = u32::MAX;
 /// A decision spec with compiled CEL expressions. It is compiled once, and shared by all its events.
 #[derive(Clone)]
 pub struct Compiled {
-    inner: Arc<decide::Compiled>,
+    inner: Arc<decide::CompiledSpec>,
 }
 
 impl fmt::Debug for Compiled {
@@ -101,13 +101,13 @@ impl Decision {
     /// Returns about how many bytes of memory the results for this event take.
     #[must_use]
     pub fn size(&self) -> usize {
-        self.items.iter().map(Verdict::size).sum()
+        self.items.iter().map(Verdict::memory_bytes).sum()
     }
 }
 
 impl Verdict {
     /// Estimates the bytes of memory for one item's result: nothing (filtered), a dead letter, or an Observation.
-    fn size(&self) -> usize {
+    fn memory_bytes(&self) -> usize {
         match self {
             Self::Filtered { .. } => size_of::<Self>(),
             Self::Dead(letter) => size_of::<Self>() + letter.message.len(),
@@ -150,7 +150,7 @@ impl CompileError {
     }
 
     /// Returns the compiled CEL expression of `field`, or adds its error to `errors`.
-    pub(super) fn collect(
+    pub(super) fn ok_or_push(
         compiled: Result<cel::Program, cel::SyntaxError>,
         field: &str,
         errors: &mut Vec<Self>,
@@ -168,7 +168,7 @@ impl Compiled {
     /// An expression doesn't compile, or the spec would decide wrongly for another reason, such as a constant that
     /// is no severity. The errors list all mistakes, not only the first.
     pub fn new(spec: DecisionSpec) -> Result<Self, Vec<CompileError>> {
-        let inner = Arc::new(decide::Compiled::new(spec)?);
+        let inner = Arc::new(decide::CompiledSpec::new(spec)?);
         Ok(Self { inner })
     }
 

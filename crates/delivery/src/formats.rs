@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json, value::RawValue};
 
-use crate::{Counts, Digest, Item};
+use crate::{Item, MessageContent, SeverityCounts};
 
 /// Maximum length of an Observation's title, in bytes.
 const MAX_TITLE: usize = 200;
@@ -62,7 +62,7 @@ const fn severity_label(severity: Severity) -> &'static str {
 
 /// How all messages of a gateway to a chat are written.
 #[derive(Clone, Copy, Debug)]
-pub struct Style<'a> {
+pub struct ChatStyle<'a> {
     /// Region of the gateway. Several often share a channel.
     pub region: &'a str,
     /// Leaves out all texts of senders, since the chat has refused them.
@@ -83,7 +83,7 @@ struct Entry {
 impl Entry {
     /// Creates the title, links and detail lines of one Observation in a chat message. The message's budget for
     /// details is split evenly among its `count` Observations.
-    fn new(item: &Item, count: usize, style: Style<'_>) -> Self {
+    fn new(item: &Item, count: usize, style: ChatStyle<'_>) -> Self {
         let observation = item.observation().ok().filter(|_| !style.omits_sender_text);
         let spec = observation.map(|observation| observation.spec);
         let title = title(item, spec.as_ref());
@@ -126,84 +126,95 @@ impl Entry {
 /// Renders a chat message of at most `max_bytes`. While it is too large, the last Observation is omitted. If a single
 /// one is still too large, the texts that its sender wrote are left out.
 fn shrink_to_fit(
-    digest: &Digest,
+    content: &MessageContent,
     max_bytes: usize,
-    mut style: Style<'_>,
+    mut style: ChatStyle<'_>,
     render: impl Fn(&[Entry], Option<String>) -> Value,
 ) -> Value {
-    let mut digest = digest.clone();
+    let mut content = content.clone();
     loop {
-        let count = digest.shown.len();
-        let entries = digest.shown.iter();
+        let count = content.items.len();
+        let entries = content.items.iter();
         let entries: Vec<_> = entries.map(|item| Entry::new(item, count, style)).collect();
-        let json = render(&entries, summarize_omitted(&digest.omitted_counts));
+        let json = render(&entries, summarize_omitted(&content.omitted_counts));
         if style.omits_sender_text || json.to_string().len() <= max_bytes {
             return json;
         }
-        let has_omitted = digest.omit_last();
+        let has_omitted = content.omit_last();
         style.omits_sender_text = !has_omitted;
     }
 }
 
 /// Returns a message for an incoming webhook of Slack. Some Slack-compatible chats ignore `blocks` and show `text`.
 #[must_use]
-pub fn slack(digest: &Digest, style: Style<'_>) -> Value {
+pub fn slack(content: &MessageContent, style: ChatStyle<'_>) -> Value {
     let section = |text: String| json!({ "type": "section", "text": { "type": "plain_text", "text": text, "emoji": false } });
-    shrink_to_fit(digest, MAX_SLACK_BYTES, style, |entries, omitted| {
-        let (mut texts, mut blocks) = (Vec::new(), Vec::new());
-        for entry in entries {
-            let lines = [slice::from_ref(&entry.title), &entry.lines].concat();
-            blocks.push(section(lines.join("\n")));
-            let to_markup = |Link { text, url }: &Link| {
-                format!("<{}|{}>", escape_link_url(url), without_markup(text))
-            };
-            let links: Vec<_> = entry.links.iter().map(to_markup).collect();
-            texts.push(without_markup(&entry.title));
-            texts.extend_from_slice(&links);
-            if !links.is_empty() {
-                let links = links.iter();
-                let links = links.map(|link| json!({ "type": "mrkdwn", "text": link }));
-                blocks.push(json!({ "type": "context", "elements": links.collect::<Value>() }));
+    shrink_to_fit(
+        content,
+        MAX_SLACK_BYTES,
+        style,
+        |entries, omitted_notice| {
+            let (mut texts, mut blocks) = (Vec::new(), Vec::new());
+            for entry in entries {
+                let lines = [slice::from_ref(&entry.title), &entry.lines].concat();
+                blocks.push(section(lines.join("\n")));
+                let to_markup = |Link { text, url }: &Link| {
+                    format!("<{}|{}>", escape_link_url(url), without_markup(text))
+                };
+                let links: Vec<_> = entry.links.iter().map(to_markup).collect();
+                texts.push(without_markup(&entry.title));
+                texts.extend_from_slice(&links);
+                if !links.is_empty() {
+                    let links = links.iter();
+                    let links = links.map(|link| json!({ "type": "mrkdwn", "text": link }));
+                    blocks.push(json!({ "type": "context", "elements": links.collect::<Value>() }));
+                }
             }
-        }
-        texts.extend(omitted.clone());
-        blocks.extend(omitted.map(section));
-        json!({ "text": texts.join("\n"), "blocks": blocks })
-    })
+            texts.extend(omitted_notice.clone());
+            blocks.extend(omitted_notice.map(section));
+            json!({ "text": texts.join("\n"), "blocks": blocks })
+        },
+    )
 }
 
 /// Returns a message for a workflow of Teams: an Adaptive Card that shows texts as they are, line by line.
 #[must_use]
-pub fn teams(digest: &Digest, style: Style<'_>) -> Value {
+pub fn teams(content: &MessageContent, style: ChatStyle<'_>) -> Value {
     let block = |run: Value, has_separator: bool| json!({ "type": "RichTextBlock", "separator": has_separator, "inlines": [run] });
     let run = |text: &str| json!({ "type": "TextRun", "text": text });
-    shrink_to_fit(digest, MAX_TEAMS_BYTES, style, |entries, omitted| {
-        let mut blocks = Vec::new();
-        for entry in entries {
-            blocks.push(block(run(&entry.title), true));
-            blocks.extend(entry.links.iter().map(|link| {
-                let action = json!({ "type": "Action.OpenUrl", "url": link.url });
-                let run = json!({ "type": "TextRun", "text": link.text, "selectAction": action });
-                block(run, false)
-            }));
-            blocks.extend(entry.lines.iter().map(|line| block(run(line), false)));
-        }
-        blocks.extend(omitted.iter().map(|line| block(run(line), true)));
-        let titles = entries.iter().map(|entry| &*entry.title);
-        let titles: Vec<_> = titles.chain(omitted.as_deref()).collect();
-        json!({
-            "type": "message",
-            "summary": titles.join("\n"),
-            "attachments": [{
-                "contentType": "application/vnd.microsoft.card.adaptive",
-                "content": {
-                    "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
-                    "type": "AdaptiveCard", "version": "1.4",
-                    "fallbackText": titles.join("\n"), "body": blocks,
-                },
-            }],
-        })
-    })
+    shrink_to_fit(
+        content,
+        MAX_TEAMS_BYTES,
+        style,
+        |entries, omitted_notice| {
+            let mut blocks = Vec::new();
+            for entry in entries {
+                blocks.push(block(run(&entry.title), true));
+                blocks.extend(entry.links.iter().map(|link| {
+                    let action = json!({ "type": "Action.OpenUrl", "url": link.url });
+                    let run =
+                        json!({ "type": "TextRun", "text": link.text, "selectAction": action });
+                    block(run, false)
+                }));
+                blocks.extend(entry.lines.iter().map(|line| block(run(line), false)));
+            }
+            blocks.extend(omitted_notice.iter().map(|line| block(run(line), true)));
+            let titles = entries.iter().map(|entry| &*entry.title);
+            let titles: Vec<_> = titles.chain(omitted_notice.as_deref()).collect();
+            json!({
+                "type": "message",
+                "summary": titles.join("\n"),
+                "attachments": [{
+                    "contentType": "application/vnd.microsoft.card.adaptive",
+                    "content": {
+                        "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
+                        "type": "AdaptiveCard", "version": "1.4",
+                        "fallbackText": titles.join("\n"), "body": blocks,
+                    },
+                }],
+            })
+        },
+    )
 }
 
 /// Returns an event for PagerDuty's Events API v2, which triggers the incident or resolves it.
@@ -346,7 +357,7 @@ fn one_line(text: &str) -> String {
 }
 
 /// Returns how many Observations a message leaves out, by severity; `None` if it shows all.
-fn summarize_omitted(counts: &Counts) -> Option<String> {
+fn summarize_omitted(counts: &SeverityCounts) -> Option<String> {
     let counts = SEVERITIES.into_iter().zip(*counts);
     let parts: Vec<String> = counts
         .filter(|(_, count)| *count > 0)
@@ -416,7 +427,7 @@ mod tests {
     use super::*;
     use crate::sample_item;
 
-    const STYLE: Style<'_> = Style {
+    const STYLE: ChatStyle<'_> = ChatStyle {
         region: DEFAULT_REGION,
         omits_sender_text: false,
     };
@@ -425,10 +436,10 @@ mod tests {
         sample_item(json!({ "/spec/details": details }))
     }
 
-    fn digest(details: &Value, count: usize) -> Digest {
-        Digest {
-            shown: vec![item(details); count],
-            ..Digest::default()
+    fn digest(details: &Value, count: usize) -> MessageContent {
+        MessageContent {
+            items: vec![item(details); count],
+            ..MessageContent::default()
         }
     }
 
@@ -470,12 +481,12 @@ mod tests {
         let details = json!({
             "summary": "Full", "left": 3, "runbook": "https://a.test/x?a=1&b=(2)", "text": "a\nb",
         });
-        let digest = Digest {
+        let digest = MessageContent {
             omitted_counts: [0, 2, 0, 0, 7],
             ..digest(&details, 1)
         };
         let region = "eu";
-        let message = slack(&digest, Style { region, ..STYLE });
+        let message = slack(&digest, ChatStyle { region, ..STYLE });
         let link = "<https://a.test/x?a=1&amp;b=%282%29|runbook (a.test)>";
         let title = "[high] disk_full: Full (10.0.0.7:9100)";
         let text = format!("{title}\n{link}\nand 2 high, 7 info");
@@ -493,7 +504,7 @@ mod tests {
         assert_eq!(link["text"], "runbook (a.test)");
         let last = "2026-01-01T00:00:00Z · team/one";
         assert_eq!(body[4]["inlines"][0]["text"], last);
-        let event = pager_duty(&digest.shown[0], "R0", ("key", false));
+        let event = pager_duty(&digest.items[0], "R0", ("key", false));
         assert_eq!(event["payload"]["summary"], title);
         assert_eq!(event["links"][0]["text"], "runbook (a.test)");
     }
@@ -551,7 +562,7 @@ mod tests {
         let is_plain = true;
         let message = slack(
             &digest(&details, 1),
-            Style {
+            ChatStyle {
                 omits_sender_text: is_plain,
                 ..STYLE
             },

@@ -14,7 +14,7 @@ pub mod formats;
 mod outbox;
 mod rules;
 
-pub use digest::{Counts, Digest};
+pub use digest::{MessageContent, SeverityCounts};
 pub use outbox::{Batching, Outbox, Rejection};
 pub use rules::{Choice, Rules, event_inputs};
 

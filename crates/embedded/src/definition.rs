@@ -133,7 +133,7 @@ pub(super) fn defined_kinds(definition: &Value, epoch: u64) -> Result<Vec<Kind>,
     let mut kinds = Vec::new();
     for (index, version) in versions.iter().enumerate() {
         let path = format!("spec.versions[{index}]");
-        match version_kind(spec, version, storage_version, &path, epoch) {
+        match kind_for_version(spec, version, storage_version, &path, epoch) {
             Ok(kind) if version.is_true("served") => kinds.push(kind),
             Ok(_) => {}
             Err(version_errors) => errors.extend(version_errors),
@@ -218,7 +218,7 @@ fn check_approval_annotation(definition: &Value, group: &str) -> Option<FieldErr
 /// Builds the `Kind` for one `version` in a CRD's `spec`. `path` is the version's field path, for errors, and `epoch`
 /// the revision of the CRD. In the result, `shelf` is the resource name in the store, `traits` the kind's origin, and
 /// `status` says whether it has a status subresource.
-fn version_kind(
+fn kind_for_version(
     spec: &Value,
     version: &Value,
     storage_version: &str,

@@ -41,7 +41,7 @@ pub enum Verb {
 
 /// Selects API requests that are to fail in a test. A field that is `None` matches every request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct On {
+pub struct RequestMatcher {
     /// Verb of the requests that are to fail.
     pub verb: Option<Verb>,
     /// Plural name of the resource in the requests that are to fail.
@@ -76,7 +76,7 @@ pub enum Fault {
 
 #[derive(Debug)]
 struct PlannedFault {
-    filter: On,
+    filter: RequestMatcher,
     fault: Fault,
     remaining: usize,
 }
@@ -88,7 +88,7 @@ pub struct Faults {
     plan_count: Arc<AtomicUsize>,
 }
 
-impl On {
+impl RequestMatcher {
     /// Selects all API requests with this verb, so that a test can make them fail.
     #[must_use]
     pub fn verb(verb: Verb) -> Self {
@@ -123,7 +123,7 @@ impl On {
 
 impl Faults {
     /// Injects `fault` into the next `count` API requests that match `on`. If several plans match, the oldest applies.
-    pub fn plan(&self, count: usize, on: On, fault: Fault) {
+    pub fn plan(&self, count: usize, on: RequestMatcher, fault: Fault) {
         if count == 0 {
             return;
         }
@@ -171,7 +171,7 @@ impl Faults {
 impl Fault {
     /// Returns the error response for this injected fault, or `None` if the fault only delays, withholds (`Silence`) or
     /// loses the response. The word "planned" in a message marks the error as injected by a test.
-    pub(super) fn refusal(self, resource: &str, name: &str) -> Option<Refusal> {
+    pub(super) fn error_response(self, resource: &str, name: &str) -> Option<Refusal> {
         let object = format!("{resource} {name:?}");
         let (code, reason, message) = match self {
             Self::Conflict => {
@@ -190,3 +190,7 @@ impl Fault {
         Some(Refusal::plain(code, reason, message))
     }
 }
+
+/// Name of [`RequestMatcher`] in earlier releases.
+#[doc(hidden)]
+pub use RequestMatcher as On;

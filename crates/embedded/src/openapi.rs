@@ -1,7 +1,6 @@
 //! Generates the `OpenAPI` documents that `kubectl explain`, `kubectl apply` and client-side validation read.
 //!
-//! They are made on demand from the schemas and never kept, because they are large
-//! and few ask for them.
+//! They are made on demand from the schemas and never kept, because they are large and few ask for them.
 
 use std::collections::BTreeMap;
 

@@ -1,9 +1,8 @@
 //! Reads Kubernetes' protobuf, as far as clients insist on sending it.
 //!
-//! `kubectl create namespace`, `create secret` and similar commands send built-in kinds in protobuf
-//! without asking whether the server supports it, but they accept answers in JSON. So bodies are
-//! read in both forms, and answers are written in JSON only. Field numbers are those of the
-//! `generated.proto` files of `k8s.io/api`.
+//! `kubectl create namespace`, `create secret` and similar commands send built-in kinds in protobuf without asking
+//! whether the server supports it, but they accept answers in JSON. So bodies are read in both forms, and answers are
+//! written in JSON only. Field numbers are those of the `generated.proto` files of `k8s.io/api`.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Map, Value, json};

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use self::{
-    parse::{NodePosition, Strictness},
+    parse::{SchemaContext, Strictness},
     rules::Rule,
 };
 use super::refusal::FieldError;
@@ -142,7 +142,7 @@ impl Schema {
     /// The schema is unusable. Each error has the path of a wrong field.
     pub(super) fn parse(raw: &Value, path: &str) -> Result<Self, Vec<FieldError>> {
         let mut errors = Vec::new();
-        let position = NodePosition::root(Strictness::Structural);
+        let position = SchemaContext::root(Strictness::Structural);
         let schema = parse::node(raw, path, position, &mut errors);
         if errors.is_empty() {
             Ok(schema)
@@ -155,7 +155,7 @@ impl Schema {
     #[must_use]
     pub(super) fn parse_generated(raw: &Value) -> Self {
         let mut ignored_errors = Vec::new();
-        let position = NodePosition::root(Strictness::Loose);
+        let position = SchemaContext::root(Strictness::TypeOptional);
         parse::node(raw, "", position, &mut ignored_errors)
     }
 

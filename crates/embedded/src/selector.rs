@@ -180,10 +180,10 @@ fn split_escaped(text: &str) -> Vec<String> {
 
 /// Returns the error that an API server gives for the label selector `selector`, or `None` if it parses.
 #[must_use]
-pub fn unreadable(labels: &str) -> Option<String> {
+pub fn unreadable(selector: &str) -> Option<String> {
     // Real API servers accept the operators `<` and `>`, which this parser lacks, so such selectors pass.
-    let compares_numbers = labels.contains(['<', '>']);
-    parse_label_selector(labels)
+    let compares_numbers = selector.contains(['<', '>']);
+    parse_label_selector(selector)
         .err()
         .filter(|_| !compares_numbers)
 }

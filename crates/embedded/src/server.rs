@@ -175,7 +175,7 @@ impl TlsServer {
             || path.starts_with("/readyz");
         if !is_public && !self.is_authenticated(&request) {
             let refusal = Refusal::plain(401, "Unauthorized", "Unauthorized");
-            return Ok(render::refusal(&refusal));
+            return Ok(render::error_response(&refusal));
         }
         let (parts, body) = request.into_parts();
         let read_body = tokio::time::timeout(BODY_TIMEOUT, Limited::new(body, MAX_BODY).collect());

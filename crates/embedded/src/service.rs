@@ -41,7 +41,7 @@ pub(super) struct ConnectionBroken;
 /// Returns the answer to a body larger than [`MAX_BODY`].
 pub(super) fn body_too_large() -> Response<ResponseBody> {
     let message = format!("Request entity too large: limit is {MAX_BODY}");
-    render::refusal(&Refusal::plain(413, "RequestEntityTooLarge", message))
+    render::error_response(&Refusal::plain(413, "RequestEntityTooLarge", message))
 }
 
 /// Maximum size of a request's body in bytes, the same as that of `kube-apiserver`.
@@ -176,15 +176,15 @@ impl Api {
         let (parts, body) = request.into_parts();
         let request = match ParsedRequest::parse(&parts, &body) {
             Ok(request) => request,
-            Err(refusal) => return Ok(render::refusal(&refusal)),
+            Err(refusal) => return Ok(render::error_response(&refusal)),
         };
         drop(body);
         let fault = request.fault_target().and_then(|(verb, resource, name)| {
             let fault = self.faults.take(verb, resource, name)?;
-            Some((fault, fault.refusal(resource, name)))
+            Some((fault, fault.error_response(resource, name)))
         });
         match fault {
-            Some((_, Some(refusal))) => return Ok(render::refusal(&refusal)),
+            Some((_, Some(refusal))) => return Ok(render::error_response(&refusal)),
             Some((Fault::Silence, None)) => {
                 self.stop.cancelled().await;
                 return Err(ConnectionBroken);
@@ -196,7 +196,7 @@ impl Api {
         if let Some((Fault::AnswerLost, _)) = fault {
             return Err(ConnectionBroken);
         }
-        Ok(answer.unwrap_or_else(|refusal| render::refusal(&refusal)))
+        Ok(answer.unwrap_or_else(|refusal| render::error_response(&refusal)))
     }
 
     async fn answer(
@@ -342,7 +342,7 @@ impl Api {
             }
         };
         drop(store);
-        let events = stream::events(Arc::clone(self), watch, start, request, form, permit);
+        let events = stream::watch_stream(Arc::clone(self), watch, start, request, form, permit);
         Ok(render::stream(events))
     }
 }

@@ -1,9 +1,8 @@
 //! Stores the objects of the embedded API with their versions, and applies the rules by which they change.
 //!
-//! It does no I/O and has no clock, randomness or threads of its own. [`Store::apply`] answers one
-//! request at one moment, [`Store::take_changes`] returns what must be made durable, and
-//! [`Store::changes`] what a watch shows. The server in this module and the simulated cluster use
-//! this very store.
+//! It does no I/O and has no clock, randomness or threads of its own. [`Store::apply`] answers one request at one
+//! moment, [`Store::take_changes`] returns what must be made durable, and [`Store::changes`] what a watch shows. The
+//! server in this module and the simulated cluster use this very store.
 //!
 //! One counter gives the versions for all resources, as in etcd. Each resource remembers its latest
 //! changes within [`Limits`]; a watch or a list of an older version is answered 410.
@@ -282,7 +281,7 @@ impl Store {
     }
 
     /// Gives an object the next `resourceVersion`, and returns it as JSON.
-    fn encode_with_next_version(&mut self, object: &mut Value) -> Bytes {
+    fn encode_with_next_revision(&mut self, object: &mut Value) -> Bytes {
         self.revision = self.revision.saturating_add(1);
         meta::set(object, "resourceVersion", self.revision.to_string());
         encode(object)
@@ -291,7 +290,7 @@ impl Store {
     /// Stores an object, which must be in its storage API version, under its resource name (`shelf`) and `key`. Returns
     /// it as stored, with a new `resourceVersion`.
     fn put(&mut self, kind: &Kind, key: &str, mut object: Value) -> Bytes {
-        let bytes = self.encode_with_next_version(&mut object);
+        let bytes = self.encode_with_next_revision(&mut object);
         // The epoch is the revision of the CRD that validated the object. A write in another API version was
         // validated by another schema, so it gets 0: reads then prune and default the object again.
         let epoch = if kind.version == kind.storage_version {
@@ -315,7 +314,7 @@ impl Store {
     /// Removes an object from its resource (`shelf` is its name), and returns its last state with a new
     /// `resourceVersion`. The watch history keeps that state with the revision of the kind's CRD (`epoch`).
     fn remove(&mut self, kind: &Kind, key: &str, mut object: Value) -> Bytes {
-        let bytes = self.encode_with_next_version(&mut object);
+        let bytes = self.encode_with_next_revision(&mut object);
         let stored = StoredObject {
             bytes: bytes.clone(),
             epoch: kind.epoch,

@@ -63,23 +63,23 @@ impl HandshakeReply {
 
 /// Quirks of a webhook provider that decide how its events are answered, and how repeated ones are recognized.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Habits {
+pub struct ProviderQuirks {
     /// True if the provider treats a 202 as a failure and sends the event again.
     pub wants_200: bool,
     /// True if each body has an id or a time, and no header does. Equal bodies are then the same delivery.
-    pub names_in_body: bool,
+    pub body_identifies_delivery: bool,
 }
 
 /// Returns how the provider with this handshake differs from other senders.
-pub const fn provider_habits(provider: Handshake) -> Habits {
-    Habits {
+pub const fn provider_quirks(provider: Handshake) -> ProviderQuirks {
+    ProviderQuirks {
         wants_200: matches!(
             provider,
             Handshake::Meta | Handshake::Okta | Handshake::Zoom
         ),
         // These providers put an id or a time into each body, so equal bodies mean a repeated delivery. Microsoft Graph
         // doesn't qualify: it may send equal bodies for two different changes of one object.
-        names_in_body: matches!(
+        body_identifies_delivery: matches!(
             provider,
             Handshake::Meta | Handshake::Okta | Handshake::Trello | Handshake::Zoom
         ),
@@ -166,16 +166,16 @@ pub enum Challenge {
 }
 
 /// Parses the challenge by which a provider tests the endpoint before it sends events. `None`: this is an event.
-pub fn parse_question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Challenge> {
-    match handshake {
+pub fn parse_challenge(provider: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Challenge> {
+    match provider {
         Handshake::Slack => {
-            let message: SlackChallenge = serde_json::from_slice(if_small(body)?).ok()?;
+            let message: SlackChallenge = serde_json::from_slice(body_if_small(body)?).ok()?;
             let is_challenge =
                 message.r#type == "url_verification" && is_safe_challenge(&message.challenge);
             is_challenge.then_some(Challenge::Slack(message.challenge))
         }
         Handshake::Zoom => {
-            let message: ZoomChallenge = serde_json::from_slice(if_small(body)?).ok()?;
+            let message: ZoomChallenge = serde_json::from_slice(body_if_small(body)?).ok()?;
             let token = message.payload.plain_token;
             let is_challenge =
                 message.event == "endpoint.url_validation" && is_safe_challenge(&token);
@@ -184,8 +184,9 @@ pub fn parse_question(handshake: Handshake, headers: &HeaderMap, body: &[u8]) ->
         Handshake::Github => {
             (header_text(headers, "x-github-event") == Some("ping")).then_some(Challenge::Ping)
         }
-        Handshake::EventGrid if is_unsigned_validation(Some(handshake), headers) => {
-            let [message]: [GridChallenge; 1] = serde_json::from_slice(if_small(body)?).ok()?;
+        Handshake::EventGrid if is_unsigned_validation(Some(provider), headers) => {
+            let [message]: [GridChallenge; 1] =
+                serde_json::from_slice(body_if_small(body)?).ok()?;
             let code = message.data.validation_code;
             is_safe_challenge(&code).then_some(Challenge::EventGrid(code))
         }
@@ -256,7 +257,7 @@ struct GridData {
 }
 
 /// Returns the body unless it is too large for a challenge (a few hundred bytes), which saves parsing it in vain.
-fn if_small(body: &[u8]) -> Option<&[u8]> {
+fn body_if_small(body: &[u8]) -> Option<&[u8]> {
     (body.len() <= 4 * MAX_CHALLENGE).then_some(body)
 }
 
@@ -355,9 +356,9 @@ mod tests {
         let body = br#"[{"id":"1","eventType":"Microsoft.EventGrid.SubscriptionValidationEvent",
             "data":{"validationCode":"512d38b6","validationUrl":"https://a.test"}}]"#;
         let mut headers = HeaderMap::new();
-        assert_eq!(parse_question(EventGrid, &headers, body), None);
+        assert_eq!(parse_challenge(EventGrid, &headers, body), None);
         headers.insert("aeg-event-type", "SubscriptionValidation".parse().unwrap());
-        let question = parse_question(EventGrid, &headers, body).unwrap();
+        let question = parse_challenge(EventGrid, &headers, body).unwrap();
         let answer = question.unsigned_answer().unwrap();
         assert_eq!(answer.body, r#"{"validationResponse":"512d38b6"}"#);
         assert_eq!(Challenge::Ping.unsigned_answer(), None);
@@ -390,11 +391,11 @@ mod tests {
             (Zoom, slack, None),
             (Github, "{}", None),
         ] {
-            let parsed = parse_question(handshake, &headers, body.as_bytes());
+            let parsed = parse_challenge(handshake, &headers, body.as_bytes());
             assert_eq!(parsed, question, "{body}");
         }
         headers.insert("x-github-event", "ping".parse().unwrap());
-        let parsed = parse_question(Github, &headers, b"{}");
+        let parsed = parse_challenge(Github, &headers, b"{}");
         assert_eq!(parsed, Some(Challenge::Ping));
     }
 }

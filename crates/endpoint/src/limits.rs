@@ -35,13 +35,13 @@ impl Quota {
 
     /// Checks whether the rate limit allows a request at `now`. `refilled_at` is when the token bucket is full again.
     /// Returns its new value, or else how long to wait. All times are in nanoseconds.
-    fn admit(self, full_at: u64, now: u64) -> Result<u64, Duration> {
-        let next_full_at = full_at.max(now).saturating_add(self.interval_nanos);
-        let refill_nanos = next_full_at.saturating_sub(now);
+    fn admit(self, refilled_at: u64, now: u64) -> Result<u64, Duration> {
+        let next_refilled_at = refilled_at.max(now).saturating_add(self.interval_nanos);
+        let refill_nanos = next_refilled_at.saturating_sub(now);
         if refill_nanos > self.burst_nanos {
             Err(Duration::from_nanos(refill_nanos - self.burst_nanos))
         } else {
-            Ok(next_full_at)
+            Ok(next_refilled_at)
         }
     }
 
@@ -57,7 +57,7 @@ impl Quota {
 pub struct TokenBucket {
     quota: Quota,
     /// Time at which the whole burst is available again, in nanoseconds.
-    full_at: AtomicU64,
+    refilled_at_nanos: AtomicU64,
 }
 
 /// Name of [`TokenBucket`] in earlier releases.
@@ -69,7 +69,7 @@ impl TokenBucket {
     pub const fn new(quota: Quota) -> Self {
         Self {
             quota,
-            full_at: AtomicU64::new(0),
+            refilled_at_nanos: AtomicU64::new(0),
         }
     }
 
@@ -80,32 +80,32 @@ impl TokenBucket {
 
     /// Takes one token for a request at `now`. If the bucket is empty, takes none and returns how long to wait.
     pub fn take(&self, now: Duration) -> Result<(), Duration> {
-        let admit = |full_at| self.quota.admit(full_at, nanos(now));
-        let take = |full_at| admit(full_at).ok();
-        match self.full_at.try_update(Relaxed, Relaxed, take) {
+        let admit = |refilled_at| self.quota.admit(refilled_at, nanos(now));
+        let take = |refilled_at| admit(refilled_at).ok();
+        match self.refilled_at_nanos.try_update(Relaxed, Relaxed, take) {
             Ok(_) => Ok(()),
-            Err(full_at) => admit(full_at).map(drop),
+            Err(refilled_at) => admit(refilled_at).map(drop),
         }
     }
 
     /// Checks whether a token could be taken at `now`, without taking it. If not, returns how long to wait.
     pub fn check(&self, now: Duration) -> Result<(), Duration> {
-        let full_at = self.full_at.load(Relaxed);
-        self.quota.admit(full_at, nanos(now)).map(|_| ())
+        let refilled_at = self.refilled_at_nanos.load(Relaxed);
+        self.quota.admit(refilled_at, nanos(now)).map(|_| ())
     }
 
     /// Takes `tokens` even if the bucket has too few, so that later requests wait until the debt is paid. The bucket's
     /// only state is the time at which it is full again (GCRA), so each token postpones that time by one interval.
-    pub fn owe(&self, tokens: u64, now: Duration) {
+    pub fn owe(&self, tokens: u64, uptime: Duration) {
         let cost = self.quota.interval_nanos.saturating_mul(tokens);
-        let spend = |full_at: u64| full_at.max(nanos(now)).saturating_add(cost);
-        self.full_at.update(Relaxed, Relaxed, spend);
+        let spend = |refilled_at: u64| refilled_at.max(nanos(uptime)).saturating_add(cost);
+        self.refilled_at_nanos.update(Relaxed, Relaxed, spend);
     }
 
     /// Gives back the token that [`TokenBucket::take`] took for a request, if another limit refuses the request.
     pub fn give_back(&self) {
-        let refund = |full_at: u64| full_at.saturating_sub(self.quota.interval_nanos);
-        self.full_at.update(Relaxed, Relaxed, refund);
+        let refund = |refilled_at: u64| refilled_at.saturating_sub(self.quota.interval_nanos);
+        self.refilled_at_nanos.update(Relaxed, Relaxed, refund);
     }
 }
 
@@ -134,7 +134,7 @@ const MAX_PENALTY: Duration = Duration::from_mins(1);
 /// doesn't shut out the others, to whom the same provider or the same proxy sends. What fails before a
 /// tenant is known counts for all of them.
 #[derive(Debug)]
-pub struct Addresses {
+pub struct FailureLimiter {
     quota: Quota,
     hasher: RandomState,
     /// State of each rate limit, by the hash of client address and tenant, which are not kept themselves.
@@ -143,9 +143,9 @@ pub struct Addresses {
 }
 
 /// Tenant name for requests that failed before their tenant was known, and so count for all tenants.
-const NO_TENANT: &str = "";
+const ALL_TENANTS: &str = "";
 
-impl Addresses {
+impl FailureLimiter {
     /// Creates a limiter that allows each client address a `quota` of failed requests per tenant.
     #[must_use]
     pub fn new(quota: Quota) -> Self {
@@ -170,52 +170,58 @@ impl Addresses {
 
     /// Checks, without counting, the address's limit of failures that count for all tenants. The error is the wait.
     pub fn check(&self, address: IpAddr, now: Duration) -> Result<(), Duration> {
-        self.admit(address, NO_TENANT, now)
+        self.check_bucket(address, ALL_TENANTS, now)
     }
 
     /// Checks, without counting, the address's limits for all tenants and for `tenant`. The error is the wait.
     pub fn check_at(&self, tenant: &str, address: IpAddr, now: Duration) -> Result<(), Duration> {
         self.check(address, now)?;
-        self.admit(address, tenant, now)
+        self.check_bucket(address, tenant, now)
     }
 
     /// Checks that the token bucket for the address's failed requests to `tenant` has a token left, without taking it.
     /// The error is the time to wait. A bucket is stored only as the uptime at which it is full again (GCRA).
-    fn admit(&self, address: IpAddr, tenant: &str, now: Duration) -> Result<(), Duration> {
+    fn check_bucket(&self, address: IpAddr, tenant: &str, now: Duration) -> Result<(), Duration> {
         if self.is_empty() {
             return Ok(());
         }
-        let key = self.key(address, tenant);
-        let full_at = self.shard(key).get(&key).copied().unwrap_or_default();
-        self.quota.admit(full_at, nanos(now)).map(|_| ())
+        let hash = self.address_hash(address, tenant);
+        let refilled_at = self
+            .lock_shard(hash)
+            .get(&hash)
+            .copied()
+            .unwrap_or_default();
+        self.quota.admit(refilled_at, nanos(now)).map(|_| ())
     }
 
     /// Counts a failed request of an address for all tenants, even beyond the limit, since the request has been made.
     pub fn charge(&self, address: IpAddr, now: Duration) {
-        self.charge_at(NO_TENANT, address, now);
+        self.charge_at(ALL_TENANTS, address, now);
     }
 
     /// Takes a token for a failed request from the bucket of this address and `tenant` (namespace), which postpones the
     /// time at which the bucket is refilled (GCRA). A shard at capacity evicts the sampled entry that expires first.
     pub fn charge_at(&self, tenant: &str, address: IpAddr, now: Duration) {
-        let key = self.key(address, tenant);
+        let hash = self.address_hash(address, tenant);
         let now = nanos(now);
-        let mut shard = self.shard(key);
-        if !shard.contains_key(&key) {
+        let mut shard = self.lock_shard(hash);
+        if !shard.contains_key(&hash) {
             let sample = shard.iter().take(EVICTION_SAMPLE);
             if shard.len() >= MAX_PER_SHARD
-                && let Some((&evicted, _)) = sample.min_by_key(|(_, full_at)| **full_at)
+                && let Some((&evicted, _)) = sample.min_by_key(|(_, refilled_at)| **refilled_at)
             {
                 shard.remove(&evicted);
                 self.len.fetch_sub(1, Relaxed);
             }
             self.len.fetch_add(1, Relaxed);
         }
-        let full_at = shard.entry(key).or_default();
+        let refilled_at = shard.entry(hash).or_default();
         let max_refill_nanos = self.quota.burst_nanos.saturating_add(nanos(MAX_PENALTY));
-        let max_full_at = now.saturating_add(max_refill_nanos);
-        let next_full_at = now.max(*full_at).saturating_add(self.quota.interval_nanos);
-        *full_at = next_full_at.min(max_full_at);
+        let latest_refill = now.saturating_add(max_refill_nanos);
+        let next_refill = now
+            .max(*refilled_at)
+            .saturating_add(self.quota.interval_nanos);
+        *refilled_at = next_refill.min(latest_refill);
     }
 
     /// Resets the address's count of failures that apply to all tenants. Its per-tenant counts are kept.
@@ -223,8 +229,8 @@ impl Addresses {
         if self.is_empty() {
             return;
         }
-        let key = self.key(address, NO_TENANT);
-        if self.shard(key).remove(&key).is_some() {
+        let hash = self.address_hash(address, ALL_TENANTS);
+        if self.lock_shard(hash).remove(&hash).is_some() {
             self.len.fetch_sub(1, Relaxed);
         }
     }
@@ -235,20 +241,20 @@ impl Addresses {
         for shard in &self.shards {
             let mut shard = shard.lock();
             let old_len = shard.len();
-            shard.retain(|_, full_at| *full_at > now);
+            shard.retain(|_, refilled_at| *refilled_at > now);
             self.len.fetch_sub(old_len - shard.len(), Relaxed);
         }
     }
 
     /// Hashes client address and tenant with a random key, so that nobody can make two of them collide.
-    fn key(&self, address: IpAddr, tenant: &str) -> u64 {
+    fn address_hash(&self, address: IpAddr, tenant: &str) -> u64 {
         self.hasher.hash_one((network_of(address), tenant))
     }
 
     /// Locks the hash map stripe that holds `address_hash`. It maps such hashes to the time, in nanoseconds, at which
     /// the address's token bucket is full again.
-    fn shard(&self, key: u64) -> parking_lot::MutexGuard<'_, HashMap<u64, u64>> {
-        let index = usize::try_from(key % 16).unwrap_or_default();
+    fn lock_shard(&self, address_hash: u64) -> parking_lot::MutexGuard<'_, HashMap<u64, u64>> {
+        let index = usize::try_from(address_hash % 16).unwrap_or_default();
         let [first, ..] = &self.shards;
         self.shards.get(index).unwrap_or(first).lock()
     }
@@ -264,6 +270,10 @@ pub fn network_of(address: IpAddr) -> IpAddr {
         v4 @ IpAddr::V4(_) => v4,
     }
 }
+
+/// Name of [`FailureLimiter`] in earlier releases.
+#[doc(hidden)]
+pub use FailureLimiter as Addresses;
 
 #[cfg(test)]
 mod tests {
@@ -289,7 +299,7 @@ mod tests {
 
     #[test]
     fn address_limit_counts_failures_and_recovers() {
-        let addresses = Addresses::new(Quota::new(2, 2));
+        let addresses = FailureLimiter::new(Quota::new(2, 2));
         for _ in 0..100 {
             assert_eq!(addresses.check(CLIENT, T0), Ok(()));
         }
@@ -306,7 +316,7 @@ mod tests {
 
     #[test]
     fn debt_lasts_at_most_a_minute() {
-        let addresses = Addresses::new(Quota::new(2, 2));
+        let addresses = FailureLimiter::new(Quota::new(2, 2));
         for _ in 0..22 {
             addresses.charge(CLIENT, T0);
         }
@@ -322,7 +332,7 @@ mod tests {
 
     #[test]
     fn ipv6_suffixes_share_one_limit() {
-        let addresses = Addresses::new(Quota::new(1, 1));
+        let addresses = FailureLimiter::new(Quota::new(1, 1));
         addresses.charge("2001:db8::1".parse().unwrap(), T0);
         let check = |address: &str| addresses.check(address.parse().unwrap(), T0);
         assert!(check("2001:db8::ffff").is_err());
@@ -331,7 +341,7 @@ mod tests {
 
     #[test]
     fn failures_count_per_tenant() {
-        let addresses = Addresses::new(Quota::new(1, 1));
+        let addresses = FailureLimiter::new(Quota::new(1, 1));
         addresses.charge_at("a", CLIENT, T0);
         assert!(addresses.check_at("a", CLIENT, T0).is_err());
         assert!(addresses.check_at("b", CLIENT, T0).is_ok());
@@ -341,7 +351,7 @@ mod tests {
 
     #[test]
     fn forgiven_address_starts_anew() {
-        let addresses = Addresses::new(Quota::new(1, 1));
+        let addresses = FailureLimiter::new(Quota::new(1, 1));
         for client in [CLIENT, OTHER, CLIENT] {
             addresses.charge(client, T0);
         }
@@ -364,7 +374,7 @@ mod tests {
 
     #[test]
     fn table_is_bounded() {
-        let addresses = Addresses::new(Quota::new(1, 1));
+        let addresses = FailureLimiter::new(Quota::new(1, 1));
         for bits in 0..100_000_u32 {
             addresses.charge(IpAddr::from(bits.to_be_bytes()), T0);
         }

@@ -290,7 +290,7 @@ impl Kind {
             kind: self,
             status: self.status(),
             detail: detail.into(),
-            retry_after: self.default_retry(),
+            retry_after: self.default_retry_after(),
             limit: None,
             inside: None,
         }
@@ -302,7 +302,7 @@ impl Kind {
         clippy::wildcard_enum_match_arm,
         reason = "a new kind is not worth a retry unless it says so"
     )]
-    const fn default_retry(self) -> Option<Duration> {
+    const fn default_retry_after(self) -> Option<Duration> {
         match self {
             Self::Draining | Self::NotInSync | Self::Overloaded | Self::AddressLimited => {
                 Some(Duration::from_secs(1))

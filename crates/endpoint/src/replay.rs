@@ -1,8 +1,7 @@
 //! Computes the id of an event, and the key by which a repeated delivery of the event is recognized.
 //!
-//! An id that the scheme signs comes first, so that a header that anyone may set can't get around
-//! it. Ids carry their origin, and keys are scoped by Ingestor and origin: nobody can burn a signed
-//! id with a header.
+//! An id that the scheme signs comes first, so that a header that anyone may set can't get around it. Ids carry their
+//! origin, and keys are scoped by Ingestor and origin: nobody can burn a signed id with a header.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +19,7 @@ pub const MAX_KEY: usize = 255;
 /// Prefix of an event's id if the sender gives it in an unsigned header, and signs another id for each delivery.
 /// Only the signed id tells whether a delivery is repeated. Otherwise, somebody could send a captured request again
 /// as a new event, with another value in the unsigned header.
-const EVENT_NAME_ORIGIN: &str = "event";
+const STABLE_ID_SOURCE: &str = "event";
 
 /// How an endpoint recognizes repeated deliveries.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,11 +55,11 @@ pub fn delivery(
     payload: &PayloadDigest,
     generated_id: Uuid,
 ) -> Result<Delivery, Problem> {
-    let scheme_header = |name: Option<&'static str>| match name {
+    let read_header = |name: Option<&'static str>| match name {
         Some(name) => id_header(headers, &HeaderName::from_static(name)),
         None => Ok(None),
     };
-    let (origin, id) = if let Some(signed) = &accepted.signed_id {
+    let (id_source, id) = if let Some(signed) = &accepted.signed_id {
         (accepted.scheme, signed.clone().into_owned())
     } else if let Some(time) = accepted.signed_time {
         // The id is made of the signed time and body, so a replayed request can't get a new id from an unsigned header.
@@ -68,7 +67,7 @@ pub fn delivery(
         (accepted.scheme, hex(&names::digest(&[time, payload])))
     } else if let Some(key) = id_header(headers, &policy.header)? {
         ("header", key.to_owned())
-    } else if let Some(id) = scheme_header(accepted.unsigned_id)? {
+    } else if let Some(id) = read_header(accepted.unsigned_id)? {
         (accepted.scheme, id.to_owned())
     } else if policy.by_content {
         ("content", hex(&payload.0))
@@ -79,12 +78,12 @@ pub fn delivery(
             key: None,
         });
     };
-    let key = key_for_id(ingestor, origin, &id);
+    let key = key_for_id(ingestor, id_source, &id);
     // Some senders sign a new id for each retry, and put a stable id into the header `event_name`, which then wins.
-    let event_name = scheme_header(accepted.event_name)?;
-    let (origin, id) = event_name.map_or((origin, &*id), |name| (EVENT_NAME_ORIGIN, name));
+    let stable_id = read_header(accepted.event_name)?;
+    let (id_source, id) = stable_id.map_or((id_source, &*id), |name| (STABLE_ID_SOURCE, name));
     Ok(Delivery {
-        event_id: [origin, "/", id].concat().into(),
+        event_id: [id_source, "/", id].concat().into(),
         key: Some(key),
     })
 }
@@ -101,8 +100,8 @@ pub fn handed_over_delivery(
     // An id is `<source>/<id>`, such as `github/72d3`. A generated id has no `/` and gets no key. An `event/` id came
     // from an unsigned header of the `zen` scheme, so its key is made from that scheme's signed nonce instead.
     let key = match (event_id.split_once('/'), nonce) {
-        (Some((EVENT_NAME_ORIGIN, _)), Some(nonce)) => Some(key_for_id(ingestor, zen::NAME, nonce)),
-        (Some((origin, id)), _) => Some(key_for_id(ingestor, origin, id)),
+        (Some((STABLE_ID_SOURCE, _)), Some(nonce)) => Some(key_for_id(ingestor, zen::NAME, nonce)),
+        (Some((source, id)), _) => Some(key_for_id(ingestor, source, id)),
         (None, _) => None,
     };
     Delivery {
@@ -128,16 +127,16 @@ pub enum Changed {
 /// verifier's result. An event id begins with its source, as in `github/72d3` or `header/abc`.
 #[must_use]
 pub fn changed(policy: &Policy, accepted: &Accepted<'_>, delivery: &Delivery) -> Changed {
-    let has_origin = |origin: &str| {
-        let id = delivery.event_id.strip_prefix(origin);
+    let has_source = |source: &str| {
+        let id = delivery.event_id.strip_prefix(source);
         id.is_some_and(|id| id.starts_with('/'))
     };
-    let is_provider_id = has_origin(accepted.scheme);
+    let is_provider_id = has_source(accepted.scheme);
     // `unsigned_id` names the provider's id header. GitLab's is also the default idempotency header (`header/` ids).
     let is_provider_header = accepted
         .unsigned_id
         .is_some_and(|name| policy.header == name);
-    if accepted.is_rewritten && (is_provider_id || (is_provider_header && has_origin("header"))) {
+    if accepted.is_rewritten && (is_provider_id || (is_provider_header && has_source("header"))) {
         return Changed::Same;
     }
     if !is_provider_id || accepted.signed_id.is_some() {
@@ -150,11 +149,11 @@ pub fn changed(policy: &Policy, accepted: &Accepted<'_>, delivery: &Delivery) ->
 /// events apart whose sender gives the same id to different bodies.
 #[must_use]
 pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest) -> Delivery {
-    let origin = event_id.split_once('/').map_or("", |(origin, _)| origin);
+    let source = event_id.split_once('/').map_or("", |(source, _)| source);
     let event_id = names::with_payload_suffix(event_id, &payload.0);
     let fields = [
         ingestor.0.as_bytes(),
-        origin.as_bytes(),
+        source.as_bytes(),
         event_id.as_bytes(),
         &payload.0,
     ];
@@ -165,8 +164,8 @@ pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest
 }
 
 /// Returns the idempotency key of `id`. `id_source` says where the id came from: a scheme, `header` or `content`.
-fn key_for_id(ingestor: &IngestorUid, origin: &str, id: &str) -> KeyHash {
-    digest_key(&[ingestor.0.as_bytes(), origin.as_bytes(), id.as_bytes()])
+fn key_for_id(ingestor: &IngestorUid, id_source: &str, id: &str) -> KeyHash {
+    digest_key(&[ingestor.0.as_bytes(), id_source.as_bytes(), id.as_bytes()])
 }
 
 /// Returns the first half of the digest of `fields`.

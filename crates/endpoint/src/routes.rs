@@ -175,7 +175,7 @@ impl Table {
         self.len += usize::from(replaced.is_none());
         if let Some(replaced) = replaced {
             self.mtls_routes -= usize::from(replaced.endpoint.mutual);
-            self.remove_name_entry(&replaced);
+            self.remove_name_key(&replaced);
         }
         if by_name.endpoint.placement.is_some() {
             let name = name_key(&by_name.endpoint.namespace, &by_name.endpoint.name);
@@ -187,7 +187,7 @@ impl Table {
 
     /// Removes a route's second key in the routing table, its Ingestor's namespace and name. The key stays if it now
     /// maps to an Ingestor with another UID.
-    fn remove_name_entry(&mut self, route: &Route) {
+    fn remove_name_key(&mut self, route: &Route) {
         let name = name_key(&route.endpoint.namespace, &route.endpoint.name);
         let entry = self.get(&name);
         if entry.is_some_and(|entry| entry.ingestor == route.ingestor)
@@ -205,7 +205,7 @@ impl Table {
         {
             self.len -= 1;
             self.mtls_routes -= usize::from(route.endpoint.mutual);
-            self.remove_name_entry(&route);
+            self.remove_name_key(&route);
         }
     }
 

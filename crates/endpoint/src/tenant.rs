@@ -6,29 +6,29 @@ use super::{
     limits::{Quota, TokenBucket},
     problem::Limit,
 };
-use api::tenant::Allowance;
+use api::tenant::TenantLimits;
 
 /// A namespace with the limits for all of its webhook requests, and for all of its events from inside the cluster.
 #[derive(Debug, Default)]
 pub struct Tenant {
-    allowance: Allowance,
+    allowance: TenantLimits,
     /// Rate limit for verified requests of all endpoints in the namespace together. `None`: no limit.
     request_bucket: Option<Arc<TokenBucket>>,
     /// Rate limit for the namespace's events from inside the cluster, such as changed objects. `None`: no limit.
-    source_bucket: Option<Arc<TokenBucket>>,
+    cluster_event_bucket: Option<Arc<TokenBucket>>,
 }
 
 impl Tenant {
     #[must_use]
-    pub fn new(allowance: Allowance) -> Self {
+    pub fn new(allowance: TenantLimits) -> Self {
         Self::default().with(allowance)
     }
 
     /// Returns this tenant (namespace) with new `limits`. Webhook requests and events from inside the cluster each have
     /// a token bucket with the same rate. A bucket whose rate and burst are unchanged keeps its tokens.
     #[must_use]
-    pub fn with(&self, allowance: Allowance) -> Self {
-        let quota = allowance.rate;
+    pub fn with(&self, limits: TenantLimits) -> Self {
+        let quota = limits.rate;
         let quota = quota.map(|rate| Quota::new(rate.requests_per_second, rate.burst));
         let reuse_or_create = |bucket: &Option<Arc<TokenBucket>>| {
             let quota = quota?;
@@ -36,14 +36,14 @@ impl Tenant {
             Some(unchanged.unwrap_or_else(|| Arc::new(TokenBucket::new(quota))))
         };
         Self {
-            allowance,
+            allowance: limits,
             request_bucket: reuse_or_create(&self.request_bucket),
-            source_bucket: reuse_or_create(&self.source_bucket),
+            cluster_event_bucket: reuse_or_create(&self.cluster_event_bucket),
         }
     }
 
     #[must_use]
-    pub const fn allowance(&self) -> &Allowance {
+    pub const fn allowance(&self) -> &TenantLimits {
         &self.allowance
     }
 
@@ -55,9 +55,9 @@ impl Tenant {
 
     /// Checks the namespace's rate limit for events from inside the cluster (watched objects and logs), without taking
     /// a token. The error is a text for the Ingestor's status.
-    pub fn check_sources(&self, now: Duration) -> Result<(), String> {
-        match (&self.source_bucket, self.allowance.rate) {
-            (Some(bucket), Some(rate)) if bucket.check(now).is_err() => Err(format!(
+    pub fn check_sources(&self, uptime: Duration) -> Result<(), String> {
+        match (&self.cluster_event_bucket, self.allowance.rate) {
+            (Some(bucket), Some(rate)) if bucket.check(uptime).is_err() => Err(format!(
                 "the sources of this namespace bring more than the {} events a second that its operator allows",
                 rate.requests_per_second
             )),
@@ -66,9 +66,9 @@ impl Tenant {
     }
 
     /// Charges events from inside the cluster to the namespace's rate limit. The token bucket may go into debt (`owe`).
-    pub fn spend_sources(&self, events: u64, now: Duration) {
-        if let Some(bucket) = &self.source_bucket {
-            bucket.owe(events, now);
+    pub fn spend_sources(&self, events: u64, uptime: Duration) {
+        if let Some(bucket) = &self.cluster_event_bucket {
+            bucket.owe(events, uptime);
         }
     }
 
@@ -87,8 +87,8 @@ mod tests {
 
     const T0: Duration = Duration::from_secs(100);
 
-    fn allowing(rate: u32, hours: u64) -> Allowance {
-        Allowance {
+    fn allowing(rate: u32, hours: u64) -> TenantLimits {
+        TenantLimits {
             rate: tenant::rate(rate, 1),
             window: Duration::from_hours(hours),
         }

@@ -16,7 +16,7 @@ impl Backlog for Shared {
     }
 
     fn buckets(&self) -> usize {
-        self.tenures().len()
+        self.owned_buckets().len()
     }
 
     /// Returns when the Ingestor's oldest unfinished event was accepted, over all journals; `Some(None)` if all events
@@ -24,14 +24,17 @@ impl Backlog for Shared {
     fn oldest<'a>(
         &'a self,
         ingestor: &'a IngestorUid,
-        logs: &'a [LogId],
+        required_journals: &'a [LogId],
     ) -> BoxFuture<'a, Option<Option<Millis>>> {
         async move {
             let mut oldest: Option<Millis> = None;
-            for log in self.logs.all_unless_missing(logs, self.clock.instant())? {
+            for journal in self
+                .journals
+                .attached_unless_awaiting(required_journals, self.clock.instant())?
+            {
                 // A journal can be asked only if it is reachable and has accepted this core as the bucket's owner.
-                let claimed = log.claimed_bucket(Bucket::of(ingestor))?;
-                let accepted_at = claimed.subscription.oldest(ingestor).await.ok()?;
+                let claimed_bucket = journal.claimed_bucket(Bucket::of(ingestor))?;
+                let accepted_at = claimed_bucket.subscription.oldest(ingestor).await.ok()?;
                 oldest = oldest.into_iter().chain(accepted_at).min();
             }
             Some(oldest)
@@ -45,13 +48,16 @@ impl Backlog for Shared {
         let ingestor = ingestor.clone();
         async move {
             let now = self.clock.instant();
-            let Some(logs) = self.logs.all_unless_missing(&[record.log], now) else {
+            let Some(journals) = self.journals.attached_unless_awaiting(&[record.log], now) else {
                 return false;
             };
-            let Some(log) = logs.into_iter().find(|log| log.id == record.log) else {
+            let Some(journal) = journals
+                .into_iter()
+                .find(|journal| journal.id == record.log)
+            else {
                 return true;
             };
-            let Some(claimed) = log.claimed_bucket(Bucket::of(&ingestor)) else {
+            let Some(claimed_bucket) = journal.claimed_bucket(Bucket::of(&ingestor)) else {
                 return false;
             };
             let previous_position = record.position.0.checked_sub(1).map(Position);
@@ -59,7 +65,7 @@ impl Backlog for Shared {
                 records: NonZeroU32::MIN,
                 bytes: 1,
             };
-            let Ok(fetched) = claimed
+            let Ok(fetched) = claimed_bucket
                 .subscription
                 .fetch(&ingestor, previous_position, limit)
                 .await

@@ -7,13 +7,13 @@ use kube::Client;
 use prometheus::Registry;
 use tokio::sync::OnceCell;
 
-use crate::{log::Log, shared::Shared};
+use crate::{log::GatewayJournal, shared::Shared};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use controllers::{Context, Gateway, Ownership, destinations, remediation, sources};
 use journal::{
-    batch::{Batch, BatchCounts, NotTaken},
-    facts::Facts,
-    outgoing::{Answer, NotSent, Sending},
+    batch::{Batch, BatchCounts, BatchError},
+    facts::IngestorState,
+    outgoing::{Answer, NotSent, SendRequest},
 };
 
 /// Starts the controllers, and returns their shared context. Fails if their metrics are registered already.
@@ -53,7 +53,7 @@ pub(super) fn spawn(
 
 impl Ownership for Shared {
     fn owned(&self) -> BTreeSet<Bucket> {
-        self.tenures().keys().copied().collect()
+        self.owned_buckets().keys().copied().collect()
     }
 
     fn owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)> {
@@ -67,19 +67,20 @@ impl Ownership for Shared {
 
     /// Returns the reachable gateways in whose journals this core has claimed the bucket.
     fn gateways(&self, bucket: Bucket) -> Vec<Arc<dyn Gateway>> {
-        let logs = self.logs.all().into_iter();
-        let serving =
-            logs.filter(|log| log.claimed_bucket(bucket).is_some() && !log.is_unreachable());
-        serving.map(|log| log as _).collect()
+        let journals = self.journals.all().into_iter();
+        let serving = journals.filter(|journal| {
+            journal.claimed_bucket(bucket).is_some() && !journal.is_unreachable()
+        });
+        serving.map(|journal| journal as _).collect()
     }
 }
 
-impl Gateway for Log {
+impl Gateway for GatewayJournal {
     fn log(&self) -> LogId {
         self.id
     }
 
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
         self.states.facts(ingestor)
     }
 
@@ -88,7 +89,7 @@ impl Gateway for Log {
         &'a self,
         batch: Batch,
         clock: &'a dyn Clock,
-    ) -> BoxFuture<'a, Result<BatchCounts, NotTaken>> {
+    ) -> BoxFuture<'a, Result<BatchCounts, BatchError>> {
         async move {
             let appended = self.track_call(clock, self.intake.append_all(batch)).await;
             if appended.is_ok() {
@@ -99,7 +100,7 @@ impl Gateway for Log {
         .boxed()
     }
 
-    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
+    fn send(&self, sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
         self.intake.send(sending)
     }
 }

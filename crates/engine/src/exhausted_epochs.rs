@@ -35,7 +35,7 @@ pub(super) struct ExhaustedEpochs {
 impl ExhaustedEpochs {
     /// Warns about one Ingestor whose status can't be written any more, in the log and with a Kubernetes Event. Skips
     /// Ingestors that were reported lately. One warning per call keeps status writes from being delayed.
-    pub(super) async fn report_one(
+    pub(super) async fn report_first_unmuted(
         &mut self,
         events: &Events,
         now: Instant,
@@ -64,7 +64,7 @@ impl ExhaustedEpochs {
 
 /// Returns whether this core can never write the Ingestor's status again. That is so if `status.owner` fences it out
 /// with an epoch of at least [`REACHABLE`], the limit that no core's epoch passes.
-pub(super) fn is_exhausted(ingestor: &Ingestor, holder: &str, epoch: Epoch) -> bool {
+pub(super) fn is_permanently_fenced(ingestor: &Ingestor, holder: &str, epoch: Epoch) -> bool {
     let status = ingestor.status.as_ref();
     let owner = status.and_then(|status| status.owner.as_ref());
     owner.is_some_and(|owner| {

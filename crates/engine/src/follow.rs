@@ -13,12 +13,12 @@ use tracing::{info, warn};
 use base::{
     Bucket, IngestorUid,
     tasks::Tasks,
-    wait::{optional, sleep_until},
+    wait::{await_and_clear, sleep_until},
 };
 use journal::{Claim, Fenced, SubscriptionError};
 
 use super::{
-    log::{Log, QueuePermit, Session},
+    log::{GatewayJournal, QueuePermit, Session},
     shared::Shared,
     worker::contain,
 };
@@ -30,36 +30,38 @@ type Claiming = BoxFuture<'static, (Vec<Claim>, Result<Vec<Fenced>, Subscription
 
 /// Keeps a subscription to one gateway's journal open and processes its events, until the journal is detached. Waits
 /// while this core has no identity as an owner (`holder`), and subscribes again after each failure.
-pub(super) async fn run(shared: Arc<Shared>, log: Arc<Log>, tasks: Tasks) {
-    let detached = log.detached.clone();
+pub(super) async fn run(shared: Arc<Shared>, journal: Arc<GatewayJournal>, tasks: Tasks) {
+    let detached = journal.detached.clone();
     let mut has_warned = false;
     while !detached.is_cancelled() {
         let Some(holder) = shared.holder() else {
             tokio::select! {
                 () = detached.cancelled() => return,
-                () = log.claims_changed.notified() => continue,
+                () = journal.claims_changed.notified() => continue,
             }
         };
         let opened = tokio::select! {
             () = detached.cancelled() => return,
-            opened = log.queues.open(holder.clone()) => opened,
+            opened = journal.queues.open(holder.clone()) => opened,
         };
         let error = match opened {
             Ok(subscription) => {
-                log.mark_answered(shared.clock.instant());
-                let Some(session) = shared.open_session(&log, &holder, subscription) else {
+                journal.mark_answered(shared.clock.instant());
+                let Some(session) = shared.open_session(&journal, &holder, subscription) else {
                     continue;
                 };
                 has_warned = false;
-                Subscriber::new(&shared, &log, &tasks, session).run().await
+                Subscriber::new(&shared, &journal, &tasks, session)
+                    .run()
+                    .await
             }
             Err(error) => Some(error),
         };
         if let Some(error) = error {
-            let is_transient = shared.on_subscription_error(&log, &error).is_some();
+            let is_transient = shared.on_subscription_error(&journal, &error).is_some();
             if is_transient && !has_warned {
                 has_warned = true;
-                warn!(log = %log.id, %error, "a log can't be subscribed to; it is tried again");
+                warn!(log = %journal.id, %error, "a log can't be subscribed to; it is tried again");
             }
         } else if shared.holder().as_ref() != Some(&holder) {
             // This core's identity has changed, so it subscribes again at once.
@@ -73,14 +75,14 @@ pub(super) async fn run(shared: Arc<Shared>, log: Arc<Log>, tasks: Tasks) {
 /// An open subscription to a gateway's journal, in which this core claims its buckets (registers as their owner).
 struct Subscriber<'a> {
     shared: &'a Arc<Shared>,
-    log: &'a Arc<Log>,
+    journal: &'a Arc<GatewayJournal>,
     tasks: &'a Tasks,
     session: Session,
     claim_in_flight: Option<Claiming>,
     /// Ingestors with new events whose bucket is still being claimed. Their queues start after the answer.
     awaiting_claim: HashSet<IngestorUid>,
     /// True if this core may own buckets that it still has to claim in the journal.
-    has_unclaimed: bool,
+    must_check_claims: bool,
     /// Time until which more buckets are collected before the next claim; see [`CLAIM_BATCH_DELAY`].
     batch_claims_until: Option<Instant>,
     /// Earliest time to ask the journal again for the events of more buckets, after an error or a refusal.
@@ -89,15 +91,20 @@ struct Subscriber<'a> {
 
 impl<'a> Subscriber<'a> {
     /// Creates the state of a new subscription, in which this core has claimed (registered as owner of) no bucket yet.
-    fn new(shared: &'a Arc<Shared>, log: &'a Arc<Log>, tasks: &'a Tasks, session: Session) -> Self {
+    fn new(
+        shared: &'a Arc<Shared>,
+        journal: &'a Arc<GatewayJournal>,
+        tasks: &'a Tasks,
+        session: Session,
+    ) -> Self {
         Self {
             shared,
-            log,
+            journal,
             tasks,
             session,
             claim_in_flight: None,
             awaiting_claim: HashSet::new(),
-            has_unclaimed: true,
+            must_check_claims: true,
             batch_claims_until: None,
             retry_at: None,
         }
@@ -107,17 +114,17 @@ impl<'a> Subscriber<'a> {
     /// new events. Returns the error that ended the subscription; `None` if it was closed or the journal was detached.
     async fn run(mut self) -> Option<SubscriptionError> {
         let subscription = Arc::clone(&self.session.subscription);
-        let mut ready = subscription.ready();
-        let mut gate = self.shared.write_gate.subscribe();
+        let mut new_events = subscription.ready();
+        let mut write_gate = self.shared.write_gate.subscribe();
         let mut ingestors = self.shared.ingestors.changes();
         self.schedule_claim();
         let error_at_end = loop {
             let now = self.shared.clock.instant();
             self.retry_at = self.retry_at.filter(|at| *at > now);
             self.batch_claims_until = self.batch_claims_until.filter(|at| *at > now);
-            self.start_claim(*gate.borrow_and_update());
-            let may_ask = self.retry_at.is_none();
-            let is_listed = self.shared.ingestors.is_complete();
+            self.start_claim(*write_gate.borrow_and_update());
+            let may_poll = self.retry_at.is_none();
+            let has_ingestors = self.shared.ingestors.is_complete();
             let takes_events = !self.shared.draining.is_cancelled();
             let timer = self
                 .retry_at
@@ -126,22 +133,22 @@ impl<'a> Subscriber<'a> {
                 .min();
             let outcome = tokio::select! {
                 biased;
-                () = self.log.detached.cancelled() => break None,
+                () = self.journal.detached.cancelled() => break None,
                 () = self.session.closed.cancelled() => break None,
-                (claims, answer) = optional(&mut self.claim_in_flight) => self.on_claims_answered(&claims, answer),
-                uids = &mut ready, if may_ask && is_listed && takes_events => {
-                    ready = subscription.ready();
+                (claims, answer) = await_and_clear(&mut self.claim_in_flight) => self.on_claims_answered(&claims, answer),
+                uids = &mut new_events, if may_poll && has_ingestors && takes_events => {
+                    new_events = subscription.ready();
                     uids.map(|uids| self.on_new_events(uids))
                 }
-                () = self.log.claims_changed.notified() => {
+                () = self.journal.claims_changed.notified() => {
                     self.schedule_claim();
                     continue;
                 }
-                Ok(()) = gate.changed() => {
+                Ok(()) = write_gate.changed() => {
                     self.schedule_claim();
                     continue;
                 }
-                Ok(()) = ingestors.changed(), if !is_listed => continue,
+                Ok(()) = ingestors.changed(), if !has_ingestors => continue,
                 () = self.shared.draining.cancelled(), if takes_events => continue,
                 () = sleep_until(&*self.shared.clock, timer) => continue,
             };
@@ -151,13 +158,13 @@ impl<'a> Subscriber<'a> {
                 break Some(error);
             }
         };
-        self.shared.close_session(self.log, &self.session);
+        self.shared.close_session(self.journal, &self.session);
         error_at_end
     }
 
     /// Schedules a claim of buckets after a short delay, so that buckets gained together go into one request.
     fn schedule_claim(&mut self) {
-        self.has_unclaimed = true;
+        self.must_check_claims = true;
         let until = self.shared.clock.instant() + CLAIM_BATCH_DELAY;
         self.batch_claims_until.get_or_insert(until);
     }
@@ -165,16 +172,20 @@ impl<'a> Subscriber<'a> {
     /// Sends a claim for the owned buckets that the journal doesn't know as this core's yet. A claim registers the
     /// owner and fences out earlier ones. It waits for an open write gate, a delay's end, and the last claim's answer.
     fn start_claim(&mut self, is_gate_open: bool) {
-        if self.log.take_claim_delay() && self.retry_at.is_none() {
+        if self.journal.take_delay_request() && self.retry_at.is_none() {
             self.retry_at = Some(self.shared.clock.instant() + self.shared.retry_delay());
         }
         let must_wait = self.batch_claims_until.is_some() || self.retry_at.is_some();
-        if !self.has_unclaimed || !is_gate_open || must_wait || self.claim_in_flight.is_some() {
+        if !self.must_check_claims || !is_gate_open || must_wait || self.claim_in_flight.is_some() {
             return;
         }
-        self.has_unclaimed = false;
-        let (log, session) = (self.log.id, self.session.number);
-        let claims = self.shared.owned.lock().take_pending_claims(log, session);
+        self.must_check_claims = false;
+        let (journal, session) = (self.journal.id, self.session.number);
+        let claims = self
+            .shared
+            .owned
+            .lock()
+            .begin_missing_claims(journal, session);
         if claims.is_empty() {
             return;
         }
@@ -194,14 +205,14 @@ impl<'a> Subscriber<'a> {
         answer: Result<Vec<Fenced>, SubscriptionError>,
     ) -> Result<(), SubscriptionError> {
         // Buckets or epochs may have changed during the call, so they are checked again.
-        self.has_unclaimed = true;
+        self.must_check_claims = true;
         let refusals = answer.as_deref().ok();
         self.shared
-            .on_claims_answered(self.log, &self.session, claims, refusals);
+            .on_claims_answered(self.journal, &self.session, claims, refusals);
         let refused = answer?.len();
-        self.log.mark_answered(self.shared.clock.instant());
+        self.journal.mark_answered(self.shared.clock.instant());
         info!(
-            log = %self.log.id, claimed = claims.len().saturating_sub(refused), refused,
+            log = %self.journal.id, claimed = claims.len().saturating_sub(refused), refused,
             "buckets claimed"
         );
         for uid in std::mem::take(&mut self.awaiting_claim) {
@@ -215,14 +226,14 @@ impl<'a> Subscriber<'a> {
         if matches!(error, SubscriptionError::Closing) {
             return false;
         }
-        if let Some(wait) = self.shared.on_subscription_error(self.log, error) {
+        if let Some(wait) = self.shared.on_subscription_error(self.journal, error) {
             self.retry_at = Some(self.shared.clock.instant() + wait);
         }
         true
     }
 
     fn on_new_events(&mut self, uids: Vec<IngestorUid>) {
-        self.log.mark_answered(self.shared.clock.instant());
+        self.journal.mark_answered(self.shared.clock.instant());
         for uid in uids {
             self.start_queue(uid);
         }
@@ -231,17 +242,17 @@ impl<'a> Subscriber<'a> {
     /// Wakes or spawns the queue (the task for one Ingestor's events in this journal). Requires that the journal has
     /// accepted this core's claim to own the Ingestor's bucket.
     fn start_queue(&mut self, uid: IngestorUid) {
-        let Some(claimed) = self.log.claimed_bucket(Bucket::of(&uid)) else {
+        let Some(claimed_bucket) = self.journal.claimed_bucket(Bucket::of(&uid)) else {
             // Without a claim in flight, the bucket was just released, and its next owner gets the events.
             if self.claim_in_flight.is_some() {
                 self.awaiting_claim.insert(uid);
             }
             return;
         };
-        if self.shared.running_queues.wake(&uid, &claimed) {
+        if self.shared.running_queues.wake(&uid, &claimed_bucket) {
             return;
         }
-        let Some(permit) = QueuePermit::begin(self.shared, claimed) else {
+        let Some(permit) = QueuePermit::begin(self.shared, claimed_bucket) else {
             return;
         };
         if let Some((permit, wake_up)) = self.shared.running_queues.register(&uid, permit) {

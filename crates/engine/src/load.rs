@@ -17,27 +17,29 @@ const MEASURE_EVERY: Duration = Duration::from_secs(1);
 
 /// Measures the event rate of each owned bucket once a second, and reports the loads for balancing between cores.
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
-    let mut load = BucketLoads::default();
+    let mut load_meter = BucketLoads::default();
     let mut last_counts: BTreeMap<Bucket, u64> = BTreeMap::new();
-    let (mut counted_version, mut ingestors) = (None, BTreeMap::new());
+    let (mut cache_version, mut ingestor_counts) = (None, BTreeMap::new());
     let changes = shared.ingestors.changes();
     loop {
         tokio::time::sleep(MEASURE_EVERY).await;
         let version_now = *changes.borrow();
-        if counted_version != Some(version_now) {
-            counted_version = Some(version_now);
-            ingestors = shared.ingestors.by_bucket();
+        if cache_version != Some(version_now) {
+            cache_version = Some(version_now);
+            ingestor_counts = shared.ingestors.by_bucket();
         }
-        let tenures = shared.tenures();
-        set_gauge(&shared.metrics.owned, tenures.len());
+        let owned_buckets = shared.owned_buckets();
+        set_gauge(&shared.metrics.owned, owned_buckets.len());
         let mut newly_finished = BTreeMap::new();
-        for bucket in tenures.keys().copied() {
+        for bucket in owned_buckets.keys().copied() {
             let total = shared.finished_count(bucket);
             let before = last_counts.insert(bucket, total).unwrap_or(total);
             newly_finished.insert(bucket, total.saturating_sub(before));
         }
-        if let Some(loads) = load.measure(shared.clock.instant(), &newly_finished, &ingestors) {
-            shared.with_owned(|owned| owned.queue_load_notice(loads));
+        if let Some(loads) =
+            load_meter.measure(shared.clock.instant(), &newly_finished, &ingestor_counts)
+        {
+            shared.with_owned_buckets(|owned| owned.queue_load_notice(loads));
         }
     }
 }

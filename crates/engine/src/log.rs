@@ -22,7 +22,7 @@ use journal::{
     port::{IngestorStates, Intake, Queues},
 };
 
-use self::{missing::DetachedLog, reachability::Reachability};
+use self::{missing::DetachedJournal, reachability::Reachability};
 use super::shared::Shared;
 
 /// Memory for one journal's events in processing and their Observations, in KiB, for all Ingestors together. Further
@@ -30,7 +30,7 @@ use super::shared::Shared;
 const BUDGET_KIB: usize = 32 * 1_024;
 
 /// Number of queues that may keep events beyond the budget while writes fail: 128 KiB each, 8 MiB in all.
-const MAX_UNBUDGETED_QUEUES: usize = 64;
+const MAX_OVER_BUDGET_QUEUES: usize = 64;
 
 /// Time after which a journal counts as gone for good if its gateway has left. Until then the Observations of its
 /// events outlive their TTL: the journal may still have an event that would create its Observation again.
@@ -38,15 +38,15 @@ const GONE_AFTER: Duration = Duration::from_hours(1);
 
 /// This core's connection to the journal of one gateway.
 #[derive(Debug)]
-pub(super) struct Log {
+pub(super) struct GatewayJournal {
     pub(super) id: LogId,
     pub(super) queues: Arc<dyn Queues>,
     /// State of the gateway's endpoints, and the counts of its events.
     pub(super) states: Arc<dyn IngestorStates>,
     pub(super) intake: Arc<dyn Intake>,
     pub(super) memory_budget: Arc<Semaphore>,
-    /// See [`MAX_UNBUDGETED_QUEUES`].
-    pub(super) unbudgeted_queues: Arc<Semaphore>,
+    /// See [`MAX_OVER_BUDGET_QUEUES`].
+    pub(super) over_budget_permits: Arc<Semaphore>,
     /// Cancelled when this core stops using the journal, or stops itself.
     pub(super) detached: CancellationToken,
     /// Wakes the task that claims buckets in the journal, when the owned buckets or this core's name change.
@@ -68,7 +68,7 @@ pub(super) struct Session {
 /// A bucket in one journal that has accepted this core as the owner, so that the core processes its events there.
 #[derive(Debug)]
 pub(super) struct ClaimedBucket {
-    pub(super) log: Arc<Log>,
+    pub(super) journal: Arc<GatewayJournal>,
     pub(super) bucket: Bucket,
     pub(super) subscription: Arc<dyn Subscription>,
     /// Cancelled when the release of the bucket or the shutdown begins: see [`Shared::draining`].
@@ -79,16 +79,16 @@ pub(super) struct ClaimedBucket {
 }
 
 /// Marks a call to a journal as unanswered, as long as this value exists.
-struct PendingCall<'a>(&'a Log);
+struct PendingCall<'a>(&'a GatewayJournal);
 
 /// Counts a queue as running, as long as this value exists. A bucket is released only when none of its queues runs.
 #[derive(Debug)]
 pub(super) struct QueuePermit {
     shared: Arc<Shared>,
-    claimed: Arc<ClaimedBucket>,
+    claimed_bucket: Arc<ClaimedBucket>,
 }
 
-impl Log {
+impl GatewayJournal {
     /// Wraps the connection to a gateway's journal, in which this core owns no bucket yet. `stop` ends all work on it.
     pub(super) fn new(source: Arc<dyn Source>, stop: &CancellationToken) -> Self {
         let id = source.log();
@@ -100,7 +100,7 @@ impl Log {
             states: Arc::<Parts<_>>::clone(&parts),
             intake: parts,
             memory_budget: Arc::new(Semaphore::new(BUDGET_KIB)),
-            unbudgeted_queues: Arc::new(Semaphore::new(MAX_UNBUDGETED_QUEUES)),
+            over_budget_permits: Arc::new(Semaphore::new(MAX_OVER_BUDGET_QUEUES)),
             detached: stop.child_token(),
             claims_changed: Notify::new(),
             session: Mutex::new(None),
@@ -162,7 +162,7 @@ impl Log {
         self.must_delay_claim.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn take_claim_delay(&self) -> bool {
+    pub(super) fn take_delay_request(&self) -> bool {
         self.must_delay_claim.swap(false, Ordering::Relaxed)
     }
 
@@ -171,9 +171,9 @@ impl Log {
     }
 
     /// Records that the journal has accepted this core as a bucket's owner. Stops the work under an earlier claim.
-    pub(super) fn insert_claimed(&self, claimed: Arc<ClaimedBucket>) {
+    pub(super) fn insert_claimed_bucket(&self, claimed_bucket: Arc<ClaimedBucket>) {
         let mut claimed_buckets = self.claimed_buckets.write();
-        if let Some(replaced) = claimed_buckets.insert(claimed.bucket, claimed) {
+        if let Some(replaced) = claimed_buckets.insert(claimed_bucket.bucket, claimed_bucket) {
             replaced.stop.cancel();
         }
     }
@@ -181,25 +181,25 @@ impl Log {
     /// Stops processing any events from this journal, since this core's connection to it has ended.
     pub(super) fn stop_all_buckets(&self) {
         // The map is emptied to break a reference cycle: each claimed bucket holds an `Arc` of this journal.
-        for (_, claimed) in self.claimed_buckets.write().drain() {
-            claimed.stop.cancel();
+        for (_, claimed_bucket) in self.claimed_buckets.write().drain() {
+            claimed_bucket.stop.cancel();
         }
     }
 
-    pub(super) fn remove_claimed(&self, bucket: Bucket) -> Option<Arc<ClaimedBucket>> {
+    pub(super) fn remove_claimed_bucket(&self, bucket: Bucket) -> Option<Arc<ClaimedBucket>> {
         self.claimed_buckets.write().remove(&bucket)
     }
 }
 
 impl ClaimedBucket {
     pub(super) fn new(
-        log: &Arc<Log>,
+        journal: &Arc<GatewayJournal>,
         bucket: Bucket,
         session: &Session,
         draining: &CancellationToken,
     ) -> Self {
         Self {
-            log: Arc::clone(log),
+            journal: Arc::clone(journal),
             bucket,
             subscription: Arc::clone(&session.subscription),
             draining: draining.child_token(),
@@ -225,93 +225,98 @@ impl Drop for PendingCall<'_> {
 
 impl QueuePermit {
     /// Counts a starting queue as running in its bucket. Returns `None` if the bucket is draining or stopped.
-    pub(super) fn begin(shared: &Arc<Shared>, claimed: Arc<ClaimedBucket>) -> Option<Self> {
+    pub(super) fn begin(shared: &Arc<Shared>, claimed_bucket: Arc<ClaimedBucket>) -> Option<Self> {
         // Count first, then check: either the draining task sees this queue, or this queue sees the drain.
-        claimed.running_queues.fetch_add(1, Ordering::SeqCst);
+        claimed_bucket.running_queues.fetch_add(1, Ordering::SeqCst);
         let permit = Self {
             shared: Arc::clone(shared),
-            claimed,
+            claimed_bucket,
         };
-        permit.claimed.accepts_queues().then_some(permit)
+        permit.claimed_bucket.accepts_queues().then_some(permit)
     }
 
-    pub(super) const fn claimed(&self) -> &Arc<ClaimedBucket> {
-        &self.claimed
+    pub(super) const fn claimed_bucket(&self) -> &Arc<ClaimedBucket> {
+        &self.claimed_bucket
     }
 }
 
 impl Drop for QueuePermit {
     /// Counts the queue (an Ingestor's task) as ended. The last queue of a draining bucket lets its release go on.
     fn drop(&mut self) {
-        let was_last = self.claimed.running_queues.fetch_sub(1, Ordering::SeqCst) == 1;
-        if was_last && self.claimed.draining.is_cancelled() {
-            self.shared.on_queues_ended(&self.claimed);
+        let was_last = self
+            .claimed_bucket
+            .running_queues
+            .fetch_sub(1, Ordering::SeqCst)
+            == 1;
+        if was_last && self.claimed_bucket.draining.is_cancelled() {
+            self.shared.on_queues_ended(&self.claimed_bucket);
         }
     }
 }
 
 /// Journals of all gateways that are attached to this core.
 #[derive(Debug)]
-pub(super) struct Logs {
-    known: RwLock<KnownLogs>,
+pub(super) struct Journals {
+    by_state: RwLock<KnownJournals>,
     started_at: Instant,
 }
 
 /// No journal is in both maps.
 #[derive(Debug, Default)]
-struct KnownLogs {
-    attached: BTreeMap<LogId, Arc<Log>>,
+struct KnownJournals {
+    attached: BTreeMap<LogId, Arc<GatewayJournal>>,
     /// Journals whose gateways have left. They may come back.
-    detached: BTreeMap<LogId, DetachedLog>,
+    detached: BTreeMap<LogId, DetachedJournal>,
 }
 
-impl Logs {
+impl Journals {
     /// Creates an empty registry at the core's start. Journals that it never sees count as away since then.
     pub(super) fn new(now: Instant) -> Self {
         Self {
-            known: RwLock::default(),
+            by_state: RwLock::default(),
             started_at: now,
         }
     }
 
     /// Returns all attached (connected) journals. Returns `None` if a `required` one is away but may come back: for
     /// [`GONE_AFTER`] since it was detached, or since this core's start if it was never attached.
-    pub(super) fn all_unless_missing(
+    pub(super) fn attached_unless_awaiting(
         &self,
-        needed: &[LogId],
+        required: &[LogId],
         now: Instant,
-    ) -> Option<Vec<Arc<Log>>> {
-        let KnownLogs { attached, detached } = &*self.known.read();
+    ) -> Option<Vec<Arc<GatewayJournal>>> {
+        let KnownJournals { attached, detached } = &*self.by_state.read();
         let is_missing = |id: &LogId| {
-            let detached_at = detached.get(id).map(|log| log.detached_at);
+            let detached_at = detached.get(id).map(|journal| journal.detached_at);
             let since = detached_at.unwrap_or(self.started_at);
             !attached.contains_key(id) && now.saturating_duration_since(since) < GONE_AFTER
         };
-        (!needed.iter().any(is_missing)).then(|| attached.values().cloned().collect())
+        (!required.iter().any(is_missing)).then(|| attached.values().cloned().collect())
     }
 
-    pub(super) fn get(&self, log: LogId) -> Option<Arc<Log>> {
-        self.known.read().attached.get(&log).cloned()
+    pub(super) fn get(&self, journal: LogId) -> Option<Arc<GatewayJournal>> {
+        self.by_state.read().attached.get(&journal).cloned()
     }
 
-    pub(super) fn all(&self) -> Vec<Arc<Log>> {
-        self.known.read().attached.values().cloned().collect()
+    pub(super) fn all(&self) -> Vec<Arc<GatewayJournal>> {
+        self.by_state.read().attached.values().cloned().collect()
     }
 
     /// Registers a gateway's journal as connected, and forgets that the gateway had left.
-    pub(super) fn attach(&self, log: Arc<Log>) {
-        let mut known = self.known.write();
-        known.detached.remove(&log.id);
-        known.attached.insert(log.id, log);
+    pub(super) fn attach(&self, journal: Arc<GatewayJournal>) {
+        let mut known = self.by_state.write();
+        known.detached.remove(&journal.id);
+        known.attached.insert(journal.id, journal);
     }
 
     /// Removes a journal from the attached ones, and remembers its last state until [`GONE_AFTER`].
-    pub(super) fn detach(&self, id: LogId, now: Instant) -> Option<Arc<Log>> {
-        let KnownLogs { attached, detached } = &mut *self.known.write();
-        let log = attached.remove(&id)?;
-        detached.retain(|_, log| now.saturating_duration_since(log.detached_at) < GONE_AFTER);
-        detached.insert(id, DetachedLog::from_log(&log, now));
-        Some(log)
+    pub(super) fn detach(&self, id: LogId, now: Instant) -> Option<Arc<GatewayJournal>> {
+        let KnownJournals { attached, detached } = &mut *self.by_state.write();
+        let journal = attached.remove(&id)?;
+        detached
+            .retain(|_, journal| now.saturating_duration_since(journal.detached_at) < GONE_AFTER);
+        detached.insert(id, DetachedJournal::from_journal(&journal, now));
+        Some(journal)
     }
 }
 
@@ -323,12 +328,12 @@ mod tests {
     #[test]
     fn detached_log_is_awaited_for_an_hour() {
         let began = ManualClock::at(Millis(0)).instant();
-        let logs = Logs::new(began);
-        let all = |now| logs.all_unless_missing(&[LogId(7)], now).is_some();
+        let logs = Journals::new(began);
+        let all = |now| logs.attached_unless_awaiting(&[LogId(7)], now).is_some();
         assert!(!all(began));
         assert!(!all(began + GONE_AFTER - Duration::from_secs(1)));
         assert!(all(began + GONE_AFTER));
-        let none_needed = logs.all_unless_missing(&[], began);
+        let none_needed = logs.attached_unless_awaiting(&[], began);
         assert!(none_needed.is_some(), "another is away");
     }
 }

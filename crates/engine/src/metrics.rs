@@ -6,7 +6,7 @@ use prometheus::{
     Gauge, Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
 
-use journal::Items;
+use journal::ItemCounts;
 use ops::{
     admin::fleet::StoredObservations,
     kube::failure::{Failure, Verb},
@@ -129,7 +129,7 @@ impl Metrics {
             )?,
         };
         // The series exist from the start, so that a rate can be taken from the first event on.
-        metrics.ended(Items::default());
+        metrics.ended(ItemCounts::default());
         for reason in HoldReason::ALL {
             metrics.holds.with_label_values(&[reason.as_str()]);
         }
@@ -140,7 +140,7 @@ impl Metrics {
     }
 
     /// Adds a finished event's items to the counters, by outcome. An event has several items if it was split.
-    pub fn ended(&self, items: Items) {
+    pub fn ended(&self, items: ItemCounts) {
         for (end, count) in [
             ("observed", items.observed),
             ("filtered", items.filtered),

@@ -69,15 +69,15 @@ pub(super) struct OwnedBuckets {
     /// Journals with an open subscription, each with that subscription's number.
     sessions: BTreeMap<LogId, u64>,
     last_session: u64,
-    last_serial: u64,
+    last_acquisition_id: u64,
     outbox: VecDeque<Notice>,
 }
 
 /// A period in which this core owns a bucket. `acquisition_id` tells two periods with the same epoch apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Tenure {
+pub(super) struct BucketOwnership {
     pub(super) epoch: Epoch,
-    serial: u64,
+    acquisition_id: u64,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -86,7 +86,7 @@ pub(super) struct ClaimRejection {
     /// True if the journal has accepted another core as a newer owner of the bucket.
     pub(super) is_superseded: bool,
     /// True if the journal refuses although it knows no newer owner. The core asks again after a while.
-    pub(super) is_unexplained: bool,
+    pub(super) needs_retry_delay: bool,
 }
 
 impl OwnedBuckets {
@@ -107,7 +107,7 @@ impl OwnedBuckets {
 
     /// Starts to own a bucket under `epoch` (its fencing token), or raises the epoch of an owned one. Returns the
     /// actions that stop a release under way. Does nothing while this core has no identity (`holder`).
-    pub(super) fn own(&mut self, bucket: Bucket, epoch: Epoch) -> Vec<Action> {
+    pub(super) fn acquire(&mut self, bucket: Bucket, epoch: Epoch) -> Vec<Action> {
         if self.holder.is_none() {
             return Vec::new();
         }
@@ -121,10 +121,10 @@ impl OwnedBuckets {
             // which restarts the tasks that have ended.
             actions = self.drop_bucket(bucket);
         }
-        self.withdraw_released(bucket);
-        self.last_serial += 1;
+        self.unqueue_released_notice(bucket);
+        self.last_acquisition_id += 1;
         self.buckets
-            .insert(bucket, BucketState::new(epoch, self.last_serial));
+            .insert(bucket, BucketState::new(epoch, self.last_acquisition_id));
         actions
     }
 
@@ -132,7 +132,7 @@ impl OwnedBuckets {
     /// one `Released` notice is queued for the coordination, however often this is called.
     pub(super) fn release(&mut self, bucket: Bucket, epoch: Epoch, now: Instant) -> Vec<Action> {
         let Some(state) = self.buckets.get_mut(&bucket) else {
-            self.withdraw_released(bucket);
+            self.unqueue_released_notice(bucket);
             self.outbox.push_back(Notice::Released { bucket, epoch });
             return Vec::new();
         };
@@ -144,20 +144,22 @@ impl OwnedBuckets {
             started_at: now,
         });
         let active = state.claims.iter().filter(|(_, claim)| claim.is_active());
-        let mut actions: Vec<_> = active.map(|(log, _)| Action::Drain(*log, bucket)).collect();
+        let mut actions: Vec<_> = active
+            .map(|(journal, _)| Action::Drain(*journal, bucket))
+            .collect();
         actions.extend(self.finish_release_if_idle(bucket));
         actions
     }
 
     /// Abandons a bucket without waiting for writes under way. Returns the actions that stop its work in each journal.
     pub(super) fn drop_bucket(&mut self, bucket: Bucket) -> Vec<Action> {
-        self.withdraw_released(bucket);
+        self.unqueue_released_notice(bucket);
         let dropped = self.buckets.remove(&bucket);
         dropped.map_or_else(Vec::new, |state| state.stop_actions(bucket).collect())
     }
 
     /// Removes the bucket's `Released` notice from the outbox, if it wasn't sent yet.
-    fn withdraw_released(&mut self, withdrawn: Bucket) {
+    fn unqueue_released_notice(&mut self, withdrawn: Bucket) {
         self.outbox.retain(
             |notice| !matches!(notice, Notice::Released { bucket, .. } if *bucket == withdrawn),
         );
@@ -166,24 +168,24 @@ impl OwnedBuckets {
     // === journals ===
 
     /// Records that a subscription to a journal is open, and returns its number.
-    pub(super) fn open_session(&mut self, log: LogId) -> u64 {
+    pub(super) fn open_session(&mut self, journal: LogId) -> u64 {
         self.last_session += 1;
-        self.sessions.insert(log, self.last_session);
+        self.sessions.insert(journal, self.last_session);
         self.last_session
     }
 
     /// Records that a subscription to a journal is over. Does nothing if the journal has a newer one.
-    pub(super) fn close_session(&mut self, log: LogId, session: u64) -> Vec<Action> {
-        if self.sessions.get(&log) != Some(&session) {
+    pub(super) fn close_session(&mut self, journal: LogId, session: u64) -> Vec<Action> {
+        if self.sessions.get(&journal) != Some(&session) {
             return Vec::new();
         }
-        self.sessions.remove(&log);
+        self.sessions.remove(&journal);
         let mut actions = Vec::new();
         let buckets: Vec<Bucket> = self.buckets.keys().copied().collect();
         for bucket in buckets {
             let state = self.buckets.get_mut(&bucket);
-            if state.is_some_and(|state| state.claims.remove(&log).is_some()) {
-                actions.push(Action::Stop(log, bucket));
+            if state.is_some_and(|state| state.claims.remove(&journal).is_some()) {
+                actions.push(Action::Stop(journal, bucket));
                 actions.extend(self.finish_release_if_idle(bucket));
             }
         }
@@ -192,15 +194,15 @@ impl OwnedBuckets {
 
     /// Returns the claims (requests to be a bucket's owner) to send to a journal, for new buckets and raised epochs,
     /// and marks them as pending. The caller passes the answer to [`Self::on_claims_answered`] before the next call.
-    pub(super) fn take_pending_claims(&mut self, log: LogId, session: u64) -> Vec<Claim> {
-        if self.sessions.get(&log) != Some(&session) {
+    pub(super) fn begin_missing_claims(&mut self, journal: LogId, session: u64) -> Vec<Claim> {
+        if self.sessions.get(&journal) != Some(&session) {
             return Vec::new();
         }
         let mut claims = Vec::new();
         let owned = self.buckets.iter_mut();
         for (bucket, state) in owned.filter(|(_, state)| state.releasing.is_none()) {
             let epoch = state.epoch;
-            let previous = match state.claims.get(&log) {
+            let previous = match state.claims.get(&journal) {
                 None => None,
                 Some(ClaimState::Accepted(accepted_epoch)) if *accepted_epoch < epoch => {
                     Some(*accepted_epoch)
@@ -209,7 +211,7 @@ impl OwnedBuckets {
                     ClaimState::Accepted(_) | ClaimState::Pending { .. } | ClaimState::Refused,
                 ) => continue,
             };
-            state.set_claim(log, Some(ClaimState::Pending { epoch, previous }));
+            state.set_claim(journal, Some(ClaimState::Pending { epoch, previous }));
             claims.push(Claim {
                 bucket: *bucket,
                 epoch: Some(epoch),
@@ -222,12 +224,12 @@ impl OwnedBuckets {
     /// `refused` is `None` if the call failed. An answer from an outdated subscription (`session`) is ignored.
     pub(super) fn on_claims_answered(
         &mut self,
-        log: LogId,
+        journal: LogId,
         session: u64,
         claims: &[Claim],
         refused: Option<&[Fenced]>,
     ) -> Vec<Action> {
-        if self.sessions.get(&log) != Some(&session) {
+        if self.sessions.get(&journal) != Some(&session) {
             return Vec::new();
         }
         let refusals = refused.into_iter().flatten();
@@ -237,15 +239,15 @@ impl OwnedBuckets {
             let bucket = claim.bucket;
             let Some(fenced) = refusals.get(&bucket) else {
                 let granted = refused.is_some();
-                actions.extend(self.on_claim_not_refused(log, claim, granted));
+                actions.extend(self.settle_claim(journal, claim, granted));
                 actions.extend(self.finish_release_if_idle(bucket));
                 continue;
             };
-            if let Some(previous) = self.pending_claim(log, claim)
+            if let Some(previous) = self.previous_epoch_if_pending(journal, claim)
                 && let Some(state) = self.buckets.get_mut(&bucket)
             {
-                state.set_claim(log, previous.map(ClaimState::Accepted));
-                actions.extend(self.on_fenced(log, fenced).actions);
+                state.set_claim(journal, previous.map(ClaimState::Accepted));
+                actions.extend(self.on_fenced(journal, fenced).actions);
             }
         }
         actions
@@ -257,8 +259,8 @@ impl OwnedBuckets {
         clippy::option_option,
         reason = "not pending; a first claim; a claim that raises the epoch"
     )]
-    fn pending_claim(&self, log: LogId, claim: &Claim) -> Option<Option<Epoch>> {
-        match self.buckets.get(&claim.bucket)?.claims.get(&log)? {
+    fn previous_epoch_if_pending(&self, journal: LogId, claim: &Claim) -> Option<Option<Epoch>> {
+        match self.buckets.get(&claim.bucket)?.claims.get(&journal)? {
             ClaimState::Pending { epoch, previous } if Some(*epoch) == claim.epoch => {
                 Some(*previous)
             }
@@ -268,35 +270,35 @@ impl OwnedBuckets {
 
     /// Settles a pending claim of bucket ownership that the journal has granted, or whose call failed. A failure leaves
     /// the previous epoch in force. Returns whether to `Begin` or `Stop` the bucket's work in that journal, if either.
-    fn on_claim_not_refused(&mut self, log: LogId, claim: &Claim, granted: bool) -> Option<Action> {
+    fn settle_claim(&mut self, journal: LogId, claim: &Claim, granted: bool) -> Option<Action> {
         let bucket = claim.bucket;
-        let Some(previous_epoch) = self.pending_claim(log, claim) else {
+        let Some(previous_epoch) = self.previous_epoch_if_pending(journal, claim) else {
             // The bucket was dropped meanwhile. If it is owned again by now, it is claimed again.
-            return Some(Action::Stop(log, bucket));
+            return Some(Action::Stop(journal, bucket));
         };
         let state = self.buckets.get_mut(&bucket)?;
         let epoch = if granted { claim.epoch } else { previous_epoch };
         // A bucket in release begins no new work, but keeps an earlier claim in order to drain.
         let is_wanted = state.releasing.is_none() || previous_epoch.is_some();
         let Some(epoch) = epoch.filter(|_| is_wanted) else {
-            state.claims.remove(&log);
-            return Some(Action::Stop(log, bucket));
+            state.claims.remove(&journal);
+            return Some(Action::Stop(journal, bucket));
         };
-        state.claims.insert(log, ClaimState::Accepted(epoch));
+        state.claims.insert(journal, ClaimState::Accepted(epoch));
         previous_epoch
             .is_none()
-            .then_some(Action::Begin(log, bucket))
+            .then_some(Action::Begin(journal, bucket))
     }
 
     /// Handles a journal's refusal to treat this core as a bucket's owner, and stops the bucket's work there. If
     /// `fenced` names a newer owner, the claim stays refused. Otherwise it is forgotten, so that it is sent again.
-    pub(super) fn on_fenced(&mut self, log: LogId, fenced: &Fenced) -> ClaimRejection {
+    pub(super) fn on_fenced(&mut self, journal: LogId, fenced: &Fenced) -> ClaimRejection {
         let bucket = fenced.bucket;
         let is_superseded = self.report_if_superseded(bucket, fenced.epoch, &fenced.holder);
         let Some(state) = self.buckets.get_mut(&bucket) else {
             return ClaimRejection::default();
         };
-        let claim = state.claims.get(&log).copied();
+        let claim = state.claims.get(&journal).copied();
         let was_active = claim.is_some_and(ClaimState::is_active);
         let next_claim = match claim {
             _ if is_superseded && state.releasing.is_none() => Some(ClaimState::Refused),
@@ -307,16 +309,16 @@ impl OwnedBuckets {
             Some(ClaimState::Accepted(_) | ClaimState::Refused | ClaimState::Pending { .. })
             | None => None,
         };
-        state.set_claim(log, next_claim);
+        state.set_claim(journal, next_claim);
         let mut actions = Vec::new();
         if was_active {
-            actions.push(Action::Stop(log, bucket));
+            actions.push(Action::Stop(journal, bucket));
         }
         actions.extend(self.finish_release_if_idle(bucket));
         ClaimRejection {
             actions,
             is_superseded,
-            is_unexplained: !is_superseded
+            needs_retry_delay: !is_superseded
                 && next_claim.is_none()
                 && matches!(claim, Some(ClaimState::Accepted(_))),
         }
@@ -356,14 +358,14 @@ impl OwnedBuckets {
 
     /// Records that the tasks of a bucket in release have ended in one journal, and returns a `Stop` that gives up the
     /// ownership (claim) there. After the last journal, the bucket is released.
-    pub(super) fn on_queues_ended(&mut self, log: LogId, bucket: Bucket) -> Vec<Action> {
+    pub(super) fn on_queues_ended(&mut self, journal: LogId, bucket: Bucket) -> Vec<Action> {
         let Some(state) = self.buckets.get_mut(&bucket) else {
             return Vec::new();
         };
-        if state.releasing.is_none() || state.claims.remove(&log).is_none() {
+        if state.releasing.is_none() || state.claims.remove(&journal).is_none() {
             return Vec::new();
         }
-        let mut actions = vec![Action::Stop(log, bucket)];
+        let mut actions = vec![Action::Stop(journal, bucket)];
         actions.extend(self.finish_release_if_idle(bucket));
         actions
     }
@@ -387,12 +389,12 @@ impl OwnedBuckets {
             .buckets
             .iter()
             .filter(|(_, state)| state.releasing.is_some_and(is_overdue))
-            .flat_map(|(bucket, state)| state.claims.keys().map(|log| (*log, *bucket)))
-            .filter(|(log, _)| is_unreachable(*log))
+            .flat_map(|(bucket, state)| state.claims.keys().map(|journal| (*journal, *bucket)))
+            .filter(|(journal, _)| is_unreachable(*journal))
             .collect();
-        for (log, bucket) in overdue {
-            *given_up.entry(log).or_default() += 1;
-            actions.extend(self.on_queues_ended(log, bucket));
+        for (journal, bucket) in overdue {
+            *given_up.entry(journal).or_default() += 1;
+            actions.extend(self.on_queues_ended(journal, bucket));
         }
         (actions, given_up)
     }
@@ -420,8 +422,8 @@ impl OwnedBuckets {
     }
 
     /// Returns the epoch and acquisition of each owned bucket for which writes may begin. The map is cached.
-    pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
-        self.buckets.tenures()
+    pub(super) fn writable_buckets(&mut self) -> Arc<BTreeMap<Bucket, BucketOwnership>> {
+        self.buckets.writable_buckets()
     }
 
     /// Queues a report of the owned buckets' loads. It replaces an earlier one that wasn't sent yet.

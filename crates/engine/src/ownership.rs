@@ -17,8 +17,8 @@ use base::{Bucket, Epoch, Holder, LogId};
 use journal::{Claim, Fenced, Subscription, SubscriptionError};
 
 use super::{
-    log::{ClaimedBucket, Log, Session},
-    owned::{Action, Notice, OwnedBuckets, Tenure},
+    log::{ClaimedBucket, GatewayJournal, Session},
+    owned::{Action, BucketOwnership, Notice, OwnedBuckets},
     shared::Shared,
 };
 
@@ -29,7 +29,7 @@ const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 impl Shared {
     /// Changes the state of the owned buckets, and carries out the steps that `change` returns.
     fn update_owned(&self, change: impl FnOnce(&mut OwnedBuckets) -> Vec<Action>) {
-        self.with_owned(|owned| {
+        self.with_owned_buckets(|owned| {
             let actions = change(owned);
             self.execute(owned, actions);
         });
@@ -37,7 +37,7 @@ impl Shared {
 
     /// Calls `change` under the lock of the owned buckets. If notices for the coordination (a released bucket, a newer
     /// owner, loads) are queued afterwards, wakes the task that sends them.
-    pub(super) fn with_owned<T>(&self, change: impl FnOnce(&mut OwnedBuckets) -> T) -> T {
+    pub(super) fn with_owned_buckets<T>(&self, change: impl FnOnce(&mut OwnedBuckets) -> T) -> T {
         let mut owned = self.owned.lock();
         let result = change(&mut owned);
         if owned.has_notice() {
@@ -54,37 +54,42 @@ impl Shared {
         while let Some(action) = actions.pop_front() {
             let (Action::Begin(id, bucket) | Action::Drain(id, bucket) | Action::Stop(id, bucket)) =
                 action;
-            let Some(log) = self.logs.get(id) else {
+            let Some(journal) = self.journals.get(id) else {
                 // The journal is detached, and its queues have ended with it.
                 actions.extend(owned.on_queues_ended(id, bucket));
                 continue;
             };
             match action {
                 Action::Begin(..) => {
-                    if let Some(session) = log.session() {
-                        let claimed = ClaimedBucket::new(&log, bucket, &session, &self.draining);
-                        log.insert_claimed(Arc::new(claimed));
+                    if let Some(session) = journal.session() {
+                        let claimed_bucket =
+                            ClaimedBucket::new(&journal, bucket, &session, &self.draining);
+                        journal.insert_claimed_bucket(Arc::new(claimed_bucket));
                     }
                 }
                 Action::Drain(..) => {
-                    let claimed = log.claimed_bucket(bucket);
-                    if let Some(claimed) = &claimed {
-                        claimed.draining.cancel();
+                    let claimed_bucket = journal.claimed_bucket(bucket);
+                    if let Some(claimed_bucket) = &claimed_bucket {
+                        claimed_bucket.draining.cancel();
                     }
-                    if claimed.is_none_or(|claimed| claimed.is_idle()) {
+                    if claimed_bucket.is_none_or(|claimed_bucket| claimed_bucket.is_idle()) {
                         actions.extend(owned.on_queues_ended(id, bucket));
                     }
                 }
                 Action::Stop(..) => {
-                    if let Some(claimed) = log.remove_claimed(bucket) {
-                        claimed.stop.cancel();
+                    if let Some(claimed_bucket) = journal.remove_claimed_bucket(bucket) {
+                        claimed_bucket.stop.cancel();
                     }
                     released.entry(id).or_default().push(bucket);
                 }
             }
         }
-        for (log, buckets) in released {
-            if let Some(session) = self.logs.get(log).and_then(|log| log.session()) {
+        for (journal, buckets) in released {
+            if let Some(session) = self
+                .journals
+                .get(journal)
+                .and_then(|journal| journal.session())
+            {
                 session.subscription.release(&buckets);
             }
         }
@@ -92,8 +97,8 @@ impl Shared {
 
     /// Wakes each journal's subscriber task, so that it claims the buckets that this core owns now.
     pub(super) fn wake_subscribers(&self) {
-        for log in self.logs.all() {
-            log.claims_changed.notify_one();
+        for journal in self.journals.all() {
+            journal.claims_changed.notify_one();
         }
     }
 
@@ -103,8 +108,8 @@ impl Shared {
     /// the subscriptions to all journals, so that they are reopened under the new identity.
     pub(super) fn set_holder(&self, holder: Option<Holder>) {
         self.update_owned(|owned| owned.set_holder(holder));
-        for log in self.logs.all() {
-            if let Some(session) = log.session() {
+        for journal in self.journals.all() {
+            if let Some(session) = journal.session() {
                 session.closed.cancel();
             }
         }
@@ -112,7 +117,7 @@ impl Shared {
     }
 
     /// Calls `change` for each of `buckets` (a bucket, perhaps with an epoch), then runs the returned actions.
-    pub(super) fn update_each<T: Copy>(
+    pub(super) fn update_buckets<T: Copy>(
         &self,
         buckets: &[T],
         mut change: impl FnMut(&mut OwnedBuckets, T) -> Vec<Action>,
@@ -134,93 +139,93 @@ impl Shared {
     /// outdated: the journal was detached, or `holder`, this core's identity when it subscribed, has changed.
     pub(super) fn open_session(
         &self,
-        log: &Log,
+        journal: &GatewayJournal,
         holder: &Holder,
         subscription: Arc<dyn Subscription>,
     ) -> Option<Session> {
         let mut owned = self.owned.lock();
-        if owned.holder() != Some(holder) || log.detached.is_cancelled() {
+        if owned.holder() != Some(holder) || journal.detached.is_cancelled() {
             return None;
         }
         let session = Session {
-            number: owned.open_session(log.id),
+            number: owned.open_session(journal.id),
             subscription,
             closed: CancellationToken::new(),
         };
-        log.set_session(Some(session.clone()));
+        journal.set_session(Some(session.clone()));
         Some(session)
     }
 
     /// Stops using a journal whose gateway has left: closes its subscription (session), which ends all work in it.
-    pub(super) fn detach(&self, log: &Log) {
+    pub(super) fn detach_journal(&self, journal: &GatewayJournal) {
         let session = {
             // `open_session` takes the same lock, so it can't open a session after this point.
             let _owned = self.owned.lock();
-            log.detached.cancel();
-            log.session()
+            journal.detached.cancel();
+            journal.session()
         };
         if let Some(session) = session {
-            self.close_session(log, &session);
+            self.close_session(journal, &session);
         }
     }
 
     /// Ends a subscription (session) to a journal, and stops the work on all buckets in that journal.
-    pub(super) fn close_session(&self, log: &Log, session: &Session) {
+    pub(super) fn close_session(&self, journal: &GatewayJournal, session: &Session) {
         session.closed.cancel();
-        self.update_owned(|owned| owned.close_session(log.id, session.number));
-        log.set_session(None);
-        log.stop_all_buckets();
+        self.update_owned(|owned| owned.close_session(journal.id, session.number));
+        journal.set_session(None);
+        journal.stop_all_buckets();
     }
 
     /// Applies a journal's answer to this core's `claims` of buckets, and logs refusals. `None`: the call failed.
     pub(super) fn on_claims_answered(
         &self,
-        log: &Log,
+        journal: &GatewayJournal,
         session: &Session,
         claims: &[Claim],
         refused: Option<&[Fenced]>,
     ) {
         for fenced in refused.into_iter().flatten() {
             self.metrics.fenced.inc();
-            info!(log = %log.id, %fenced, "a log refuses to hand a bucket over");
+            info!(log = %journal.id, %fenced, "a log refuses to hand a bucket over");
             // The owner that the journal names has a lower epoch than ours, so the claim is retried after a delay.
             let sent_claim = claims.iter().find(|claim| claim.bucket == fenced.bucket);
             if sent_claim.is_some_and(|claim| claim.epoch > Some(fenced.epoch)) {
-                log.delay_next_claim();
+                journal.delay_next_claim();
             }
         }
         self.update_owned(|owned| {
-            owned.on_claims_answered(log.id, session.number, claims, refused)
+            owned.on_claims_answered(journal.id, session.number, claims, refused)
         });
     }
 
     /// Handles a journal's refusal to treat this core as a bucket's owner, and stops the bucket's work there. If the
     /// journal names no newer owner, the bucket is claimed again, after a delay that prevents a busy loop.
-    pub(super) fn on_fenced(&self, log: &Log, fenced: &Fenced) {
+    pub(super) fn on_fenced(&self, journal: &GatewayJournal, fenced: &Fenced) {
         self.metrics.fenced.inc();
-        let (is_superseded, is_unexplained) = self.with_owned(|owned| {
-            let rejection = owned.on_fenced(log.id, fenced);
+        let (is_superseded, needs_retry_delay) = self.with_owned_buckets(|owned| {
+            let rejection = owned.on_fenced(journal.id, fenced);
             self.execute(owned, rejection.actions);
-            (rejection.is_superseded, rejection.is_unexplained)
+            (rejection.is_superseded, rejection.needs_retry_delay)
         });
         if is_superseded {
-            info!(log = %log.id, %fenced, "another core has claimed a bucket; its work stops here");
+            info!(log = %journal.id, %fenced, "another core has claimed a bucket; its work stops here");
         }
-        if is_unexplained {
-            log.delay_next_claim();
+        if needs_retry_delay {
+            journal.delay_next_claim();
         }
-        log.claims_changed.notify_one();
+        journal.claims_changed.notify_one();
     }
 
     /// Lets a bucket's release go on once its last queue (an Ingestor's task) in one journal has ended. Does nothing if
     /// a newer claim has replaced `claimed_bucket`, or if another queue has started.
-    pub(super) fn on_queues_ended(&self, claimed: &Arc<ClaimedBucket>) {
-        let (log, bucket) = (claimed.log.id, claimed.bucket);
+    pub(super) fn on_queues_ended(&self, claimed_bucket: &Arc<ClaimedBucket>) {
+        let (journal, bucket) = (claimed_bucket.journal.id, claimed_bucket.bucket);
         self.update_owned(|owned| {
-            let current = claimed.log.claimed_bucket(bucket);
-            let is_current = current.is_some_and(|current| Arc::ptr_eq(&current, claimed));
-            if is_current && claimed.is_idle() {
-                owned.on_queues_ended(log, bucket)
+            let current = claimed_bucket.journal.claimed_bucket(bucket);
+            let is_current = current.is_some_and(|current| Arc::ptr_eq(&current, claimed_bucket));
+            if is_current && claimed_bucket.is_idle() {
+                owned.on_queues_ended(journal, bucket)
             } else {
                 Vec::new()
             }
@@ -230,19 +235,19 @@ impl Shared {
     /// Completes overdue bucket releases without their unreachable journals. Returns whether any release still waits.
     pub(super) fn expire_releases(&self) -> bool {
         let now = self.clock.instant();
-        let is_silent = |log: &Log| log.silent_for(now) >= UNRESPONSIVE_AFTER;
-        let is_unreachable = |log| {
-            let log = self.logs.get(log);
-            log.is_none_or(|log| log.is_unreachable() || is_silent(&log))
+        let is_silent = |journal: &GatewayJournal| journal.silent_for(now) >= UNRESPONSIVE_AFTER;
+        let is_unreachable = |journal| {
+            let journal = self.journals.get(journal);
+            journal.is_none_or(|journal| journal.is_unreachable() || is_silent(&journal))
         };
-        let given_up = self.with_owned(|owned| {
+        let given_up = self.with_owned_buckets(|owned| {
             let (actions, given_up) = owned.expire_releases(now, is_unreachable);
             self.execute(owned, actions);
             given_up
         });
-        for (log, buckets) in given_up {
+        for (journal, buckets) in given_up {
             warn!(
-                log = %log, buckets,
+                log = %journal, buckets,
                 "buckets are released although their log can't be reached, or doesn't answer; what isn't committed stays in its journal for the next owner"
             );
         }
@@ -253,7 +258,7 @@ impl Shared {
     /// journal has closed, or has refused this core as the owner of a bucket.
     pub(super) fn on_subscription_error(
         &self,
-        log: &Log,
+        journal: &GatewayJournal,
         error: &SubscriptionError,
     ) -> Option<Duration> {
         match error {
@@ -262,21 +267,21 @@ impl Shared {
                 Some(Duration::from_secs(1))
             }
             SubscriptionError::Unreachable(_) => {
-                log.mark_unreachable(self.clock.instant());
+                journal.mark_unreachable(self.clock.instant());
                 self.metrics.commit_failures.inc();
                 Some(self.retry_delay())
             }
             SubscriptionError::Closing => {
                 // A journal in this process closes only when the process ends. A gateway's is subscribed to again.
-                if log.queues.is_local() {
+                if journal.queues.is_local() {
                     self.stop.cancel();
-                } else if let Some(session) = log.session() {
+                } else if let Some(session) = journal.session() {
                     session.closed.cancel();
                 }
                 None
             }
             SubscriptionError::Fenced(fenced) => {
-                self.on_fenced(log, fenced);
+                self.on_fenced(journal, fenced);
                 None
             }
         }
@@ -295,8 +300,8 @@ impl Shared {
     }
 
     /// Returns the owned buckets for which this core may write, each with its epoch.
-    pub(super) fn tenures(&self) -> Arc<BTreeMap<Bucket, Tenure>> {
-        self.owned.lock().tenures()
+    pub(super) fn owned_buckets(&self) -> Arc<BTreeMap<Bucket, BucketOwnership>> {
+        self.owned.lock().writable_buckets()
     }
 
     /// Waits until the first list of Ingestors is complete. Returns false if this core stops before that.

@@ -18,9 +18,9 @@ use std::{
 };
 
 use base::{Letter, Millis, PayloadDigest, Position, Record, SpecDigest};
-use journal::Ended;
+use journal::EventOutcome;
 
-use self::{open::OpenRecord, pass::Skipped};
+use self::{open::BufferedEvent, pass::SkippedEvents};
 use crate::redelivery::Delivery;
 use decide::{
     aggregate::ItemId,
@@ -38,7 +38,7 @@ pub struct TargetNamespace {
 
 /// An item to write to an Observation.
 #[derive(Clone, Debug)]
-pub struct Work {
+pub struct PendingItem {
     pub id: ItemId,
     pub accepted_at: Millis,
     /// SHA-256 of the event's body.
@@ -49,7 +49,7 @@ pub struct Work {
     pub item: Arc<Item>,
 }
 
-impl Work {
+impl PendingItem {
     pub(crate) fn is_aggregate(&self) -> bool {
         matches!(self.item.dedup, DedupKind::Aggregate { .. })
     }
@@ -60,12 +60,12 @@ impl Work {
 pub struct Batch {
     pub name: Arc<str>,
     /// At least one. All have the same deduplication strategy and the same namespace.
-    pub items: Vec<Work>,
+    pub items: Vec<PendingItem>,
 }
 
 /// Outcome of an item's write.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ItemEnd {
+pub enum ItemOutcome {
     Observed,
     /// The event is a duplicate, or was added to the count of an Observation that existed already.
     Deduplicated,
@@ -77,26 +77,26 @@ type WriteOrder = (Position, u32, Arc<str>);
 
 /// Events of one Ingestor that are being processed, with their items. The callers limit how many there are.
 #[derive(Debug, Default)]
-pub struct Window {
-    records: BTreeMap<Position, OpenRecord>,
-    lanes: HashMap<Arc<str>, Lane>,
+pub struct EventBuffer {
+    events: BTreeMap<Position, BufferedEvent>,
+    write_queues: HashMap<Arc<str>, ObservationQueue>,
     /// Names of the Observations that can be written now, those with the oldest events first.
     ready: BTreeSet<WriteOrder>,
     /// Names of the Observations that must not be written yet, each with the time from which on they may.
     delayed: BTreeSet<(Instant, Arc<str>)>,
     /// Outcomes of finished events that haven't been taken for a commit yet.
-    outcomes: Vec<Ended>,
-    skipped: Skipped,
-    items: usize,
+    outcomes: Vec<EventOutcome>,
+    skipped: SkippedEvents,
+    write_count: usize,
     bytes: usize,
     in_flight: usize,
 }
 
 /// Items that wait to be written to the same Observation, in order.
 #[derive(Debug, Default)]
-struct Lane {
-    waiting: VecDeque<Work>,
-    state: LaneState,
+struct ObservationQueue {
+    waiting: VecDeque<PendingItem>,
+    state: QueueState,
     /// True if events are written one by one, since the API server refused several at once, and any may be why.
     one_by_one: bool,
     /// True if the next write waits only so that it can include more events. It may then begin early.
@@ -106,7 +106,7 @@ struct Lane {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum LaneState {
+enum QueueState {
     #[default]
     Ready,
     InFlight,
@@ -114,32 +114,32 @@ enum LaneState {
     Blocked,
 }
 
-impl Window {
+impl EventBuffer {
     /// Buffers an event, and queues a write for each item that becomes an Observation; `bytes` is their memory. Ignores
     /// a known event, and one that would overtake events left in the journal after failed writes of its Observation.
     pub fn admit(
         &mut self,
         record: &Record,
-        home: &Arc<TargetNamespace>,
+        namespace: &Arc<TargetNamespace>,
         verdicts: Vec<Verdict>,
         bytes: usize,
     ) {
         let position = record.id.position;
-        if self.records.contains_key(&position)
+        if self.events.contains_key(&position)
             || self.skipped.skip_if_overtaking(position, &verdicts)
         {
             return;
         }
-        let mut open_record = OpenRecord::new(record, bytes);
+        let mut event = BufferedEvent::new(record, bytes);
         let is_rewritten = names::is_rewritten(&record.event);
         for verdict in verdicts {
             match verdict {
-                Verdict::Filtered { .. } => open_record.item_counts.filtered += 1,
-                Verdict::Dead(letter) => open_record.add_dead_letter(letter),
+                Verdict::Filtered { .. } => event.item_counts.filtered += 1,
+                Verdict::Dead(letter) => event.add_dead_letter(letter),
                 Verdict::Write(item) => {
-                    open_record.writes += 1;
-                    open_record.unfinished_writes += 1;
-                    self.enqueue(Work {
+                    event.write_count += 1;
+                    event.unfinished_writes += 1;
+                    self.enqueue(PendingItem {
                         id: ItemId {
                             record: record.id,
                             index: item.index,
@@ -147,55 +147,55 @@ impl Window {
                         accepted_at: record.event.accepted_at,
                         payload: record.event.payload,
                         is_rewritten,
-                        home: Arc::clone(home),
+                        home: Arc::clone(namespace),
                         item: Arc::from(item),
                     });
                 }
             }
         }
-        self.items += open_record.writes;
+        self.write_count += event.write_count;
         self.bytes += bytes;
-        let is_finished = open_record.unfinished_writes == 0;
-        self.records.insert(position, open_record);
+        let is_finished = event.unfinished_writes == 0;
+        self.events.insert(position, event);
         if is_finished {
-            self.finish_record(position);
+            self.finish_event(position);
         }
     }
 
     /// Finishes an event as a duplicate, without a write: another gateway's copy of its request (twin) is finished.
-    pub fn admit_twin(&mut self, record: &Record, items: usize) {
+    pub fn admit_twin(&mut self, record: &Record, item_count: usize) {
         let position = record.id.position;
-        if self.records.contains_key(&position) {
+        if self.events.contains_key(&position) {
             return;
         }
-        let mut open_record = OpenRecord::new(record, 0);
-        open_record.item_counts.deduplicated = u32::try_from(items).unwrap_or(u32::MAX);
-        self.records.insert(position, open_record);
-        self.finish_record(position);
+        let mut event = BufferedEvent::new(record, 0);
+        event.item_counts.deduplicated = u32::try_from(item_count).unwrap_or(u32::MAX);
+        self.events.insert(position, event);
+        self.finish_event(position);
     }
 
     /// Stores the idempotency key of a buffered event's request, to recognise duplicates that other gateways accepted.
     pub fn keep_delivery(&mut self, position: Position, delivery: Delivery) {
-        if let Some(open_record) = self.records.get_mut(&position) {
-            open_record.delivery = Some(delivery);
+        if let Some(event) = self.events.get_mut(&position) {
+            event.delivery = Some(delivery);
         }
     }
 
     /// Returns the idempotency key of an unfinished event's request; `None`: `keep_delivery` has stored none.
     #[must_use]
     pub fn delivery(&self, position: Position) -> Option<&Delivery> {
-        self.records.get(&position)?.delivery.as_ref()
+        self.events.get(&position)?.delivery.as_ref()
     }
 
     /// Appends an item to the queue of its Observation. A queue that was idle becomes ready.
-    fn enqueue(&mut self, work: Work) {
-        let name: Arc<str> = Arc::from(work.item.name.as_str());
-        let lane = self.lanes.entry(Arc::clone(&name)).or_default();
-        if lane.waiting.is_empty() && lane.state == LaneState::Ready {
-            let id = work.id;
+    fn enqueue(&mut self, pending: PendingItem) {
+        let name: Arc<str> = Arc::from(pending.item.name.as_str());
+        let queue = self.write_queues.entry(Arc::clone(&name)).or_default();
+        if queue.waiting.is_empty() && queue.state == QueueState::Ready {
+            let id = pending.id;
             self.ready.insert((id.record.position, id.index, name));
         }
-        lane.waiting.push_back(work);
+        queue.waiting.push_back(pending);
     }
 
     /// Takes up to `max` items for the next write, all for one Observation, namespace and dedup strategy. Chooses the
@@ -206,7 +206,7 @@ impl Window {
         max: usize,
         rank: impl Fn(&str) -> u32,
     ) -> Option<Batch> {
-        self.wake_due(now);
+        self.end_expired_delays(now);
         // `ready` is sorted oldest first, so the first name of rank 0 wins. That is the usual case.
         let mut best: Option<(u32, &WriteOrder)> = None;
         for order @ (_, _, name) in &self.ready {
@@ -220,64 +220,69 @@ impl Window {
         }
         let order = best.map(|(_, order)| order.clone())?;
         let (_, _, name) = self.ready.take(&order)?;
-        let lane = self.lanes.get_mut(&name)?;
-        let max = if lane.one_by_one { 1 } else { max.max(1) };
-        let first = lane.waiting.front()?;
-        let can_join = |work: &&Work| {
-            let position = work.id.record.position;
-            work.home == first.home
-                && mem::discriminant(&work.item.dedup) == mem::discriminant(&first.item.dedup)
-                && lane.blocked_by.is_none_or(|blocker| position <= blocker)
+        let queue = self.write_queues.get_mut(&name)?;
+        let max = if queue.one_by_one { 1 } else { max.max(1) };
+        let first = queue.waiting.front()?;
+        let can_join = |pending: &&PendingItem| {
+            let position = pending.id.record.position;
+            pending.home == first.home
+                && mem::discriminant(&pending.item.dedup) == mem::discriminant(&first.item.dedup)
+                && queue.blocked_by.is_none_or(|blocker| position <= blocker)
         };
-        let count = lane.waiting.iter().take(max).take_while(can_join).count();
-        let items = lane.waiting.drain(..count).collect();
-        lane.state = LaneState::InFlight;
+        let count = queue.waiting.iter().take(max).take_while(can_join).count();
+        let items = queue.waiting.drain(..count).collect();
+        queue.state = QueueState::InFlight;
         self.in_flight += 1;
         Some(Batch { name, items })
     }
 
     /// Ends the delay of each Observation whose backoff or batching time is over at `now`.
-    fn wake_due(&mut self, now: Instant) {
+    fn end_expired_delays(&mut self, now: Instant) {
         while let Some((until, _)) = self.delayed.first()
             && *until <= now
             && let Some((_, name)) = self.delayed.pop_first()
         {
-            self.set_ready(&name);
+            self.update_queue_state(&name);
         }
     }
 
     /// Records the `outcomes` of a batch's first items, and requeues the rest. The next write waits for `until`.
-    pub fn finish_batch(&mut self, batch: Batch, ends: Vec<ItemEnd>, until: Option<Instant>) {
+    pub fn finish_batch(
+        &mut self,
+        batch: Batch,
+        outcomes: Vec<ItemOutcome>,
+        until: Option<Instant>,
+    ) {
         self.in_flight = self.in_flight.saturating_sub(1);
         let Batch { name, mut items } = batch;
-        let (mut blocked_by, has_progress) = (None, !ends.is_empty());
-        let unfinished = items.split_off(ends.len().min(items.len()));
-        for (work, end) in items.into_iter().zip(ends) {
-            let position = work.id.record.position;
+        let (mut blocked_by, has_progress) = (None, !outcomes.is_empty());
+        let unfinished = items.split_off(outcomes.len().min(items.len()));
+        for (pending, outcome) in items.into_iter().zip(outcomes) {
+            let position = pending.id.record.position;
             // An aggregate stores only its last counted position, so later items must wait for this commit.
-            if work.is_aggregate() && matches!(end, ItemEnd::Dead(_)) {
+            if pending.is_aggregate() && matches!(outcome, ItemOutcome::Dead(_)) {
                 blocked_by = Some(position);
             }
-            self.finish_item(position, &name, end);
+            self.finish_item(position, &name, outcome);
         }
-        if let Some(lane) = self.lanes.get_mut(&name) {
-            for work in unfinished.into_iter().rev() {
-                lane.waiting.push_front(work);
+        if let Some(queue) = self.write_queues.get_mut(&name) {
+            for pending in unfinished.into_iter().rev() {
+                queue.waiting.push_front(pending);
             }
-            lane.state = LaneState::Ready;
-            lane.is_gathering = has_progress;
-            lane.blocked_by = lane.blocked_by.max(blocked_by);
+            queue.state = QueueState::Ready;
+            queue.is_gathering = has_progress;
+            queue.blocked_by = queue.blocked_by.max(blocked_by);
         }
         match until {
-            Some(until) => self.delay(&name, until),
-            None => self.set_ready(&name),
+            Some(until) => self.delay_writes(&name, until),
+            None => self.update_queue_state(&name),
         }
     }
 
     /// Turns batching off for one Observation: each further write of it has only one item.
     pub fn write_one_by_one(&mut self, name: &str) {
-        if let Some(lane) = self.lanes.get_mut(name) {
-            lane.one_by_one = true;
+        if let Some(queue) = self.write_queues.get_mut(name) {
+            queue.one_by_one = true;
         }
     }
 
@@ -289,15 +294,15 @@ impl Window {
     /// Lets every Observation be written at once, even if it should wait after a failure or for more events.
     pub fn wake_all(&mut self) {
         for (_, name) in mem::take(&mut self.delayed) {
-            self.set_ready(&name);
+            self.update_queue_state(&name);
         }
     }
 
     /// Ends the delay of Observations that only wait to gather a batch, if `is_enough` accepts their item count.
     pub fn wake_gathered(&mut self, is_enough: impl Fn(usize) -> bool) {
         let has_enough = |name: &str| {
-            let lane = self.lanes.get(name);
-            lane.is_some_and(|lane| lane.is_gathering && is_enough(lane.waiting.len()))
+            let queue = self.write_queues.get(name);
+            queue.is_some_and(|queue| queue.is_gathering && is_enough(queue.waiting.len()))
         };
         let delayed = self.delayed.iter();
         let to_wake: Vec<_> = delayed
@@ -306,78 +311,78 @@ impl Window {
             .collect();
         for (until, name) in to_wake {
             self.delayed.remove(&(until, Arc::clone(&name)));
-            self.set_ready(&name);
+            self.update_queue_state(&name);
         }
     }
 
     /// Postpones the queued writes of the Observation `name`.
-    fn delay(&mut self, name: &Arc<str>, until: Instant) {
-        if let Some(lane) = self.lanes.get_mut(name) {
-            lane.state = LaneState::Delayed(until);
+    fn delay_writes(&mut self, name: &Arc<str>, until: Instant) {
+        if let Some(queue) = self.write_queues.get_mut(name) {
+            queue.state = QueueState::Delayed(until);
             self.delayed.insert((until, Arc::clone(name)));
         }
     }
 
     /// Updates the queue of the Observation `name` after a write or a delay. It becomes ready, or is removed if empty.
     /// It is blocked instead while its next item comes after a dead letter that the journal hasn't committed yet.
-    fn set_ready(&mut self, name: &Arc<str>) {
-        let Some(lane) = self.lanes.get_mut(name) else {
+    fn update_queue_state(&mut self, name: &Arc<str>) {
+        let Some(queue) = self.write_queues.get_mut(name) else {
             return;
         };
-        let first = lane.waiting.front().map(|work| work.id);
-        lane.state = match (first, lane.blocked_by) {
-            (Some(first), Some(blocker)) if first.record.position > blocker => LaneState::Blocked,
+        let first = queue.waiting.front().map(|pending| pending.id);
+        queue.state = match (first, queue.blocked_by) {
+            (Some(first), Some(blocker)) if first.record.position > blocker => QueueState::Blocked,
             // An empty queue is kept, so that it blocks events that arrive later.
-            (None, Some(_)) => LaneState::Blocked,
-            (Some(_) | None, _) => LaneState::Ready,
+            (None, Some(_)) => QueueState::Blocked,
+            (Some(_) | None, _) => QueueState::Ready,
         };
         match first {
-            Some(id) if lane.state == LaneState::Ready => {
+            Some(id) if queue.state == QueueState::Ready => {
                 let order = (id.record.position, id.index, Arc::clone(name));
                 self.ready.insert(order);
             }
-            None if lane.blocked_by.is_none() => drop(self.lanes.remove(name)),
+            None if queue.blocked_by.is_none() => drop(self.write_queues.remove(name)),
             Some(_) | None => {}
         }
     }
 
     /// Counts one item's outcome for the event at `position`, and finishes the event if that was its last write.
-    fn finish_item(&mut self, position: Position, name: &Arc<str>, end: ItemEnd) {
-        let Some(open_record) = self.records.get_mut(&position) else {
+    fn finish_item(&mut self, position: Position, name: &Arc<str>, outcome: ItemOutcome) {
+        let Some(event) = self.events.get_mut(&position) else {
             return;
         };
-        open_record.unfinished_writes = open_record.unfinished_writes.saturating_sub(1);
-        match end {
-            ItemEnd::Observed => {
-                open_record.item_counts.observed += 1;
-                open_record.observation_name = Some(Arc::clone(name));
+        event.unfinished_writes = event.unfinished_writes.saturating_sub(1);
+        match outcome {
+            ItemOutcome::Observed => {
+                event.item_counts.observed += 1;
+                event.observation_name = Some(Arc::clone(name));
             }
-            ItemEnd::Deduplicated => open_record.item_counts.deduplicated += 1,
-            ItemEnd::Dead(letter) => open_record.add_dead_letter(letter),
+            ItemOutcome::Deduplicated => event.item_counts.deduplicated += 1,
+            ItemOutcome::Dead(letter) => event.add_dead_letter(letter),
         }
-        if open_record.unfinished_writes == 0 {
-            self.finish_record(position);
+        if event.unfinished_writes == 0 {
+            self.finish_event(position);
         }
     }
 
     /// Queues an event's outcome for the next commit to the journal. The event stays buffered until then.
-    fn finish_record(&mut self, position: Position) {
-        if let Some(open_record) = self.records.get_mut(&position) {
-            self.outcomes.push(open_record.take_outcome(position));
+    fn finish_event(&mut self, position: Position) {
+        if let Some(event) = self.events.get_mut(&position) {
+            self.outcomes.push(event.take_outcome(position));
         }
     }
 
     /// Returns the outcomes of finished events that are to be stored in the journal, each of them once.
     #[must_use]
-    pub fn take_outcomes(&mut self) -> Vec<Ended> {
+    pub fn take_outcomes(&mut self) -> Vec<EventOutcome> {
         mem::take(&mut self.outcomes)
     }
 
     /// Handles a commit: removes the events whose `outcomes` the journal has stored, and unblocks writes behind them.
-    pub fn committed(&mut self, outcomes: &[Ended]) {
+    pub fn committed(&mut self, outcomes: &[EventOutcome]) {
         let mut dead_lettered = BTreeSet::new();
         for outcome in outcomes {
-            self.remove_record(outcome.position);
+            self.remove_event(outcome.position);
             // Only an event with dead letters can block the queue of an Observation.
             if !outcome.letters.is_empty() {
                 dead_lettered.insert(outcome.position);
@@ -387,22 +392,22 @@ impl Window {
             return;
         }
         let mut unblocked = Vec::new();
-        for (name, lane) in &mut self.lanes {
-            let blocker = lane.blocked_by.take_if(|at| dead_lettered.contains(at));
-            if blocker.is_some() && lane.state == LaneState::Blocked {
+        for (name, queue) in &mut self.write_queues {
+            let blocker = queue.blocked_by.take_if(|at| dead_lettered.contains(at));
+            if blocker.is_some() && queue.state == QueueState::Blocked {
                 unblocked.push(Arc::clone(name));
             }
         }
         for name in unblocked {
-            self.set_ready(&name);
+            self.update_queue_state(&name);
         }
     }
 
     /// Removes a buffered event, and subtracts its writes (one per item) and memory from the totals.
-    fn remove_record(&mut self, position: Position) {
-        if let Some(open_record) = self.records.remove(&position) {
-            self.items = self.items.saturating_sub(open_record.writes);
-            self.bytes = self.bytes.saturating_sub(open_record.bytes);
+    fn remove_event(&mut self, position: Position) {
+        if let Some(event) = self.events.remove(&position) {
+            self.write_count = self.write_count.saturating_sub(event.write_count);
+            self.bytes = self.bytes.saturating_sub(event.bytes);
         }
     }
 
@@ -414,7 +419,7 @@ impl Window {
 
     /// Returns whether any Observation can be written now. Ends the waits that are over at `now`.
     pub fn has_ready(&mut self, now: Instant) -> bool {
-        self.wake_due(now);
+        self.end_expired_delays(now);
         !self.ready.is_empty()
     }
 
@@ -426,42 +431,46 @@ impl Window {
     /// Returns when the oldest event was accepted, among those whose outcomes the journal hasn't stored yet.
     #[must_use]
     pub fn oldest_accepted_at(&self) -> Option<Millis> {
-        let (_, first) = self.records.first_key_value()?;
+        let (_, first) = self.events.first_key_value()?;
         Some(first.accepted_at)
     }
 
     /// Returns the digest of the settings under which an event was accepted; `None`: it isn't being processed.
     #[must_use]
     pub fn spec(&self, position: Position) -> Option<SpecDigest> {
-        self.records.get(&position).map(|pending| pending.spec)
+        self.events
+            .get(&position)
+            .map(|pending| pending.spec_digest)
     }
 
     #[must_use]
     pub fn len(&self) -> usize {
-        self.records.len()
+        self.events.len()
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.records.is_empty()
+        self.events.is_empty()
     }
 
     /// Returns how many items of these events are to be written.
     #[must_use]
     pub const fn items(&self) -> usize {
-        self.items
+        self.write_count
     }
 
     /// Returns for how many different Observations events are queued or being written.
     #[must_use]
     pub fn names(&self) -> usize {
-        self.lanes.len()
+        self.write_queues.len()
     }
 
     /// Returns how many events wait to be written as this Observation. Those under way don't count.
     #[must_use]
     pub fn waiting(&self, name: &str) -> usize {
-        self.lanes.get(name).map_or(0, |lane| lane.waiting.len())
+        self.write_queues
+            .get(name)
+            .map_or(0, |queue| queue.waiting.len())
     }
 
     /// Returns about how many bytes of memory the events take, with the Observations that they become.
@@ -476,9 +485,11 @@ impl Window {
     }
 }
 
-/// Name of [`TargetNamespace`] in earlier releases.
+/// Names of earlier releases.
 #[doc(hidden)]
-pub use TargetNamespace as Home;
+pub use self::{
+    EventBuffer as Window, ItemOutcome as ItemEnd, PendingItem as Work, TargetNamespace as Home,
+};
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -20,16 +20,16 @@ const CAPACITY: usize = 65_536;
 pub struct Delivery {
     key: KeyHash,
     /// How long the gateway remembers the delivery's idempotency key. Equal keys beyond that are two events.
-    window: Duration,
-    acceptance: Acceptance,
+    key_lifetime: Duration,
+    request: AcceptedRequest,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Acceptance {
-    log: LogId,
+struct AcceptedRequest {
+    journal: LogId,
     accepted_at: Millis,
     /// First half of the SHA-256 of the event's body.
-    payload: [u8; 16],
+    body_digest: [u8; 16],
 }
 
 impl Delivery {
@@ -38,14 +38,14 @@ impl Delivery {
     pub fn of(record: &Record) -> Option<Self> {
         let event = &record.event;
         let key = event.key.filter(|_| event.origin == Origin::Request)?;
-        let PayloadDigest(payload) = event.payload;
+        let PayloadDigest(body_digest) = event.payload;
         Some(Self {
             key: key.hash,
-            window: key.window,
-            acceptance: Acceptance {
-                log: record.id.log,
+            key_lifetime: key.window,
+            request: AcceptedRequest {
+                journal: record.id.log,
                 accepted_at: event.accepted_at,
-                payload: payload.first_chunk().copied().unwrap_or_default(),
+                body_digest: body_digest.first_chunk().copied().unwrap_or_default(),
             },
         })
     }
@@ -54,7 +54,7 @@ impl Delivery {
 /// The last requests whose events are finished. They show if another gateway has stored the same request.
 #[derive(Debug, Default)]
 pub struct FinishedRequests {
-    by_key: HashMap<KeyHash, Acceptance>,
+    by_key: HashMap<KeyHash, AcceptedRequest>,
     /// Idempotency keys of the finished requests that are remembered, the oldest first.
     order: VecDeque<KeyHash>,
 }
@@ -62,7 +62,7 @@ pub struct FinishedRequests {
 impl FinishedRequests {
     /// Remembers a finished request by its idempotency key, to recognise a duplicate in another gateway's journal.
     pub fn note(&mut self, delivery: &Delivery) {
-        let replaced = self.by_key.insert(delivery.key, delivery.acceptance);
+        let replaced = self.by_key.insert(delivery.key, delivery.request);
         if replaced.is_none() {
             self.order.push_back(delivery.key);
         }
@@ -77,12 +77,12 @@ impl FinishedRequests {
     /// one journal don't count: its gateway recognises them itself.
     #[must_use]
     pub fn has_twin_of(&self, delivery: &Delivery) -> bool {
-        let acceptance = &delivery.acceptance;
+        let request = &delivery.request;
         self.by_key.get(&delivery.key).is_some_and(|finished| {
-            let millis_apart = finished.accepted_at.0.abs_diff(acceptance.accepted_at.0);
-            finished.log != acceptance.log
-                && finished.payload == acceptance.payload
-                && u128::from(millis_apart) < delivery.window.as_millis()
+            let millis_apart = finished.accepted_at.0.abs_diff(request.accepted_at.0);
+            finished.journal != request.journal
+                && finished.body_digest == request.body_digest
+                && u128::from(millis_apart) < delivery.key_lifetime.as_millis()
         })
     }
 }
@@ -98,11 +98,11 @@ mod tests {
         hash[..4].copy_from_slice(&key.to_le_bytes());
         Delivery {
             key: KeyHash(hash),
-            window: WINDOW,
-            acceptance: Acceptance {
-                log: LogId(log),
+            key_lifetime: WINDOW,
+            request: AcceptedRequest {
+                journal: LogId(log),
                 accepted_at: Millis(accepted_at),
-                payload: [payload; 16],
+                body_digest: [payload; 16],
             },
         }
     }

@@ -34,7 +34,7 @@ use resources::status::{self as status_writer, Target};
 
 use super::{
     events::Events,
-    exhausted_epochs::{ExhaustedEpochs, is_exhausted},
+    exhausted_epochs::{ExhaustedEpochs, is_permanently_fenced},
     metrics::set_gauge,
     shared::Shared,
     status::{
@@ -94,14 +94,14 @@ struct StatusReporter {
     epoch_warnings: ExhaustedEpochs,
     events: Events,
     /// Ingestors whose status names an epoch that no core can exceed. `epoch_warnings` reports them.
-    locked_out_uids: BTreeSet<IngestorUid>,
+    unwritable_uids: BTreeSet<IngestorUid>,
     /// Last time at which this core wasn't allowed to write statuses; `None`: it always was.
     writes_blocked_at: Option<Instant>,
     /// True if the API server drops the fields `waiting` and `refusedRequests`, since its CRDs are older.
     server_prunes_fields: bool,
     /// Gateways that the metric of missing gateways has a series for.
-    missing_gateways: BTreeSet<String>,
-    missing_updated_at: Option<Instant>,
+    stranded_gauge_labels: BTreeSet<String>,
+    stranded_updated_at: Option<Instant>,
 }
 
 enum WriteDecision {
@@ -132,15 +132,16 @@ pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: 
         history: HashMap::new(),
         view: ChangeTracker::default(),
         queue: WriteQueue::default(),
-        locked_out_uids: BTreeSet::new(),
+        unwritable_uids: BTreeSet::new(),
         writes_blocked_at: None,
         server_prunes_fields: false,
-        missing_gateways: BTreeSet::new(),
-        missing_updated_at: None,
+        stranded_gauge_labels: BTreeSet::new(),
+        stranded_updated_at: None,
     };
     loop {
-        let logs = reporter.shared.logs.all().into_iter();
-        let mut gateway_changes: Vec<_> = logs.map(|log| log.states.changes()).collect();
+        let journals = reporter.shared.journals.all().into_iter();
+        let mut gateway_changes: Vec<_> =
+            journals.map(|journal| journal.states.changes()).collect();
         reporter.write_due_statuses().await;
         tokio::time::sleep(CHECK_EVERY).await;
         tokio::select! {
@@ -168,7 +169,7 @@ impl StatusReporter {
             return;
         }
         let now = self.shared.clock.instant();
-        let tracked = self.history.keys().chain(&self.locked_out_uids);
+        let tracked = self.history.keys().chain(&self.unwritable_uids);
         for uid in self.view.refresh(&self.shared, now, tracked) {
             self.queue.mark_stale(uid);
         }
@@ -176,8 +177,8 @@ impl StatusReporter {
             return;
         }
         self.update_gauges(now);
-        self.update_missing_gauge(now);
-        for uid in self.queue.take_stale(now) {
+        self.update_stranded_gauge(now);
+        for uid in self.queue.take_due_for_check(now) {
             self.reschedule(&uid, now);
         }
         if !self.shared.is_write_gate_open() {
@@ -215,15 +216,17 @@ impl StatusReporter {
     fn reschedule(&mut self, uid: &IngestorUid, now: Instant) {
         let Some(ingestor) = self.shared.ingestors.get(uid) else {
             self.history.remove(uid);
-            self.locked_out_uids.remove(uid);
+            self.unwritable_uids.remove(uid);
             self.queue.schedule(uid, None);
             return;
         };
         let ownership = self.view.holder().zip(self.view.epoch(Bucket::of(uid)));
-        if ownership.is_some_and(|(holder, epoch)| is_exhausted(&ingestor, &holder.0, epoch)) {
-            self.locked_out_uids.insert(uid.clone());
+        if ownership
+            .is_some_and(|(holder, epoch)| is_permanently_fenced(&ingestor, &holder.0, epoch))
+        {
+            self.unwritable_uids.insert(uid.clone());
         } else {
-            self.locked_out_uids.remove(uid);
+            self.unwritable_uids.remove(uid);
         }
         let schedule = match self.decide_write(uid, now) {
             WriteDecision::Skip => None,
@@ -240,11 +243,11 @@ impl StatusReporter {
     /// `status.owner` has an epoch that no core can exceed.
     async fn report_exhausted_epochs(&mut self, now: Instant) {
         let is_owned = |uid: &&IngestorUid| self.view.epoch(Bucket::of(uid)).is_some();
-        let exhausted = self.locked_out_uids.iter().filter(is_owned);
+        let exhausted = self.unwritable_uids.iter().filter(is_owned);
         let exhausted = exhausted.filter_map(|uid| Some((uid, self.shared.ingestors.get(uid)?)));
         let exhausted: Vec<_> = exhausted.collect();
         self.epoch_warnings
-            .report_one(&self.events, now, exhausted)
+            .report_first_unmuted(&self.events, now, exhausted)
             .await;
     }
 
@@ -253,12 +256,17 @@ impl StatusReporter {
     fn update_gauges(&self, now: Instant) {
         let (metrics, limiter) = (&self.shared.metrics, &self.shared.limiter);
         // An Ingestor with events that wait has a queue that runs, also while it is paused or held.
-        let writes = self.shared.accounts.summary(self.view.active_uids(), now);
-        let blocked = writes.idle.iter().map(|uid| self.view.backlog_of(uid));
+        let writes = self
+            .shared
+            .write_states
+            .summary(self.view.active_uids(), now);
+        let blocked = writes.blocked.iter().map(|uid| self.view.backlog_of(uid));
         let backlog = self.view.backlog();
         set_gauge(&metrics.backlog, backlog);
         set_gauge(&metrics.due, backlog.saturating_sub(blocked.sum()));
-        let oldest_due_age = writes.front.map(|at| self.shared.clock.now().since(at));
+        let oldest_due_age = writes
+            .oldest_due_at
+            .map(|at| self.shared.clock.now().since(at));
         metrics.late(oldest_due_age.unwrap_or_default());
         set_gauge(&metrics.held, writes.held);
         set_gauge(&metrics.active, self.shared.running_queues.len());
@@ -317,7 +325,7 @@ impl StatusReporter {
         let epoch = Epoch(u64::try_from(owner.epoch).unwrap_or_default());
         let holder = Holder(owner.holder.as_str().into());
         self.shared
-            .with_owned(|owned| owned.report_if_superseded(bucket, epoch, &holder))
+            .with_owned_buckets(|owned| owned.report_if_superseded(bucket, epoch, &holder))
     }
 
     /// Gathers the gateways' reports and this core's write state, and computes the status that an Ingestor should have.
@@ -328,28 +336,29 @@ impl StatusReporter {
         ingestor: &Ingestor,
         now: Instant,
     ) -> (IngestorStatus, Option<Instant>) {
-        let logs = self.view.logs();
-        let gateway_facts = totals::merge(logs.filter_map(|log| log.states.facts(uid)));
+        let journals = self.view.journals();
+        let gateway_report =
+            totals::merge(journals.filter_map(|journal| journal.states.facts(uid)));
         let wall_time = self.shared.clock.now();
-        let (tally, waiting) = self.count_events(uid, ingestor, now, wall_time);
-        let account = self.shared.accounts.find(uid);
-        let ledger = account.as_ref().map(|account| account.lock());
-        let held = ledger.as_ref().and_then(|ledger| {
-            let hold = ledger.holds.worst()?;
+        let (tally, gateway_backlogs) = self.count_events(uid, ingestor, now, wall_time);
+        let write_state = self.shared.write_states.find(uid);
+        let state = write_state.as_ref().map(|write_state| write_state.lock());
+        let backoff_message = state.as_ref().and_then(|state| {
+            let hold = state.backoffs.worst()?;
             let message = hold.is_worth_telling().then(|| hold.message.clone())?;
-            Some(if ledger.crowded.is_empty() {
+            Some(if state.at_skip_limit.is_empty() {
                 message
             } else {
                 message + CROWDED_SUFFIX
             })
         });
         let source = self.shared.sources.state(uid);
-        let recent = ledger.as_ref().map(|ledger| {
-            RecentErrors::from_ledger(
-                ledger,
+        let recent = state.as_ref().map(|state| {
+            RecentErrors::from_write_state(
+                state,
                 &self.shared,
                 ingestor,
-                gateway_facts.as_ref(),
+                gateway_report.as_ref(),
                 wall_time,
             )
         });
@@ -358,12 +367,12 @@ impl StatusReporter {
             ingestor,
             tally,
             whole: self.view.has_all_counts(),
-            waiting: &waiting,
-            facts: gateway_facts.as_ref(),
-            unserved: self.shared.logs.are_all_unreachable(now),
-            served_for: self.view.served_for(&self.shared, now),
+            waiting: &gateway_backlogs,
+            facts: gateway_report.as_ref(),
+            unserved: self.shared.journals.are_all_unreachable(now),
+            served_for: self.view.gateways_available_for(&self.shared, now),
             conflict: self.shared.ingestors.conflict(ingestor).as_ref(),
-            held: held.as_deref(),
+            held: backoff_message.as_deref(),
             source: source.as_deref(),
             letter: recent.dead_letter.as_ref(),
             expression: recent.expression_error.as_ref(),
@@ -391,7 +400,7 @@ impl StatusReporter {
         {
             return false;
         }
-        if let Err(failure) = self.notify_of_silence(&pending).await {
+        if let Err(failure) = self.report_silent_sender(&pending).await {
             let has_newer_owner = false;
             self.record_write(pending.uid, Err(failure), has_newer_owner);
             return true;
@@ -407,8 +416,8 @@ impl StatusReporter {
             Ok(_) | Err(_) => false,
         };
         if let Ok(stored) = &outcome {
-            self.detect_pruned_fields(&pending.status, stored);
-            self.warn_of_refusals(&pending).await;
+            self.warn_once_if_pruned(&pending.status, stored);
+            self.report_refused_requests(&pending).await;
         }
         self.record_write(pending.uid, outcome, has_newer_owner);
         true

@@ -80,14 +80,14 @@ fn pause_after(interval: Duration, sweep_time: Duration) -> Duration {
 
 /// Decides when it is this core's turn to sweep: with a quarter of all buckets, at every fourth check.
 #[derive(Debug, Default)]
-struct SweepTurn {
+struct SweepSchedule {
     credit: usize,
 }
 
-impl SweepTurn {
+impl SweepSchedule {
     /// Advances the schedule by one interval, and returns whether this core now sweeps (deletes expired Observations).
     /// An interval earns a credit per owned bucket, and a sweep costs [`BUCKETS`]: one sweep over all cores.
-    fn is_due_now(&mut self, owned_buckets: usize) -> bool {
+    fn take_turn(&mut self, owned_buckets: usize) -> bool {
         self.credit += owned_buckets;
         let is_due_now = self.credit >= usize::from(BUCKETS);
         if is_due_now {
@@ -106,10 +106,10 @@ pub async fn run(sweeper: Sweeper, every: Duration, stop: CancellationToken) {
 
 /// Deletes expired Observations periodically. A core with a quarter of the buckets does so every fourth `interval`.
 async fn sweep_for_ever(sweeper: Sweeper, interval: Duration) -> ! {
-    let (mut wait, mut turn) = (interval, SweepTurn::default());
+    let (mut wait, mut schedule) = (interval, SweepSchedule::default());
     loop {
         tokio::time::sleep(wait).await;
-        if !turn.is_due_now(sweeper.backlog.buckets()) {
+        if !schedule.take_turn(sweeper.backlog.buckets()) {
             wait = interval;
             continue;
         }
@@ -151,7 +151,7 @@ impl Swept {
 enum Removal {
     Removed,
     /// The Observation is gone already, another one has its name now, or another core owns it.
-    Gone,
+    Skipped,
     Failed(Failure),
 }
 
@@ -198,7 +198,7 @@ impl Sweeper {
                         self.metrics.expired.inc();
                         swept.removed += 1;
                     }
-                    Removal::Gone => {}
+                    Removal::Skipped => {}
                     Removal::Failed(failure) if affects_all_deletions(&failure) => {
                         return Err(failure);
                     }
@@ -219,24 +219,24 @@ impl Sweeper {
     async fn may_remove(&self, object: &Aging, now: Millis) -> bool {
         match due(object, now) {
             Due::No => false,
-            Due::Yes => self.backlog.is_ours(&bucket_uid(object)),
+            Due::Yes => self.backlog.is_ours(&sharding_uid(object)),
             Due::Unless {
                 ingestor,
-                record,
-                logs,
+                record: creating_event,
+                logs: journals,
                 before: window_end,
             } => {
                 let uid = IngestorUid(ingestor.into());
                 if !self.backlog.is_ours(&uid) {
                     return false;
                 }
-                let oldest_pending = match self.backlog.oldest(&uid, &logs).await {
+                let oldest_pending = match self.backlog.oldest(&uid, &journals).await {
                     None => return false,      // A journal can't be asked.
                     Some(None) => return true, // All events are finished.
                     Some(Some(accepted_at)) => accepted_at,
                 };
                 let is_window_done = window_end.is_none_or(|end| oldest_pending >= end);
-                is_window_done && self.backlog.is_committed(&uid, record).await
+                is_window_done && self.backlog.is_committed(&uid, creating_event).await
             }
         }
     }
@@ -246,19 +246,19 @@ impl Sweeper {
         let meta = &object.metadata;
         let (Some(namespace), Some(name), Some(uid)) = (&meta.namespace, &meta.name, &meta.uid)
         else {
-            return Removal::Gone;
+            return Removal::Skipped;
         };
         let permit = Arc::clone(&self.limiter).acquire().await;
         // The bucket may have got another owner while this waited.
-        if !self.backlog.is_ours(&bucket_uid(object)) {
-            return Removal::Gone;
+        if !self.backlog.is_ours(&sharding_uid(object)) {
+            return Removal::Skipped;
         }
         let delete = self.writer.observations().delete(namespace, name, uid);
         let outcome = self.writer.call(Verb::Delete, delete).await;
         drop(permit);
         match outcome {
             Ok(()) => Removal::Removed,
-            Err(failure) if matches!(failure.cause.code(), Some(404 | 409)) => Removal::Gone,
+            Err(failure) if matches!(failure.cause.code(), Some(404 | 409)) => Removal::Skipped,
             Err(failure) => Removal::Failed(failure),
         }
     }
@@ -273,7 +273,7 @@ fn earlier_clock(local: Millis, server: Option<Millis>) -> Millis {
 }
 
 /// Returns the UID that determines an Observation's bucket: that of its Ingestor, or without one its own.
-fn bucket_uid(object: &Aging) -> IngestorUid {
+fn sharding_uid(object: &Aging) -> IngestorUid {
     let annotations = object.metadata.annotations.as_ref();
     let ingestor = annotations.and_then(|map| map.get(INGESTOR_UID));
     let uid = ingestor.or(object.metadata.uid.as_ref());
@@ -319,8 +319,8 @@ mod tests {
     fn replicas_that_share_the_work_sweep_in_turns() {
         let all = usize::from(BUCKETS);
         let sweeps = |owned: &[usize]| {
-            let mut turn = SweepTurn::default();
-            let turns = owned.iter().filter(|owned| turn.is_due_now(**owned));
+            let mut turn = SweepSchedule::default();
+            let turns = owned.iter().filter(|owned| turn.take_turn(**owned));
             turns.count()
         };
         assert_eq!(sweeps(&[all; 12]), 12);

@@ -12,7 +12,7 @@ use base::{BUCKETS, time::Clock};
 
 use super::{
     ingestors::{Ingestors, Namespaces},
-    log::Logs,
+    log::Journals,
     metrics::Metrics,
     owned::OwnedBuckets,
     redelivery::FinishedRequests,
@@ -21,15 +21,15 @@ use super::{
     specs::Specs,
     standby::Standby,
     start::{Options, Ports},
-    storage::Storage,
+    storage::ObservationQuota,
     writer::Writer,
 };
-use pacing::{account::Accounts, limiter::Limiter};
+use pacing::{account::WriteStates, limiter::Limiter};
 use resources::observations::Observations;
 
 #[derive(Debug)]
 pub(super) struct Shared {
-    pub(super) logs: Logs,
+    pub(super) journals: Journals,
     pub(super) owned: Mutex<OwnedBuckets>,
     pub(super) notice_queued: Notify,
     pub(super) release_started: Notify,
@@ -40,12 +40,12 @@ pub(super) struct Shared {
     /// Requests that were finished last, which show duplicates from other gateways.
     pub(super) finished_requests: Mutex<FinishedRequests>,
     pub(super) writer: Writer,
-    pub(super) storage: Arc<Storage>,
+    pub(super) quota: Arc<ObservationQuota>,
     pub(super) limiter: Arc<Limiter>,
-    pub(super) specs: Specs,
+    pub(super) spec_cache: Specs,
     pub(super) ingestors: Arc<Ingestors>,
     pub(super) namespaces: Arc<Namespaces>,
-    pub(super) accounts: Accounts,
+    pub(super) write_states: WriteStates,
     pub(super) sources: Arc<Sources>,
     pub(super) metrics: Metrics,
     pub(super) clock: Arc<dyn Clock>,
@@ -67,17 +67,17 @@ impl Shared {
     ) -> prometheus::Result<Self> {
         let clock = &ports.clock;
         let metrics = Metrics::register(registry)?;
-        let storage = Arc::new(Storage::new(options.max_observations));
+        let quota = Arc::new(ObservationQuota::new(options.max_observations));
         let limiter = Limiter::new(Arc::clone(clock));
         let writer = Writer::new(
             Observations::new(ports.client.clone()),
             Arc::clone(&limiter),
             metrics.clone(),
             Arc::clone(clock),
-            Arc::clone(&storage),
+            Arc::clone(&quota),
         );
         Ok(Self {
-            logs: Logs::new(clock.instant()),
+            journals: Journals::new(clock.instant()),
             owned: Mutex::default(),
             notice_queued: Notify::new(),
             release_started: Notify::new(),
@@ -86,12 +86,12 @@ impl Shared {
             finished_by_bucket: (0..BUCKETS).map(|_| AtomicU64::new(0)).collect(),
             finished_requests: Mutex::default(),
             writer,
-            storage,
+            quota,
             limiter,
-            specs: Specs::default(),
+            spec_cache: Specs::default(),
             ingestors: Arc::default(),
             namespaces: Arc::default(),
-            accounts: Accounts::default(),
+            write_states: WriteStates::default(),
             sources: Arc::new(Sources::new(registry, Arc::clone(clock))?),
             metrics,
             clock: Arc::clone(clock),

@@ -14,31 +14,32 @@ use super::log::{ClaimedBucket, QueuePermit};
 
 #[derive(Debug, Default)]
 pub(super) struct RunningQueues {
-    running: Mutex<Running>,
+    running: Mutex<QueuesByIngestor>,
 }
 
-type Running = HashMap<IngestorUid, Vec<Slot>>;
+type QueuesByIngestor = HashMap<IngestorUid, Vec<RunningQueue>>;
 
 #[derive(Debug)]
-struct Slot {
-    claimed: Arc<ClaimedBucket>,
+struct RunningQueue {
+    claimed_bucket: Arc<ClaimedBucket>,
     has_new_events: bool,
     wake_up: Arc<Notify>,
     /// Set if this core has lost the bucket and got it back while the queue is still ending.
-    next_permit: Option<QueuePermit>,
+    restart_permit: Option<QueuePermit>,
 }
 
 impl RunningQueues {
     /// Tells the Ingestor's queue (its task for one journal) that there are new events. Returns false if none runs for
     /// this very `claimed_bucket`; a task from an earlier ownership of the bucket doesn't count.
-    pub(super) fn wake(&self, uid: &IngestorUid, claimed: &Arc<ClaimedBucket>) -> bool {
+    pub(super) fn wake(&self, uid: &IngestorUid, claimed_bucket: &Arc<ClaimedBucket>) -> bool {
         let mut running = self.running.lock();
-        let slot = find_slot(&mut running, uid, claimed.log.id);
-        let Some(slot) = slot.filter(|slot| Arc::ptr_eq(&slot.claimed, claimed)) else {
+        let queue = find_queue(&mut running, uid, claimed_bucket.journal.id);
+        let Some(queue) = queue.filter(|queue| Arc::ptr_eq(&queue.claimed_bucket, claimed_bucket))
+        else {
             return false;
         };
-        slot.has_new_events = true;
-        slot.wake_up.notify_one();
+        queue.has_new_events = true;
+        queue.wake_up.notify_one();
         true
     }
 
@@ -50,33 +51,33 @@ impl RunningQueues {
         permit: QueuePermit,
     ) -> Option<(QueuePermit, Arc<Notify>)> {
         let mut running = self.running.lock();
-        if let Some(slot) = find_slot(&mut running, uid, permit.claimed().log.id) {
-            let replaced = slot.next_permit.replace(permit);
+        if let Some(queue) = find_queue(&mut running, uid, permit.claimed_bucket().journal.id) {
+            let replaced = queue.restart_permit.replace(permit);
             // Dropping a permit may end the release of a bucket, which takes other locks.
             drop(running);
             drop(replaced);
             return None;
         }
         let wake_up = Arc::new(Notify::new());
-        running.entry(uid.clone()).or_default().push(Slot {
-            claimed: Arc::clone(permit.claimed()),
+        running.entry(uid.clone()).or_default().push(RunningQueue {
+            claimed_bucket: Arc::clone(permit.claimed_bucket()),
             has_new_events: false,
             wake_up: Arc::clone(&wake_up),
-            next_permit: None,
+            restart_permit: None,
         });
         Some((permit, wake_up))
     }
 
     /// Records that the Ingestor's task begins to read the journal, where it finds all events announced so far.
-    pub(super) fn mark_fetching(&self, uid: &IngestorUid, log: LogId) {
-        if let Some(slot) = find_slot(&mut self.running.lock(), uid, log) {
-            slot.has_new_events = false;
+    pub(super) fn mark_fetching(&self, uid: &IngestorUid, journal: LogId) {
+        if let Some(queue) = find_queue(&mut self.running.lock(), uid, journal) {
+            queue.has_new_events = false;
         }
     }
 
     /// Returns whether the journal has announced new events since the Ingestor's task last began to read it.
-    pub(super) fn has_new_events(&self, uid: &IngestorUid, log: LogId) -> bool {
-        find_slot(&mut self.running.lock(), uid, log).is_some_and(|slot| slot.has_new_events)
+    pub(super) fn has_new_events(&self, uid: &IngestorUid, journal: LogId) -> bool {
+        find_queue(&mut self.running.lock(), uid, journal).is_some_and(|queue| queue.has_new_events)
     }
 
     /// Unregisters an ended queue (task). If this core has lost and regained the bucket meanwhile, returns the permit
@@ -84,32 +85,32 @@ impl RunningQueues {
     pub(super) fn finish_or_restart(
         &self,
         uid: &IngestorUid,
-        log: LogId,
+        journal: LogId,
         wake_up: &Arc<Notify>,
     ) -> Option<QueuePermit> {
         let mut running = self.running.lock();
-        let slot = find_slot(&mut running, uid, log)?;
-        if !Arc::ptr_eq(&slot.wake_up, wake_up) {
+        let queue = find_queue(&mut running, uid, journal)?;
+        if !Arc::ptr_eq(&queue.wake_up, wake_up) {
             return None;
         }
-        if let Some(next) = slot.next_permit.take() {
-            slot.claimed = Arc::clone(next.claimed());
-            slot.has_new_events = false;
+        if let Some(next) = queue.restart_permit.take() {
+            queue.claimed_bucket = Arc::clone(next.claimed_bucket());
+            queue.has_new_events = false;
             return Some(next);
         }
-        remove_slot(&mut running, uid, log);
+        remove_queue(&mut running, uid, journal);
         None
     }
 
     /// Returns whether an idle queue (task) may end, and if so unregisters it. It must go on if new events were
     /// announced. If this core has regained the bucket (`restart_permit`), it ends but stays registered.
-    pub(super) fn leave_if_idle(&self, uid: &IngestorUid, log: LogId) -> bool {
+    pub(super) fn leave_if_idle(&self, uid: &IngestorUid, journal: LogId) -> bool {
         let mut running = self.running.lock();
-        match find_slot(&mut running, uid, log) {
-            Some(slot) if slot.next_permit.is_some() => true,
-            Some(slot) if slot.has_new_events => false,
+        match find_queue(&mut running, uid, journal) {
+            Some(queue) if queue.restart_permit.is_some() => true,
+            Some(queue) if queue.has_new_events => false,
             Some(_) | None => {
-                remove_slot(&mut running, uid, log);
+                remove_queue(&mut running, uid, journal);
                 true
             }
         }
@@ -130,32 +131,36 @@ impl RunningQueues {
     }
 
     /// Returns whether events of the Ingestor are being processed from another journal than `log`.
-    pub(super) fn is_running_elsewhere(&self, uid: &IngestorUid, log: LogId) -> bool {
+    pub(super) fn is_running_elsewhere(&self, uid: &IngestorUid, journal: LogId) -> bool {
         let running = self.running.lock();
-        let mut slots = running.get(uid).into_iter().flatten();
-        slots.any(|slot| slot.claimed.log.id != log)
+        let mut queues = running.get(uid).into_iter().flatten();
+        queues.any(|queue| queue.claimed_bucket.journal.id != journal)
     }
 
     /// Wakes the Ingestor's tasks for all other journals, after a write of the Ingestor has succeeded again.
-    pub(super) fn wake_others(&self, uid: &IngestorUid, log: LogId) {
+    pub(super) fn wake_others(&self, uid: &IngestorUid, journal: LogId) {
         let running = self.running.lock();
-        let slots = running.get(uid).into_iter().flatten();
-        for slot in slots.filter(|slot| slot.claimed.log.id != log) {
-            slot.wake_up.notify_one();
+        let queues = running.get(uid).into_iter().flatten();
+        for queue in queues.filter(|queue| queue.claimed_bucket.journal.id != journal) {
+            queue.wake_up.notify_one();
         }
     }
 }
 
-fn find_slot<'a>(running: &'a mut Running, uid: &IngestorUid, log: LogId) -> Option<&'a mut Slot> {
-    let mut slots = running.get_mut(uid)?.iter_mut();
-    slots.find(|slot| slot.claimed.log.id == log)
+fn find_queue<'a>(
+    running: &'a mut QueuesByIngestor,
+    uid: &IngestorUid,
+    journal: LogId,
+) -> Option<&'a mut RunningQueue> {
+    let mut queues = running.get_mut(uid)?.iter_mut();
+    queues.find(|queue| queue.claimed_bucket.journal.id == journal)
 }
 
 /// Unregisters the Ingestor's queue (task) for one journal, and the Ingestor with its last queue.
-fn remove_slot(running: &mut Running, uid: &IngestorUid, log: LogId) {
-    if let Some(slots) = running.get_mut(uid) {
-        slots.retain(|slot| slot.claimed.log.id != log);
-        if slots.is_empty() {
+fn remove_queue(running: &mut QueuesByIngestor, uid: &IngestorUid, journal: LogId) {
+    if let Some(queues) = running.get_mut(uid) {
+        queues.retain(|queue| queue.claimed_bucket.journal.id != journal);
+        if queues.is_empty() {
             running.remove(uid);
         }
     }

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 use api::{DecisionSpec, Ingestor};
 use base::{Bucket, IngestorUid, SpecDigest, wait::sleep_until};
-use journal::changes::{Cursor, Since};
+use journal::changes::{ChangeSet, Cursor};
 
 use super::shared::Shared;
 
@@ -55,8 +55,8 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
                 let (next_cursor, since) = shared.ingestors.since(cursor);
                 cursor = next_cursor;
                 match since {
-                    Since::All => compiled_buckets.clear(),
-                    Since::These(mut changed) => {
+                    ChangeSet::All => compiled_buckets.clear(),
+                    ChangeSet::These(mut changed) => {
                         changed.retain(|uid| compiled_buckets.contains(&Bucket::of(uid)));
                         precompile(&shared, changed).await;
                     }
@@ -76,10 +76,10 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
 async fn precompile(shared: &Shared, uids: Vec<IngestorUid>) {
     let ingestors = uids.iter().filter_map(|uid| shared.ingestors.get(uid));
     for ingestor in ingestors.take(MAX_PRECOMPILED) {
-        if let Some(text) = spec_text(shared, &ingestor) {
+        if let Some(text) = decision_spec_text(shared, &ingestor) {
             // A spec that doesn't compile is reported when an event needs it.
             let digest = SpecDigest::of(&text);
-            shared.specs.get(digest, || Some(text.into())).ok();
+            shared.spec_cache.get(digest, || Some(text.into())).ok();
         }
         tokio::task::yield_now().await;
     }
@@ -87,8 +87,8 @@ async fn precompile(shared: &Shared, uids: Vec<IngestorUid>) {
 
 /// Serializes the Ingestor's decision spec (the part that says what its events become) as gateways store it. Returns
 /// `None` if the UID of its namespace is unknown, or the spec can't be serialized.
-pub(super) fn spec_text(shared: &Shared, ingestor: &Ingestor) -> Option<String> {
+pub(super) fn decision_spec_text(shared: &Shared, ingestor: &Ingestor) -> Option<String> {
     let namespace = ingestor.metadata.namespace.as_deref()?;
-    let uid = shared.namespaces.uid(namespace)?;
-    DecisionSpec::of(ingestor, &uid).to_text().ok()
+    let namespace_uid = shared.namespaces.uid(namespace)?;
+    DecisionSpec::of(ingestor, &namespace_uid).to_text().ok()
 }

@@ -35,8 +35,8 @@ use ops::{
 };
 
 use super::{
-    closed_endpoints::ClosedEndpoints, context, follow, load, log::Log, owned::OwnedBuckets,
-    ownership, report, shared::Shared, standby, storage, watch,
+    closed_endpoints::ClosedEndpoints, context, follow, load, log::GatewayJournal,
+    owned::OwnedBuckets, ownership, report, shared::Shared, standby, storage, watch,
 };
 
 /// Names of the readiness gates: the first list of Ingestors is complete, and events can be processed.
@@ -169,7 +169,7 @@ impl Handle {
         self.spawn("engine: storage", storage::run(shared()));
         let storage_reports = storage::report_to_gateways(shared());
         self.spawn("engine: storage report", storage_reports);
-        self.spawn("engine: releases", time_out_releases(shared()));
+        self.spawn("engine: releases", enforce_release_deadlines(shared()));
         self.spawn("engine: standby", standby::run(shared()));
         let statuses = report::run(shared(), context, options.status_writes_per_second);
         self.spawn("engine: status", statuses);
@@ -214,7 +214,7 @@ const EPOCH_TIMEOUT: Duration = Duration::from_millis(400);
 const RELEASE_CHECK_EVERY: Duration = Duration::from_millis(100);
 
 /// Enforces the deadline for handing buckets over: while any release waits for a journal, polls for overdue ones.
-async fn time_out_releases(shared: Arc<Shared>) -> ! {
+async fn enforce_release_deadlines(shared: Arc<Shared>) -> ! {
     loop {
         shared.release_started.notified().await;
         // The call returns whether any release is still under way.
@@ -233,17 +233,21 @@ impl Handle {
 
     /// Begins to use a gateway's journal, and claims all owned buckets in it. Replaces a journal with the same id.
     pub fn attach(&self, source: Arc<dyn Source>) {
-        let log = Arc::new(Log::new(source, &self.shared.stop));
-        self.detach(log.id);
-        self.shared.logs.attach(Arc::clone(&log));
-        let following = follow::run(Arc::clone(&self.shared), log, self.tasks.clone());
+        let journal = Arc::new(GatewayJournal::new(source, &self.shared.stop));
+        self.detach(journal.id);
+        self.shared.journals.attach(Arc::clone(&journal));
+        let following = follow::run(Arc::clone(&self.shared), journal, self.tasks.clone());
         self.tasks.spawn("engine: log", following);
     }
 
     /// Stops using the journal of a gateway that has left. Work on its events that is under way is abandoned.
-    pub fn detach(&self, log: LogId) {
-        if let Some(log) = self.shared.logs.detach(log, self.shared.clock.instant()) {
-            self.shared.detach(&log);
+    pub fn detach(&self, journal: LogId) {
+        if let Some(journal) = self
+            .shared
+            .journals
+            .detach(journal, self.shared.clock.instant())
+        {
+            self.shared.detach_journal(&journal);
         }
     }
 
@@ -251,7 +255,9 @@ impl Handle {
     /// it owns already, a higher epoch replaces the present one without a pause, and any other is ignored.
     pub fn own(&self, buckets: &[(Bucket, Epoch)]) {
         self.shared
-            .update_each(buckets, |owned, (bucket, epoch)| owned.own(bucket, epoch));
+            .update_buckets(buckets, |owned, (bucket, epoch)| {
+                owned.acquire(bucket, epoch)
+            });
         self.shared.wake_subscribers();
     }
 
@@ -261,13 +267,14 @@ impl Handle {
     pub fn release(&self, buckets: &[(Bucket, Epoch)]) {
         let now = self.shared.clock.instant();
         let release = |owned: &mut OwnedBuckets, (bucket, epoch)| owned.release(bucket, epoch, now);
-        self.shared.update_each(buckets, release);
+        self.shared.update_buckets(buckets, release);
         self.shared.release_started.notify_one();
     }
 
     /// Abandons buckets at once: nothing new begins on them, and nothing under way is waited for.
     pub fn drop_buckets(&self, buckets: &[Bucket]) {
-        self.shared.update_each(buckets, OwnedBuckets::drop_bucket);
+        self.shared
+            .update_buckets(buckets, OwnedBuckets::drop_bucket);
     }
 
     /// Opens or shuts the write gate. While it is shut, as after the start, no API write, claim or commit begins. Calls
@@ -315,18 +322,18 @@ impl Handle {
     /// Returns how many events wait in the owned buckets, as last reported, without long-unreachable gateways.
     #[must_use]
     pub fn backlog(&self) -> u64 {
-        let tenures = self.shared.tenures();
-        let backlogs = self.shared.logs.backlogs(self.shared.clock.instant());
+        let owned_buckets = self.shared.owned_buckets();
+        let backlogs = self.shared.journals.backlogs(self.shared.clock.instant());
         let owned = backlogs
             .iter()
-            .filter(|(uid, _)| tenures.contains_key(&Bucket::of(uid)));
+            .filter(|(uid, _)| owned_buckets.contains_key(&Bucket::of(uid)));
         owned.map(|(_, events)| events).sum()
     }
 
     /// Returns how many Observations the cluster has, and from which number on events wait.
     #[must_use]
     pub fn observations(&self) -> StoredObservations {
-        self.shared.storage.observations()
+        self.shared.quota.usage()
     }
 
     /// Returns the gateways that can't be reached although they have unfinished events, according to the statuses.
@@ -345,8 +352,10 @@ impl Handle {
     /// Collects the highest epochs (fencing tokens) in use: one from each journal that answers, and one from the
     /// Ingestors' statuses. A lost `ShardMap` is rebuilt with epochs above them. Waits for the first list of Ingestors.
     pub async fn survey(&self) -> Vec<Epoch> {
-        let logs = self.shared.logs.all();
-        let requests = logs.iter().map(|log| log.queues.highest_epoch());
+        let journals = self.shared.journals.all();
+        let requests = journals
+            .iter()
+            .map(|journal| journal.queues.highest_epoch());
         let answers = join_all(requests.map(|request| timeout(EPOCH_TIMEOUT, request))).await;
         let answers_in_time = answers.into_iter().filter_map(Result::ok);
         let mut epochs: Vec<Epoch> = answers_in_time.flatten().collect();

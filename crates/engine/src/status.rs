@@ -27,7 +27,7 @@ use controllers::{
 };
 use journal::{
     Tally,
-    facts::{Facts, Refusal, SecretState, Unused},
+    facts::{IngestorState, Refusal, SecretState, Unused},
 };
 use ops::kube::accounts::CoreAccount;
 
@@ -45,7 +45,7 @@ pub struct StatusInputs<'a> {
     /// Gateways in which unfinished events of the Ingestor wait.
     pub waiting: &'a [Waiting],
     /// State of the Ingestor at the gateways; `None` if none has reported it yet.
-    pub facts: Option<&'a Facts>,
+    pub facts: Option<&'a IngestorState>,
     /// True if no gateway answers this core.
     pub unserved: bool,
     /// How long gateways have accepted events without a break; `None` if one can't be asked for its last events.
@@ -90,7 +90,9 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
     let stored_if_incomplete = stored_status.filter(|_| !inputs.whole);
     let waiting = stored_if_incomplete.map_or(inputs.waiting, |status| status.waiting.as_slice());
     let backlog = stored_if_incomplete.and_then(|status| status.backlog);
-    let reported = inputs.facts.map(|facts| facts.refused_requests.as_slice());
+    let reported = inputs
+        .facts
+        .map(|report| report.refused_requests.as_slice());
     let refused_before = stored_status.map(|status| status.refused_requests.as_slice());
     let last_event_time = last_event_time(&inputs.tally, stored_status);
     let degraded = gateway_missing_condition(waiting).unwrap_or_else(|| degraded_condition(inputs));
@@ -118,7 +120,7 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
     conditions.extend(old_conditions.iter().filter(is_foreign).cloned());
     IngestorStatus {
         observed_generation: generation,
-        endpoint: inputs.facts.and_then(|facts| facts.endpoint.clone()),
+        endpoint: inputs.facts.and_then(|report| report.endpoint.clone()),
         owner: stored_status.and_then(|status| status.owner.clone()),
         counters: Some(counters(&inputs.tally, stored_status)),
         backlog: backlog.or_else(|| Some(saturating_i64(inputs.tally.backlog))),
@@ -166,33 +168,36 @@ fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if inputs.ingestor.spec.source.in_cluster().is_some() {
         return source::accepted_condition(inputs);
     }
-    if let Some(owner) = inputs.conflict {
+    if let Some(path_owner) = inputs.conflict {
         let message = format!(
             "the older Ingestor {} has the same path: choose another spec.source.webhook.path",
-            owner.name
+            path_owner.name
         );
         return condition_false(Reason::PathConflict, message);
     }
-    let Some(facts) = inputs.facts else {
+    let Some(report) = inputs.facts else {
         return condition_unknown(Reason::Pending, "no gateway has it yet");
     };
-    if let Some(refused) = &facts.refused {
-        let consequence = match refused {
-            Refusal::Expression(_) if facts.serving => "; the last valid spec stays in force",
+    if let Some(spec_error) = &report.refused {
+        let consequence = match spec_error {
+            Refusal::Expression(_) if report.serving => "; the last valid spec stays in force",
             Refusal::Expression(_) => "",
-            Refusal::Configuration(_) if facts.serving => {
+            Refusal::Configuration(_) if report.serving => {
                 "; the other entries of `auth` still work"
             }
             Refusal::Configuration(_) => "; the endpoint refuses all requests until this is fixed",
         };
-        return condition_false(refusal_reason(refused), format!("{refused}{consequence}"));
+        return condition_false(
+            refusal_reason(spec_error),
+            format!("{spec_error}{consequence}"),
+        );
     }
     // A gateway drops the route of a disabled Ingestor, and then reports no generation for it.
-    if !inputs.ingestor.spec.enabled && facts.generation.is_none() {
+    if !inputs.ingestor.spec.enabled && report.generation.is_none() {
         let message = "the spec is valid; spec.enabled is false";
         return condition_true(Reason::AsExpected, message);
     }
-    if facts.generation != inputs.ingestor.metadata.generation {
+    if report.generation != inputs.ingestor.metadata.generation {
         let message = "no gateway has loaded this generation yet";
         return condition_unknown(Reason::Pending, message);
     }
@@ -221,40 +226,40 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         let message = "no gateway is available, so senders get no answer: check the gateways' Pods";
         return condition_false(Reason::GatewayUnavailable, message);
     }
-    let Some(facts) = inputs.facts else {
+    let Some(report) = inputs.facts else {
         return condition_unknown(Reason::Pending, "no gateway has it yet");
     };
-    if facts.serving {
-        return condition_true(Reason::AsExpected, serving_message(facts));
+    if report.serving {
+        return condition_true(Reason::AsExpected, serving_message(report));
     }
-    let reason = match &facts.secret {
+    let reason = match &report.secret {
         SecretState::Missing { .. } => Reason::SecretMissing,
         SecretState::Unfit { .. } => Reason::SecretUnusable,
         SecretState::Forbidden { .. } => Reason::SecretForbidden,
         SecretState::NoKeys { .. } => Reason::KeysUnavailable,
         SecretState::Usable => {
-            return match &facts.refused {
+            return match &report.refused {
                 Some(refused) => condition_false(refusal_reason(refused), refused.to_string()),
                 None => condition_unknown(Reason::Pending, "a gateway is loading it"),
             };
         }
     };
-    condition_false(reason, facts.secret.to_string())
+    condition_false(reason, report.secret.to_string())
 }
 
 /// Builds the `Ready` message of a working endpoint. Appends warnings: a broken entry of `auth`, notes on which values
 /// of a Secret serve as keys (`report.keys`), and the number of unusable values in each Secret.
-fn serving_message(facts: &Facts) -> String {
-    let broken_entry = (facts.secret != SecretState::Usable)
-        .then(|| format!("an entry of `auth` accepts nobody: {}", facts.secret));
-    let unused = facts.unused.iter().map(|Unused { secret, values }| {
+fn serving_message(report: &IngestorState) -> String {
+    let broken_entry = (report.secret != SecretState::Usable)
+        .then(|| format!("an entry of `auth` accepts nobody: {}", report.secret));
+    let unused = report.unused.iter().map(|Unused { secret, values: count }| {
         format!(
-            "{values} of the values of secret {secret} can't be used: at most 16 values count, and each needs 8 bytes, must suit the scheme, and can't be a placeholder of a sample"
+            "{count} of the values of secret {secret} can't be used: at most 16 values count, and each needs 8 bytes, must suit the scheme, and can't be a placeholder of a sample"
         )
     });
     let mut parts = vec!["the endpoint serves".to_owned()];
     parts.extend(broken_entry);
-    parts.extend(facts.keys.iter().cloned().chain(unused));
+    parts.extend(report.keys.iter().cloned().chain(unused));
     parts.join("; ")
 }
 
@@ -285,10 +290,10 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
             .filter(|(at, _)| inputs.now.0.saturating_sub(at.0) < RECENT_MS)
             .map(|(_, message)| message.clone())
     };
-    if let Some(held) = inputs.held {
-        return condition_true(Reason::WritesHeld, held);
+    if let Some(backoff_message) = inputs.held {
+        return condition_true(Reason::WritesHeld, backoff_message);
     }
-    if inputs.facts.is_some_and(|facts| facts.share_full) {
+    if inputs.facts.is_some_and(|report| report.share_full) {
         let message = "the backlog has used up its share of the journal; senders get 429";
         return condition_true(Reason::BacklogFull, message);
     }

@@ -85,6 +85,6 @@ pub(super) async fn sync_namespaces(shared: Arc<Shared>, client: Client) {
 fn forget_ingestor(shared: &Shared, uid: &IngestorUid) {
     info!(ingestor = %uid, "ingestor is gone; its backlog is finished");
     if !shared.running_queues.is_running(uid) {
-        shared.accounts.close(uid);
+        shared.write_states.remove(uid);
     }
 }

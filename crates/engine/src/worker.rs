@@ -19,19 +19,19 @@ use tokio::sync::{Notify, OwnedSemaphorePermit, watch};
 
 use base::{
     IngestorUid, Millis, Position, SpecDigest,
-    wait::{optional, sleep_until},
+    wait::{await_and_clear, sleep_until},
 };
-use journal::{Ended, FetchLimit, SubscriptionError};
+use journal::{EventOutcome, FetchLimit, SubscriptionError};
 
-use self::fetch::Fetched;
+use self::fetch::FetchedEvents;
 use super::{
     log::ClaimedBucket,
-    queue::{Batch, Window},
+    queue::{Batch, EventBuffer},
     shared::Shared,
-    writer::Written,
+    writer::WriteResult,
 };
 use pacing::{
-    account::{Account, Ledger, RecentFailure},
+    account::{RecentFailure, SharedWriteState, WriteState},
     limiter::Permit,
 };
 
@@ -63,18 +63,18 @@ const FLUSH_FOR: Duration = Duration::from_millis(100);
 /// Stands for the name of an Observation where a hold concerns the whole Ingestor.
 const WHOLE_INGESTOR: &str = "";
 
-type Writing = BoxFuture<'static, (Batch, Written)>;
-type Committing = BoxFuture<'static, (Vec<Ended>, Result<(), SubscriptionError>)>;
+type Writing = BoxFuture<'static, (Batch, WriteResult)>;
+type Committing = BoxFuture<'static, (Vec<EventOutcome>, Result<(), SubscriptionError>)>;
 
 struct IngestorQueue {
     shared: Arc<Shared>,
-    claimed: Arc<ClaimedBucket>,
+    claimed_bucket: Arc<ClaimedBucket>,
     uid: IngestorUid,
-    account: Arc<Account>,
+    write_state: Arc<SharedWriteState>,
     wake_up: Arc<Notify>,
     spec_changes: watch::Receiver<u64>,
     write_gate: watch::Receiver<bool>,
-    window: Window,
+    buffer: EventBuffer,
     /// Position of the last event that was taken into memory.
     cursor: Option<Position>,
     is_caught_up: bool,
@@ -86,12 +86,12 @@ struct IngestorQueue {
     oldest_event_at: Option<Millis>,
     memory: Option<OwnedSemaphorePermit>,
     /// Lets the queue keep a few events without `memory` while writes fail: see [`Self::try_release_memory`].
-    unbudgeted_permit: Option<OwnedSemaphorePermit>,
-    fetching: Option<BoxFuture<'static, Result<Fetched, SubscriptionError>>>,
+    over_budget_permit: Option<OwnedSemaphorePermit>,
+    fetching: Option<BoxFuture<'static, Result<FetchedEvents, SubscriptionError>>>,
     writing: FuturesUnordered<Writing>,
     permit_request: Option<BoxFuture<'static, Permit>>,
     write_permit: Option<Permit>,
-    uncommitted: Vec<Ended>,
+    uncommitted: Vec<EventOutcome>,
     committing: Option<Committing>,
     /// Earliest time for the next fetch or commit, after a failed call or an event that can't be processed yet.
     retry_at: Option<Instant>,
@@ -104,7 +104,10 @@ struct IngestorQueue {
 impl Drop for IngestorQueue {
     fn drop(&mut self) {
         self.publish_oldest_event(None);
-        self.account.lock().crowded.remove(&self.claimed.log.id);
+        self.write_state
+            .lock()
+            .at_skip_limit
+            .remove(&self.claimed_bucket.journal.id);
     }
 }
 
@@ -130,31 +133,31 @@ impl IngestorQueue {
     /// Creates the state of the task that turns one Ingestor's events in one journal into Observations.
     fn new(
         shared: &Arc<Shared>,
-        claimed: &Arc<ClaimedBucket>,
+        claimed_bucket: &Arc<ClaimedBucket>,
         uid: &IngestorUid,
         wake_up: Arc<Notify>,
     ) -> Self {
         Self {
-            account: shared.accounts.get_or_create(uid),
+            write_state: shared.write_states.get_or_create(uid),
             spec_changes: shared.ingestors.changes(),
             write_gate: shared.write_gate.subscribe(),
-            phase: if claimed.draining.is_cancelled() {
+            phase: if claimed_bucket.draining.is_cancelled() {
                 Phase::Closing
             } else {
                 Phase::Running
             },
             shared: Arc::clone(shared),
-            claimed: Arc::clone(claimed),
+            claimed_bucket: Arc::clone(claimed_bucket),
             uid: uid.clone(),
             wake_up,
-            window: Window::default(),
+            buffer: EventBuffer::default(),
             cursor: None,
             is_caught_up: false,
             is_at_skip_limit: false,
             seen_recoveries: 0,
             oldest_event_at: None,
             memory: None,
-            unbudgeted_permit: None,
+            over_budget_permit: None,
             fetching: None,
             writing: FuturesUnordered::new(),
             permit_request: None,
@@ -174,28 +177,28 @@ impl IngestorQueue {
         loop {
             let now = self.shared.clock.instant();
             self.retry_at = self.retry_at.filter(|at| *at > now);
-            self.close_when_due(now);
+            self.end_flush_when_due(now);
             // Writes start first: they delay Observations that back off, so that the fetch can read past them.
             self.start_writes(now);
             self.start_fetch(now);
             self.start_commit(now);
-            if self.may_end() {
+            if self.try_end() {
                 return;
             }
             self.park_if_idle(now);
-            self.publish_oldest_event(self.window.oldest_accepted_at());
+            self.publish_oldest_event(self.buffer.oldest_accepted_at());
             let wake_at = self.next_wake();
             tokio::select! {
                 biased;
-                () = self.claimed.stop.cancelled() => return,
-                Some((batch, written)) = self.writing.next() => self.on_written(batch, written),
-                (ends, outcome) = optional(&mut self.committing) => self.on_committed(ends, outcome),
-                outcome = optional(&mut self.fetching) => self.on_fetched(outcome),
-                permit = optional(&mut self.permit_request) => self.write_permit = Some(permit),
+                () = self.claimed_bucket.stop.cancelled() => return,
+                Some((batch, result)) = self.writing.next() => self.on_written(batch, result),
+                (outcomes, result) = await_and_clear(&mut self.committing) => self.on_committed(outcomes, result),
+                result = await_and_clear(&mut self.fetching) => self.on_fetched(result),
+                permit = await_and_clear(&mut self.permit_request) => self.write_permit = Some(permit),
                 () = self.wake_up.notified() => self.on_wake_up(),
                 Ok(()) = self.spec_changes.changed() => self.apply_rate_limit().await,
                 Ok(()) = self.write_gate.changed() => {}
-                () = self.claimed.draining.cancelled(), if !self.is_draining() => self.begin_flush(),
+                () = self.claimed_bucket.draining.cancelled(), if !self.is_draining() => self.begin_flush(),
                 () = sleep_until(&*self.shared.clock, wake_at) => self.parked = None,
             }
         }
@@ -206,7 +209,7 @@ impl IngestorQueue {
         self.phase = Phase::Flushing(self.shared.clock.instant() + FLUSH_FOR);
         // New events are left to the next owner. Besides, a fetch could wait long for memory.
         self.fetching = None;
-        self.window.wake_all();
+        self.buffer.wake_all();
     }
 
     /// Publishes, for the metrics, when the oldest event in this queue's buffer was accepted; `None` if it is empty.
@@ -214,10 +217,18 @@ impl IngestorQueue {
         if std::mem::replace(&mut self.oldest_event_at, accepted_at) == accepted_at {
             return;
         }
-        let mut ledger = self.account.lock();
+        let mut state = self.write_state.lock();
         match accepted_at {
-            Some(at) => drop(ledger.fronts.insert(self.claimed.log.id, at)),
-            None => drop(ledger.fronts.remove(&self.claimed.log.id)),
+            Some(at) => drop(
+                state
+                    .oldest_by_journal
+                    .insert(self.claimed_bucket.journal.id, at),
+            ),
+            None => drop(
+                state
+                    .oldest_by_journal
+                    .remove(&self.claimed_bucket.journal.id),
+            ),
         }
     }
 
@@ -231,7 +242,7 @@ impl IngestorQueue {
             || self.fetching.is_some()
             || self.parked.is_some()
             || self.is_draining()
-            || self.window.skipped_count() >= MAX_SKIPPED
+            || self.buffer.skipped_count() >= MAX_SKIPPED
             || self.retry_at.is_some_and(|at| at > now);
         if is_blocked {
             return;
@@ -239,13 +250,17 @@ impl IngestorQueue {
         // While all writes back off, a few events suffice to choose a trial write from. With `maxPerMinute`, only as
         // many are fetched as can be written within a second.
         let wanted = {
-            let Ledger { holds, pace, .. } = &*self.account.lock();
-            let max = if holds.holds_all() {
+            let WriteState {
+                backoffs,
+                rate_limit,
+                ..
+            } = &*self.write_state.lock();
+            let max = if backoffs.holds_all() {
                 PROBE_RECORDS
             } else {
                 FETCH_RECORDS
             };
-            pace.within(now, Duration::from_secs(1), max)
+            rate_limit.within(now, Duration::from_secs(1), max)
         };
         let Some(records) = NonZeroU32::new(wanted).filter(|_| self.has_room(wanted)) else {
             return;
@@ -254,33 +269,33 @@ impl IngestorQueue {
             records,
             bytes: FETCH_BYTES,
         };
-        let memory = if self.window.is_empty() {
+        let memory = if self.buffer.is_empty() {
             None
         } else {
-            let memory = fetch::try_reserve_memory(&self.claimed, limit);
+            let memory = fetch::try_reserve_memory(&self.claimed_bucket, limit);
             // A queue that holds memory must not wait for more: the queues of a journal could deadlock.
             if memory.is_none() && !self.try_release_memory(now) {
                 return;
             }
             memory
         };
-        let (shared, claimed) = (Arc::clone(&self.shared), Arc::clone(&self.claimed));
+        let (shared, claimed_bucket) = (Arc::clone(&self.shared), Arc::clone(&self.claimed_bucket));
         let uid = self.uid.clone();
-        let fetch = fetch::fetch(shared, claimed, uid, self.cursor, limit, memory);
+        let fetch = fetch::fetch(shared, claimed_bucket, uid, self.cursor, limit, memory);
         self.fetching = Some(fetch.boxed());
     }
 
     /// Publishes, for the status, whether this queue has stopped reading: it has left [`MAX_SKIPPED`] events of failing
     /// Observations in the journal. A parked queue has cleared its buffer with that count, so its last report stays.
     fn publish_skip_limit(&mut self) {
-        let is_at_limit = self.window.skipped_count() >= MAX_SKIPPED;
+        let is_at_limit = self.buffer.skipped_count() >= MAX_SKIPPED;
         if self.is_at_skip_limit != is_at_limit && self.parked.is_none() {
             self.is_at_skip_limit = is_at_limit;
-            let (log, mut ledger) = (self.claimed.log.id, self.account.lock());
+            let (journal, mut state) = (self.claimed_bucket.journal.id, self.write_state.lock());
             if is_at_limit {
-                ledger.crowded.insert(log);
+                state.at_skip_limit.insert(journal);
             } else {
-                ledger.crowded.remove(&log);
+                state.at_skip_limit.remove(&journal);
             }
         }
     }
@@ -290,72 +305,88 @@ impl IngestorQueue {
     fn has_room(&mut self, wanted: u32) -> bool {
         let is_throttled = wanted < FETCH_RECORDS;
         let wanted = usize::try_from(wanted).unwrap_or(usize::MAX);
-        let fits = |window: &Window, held_names: usize| {
+        let fits = |buffer: &EventBuffer, held_names: usize| {
             // Each Observation name in the buffer is one write, except those that back off (are held).
-            let writes = window.names().saturating_sub(held_names);
-            !is_half_full(window) && (writes <= wanted || !is_throttled)
+            let writes = buffer.names().saturating_sub(held_names);
+            !is_half_full(buffer) && (writes <= wanted || !is_throttled)
         };
-        if fits(&self.window, 0) {
+        if fits(&self.buffer, 0) {
             return true;
         }
-        let ledger = self.account.lock();
-        let is_held = |name: &str| ledger.holds.failure_count(name) > 0;
-        let has_skipped = !ledger.holds.is_empty() && self.window.skip_held_events(is_held);
-        let held_names = self.window.held(is_held);
-        drop(ledger);
+        let state = self.write_state.lock();
+        let is_held = |name: &str| state.backoffs.failure_count(name) > 0;
+        let has_skipped = !state.backoffs.is_empty() && self.buffer.skip_held_events(is_held);
+        let held_names = self.buffer.held(is_held);
+        drop(state);
         if has_skipped {
             self.release_spare_memory();
         }
-        fits(&self.window, held_names)
+        fits(&self.buffer, held_names)
     }
 
     /// Adds fetched events and their memory reservation to the buffer. If the fetch stopped at an event that can't be
     /// processed yet, backs off all writes of the Ingestor and schedules a retry.
-    fn on_fetched(&mut self, outcome: Result<Fetched, SubscriptionError>) {
-        let fetched = match outcome {
+    fn on_fetched(&mut self, result: Result<FetchedEvents, SubscriptionError>) {
+        let fetched = match result {
             Ok(fetched) => fetched,
             Err(error) => return self.on_subscription_error(&error),
         };
-        self.claimed.log.mark_answered(self.shared.clock.instant());
-        let log = self.claimed.log.id;
-        self.is_caught_up =
-            fetched.is_caught_up && !self.shared.running_queues.has_new_events(&self.uid, log);
+        self.claimed_bucket
+            .journal
+            .mark_answered(self.shared.clock.instant());
+        let journal = self.claimed_bucket.journal.id;
+        self.is_caught_up = fetched.is_caught_up
+            && !self
+                .shared
+                .running_queues
+                .has_new_events(&self.uid, journal);
         if let Some(memory) = fetched.memory {
             match &mut self.memory {
                 Some(reserved) => reserved.merge(memory),
                 None => self.memory = Some(memory),
             }
         }
-        for decided in fetched.decided {
-            self.cursor = Some(decided.record.id.position);
-            self.record_expression_errors(decided.record.event.spec, &decided.decision);
-            self.admit(decided);
+        for event in fetched.events {
+            self.cursor = Some(event.record.id.position);
+            self.record_expression_errors(event.record.event.spec, &event.decision);
+            self.admit(event);
         }
-        self.wake_gathered();
-        if let Some(trouble) = fetched.blocker {
-            self.hold_writes(WHOLE_INGESTOR, &trouble);
+        self.wake_full_aggregates();
+        if let Some(error) = fetched.blocker {
+            self.back_off_writes(WHOLE_INGESTOR, &error);
             let now = self.shared.clock.instant();
-            self.retry_at = self.account.lock().holds.held_until(now, WHOLE_INGESTOR);
+            self.retry_at = self
+                .write_state
+                .lock()
+                .backoffs
+                .held_until(now, WHOLE_INGESTOR);
         }
         self.release_spare_memory();
     }
 
     /// Counts an event's failed CEL expressions, and keeps the first error for the Ingestor's status.
-    fn record_expression_errors(&self, spec: SpecDigest, decision: &decide::pipeline::Decision) {
+    fn record_expression_errors(
+        &self,
+        spec_digest: SpecDigest,
+        decision: &decide::pipeline::Decision,
+    ) {
         let Some(error) = decision.errors.first() else {
             return;
         };
         let count = u64::try_from(decision.errors.len()).unwrap_or(u64::MAX);
         self.shared.metrics.expression_errors.inc_by(count);
         let message = format!("{}: {}", error.field, error.message);
-        self.account.lock().expression = Some(RecentFailure {
-            at_and_why: (self.shared.clock.now(), message),
-            spec: Some(spec),
+        self.write_state.lock().last_expression_error = Some(RecentFailure {
+            time_and_message: (self.shared.clock.now(), message),
+            spec_digest: Some(spec_digest),
         });
     }
 
     fn on_subscription_error(&mut self, error: &SubscriptionError) {
-        if let Some(wait) = self.shared.on_subscription_error(&self.claimed.log, error) {
+        if let Some(wait) = self
+            .shared
+            .on_subscription_error(&self.claimed_bucket.journal, error)
+        {
             self.retry_at = Some(self.shared.clock.instant() + wait);
         }
     }
@@ -363,14 +394,14 @@ impl IngestorQueue {
     /// Returns the reserved memory that the buffered events don't need. If the reservation covers them all, also
     /// returns the permit to keep events beyond the journal's memory budget.
     fn release_spare_memory(&mut self) {
-        let needed_kib = self.window.bytes().div_ceil(1_024);
+        let needed_kib = self.buffer.bytes().div_ceil(1_024);
         if let Some(memory) = &mut self.memory {
             let spare = memory.num_permits().saturating_sub(needed_kib);
             drop(memory.split(spare));
         }
         let reserved_kib = self.memory.as_ref().map(OwnedSemaphorePermit::num_permits);
         if reserved_kib.unwrap_or(0) >= needed_kib {
-            self.unbudgeted_permit = None;
+            self.over_budget_permit = None;
         }
     }
 
@@ -384,48 +415,51 @@ impl IngestorQueue {
         if self.committing.is_some() || self.uncommitted.is_empty() || must_wait {
             return;
         }
-        let (claimed, uid) = (Arc::clone(&self.claimed), self.uid.clone());
-        let ends = std::mem::take(&mut self.uncommitted);
+        let (claimed_bucket, uid) = (Arc::clone(&self.claimed_bucket), self.uid.clone());
+        let outcomes = std::mem::take(&mut self.uncommitted);
         let clock = Arc::clone(&self.shared.clock);
         let commit = async move {
-            let commit = claimed.subscription.commit(&uid, ends.clone());
-            let outcome = claimed.log.track_call(&*clock, commit).await;
-            (ends, outcome)
+            let commit = claimed_bucket.subscription.commit(&uid, outcomes.clone());
+            let result = claimed_bucket.journal.track_call(&*clock, commit).await;
+            (outcomes, result)
         };
         self.committing = Some(commit.boxed());
     }
 
     /// Handles a commit's result: counts the outcomes, keeps the last dead letter for the status, and frees the events.
     /// After a failure, queues the outcomes for the next commit.
-    fn on_committed(&mut self, ends: Vec<Ended>, outcome: Result<(), SubscriptionError>) {
-        if let Err(error) = outcome {
-            self.uncommitted.splice(0..0, ends);
+    fn on_committed(&mut self, outcomes: Vec<EventOutcome>, result: Result<(), SubscriptionError>) {
+        if let Err(error) = result {
+            self.uncommitted.splice(0..0, outcomes);
             return self.on_subscription_error(&error);
         }
-        self.claimed.log.mark_answered(self.shared.clock.instant());
-        self.shared.count_finished(self.claimed.bucket, ends.len());
-        for end in &ends {
-            self.shared.metrics.ended(end.items);
-            if let Some(dead_letter) = end.letters.last() {
+        self.claimed_bucket
+            .journal
+            .mark_answered(self.shared.clock.instant());
+        self.shared
+            .count_finished(self.claimed_bucket.bucket, outcomes.len());
+        for outcome in &outcomes {
+            self.shared.metrics.ended(outcome.items);
+            if let Some(dead_letter) = outcome.letters.last() {
                 let message = format!("{}: {}", dead_letter.reason, dead_letter.message);
-                self.account.lock().letter = Some(RecentFailure {
-                    at_and_why: (self.shared.clock.now(), message),
-                    spec: self.window.spec(end.position),
+                self.write_state.lock().last_dead_letter = Some(RecentFailure {
+                    time_and_message: (self.shared.clock.now(), message),
+                    spec_digest: self.buffer.spec(outcome.position),
                 });
             }
         }
-        self.window.committed(&ends);
+        self.buffer.committed(&outcomes);
         self.release_spare_memory();
-        if is_half_full(&self.window) {
-            self.wake_gathered();
+        if is_half_full(&self.buffer) {
+            self.wake_full_aggregates();
         }
     }
 }
 
 /// Returns whether the buffer has reached half of any limit: of events, of their items (an event may be split), or of
 /// bytes. It is refilled only below that, so that each fetch is large enough to be worth its cost.
-fn is_half_full(window: &Window) -> bool {
-    window.len() >= MAX_RECORDS / 2
-        || window.items() >= MAX_ITEMS / 2
-        || window.bytes() >= MAX_BYTES / 2
+fn is_half_full(buffer: &EventBuffer) -> bool {
+    buffer.len() >= MAX_RECORDS / 2
+        || buffer.items() >= MAX_ITEMS / 2
+        || buffer.bytes() >= MAX_BYTES / 2
 }

@@ -21,8 +21,8 @@ use resources::observations::{Observations, Stored};
 
 use super::{
     metrics::Metrics,
-    queue::{Batch, ItemEnd, Work},
-    storage::Storage,
+    queue::{Batch, ItemOutcome, PendingItem},
+    storage::ObservationQuota,
     verdict::{DeadReason, Verdict, verdict, verdict_after_dry_run},
 };
 use decide::{aggregate, pipeline::DedupKind};
@@ -34,25 +34,25 @@ pub struct Writer {
     limiter: Arc<Limiter>,
     metrics: Metrics,
     clock: Arc<dyn Clock>,
-    storage: Arc<Storage>,
+    quota: Arc<ObservationQuota>,
     /// True if the result of each call may change how many writes this core makes at once.
     adapts_limiter: bool,
 }
 
 /// Result of writing an Observation for a batch of events.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Written {
+pub struct WriteResult {
     /// Results of the batch's first events, in order; the others are to be tried again.
-    pub ends: Vec<ItemEnd>,
+    pub ends: Vec<ItemOutcome>,
     /// Why the batch's other events, those without a result in `ends`, were not written.
-    pub trouble: Option<Trouble>,
+    pub trouble: Option<WriteError>,
     /// True if the batch was refused as a whole, so that its items are to be tried one by one.
     pub singly: bool,
 }
 
 /// Failed write to the API server, after which further writes wait.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
+pub struct WriteError {
     pub reason: HoldReason,
     /// The failed call with its object, and the API server's message.
     pub message: String,
@@ -83,14 +83,14 @@ impl Writer {
         limiter: Arc<Limiter>,
         metrics: Metrics,
         clock: Arc<dyn Clock>,
-        storage: Arc<Storage>,
+        quota: Arc<ObservationQuota>,
     ) -> Self {
         Self {
             observations,
             limiter,
             metrics,
             clock,
-            storage,
+            quota,
             adapts_limiter: true,
         }
     }
@@ -108,35 +108,37 @@ impl Writer {
         &self.observations
     }
 
-    pub async fn write(&self, batch: &Batch) -> Written {
+    pub async fn write(&self, batch: &Batch) -> WriteResult {
         let items = batch.items.iter();
-        let traceparents = items.map(|work| work.item.annotations.get(TRACEPARENT));
+        let traceparents = items.map(|pending| pending.item.annotations.get(TRACEPARENT));
         let span = context::write_span(&batch.name, traceparents.map(|text| Some(text?.as_str())));
-        let written = self
+        let result = self
             .write_with_retries(batch)
             .instrument(span.clone())
             .await;
-        if let Some(trouble) = &written.trouble {
-            context::record_failure(&span, trouble.reason.as_str(), &trouble.message);
+        if let Some(error) = &result.trouble {
+            context::record_failure(&span, error.reason.as_str(), &error.message);
         }
-        written
+        result
     }
 
     /// Writes a batch by its deduplication strategy. Events that begin or end an alert (transitions) are written
     /// singly. A failure gives another round, dead letters, a backoff (hold), or a retry of the items one by one.
-    async fn write_with_retries(&self, batch: &Batch) -> Written {
+    async fn write_with_retries(&self, batch: &Batch) -> WriteResult {
         let items = batch.items.as_slice();
         let Some((first, rest)) = items.split_first() else {
-            return Written::default();
+            return WriteResult::default();
         };
         let mut conflict = None;
         for _ in 0..MAX_ROUNDS {
             let attempt = match first.item.dedup {
                 DedupKind::Fingerprint { .. } if items.iter().any(is_transition_event) => {
                     if !rest.is_empty() {
-                        return Written::one_by_one();
+                        return WriteResult::retry_one_by_one();
                     }
-                    self.write_transition(first).await.map(|end| vec![end])
+                    self.write_transition(first)
+                        .await
+                        .map(|outcome| vec![outcome])
                 }
                 DedupKind::Event | DedupKind::Fingerprint { .. } => {
                     self.create_with_unique_ids(first, items).await
@@ -144,7 +146,7 @@ impl Writer {
                 DedupKind::Aggregate { .. } => self.write_aggregate(first, items).await,
             };
             let failure = match attempt {
-                Ok(ends) => return Written::finished(ends),
+                Ok(outcomes) => return WriteResult::completed(outcomes),
                 Err(failure) => failure,
             };
             match verdict(&failure) {
@@ -152,20 +154,20 @@ impl Writer {
                 Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew => conflict = Some(failure),
                 // The API server finds the Observation invalid. Any item of an aggregate may be the cause.
                 Verdict::AskPlain if first.is_aggregate() && !rest.is_empty() => {
-                    return Written::one_by_one();
+                    return WriteResult::retry_one_by_one();
                 }
                 Verdict::AskPlain => return self.diagnose_refusal(first, &failure).await,
-                Verdict::Dead(reason) => return Written::dead(&batch.items, reason, &failure),
+                Verdict::Dead(reason) => return WriteResult::dead(&batch.items, reason, &failure),
                 Verdict::HoldName(reason) => {
-                    return Written::on_hold(reason, Scope::Name, &failure);
+                    return WriteResult::back_off(reason, Scope::Name, &failure);
                 }
                 Verdict::HoldIngestor(reason) => {
-                    return Written::on_hold(reason, Scope::Ingestor, &failure);
+                    return WriteResult::back_off(reason, Scope::Ingestor, &failure);
                 }
             }
         }
-        conflict.map_or_else(Written::default, |failure| {
-            Written::on_hold(HoldReason::Conflict, Scope::Name, &failure)
+        conflict.map_or_else(WriteResult::default, |failure| {
+            WriteResult::back_off(HoldReason::Conflict, Scope::Name, &failure)
         })
     }
 
@@ -173,28 +175,31 @@ impl Writer {
     /// with another body (`KeyReused`) gets a new id and Observation: two webhooks of a provider may send one id.
     async fn create_with_unique_ids(
         &self,
-        first: &Work,
-        items: &[Work],
-    ) -> Result<Vec<ItemEnd>, Failure> {
+        first: &PendingItem,
+        items: &[PendingItem],
+    ) -> Result<Vec<ItemOutcome>, Failure> {
         let stored = self.create_or_read(first).await?;
-        let mut ends = item_outcomes(items, &stored.metadata.annotations);
-        for (work, end) in items.iter().zip(&mut ends) {
-            let is_id_reused = matches!(end, ItemEnd::Dead(letter) if *letter.reason == *DeadReason::KeyReused.as_str());
-            if let Some(renamed) = is_id_reused.then(|| object::with_unique_id(work)).flatten() {
+        let mut outcomes = item_outcomes(items, &stored.metadata.annotations);
+        for (pending, outcome) in items.iter().zip(&mut outcomes) {
+            let is_id_reused = matches!(outcome, ItemOutcome::Dead(letter) if *letter.reason == *DeadReason::KeyReused.as_str());
+            if let Some(renamed) = is_id_reused
+                .then(|| object::with_unique_id(pending))
+                .flatten()
+            {
                 let stored = self.create_or_read(&renamed).await?;
-                *end = item_outcome(&renamed, &stored.metadata.annotations);
+                *outcome = item_outcome(&renamed, &stored.metadata.annotations);
             }
         }
-        Ok(ends)
+        Ok(outcomes)
     }
 
     /// Creates the Observation of an item. If its name is taken, returns the existing one.
-    async fn create_or_read(&self, work: &Work) -> Result<Stored, Failure> {
-        match self.create(work, work.item.spec.clone()).await {
+    async fn create_or_read(&self, pending: &PendingItem) -> Result<Stored, Failure> {
+        match self.create(pending, pending.item.spec.clone()).await {
             Err(failure) if verdict(&failure) == Verdict::Look => {
                 let read = self
                     .observations
-                    .look(&work.home.namespace, &work.item.name);
+                    .look(&pending.home.namespace, &pending.item.name);
                 self.call(Verb::Get, read).await
             }
             created => created,
@@ -202,24 +207,35 @@ impl Writer {
     }
 
     /// Creates an item's Observation with `spec` in its namespace (`home`), and counts it for the quota and metrics.
-    async fn create(&self, work: &Work, spec: ObservationSpec) -> Result<Stored, Failure> {
-        let (namespace, name) = (&*work.home.namespace, work.item.name.as_str());
-        let body = object::creation_body(work, spec);
-        let created = self.observations.create(namespace, name, body);
-        let stored = self.call(Verb::Create, created).await?;
-        self.storage.record_created(namespace);
-        self.record_latency(work);
+    async fn create(
+        &self,
+        pending: &PendingItem,
+        spec: ObservationSpec,
+    ) -> Result<Stored, Failure> {
+        let (namespace, name) = (&*pending.home.namespace, pending.item.name.as_str());
+        let body = object::creation_body(pending, spec);
+        let request = self.observations.create(namespace, name, body);
+        let stored = self.call(Verb::Create, request).await?;
+        self.quota.record_created(namespace);
+        self.record_latency(pending);
         Ok(stored)
     }
 
     /// Adds `items`, starting with `first`, to their aggregated Observation. A 404 (`BeginAnew`) creates it instead.
-    async fn write_aggregate(&self, first: &Work, items: &[Work]) -> Result<Vec<ItemEnd>, Failure> {
+    async fn write_aggregate(
+        &self,
+        first: &PendingItem,
+        items: &[PendingItem],
+    ) -> Result<Vec<ItemOutcome>, Failure> {
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
         let read = self.observations.get(namespace, name);
         match self.call(Verb::Get, read).await {
             Ok(object) => self.add_to_aggregate(items, object).await,
             Err(failure) if verdict(&failure) == Verdict::BeginAnew => {
-                let other_items = items.iter().skip(1).map(|work| (work.id, &work.item.spec));
+                let other_items = items
+                    .iter()
+                    .skip(1)
+                    .map(|pending| (pending.id, &pending.item.spec));
                 let spec = aggregate::add(first.item.spec.clone(), other_items);
                 let stored = self.create(first, spec).await?;
                 Ok(item_outcomes(items, &stored.metadata.annotations))
@@ -231,55 +247,65 @@ impl Writer {
     /// Updates an aggregated Observation with the `items` that it doesn't count yet, and returns the outcomes of all.
     async fn add_to_aggregate(
         &self,
-        items: &[Work],
+        items: &[PendingItem],
         object: Observation,
-    ) -> Result<Vec<ItemEnd>, Failure> {
+    ) -> Result<Vec<ItemOutcome>, Failure> {
         let no_annotations = BTreeMap::new();
         let annotations = object
             .metadata
             .annotations
             .as_ref()
             .unwrap_or(&no_annotations);
-        let ends = item_outcomes(items, annotations);
-        let is_counted = |work: &Work| aggregate::covers(&object.spec.applied, work.id);
-        let uncounted: Vec<_> = items.iter().filter(|work| !is_counted(work)).collect();
+        let outcomes = item_outcomes(items, annotations);
+        let is_counted =
+            |pending: &PendingItem| aggregate::covers(&object.spec.applied, pending.id);
+        let uncounted: Vec<_> = items
+            .iter()
+            .filter(|pending| !is_counted(pending))
+            .collect();
         let Some(first) = uncounted.first() else {
-            return Ok(ends);
+            return Ok(outcomes);
         };
         let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
-        let additions = uncounted.iter().map(|work| (work.id, &work.item.spec));
+        let additions = uncounted
+            .iter()
+            .map(|pending| (pending.id, &pending.item.spec));
         let body = object::aggregate_update_body(object, additions);
         let updated = self.observations.update(namespace, name, body);
         self.call(Verb::Update, updated).await?;
-        for work in uncounted {
-            self.record_latency(work);
+        for pending in uncounted {
+            self.record_latency(pending);
         }
-        Ok(ends)
+        Ok(outcomes)
     }
 
     /// Finds out why the API server refused an Observation, by a dry run with a minimal valid one in the same
     /// namespace. If that is accepted, the item is at fault and becomes a dead letter. If it is invalid too, a policy
     /// refuses all, and the Ingestor backs off (a hold). Other failures are treated as those of a real write.
-    async fn diagnose_refusal(&self, work: &Work, failure: &Failure) -> Written {
-        let (name, body) = object::dry_run_observation(work);
-        let dry_run = self.observations.dry_run(&work.home.namespace, &name, body);
+    async fn diagnose_refusal(&self, pending: &PendingItem, failure: &Failure) -> WriteResult {
+        let (name, body) = object::dry_run_observation(pending);
+        let dry_run = self
+            .observations
+            .dry_run(&pending.home.namespace, &name, body);
         let dry_run = self.call(Verb::DryRun, dry_run).await;
         let cause = dry_run.as_ref().err().unwrap_or(failure);
         match verdict_after_dry_run(dry_run.as_ref().copied()) {
             Verdict::Dead(DeadReason::Refused) => {
-                Written::dead(std::slice::from_ref(work), DeadReason::Refused, failure)
+                WriteResult::dead(std::slice::from_ref(pending), DeadReason::Refused, failure)
             }
-            Verdict::Dead(reason) => Written::dead(std::slice::from_ref(work), reason, cause),
-            Verdict::HoldName(reason) => Written::on_hold(reason, Scope::Name, cause),
-            Verdict::HoldIngestor(reason) => Written::on_hold(reason, Scope::Ingestor, cause),
+            Verdict::Dead(reason) => {
+                WriteResult::dead(std::slice::from_ref(pending), reason, cause)
+            }
+            Verdict::HoldName(reason) => WriteResult::back_off(reason, Scope::Name, cause),
+            Verdict::HoldIngestor(reason) => WriteResult::back_off(reason, Scope::Ingestor, cause),
             Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew | Verdict::AskPlain => {
-                Written::on_hold(HoldReason::Policy, Scope::Ingestor, cause)
+                WriteResult::back_off(HoldReason::Policy, Scope::Ingestor, cause)
             }
         }
     }
 
-    fn record_latency(&self, work: &Work) {
-        let latency = self.clock.now().since(work.accepted_at);
+    fn record_latency(&self, pending: &PendingItem) {
+        let latency = self.clock.now().since(pending.accepted_at);
         self.metrics.visible(latency);
     }
 
@@ -330,92 +356,96 @@ fn load_signal<T>(verb: Verb, outcome: &Result<T, Failure>, took: Duration) -> O
 }
 
 /// Returns whether an event sets `ended`, and so reports the beginning or end of something, such as an alert.
-fn is_transition_event(work: &Work) -> bool {
-    work.item.spec.ended.is_some()
+fn is_transition_event(pending: &PendingItem) -> bool {
+    pending.item.spec.ended.is_some()
 }
 
-fn item_outcomes(items: &[Work], annotations: &BTreeMap<String, String>) -> Vec<ItemEnd> {
-    let outcome = |work| item_outcome(work, annotations);
+fn item_outcomes(
+    items: &[PendingItem],
+    annotations: &BTreeMap<String, String>,
+) -> Vec<ItemOutcome> {
+    let outcome = |pending| item_outcome(pending, annotations);
     items.iter().map(outcome).collect()
 }
 
 /// Returns an item's outcome from the annotations of the Observation with its name: `RECORD` is the id of the creating
 /// item, and `PAYLOAD` its body's digest. The creator is observed, and other items are duplicates. The same event id
 /// with another body gives a dead letter, unless the provider changes bodies in redeliveries (`is_rewritten`).
-fn item_outcome(work: &Work, annotations: &BTreeMap<String, String>) -> ItemEnd {
+fn item_outcome(pending: &PendingItem, annotations: &BTreeMap<String, String>) -> ItemOutcome {
     let annotation = |name: &str| annotations.get(name).map(String::as_str);
-    if annotation(RECORD) == Some(work.id.to_string().as_str()) {
-        return ItemEnd::Observed;
+    if annotation(RECORD) == Some(pending.id.to_string().as_str()) {
+        return ItemOutcome::Observed;
     }
-    let payload = format!("{:?}", work.payload);
+    let body_digest = format!("{:?}", pending.payload);
     // Items are written in order. If a later item of this event created the aggregate, this one was refused.
-    if work.is_aggregate()
-        && annotation(RECORD).is_some_and(|made_by| aggregate::precedes_creator(work.id, made_by))
+    if pending.is_aggregate()
+        && annotation(RECORD)
+            .is_some_and(|made_by| aggregate::precedes_creator(pending.id, made_by))
     {
         let message = "it was refused before another item of its record made the observation";
-        return dead_letter(work, DeadReason::Refused, message.to_owned());
+        return dead_letter(pending, DeadReason::Refused, message.to_owned());
     }
-    let differs = |stored_payload: &str| stored_payload != payload && !work.is_rewritten;
-    if work.item.dedup == DedupKind::Event && annotation(PAYLOAD).is_none_or(differs) {
+    let differs = |stored_payload: &str| stored_payload != body_digest && !pending.is_rewritten;
+    if pending.item.dedup == DedupKind::Event && annotation(PAYLOAD).is_none_or(differs) {
         let made_by = annotation(RECORD).unwrap_or("something else");
         let message = format!(
             "observation {}/{} was made by {made_by} from another payload with the same event id; replay it to give it an id of its own",
-            work.home.namespace, work.item.name
+            pending.home.namespace, pending.item.name
         );
-        return dead_letter(work, DeadReason::KeyReused, message);
+        return dead_letter(pending, DeadReason::KeyReused, message);
     }
-    ItemEnd::Deduplicated
+    ItemOutcome::Deduplicated
 }
 
 /// Returns the outcome for an item that becomes a dead letter. `index` is the item's index in its event.
-fn dead_letter(work: &Work, reason: DeadReason, message: String) -> ItemEnd {
-    ItemEnd::Dead(Letter {
-        index: work.id.index,
+fn dead_letter(pending: &PendingItem, reason: DeadReason, message: String) -> ItemOutcome {
+    ItemOutcome::Dead(Letter {
+        index: pending.id.index,
         reason: Arc::from(reason.as_str()),
         message,
     })
 }
 
-impl Written {
+impl WriteResult {
     /// Returns the result of a write that gave its items final `outcomes`, so that they need no retry.
-    fn finished(ends: Vec<ItemEnd>) -> Self {
+    fn completed(outcomes: Vec<ItemOutcome>) -> Self {
         Self {
-            ends,
+            ends: outcomes,
             ..Self::default()
         }
     }
 
     /// Returns a result without outcomes, which asks the caller to retry the batch's items one at a time.
-    fn one_by_one() -> Self {
+    fn retry_one_by_one() -> Self {
         Self {
             singly: true,
             ..Self::default()
         }
     }
 
-    fn dead(items: &[Work], reason: DeadReason, failure: &Failure) -> Self {
+    fn dead(items: &[PendingItem], reason: DeadReason, failure: &Failure) -> Self {
         Self::dead_letters(items, reason, &failure.to_string())
     }
 
-    pub(super) fn dead_letters(items: &[Work], reason: DeadReason, message: &str) -> Self {
-        let end = |work| dead_letter(work, reason, message.to_owned());
-        Self::finished(items.iter().map(end).collect())
+    pub(super) fn dead_letters(items: &[PendingItem], reason: DeadReason, message: &str) -> Self {
+        let outcome = |pending| dead_letter(pending, reason, message.to_owned());
+        Self::completed(items.iter().map(outcome).collect())
     }
 
     /// Returns the result of a failed write: no item has an outcome, and all are retried after a backoff.
-    pub(super) fn not_written(trouble: Trouble) -> Self {
+    pub(super) fn failed(error: WriteError) -> Self {
         Self {
-            trouble: Some(trouble),
+            trouble: Some(error),
             ..Self::default()
         }
     }
 
-    fn on_hold(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
-        Self::not_written(Trouble::from_failure(reason, scope, failure))
+    fn back_off(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
+        Self::failed(WriteError::from_failure(reason, scope, failure))
     }
 }
 
-impl Trouble {
+impl WriteError {
     /// Creates an error after which all writes of the Ingestor back off (are held).
     pub(super) const fn for_ingestor(reason: HoldReason, message: String) -> Self {
         Self {
@@ -437,6 +467,10 @@ impl Trouble {
     }
 }
 
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{WriteError as Trouble, WriteResult as Written};
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -450,10 +484,10 @@ mod tests {
             (RECORD.to_owned(), first.id.to_string()),
             (PAYLOAD.to_owned(), format!("{:?}", PayloadDigest([1; 32]))),
         ]);
-        let outcome = |work: &Work| item_outcome(work, &annotations);
-        assert!(matches!(outcome(&second), ItemEnd::Dead(_)));
+        let outcome = |pending: &PendingItem| item_outcome(pending, &annotations);
+        assert!(matches!(outcome(&second), ItemOutcome::Dead(_)));
         second.is_rewritten = true;
-        assert_eq!(outcome(&second), ItemEnd::Deduplicated);
+        assert_eq!(outcome(&second), ItemOutcome::Deduplicated);
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::Version;
 
 /// A request of a source to the API server.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Ask {
+pub enum ApiRequest {
     /// Asks for any one object, to learn the current `resourceVersion`. The answer goes to [`Feed::on_current_version`].
     Look,
     /// Asks for a page of the list of objects. The answer goes to [`Feed::on_page`].
@@ -16,7 +16,7 @@ pub enum Ask {
         limit: usize,
         token: Option<Box<str>>,
     },
-    /// Asks for a page of the list as it was at an earlier version. The answer goes to [`Feed::on_earlier_page`].
+    /// Asks for a page of the list as it was at an earlier version. The answer goes to [`Feed::on_snapshot_page`].
     Past {
         version: Version,
         limit: usize,
@@ -49,7 +49,7 @@ pub enum Failure {
 
 /// Result of looking up the followed kind in the API server's discovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum KindDiscovery {
     /// The API server has no such kind.
     Nothing,
     /// The API server serves the kind, but can't list or watch it.
@@ -61,7 +61,7 @@ pub enum Found {
 
 /// Why a source makes no progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum SourceError {
     /// The right for this verb is missing. The verb `get` is only needed for logs.
     Forbidden(&'static str),
     NoKind,
@@ -87,5 +87,5 @@ pub enum FeedState {
     Follows,
     /// The source reads a list, or recovers from a failure.
     CatchesUp,
-    Stands(Trouble),
+    Stands(SourceError),
 }

@@ -22,10 +22,11 @@ use std::time::{Duration, Instant};
 
 use base::Millis;
 
-use self::watch::GRANTED_AFTER;
+use self::watch::WATCH_ACCEPTED_AFTER;
 use crate::{
-    Ask, Failure, FeedState, Following, Found, Gap, Initial, List, Missed, Now, Object, Progress,
-    REPORT_AFTER_REFUSALS, Scope, Trouble, Version, WatchPosition, backoff, sweep::Sweep,
+    ApiRequest, Failure, FeedSettings, FeedState, Gap, GapCause, Initial, KindDiscovery,
+    ListPosition, Now, Object, Progress, REPORT_AFTER_REFUSALS, Scope, SourceError, Version,
+    WatchPosition, backoff, sweep::DeletionScan,
 };
 
 /// Maximum number of objects in a page and in a batch for the journal, as in Kubernetes' own clients.
@@ -65,11 +66,11 @@ enum Step {
     /// The next request asks for the current `resourceVersion`.
     GetVersion,
     /// The next request continues from `Feed::read_position`: with the next page of a list, or with a watch.
-    Continue,
+    ListOrWatch,
     /// The next request asks whether the API server has the kind at all, since it has denied this verb.
     Discover(&'static str),
     AwaitsDiscovery(&'static str),
-    AwaitsEarlierPage,
+    AwaitsSnapshotPage,
     /// Awaits the current `resourceVersion`, a page of the current list, or the beginning of a watch.
     AwaitsAnswer,
     Watching {
@@ -96,12 +97,12 @@ struct Buffer {
 /// journal. The caller sends the requests and the objects.
 #[derive(Debug)]
 pub struct Feed {
-    settings: Following,
-    progress: Progress,
+    settings: FeedSettings,
+    committed: Progress,
     /// Position at which another core stopped. That core may have sent a few later changes, but nobody knows which.
     inherited_position: Option<WatchPosition>,
     /// Position up to which changes were read; `None`: nothing was read yet.
-    position: Option<WatchPosition>,
+    read_position: Option<WatchPosition>,
     /// Last time at which this core knew all changes. It stays the same while a list is read to catch up.
     last_synced_at: Option<Millis>,
     step: Step,
@@ -112,18 +113,18 @@ pub struct Feed {
     /// True if a gap was recorded for the current list, so that its pages don't count as one gap each.
     is_gap_recorded: bool,
     /// Search for deleted objects. Until it ends, nothing is committed, so that another core would repeat the list.
-    sweep: Option<Sweep>,
+    deletion_scan: Option<DeletionScan>,
     /// Version of the snapshot whose deletion scan is over: it is done, or the API server has dropped the snapshot.
-    swept_version: Option<Version>,
+    scanned_snapshot: Option<Version>,
     /// Position from which to watch. Set if the last page of the list is read while the deletion scan still runs.
-    position_after_sweep: Option<WatchPosition>,
+    watch_start: Option<WatchPosition>,
     /// True once any request has ended, with an answer or a failure.
-    has_answered: bool,
+    has_first_result: bool,
     /// `resourceVersion` that the API server last named as its current one.
     server_version: Version,
-    is_watch_granted: bool,
-    api_trouble: Option<Trouble>,
-    journal_trouble: Option<Trouble>,
+    is_watch_accepted: bool,
+    api_error: Option<SourceError>,
+    journal_error: Option<SourceError>,
     /// The next three count failures in a row. `expirations` are answers with 410.
     api_failures: u32,
     journal_failures: u32,
@@ -134,28 +135,28 @@ impl Feed {
     /// Creates the list/watch state machine for one kind of objects. It resumes from `progress`, which may be that of
     /// another core, and whose `place` is the position in the watch or list.
     #[must_use]
-    pub fn new(following: Following, progress: Progress) -> Self {
+    pub fn new(settings: FeedSettings, progress: Progress) -> Self {
         let is_new = progress.place.is_none();
         Self {
-            settings: following,
+            settings,
             inherited_position: progress.place.clone(),
-            position: progress.place.clone(),
+            read_position: progress.place.clone(),
             last_synced_at: progress.time,
-            progress,
+            committed: progress,
             step: Step::GetVersion,
             buffer: Buffer::default(),
             in_flight: None,
             page_limit: FIRST_PAGE_LIMIT,
             is_gap_recorded: false,
-            sweep: None,
-            swept_version: None,
-            position_after_sweep: None,
-            has_answered: false,
+            deletion_scan: None,
+            scanned_snapshot: None,
+            watch_start: None,
+            has_first_result: false,
             server_version: 0,
             // A new source doesn't resume from an old version, so its first watch can't fail with 410 Gone.
-            is_watch_granted: is_new,
-            api_trouble: None,
-            journal_trouble: None,
+            is_watch_accepted: is_new,
+            api_error: None,
+            journal_error: None,
             api_failures: 0,
             journal_failures: 0,
             expirations: 0,
@@ -164,33 +165,33 @@ impl Feed {
 
     /// Returns the next request for the API server, if one is due and none is open. `Look` gets the current
     /// `resourceVersion`, and `Find` is a discovery request. A position is `After` a version or `Within` a list.
-    pub fn next_request(&mut self, now: Instant) -> Option<Ask> {
+    pub fn next_request(&mut self, now: Instant) -> Option<ApiRequest> {
         if let Step::Waiting(until) = self.step
             && until <= now
         {
             self.step = Step::GetVersion;
         }
-        match (self.step, self.position.clone()) {
-            (Step::GetVersion, _) | (Step::Continue, None) => {
+        match (self.step, self.read_position.clone()) {
+            (Step::GetVersion, _) | (Step::ListOrWatch, None) => {
                 self.step = Step::AwaitsAnswer;
-                Some(Ask::Look)
+                Some(ApiRequest::Look)
             }
-            (Step::Continue, Some(WatchPosition::After(version))) => {
+            (Step::ListOrWatch, Some(WatchPosition::After(version))) => {
                 self.step = Step::AwaitsAnswer;
-                Some(Ask::Watch(version))
+                Some(ApiRequest::Watch(version))
             }
             // Pages are read one at a time: the objects of the last one must be on their way to the journal.
-            (Step::Continue, Some(WatchPosition::Within(list))) => {
+            (Step::ListOrWatch, Some(WatchPosition::Within(list))) => {
                 let is_drained = self.buffer.objects.is_empty();
                 is_drained.then(|| self.next_page_request(&list))
             }
             (Step::Discover(verb), _) => {
                 self.step = Step::AwaitsDiscovery(verb);
-                Some(Ask::Find)
+                Some(ApiRequest::Find)
             }
             (
                 Step::AwaitsDiscovery(_)
-                | Step::AwaitsEarlierPage
+                | Step::AwaitsSnapshotPage
                 | Step::AwaitsAnswer
                 | Step::Watching { .. }
                 | Step::Waiting(_),
@@ -205,7 +206,7 @@ impl Feed {
         matches!(
             self.step,
             Step::AwaitsDiscovery(_)
-                | Step::AwaitsEarlierPage
+                | Step::AwaitsSnapshotPage
                 | Step::AwaitsAnswer
                 | Step::Watching { .. }
         )
@@ -234,14 +235,14 @@ impl Feed {
     pub fn next_wakeup(&self) -> Option<Instant> {
         match self.step {
             Step::Waiting(until) => Some(until),
-            Step::Watching { opened_at, .. } if !self.is_watch_granted => {
-                opened_at.checked_add(GRANTED_AFTER)
+            Step::Watching { opened_at, .. } if !self.is_watch_accepted => {
+                opened_at.checked_add(WATCH_ACCEPTED_AFTER)
             }
             Step::GetVersion
-            | Step::Continue
+            | Step::ListOrWatch
             | Step::Discover(_)
             | Step::AwaitsDiscovery(_)
-            | Step::AwaitsEarlierPage
+            | Step::AwaitsSnapshotPage
             | Step::AwaitsAnswer
             | Step::Watching { .. } => None,
         }
@@ -255,17 +256,17 @@ impl Feed {
     /// Returns up to where the journal has all changes, so that another core can continue from there.
     #[must_use]
     pub const fn progress(&self) -> &Progress {
-        &self.progress
+        &self.committed
     }
 
     /// Returns whether the source is starting (`Begins`), up to date (`Follows`), catching up, or stalled (`Stands`).
     #[must_use]
     pub fn state(&self) -> FeedState {
-        let trouble = self.api_trouble.as_ref().or(self.journal_trouble.as_ref());
-        match (trouble, self.step) {
-            (Some(trouble), _) => FeedState::Stands(trouble.clone()),
-            (None, Step::Watching { .. }) if self.is_watch_granted => FeedState::Follows,
-            (None, _) if self.has_answered => FeedState::CatchesUp,
+        let error = self.api_error.as_ref().or(self.journal_error.as_ref());
+        match (error, self.step) {
+            (Some(error), _) => FeedState::Stands(error.clone()),
+            (None, Step::Watching { .. }) if self.is_watch_accepted => FeedState::Follows,
+            (None, _) if self.has_first_result => FeedState::CatchesUp,
             (None, _) => FeedState::Begins,
         }
     }
@@ -273,18 +274,18 @@ impl Feed {
     /// Takes the API server's current `resourceVersion`. A new source then watches `After` it, or begins `Within` a
     /// list. If the version is lower than one seen before, etcd was restored from a backup, and the source starts over.
     pub fn on_current_version(&mut self, now: Now, version: Version) {
-        self.has_answered = true;
+        self.has_first_result = true;
         self.server_version = version;
-        self.step = Step::Continue;
+        self.step = Step::ListOrWatch;
         let was_restored = self.resume_version() > version;
         if was_restored {
-            self.record_gap(now, Missed::Restored);
-            self.reset_sweep();
+            self.record_gap(now, GapCause::Restored);
+            self.reset_deletion_scan();
         }
-        if was_restored || self.position.is_none() {
+        if was_restored || self.read_position.is_none() {
             let position = match self.settings.initial {
                 Initial::Skip => WatchPosition::After(version),
-                Initial::Emit => WatchPosition::Within(List::default()),
+                Initial::Emit => WatchPosition::Within(ListPosition::default()),
             };
             self.advance_to(now, position);
         }
@@ -293,8 +294,8 @@ impl Feed {
     /// Chooses the next step after a failed API request. `Forgotten` is 410 Gone, `Denied` is 403, `Refused` is any
     /// other permanent error, `TooLong` is an oversized page, and `Lost` is transient. `jitter` is random, from 0 to 1.
     pub fn on_failure(&mut self, now: Now, failure: Failure, jitter: f64) {
-        self.has_answered = true;
-        self.is_watch_granted = false;
+        self.has_first_result = true;
+        self.is_watch_accepted = false;
         // A watch that stayed open for longer than the maximum backoff resets the backoff.
         let (_, max_backoff) = API_BACKOFF;
         if let Step::Watching { opened_at, .. } = self.step
@@ -304,25 +305,25 @@ impl Feed {
         }
         match failure {
             Failure::Forgotten { .. } | Failure::Refused(_)
-                if self.step == Step::AwaitsEarlierPage =>
+                if self.step == Step::AwaitsSnapshotPage =>
             {
-                self.abandon_sweep(now);
+                self.abandon_deletion_scan(now);
             }
             Failure::Forgotten { token } => self.on_version_expired(now, token, jitter),
             Failure::Denied { missing: verb } => self.step = Step::Discover(verb),
             Failure::TooLong if self.page_limit > 1 => {
                 self.page_limit = (self.page_limit / PAGE_SHRINK_FACTOR).max(1);
-                self.step = Step::Continue;
+                self.step = Step::ListOrWatch;
             }
             Failure::TooLong => {
                 let message = format!("one of them has more than {MAX_PAGE_BYTES} bytes");
-                self.stall(now, Trouble::Refused(message));
+                self.stall(now, SourceError::Refused(message));
             }
-            Failure::Refused(message) => self.stall(now, Trouble::Refused(message)),
+            Failure::Refused(message) => self.stall(now, SourceError::Refused(message)),
             Failure::Lost { message, wait } => {
                 self.api_failures = self.api_failures.saturating_add(1);
                 if self.api_failures >= REPORT_AFTER_FAILURES {
-                    self.api_trouble = Some(Trouble::Lost(message));
+                    self.api_error = Some(SourceError::Lost(message));
                 }
                 let delay = backoff(self.api_failures, API_BACKOFF, jitter);
                 self.step = Step::Waiting(now.instant + delay.max(wait.unwrap_or_default()));
@@ -332,29 +333,31 @@ impl Feed {
 
     /// Stalls the source with the cause of a 403, by the answer to a discovery request: the kind doesn't exist, can't
     /// be watched, or is cluster-scoped (`NoNamespace`). Otherwise an RBAC permission is missing.
-    pub fn on_discovery(&mut self, now: Now, discovery: Found) {
+    pub fn on_discovery(&mut self, now: Now, discovery: KindDiscovery) {
         let Step::AwaitsDiscovery(verb) = self.step else {
             return;
         };
         let within_namespace = self.settings.scope == Scope::Namespace;
-        let trouble = match discovery {
-            Found::Nothing => Trouble::NoKind,
-            Found::Unwatchable => Trouble::Unwatchable,
-            Found::Kind { namespaced: false } if within_namespace => Trouble::NoNamespace,
-            Found::Kind { .. } => Trouble::Forbidden(verb),
+        let error = match discovery {
+            KindDiscovery::Nothing => SourceError::NoKind,
+            KindDiscovery::Unwatchable => SourceError::Unwatchable,
+            KindDiscovery::Kind { namespaced: false } if within_namespace => {
+                SourceError::NoNamespace
+            }
+            KindDiscovery::Kind { .. } => SourceError::Forbidden(verb),
         };
-        self.stall(now, trouble);
+        self.stall(now, error);
     }
 
     /// Acknowledges the batch in flight: counts its objects as sent (`told`), and commits the position after it.
     /// `too_large` is the number of objects that the journal left out because of their size.
-    pub fn on_appended(&mut self, now: Now, too_large: u64) {
+    pub fn acknowledge_batch(&mut self, now: Now, too_large: u64) {
         if too_large > 0 {
-            self.record_gap(now, Missed::TooLarge);
+            self.record_gap(now, GapCause::TooLarge);
         }
         if let Some((count, checkpoint)) = self.in_flight.take() {
-            self.progress.told = self.progress.told.saturating_add(count);
-            (self.journal_failures, self.journal_trouble) = (0, None);
+            self.committed.told = self.committed.told.saturating_add(count);
+            (self.journal_failures, self.journal_error) = (0, None);
             self.commit(checkpoint);
             // Bookmarks may have advanced the position further while the batch was in flight.
             self.commit_if_idle();
@@ -363,15 +366,15 @@ impl Feed {
 
     /// Handles a failed append to the journal: drops all unstored objects, rewinds to the committed position (`place`),
     /// and backs off. The objects are then read again.
-    pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
+    pub fn on_append_failed(&mut self, now: Now, error: SourceError, jitter: f64) {
         self.in_flight = None;
         self.buffer = Buffer::default();
-        self.position.clone_from(&self.progress.place);
-        self.last_synced_at = self.progress.time;
-        self.reset_sweep();
+        self.read_position.clone_from(&self.committed.place);
+        self.last_synced_at = self.committed.time;
+        self.reset_deletion_scan();
         self.journal_failures = self.journal_failures.saturating_add(1);
         if self.journal_failures >= REPORT_AFTER_REFUSALS {
-            self.journal_trouble = Some(trouble);
+            self.journal_error = Some(error);
         }
         let wait = backoff(self.journal_failures, JOURNAL_BACKOFF, jitter);
         self.step = Step::Waiting(now.instant + wait);
@@ -385,13 +388,13 @@ impl Feed {
     /// Records that changes were read up to `position`, with the time at which the source was last in sync. Both are
     /// committed once the journal has the buffered objects.
     fn advance_to(&mut self, now: Now, position: WatchPosition) {
-        let time = match (&position, self.last_synced_at) {
+        let synced_at = match (&position, self.last_synced_at) {
             // A list with a lower bound (`above`) is a relist after 410 Gone. The source is out of sync until it ends.
-            (WatchPosition::Within(list), Some(time)) if list.above.is_some() => time,
+            (WatchPosition::Within(list), Some(synced_at)) if list.above.is_some() => synced_at,
             _ => now.wall,
         };
-        (self.position, self.last_synced_at) = (Some(position.clone()), Some(time));
-        self.buffer.checkpoint = Some((position, time));
+        (self.read_position, self.last_synced_at) = (Some(position.clone()), Some(synced_at));
+        self.buffer.checkpoint = Some((position, synced_at));
         self.commit_if_idle();
     }
 
@@ -401,7 +404,7 @@ impl Feed {
             && self.buffer.objects.is_empty()
             && let Some(checkpoint) = self.buffer.checkpoint.take()
         {
-            self.journal_trouble = None;
+            self.journal_error = None;
             self.commit(Some(checkpoint));
         }
     }
@@ -409,31 +412,31 @@ impl Feed {
     /// Commits a checkpoint: the `resourceVersion` or list page from which another core would resume (`place`), and the
     /// time at which the source was last in sync.
     fn commit(&mut self, checkpoint: Option<Checkpoint>) {
-        if let Some((position, time)) = checkpoint {
-            (self.progress.place, self.progress.time) = (Some(position), Some(time));
+        if let Some((position, synced_at)) = checkpoint {
+            (self.committed.place, self.committed.time) = (Some(position), Some(synced_at));
         }
     }
 
     /// Records that changes since the last commit may be missing, as a new gap or by extending the last one.
-    fn record_gap(&mut self, now: Now, cause: Missed) {
+    fn record_gap(&mut self, now: Now, cause: GapCause) {
         let gap = Gap {
             missed: cause,
-            since: self.progress.time.unwrap_or(now.wall),
+            since: self.committed.time.unwrap_or(now.wall),
             until: now.wall,
         };
-        if let Some(last_gap) = &mut self.progress.gap
+        if let Some(last_gap) = &mut self.committed.gap
             && last_gap.covers(&gap)
         {
             last_gap.until = gap.until;
             return;
         }
-        self.progress.gaps = self.progress.gaps.saturating_add(1);
-        self.progress.gap = Some(gap);
+        self.committed.gaps = self.committed.gaps.saturating_add(1);
+        self.committed.gap = Some(gap);
     }
 
     /// Records an error that a person has to fix, such as a missing right, and waits before the next try.
-    fn stall(&mut self, now: Now, trouble: Trouble) {
-        self.api_trouble = Some(trouble);
+    fn stall(&mut self, now: Now, error: SourceError) {
+        self.api_error = Some(error);
         self.step = Step::Waiting(now.instant + STALLED_WAIT);
     }
 }

@@ -22,10 +22,12 @@ mod position;
 mod sweep;
 pub mod tails;
 
-pub use ask::{Ask, Failure, FeedState, Found, Trouble};
+pub use ask::{ApiRequest, Failure, FeedState, KindDiscovery, SourceError};
 pub use feed::{Feed, MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, MAX_PAGE_BYTES, WATCH_TIMEOUT};
 pub use object::{Object, Page, Unreadable, WatchEvent};
-pub use position::{Following, Gap, Initial, List, Missed, Now, Progress, Scope, WatchPosition};
+pub use position::{
+    FeedSettings, Gap, GapCause, Initial, ListPosition, Now, Progress, Scope, WatchPosition,
+};
 
 /// Number of successive refusals of the journal from which the status reports them. One mostly ends by itself.
 const REPORT_AFTER_REFUSALS: u32 = 2;

@@ -204,12 +204,12 @@ fn parse_object(
     let mut meta = WireMeta::default();
     for (name, value) in list_fields {
         if let Some(value) = value.filter(|_| !has(name)) {
-            write_field_name(&mut body, name)?;
+            write_separator_and_key(&mut body, name)?;
             serde_json::to_writer(&mut body, value)?;
         }
     }
     for (name, value) in &fields {
-        write_field_name(&mut body, name)?;
+        write_separator_and_key(&mut body, name)?;
         if name == "metadata" {
             meta = serde_json::from_str(value.get())?;
             write_without_managed_fields(&mut body, value)?;
@@ -233,20 +233,23 @@ fn parse_object(
 }
 
 /// Appends an object's `metadata` as JSON to `output`, without the field `managedFields`.
-fn write_without_managed_fields(into: &mut Vec<u8>, metadata: &RawValue) -> Result<(), Unreadable> {
+fn write_without_managed_fields(
+    output: &mut Vec<u8>,
+    metadata: &RawValue,
+) -> Result<(), Unreadable> {
     let Fields(fields) = serde_json::from_str(metadata.get())?;
-    let mut inner = Vec::with_capacity(metadata.get().len());
+    let mut json = Vec::with_capacity(metadata.get().len());
     for (name, value) in fields.iter().filter(|(name, _)| name != "managedFields") {
-        write_field_name(&mut inner, name)?;
-        inner.extend_from_slice(value.get().as_bytes());
+        write_separator_and_key(&mut json, name)?;
+        json.extend_from_slice(value.get().as_bytes());
     }
-    inner.extend_from_slice(if inner.is_empty() { b"{}" } else { b"}" });
-    into.append(&mut inner);
+    json.extend_from_slice(if json.is_empty() { b"{}" } else { b"}" });
+    output.append(&mut json);
     Ok(())
 }
 
 /// Writes `{` if `body` is empty and `,` otherwise, and then a JSON key with its colon.
-fn write_field_name(body: &mut Vec<u8>, name: &str) -> Result<(), Unreadable> {
+fn write_separator_and_key(body: &mut Vec<u8>, name: &str) -> Result<(), Unreadable> {
     body.push(if body.is_empty() { b'{' } else { b',' });
     serde_json::to_writer(&mut *body, name)?;
     body.push(b':');

@@ -4,7 +4,7 @@ use serde::{Deserialize, de::IgnoredAny};
 
 /// State of a container's log, according to the Pod's status.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ContainerLog {
+pub(crate) struct ContainerStatus {
     pub(crate) container: Box<str>,
     /// Each run of the container has a log of its own, and the logs of the last two runs can be read.
     pub(crate) restarts: u32,
@@ -17,7 +17,7 @@ pub(crate) struct ContainerLog {
     pub(crate) is_finished: bool,
 }
 
-impl ContainerLog {
+impl ContainerStatus {
     /// Returns whether a log line of this time can only come from the container's current run.
     pub(crate) fn is_from_current_run(&self, nanos: i64) -> bool {
         // `started_at` has whole seconds only, so a line of that same second may be from the previous run.
@@ -81,7 +81,7 @@ pub(crate) struct PodLogs {
     pub(crate) name: Box<str>,
     /// True if none of the Pod's containers runs or will be started again. Their states may be missing then.
     pub(crate) is_finished: bool,
-    pub(crate) containers: Vec<ContainerLog>,
+    pub(crate) containers: Vec<ContainerStatus>,
 }
 
 /// Parses a Pod's JSON, and returns the containers that may have log lines from `since` (Unix seconds) on.
@@ -95,7 +95,7 @@ pub(crate) fn parse(body: &[u8], since: i64) -> Option<PodLogs> {
         (status.container_statuses, false),
         (status.ephemeral_container_statuses, false),
     ] {
-        let log = |status| container_log(status, is_init, is_finished, since);
+        let log = |status| container_status(status, is_init, is_finished, since);
         containers.extend(statuses.into_iter().filter_map(log));
     }
     Some(PodLogs {
@@ -106,12 +106,12 @@ pub(crate) fn parse(body: &[u8], since: i64) -> Option<PodLogs> {
 }
 
 /// Returns the log of a container, unless the container has none, or has ended for good before `since`.
-fn container_log(
+fn container_status(
     status: Container,
     is_init: bool,
     is_pod_finished: bool,
     since: i64,
-) -> Option<ContainerLog> {
+) -> Option<ContainerStatus> {
     let is_recent = |run: &Run| run.finished_at.is_none_or(|at| at.as_second() >= since);
     let State {
         running,
@@ -129,7 +129,7 @@ fn container_log(
     let has_log = running.is_some() || terminated.is_some() || previous.is_some();
     let is_running = running.is_some();
     let started_at = running.or(terminated).and_then(|run| run.started_at);
-    has_log.then_some(ContainerLog {
+    has_log.then_some(ContainerStatus {
         container: status.name,
         restarts: status.restart_count,
         is_running,
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     /// Returns the log of a Pod's only container, which has this `status` in the list `field`.
-    fn parse_log(phase: &str, field: &str, status: Value) -> Option<ContainerLog> {
+    fn parse_log(phase: &str, field: &str, status: Value) -> Option<ContainerStatus> {
         let status = json!({ "phase": phase, field: [status] });
         let pod = json!({ "metadata": { "name": "web" }, "status": status });
         let pod = parse(pod.to_string().as_bytes(), 1_767_225_600).unwrap();
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn which_logs_a_container_has() {
-        let log = |is_running, has_previous| ContainerLog {
+        let log = |is_running, has_previous| ContainerStatus {
             container: "a".into(),
             restarts: 2,
             is_running,

@@ -25,7 +25,7 @@ pub enum Scope {
 
 /// Settings of a source that determine what it requests from the API server, and which objects become events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Following {
+pub struct FeedSettings {
     pub initial: Initial,
     pub scope: Scope,
     /// True if the deletion of an object becomes an event, too.
@@ -38,12 +38,12 @@ pub enum WatchPosition {
     /// Reading continues with the changes after this `resourceVersion`.
     After(Version),
     /// Reading continues with the next page of this list.
-    Within(List),
+    Within(ListPosition),
 }
 
 /// List of objects that a source is reading page by page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct List {
+pub struct ListPosition {
     /// `resourceVersion` of the first page, once that is read. The watch starts there, since no later page is older.
     pub first: Option<Version>,
     /// `resourceVersion` up to which the journal had all changes of the objects when this list was begun. Objects
@@ -55,7 +55,7 @@ pub struct List {
 
 /// Changes that an Ingestor may have missed of the objects or logs that it follows, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Missed {
+pub enum GapCause {
     /// Intermediate versions of objects. The API server had dropped them, so the journal gets only the latest state.
     Replaced,
     /// Changes around the time when the API server went back to an earlier version, as after a restore of etcd.
@@ -73,7 +73,7 @@ pub enum Missed {
 /// Period in which changes of the followed objects, or lines of the followed logs, may have been missed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
-    pub missed: Missed,
+    pub missed: GapCause,
     pub since: Millis,
     pub until: Millis,
 }
@@ -106,9 +106,11 @@ impl Gap {
     /// gap may have lost deletions, while `other` has only lost intermediate versions (`Replaced`).
     pub(crate) fn covers(&self, other: &Self) -> bool {
         let is_same = (self.missed, self.since) == (other.missed, other.since);
-        let may_lose_deletions = matches!(self.missed, Missed::Deletions | Missed::Restored);
+        let may_lose_deletions = matches!(self.missed, GapCause::Deletions | GapCause::Restored);
         is_same
-            || (may_lose_deletions && other.missed == Missed::Replaced && other.since <= self.until)
+            || (may_lose_deletions
+                && other.missed == GapCause::Replaced
+                && other.since <= self.until)
     }
 }
 
@@ -127,16 +129,16 @@ impl WatchPosition {
     /// list of the objects newer than (`above`) the watch's version.
     pub(crate) fn list_after_expiry(expired: Option<Self>, token: Option<Box<str>>) -> Self {
         Self::Within(match expired {
-            Some(Self::Within(list)) => List {
+            Some(Self::Within(list)) => ListPosition {
                 first: list.first.filter(|_| token.is_some()),
                 token,
                 ..list
             },
-            Some(Self::After(version)) => List {
+            Some(Self::After(version)) => ListPosition {
                 above: Some(version),
-                ..List::default()
+                ..ListPosition::default()
             },
-            None => List::default(),
+            None => ListPosition::default(),
         })
     }
 }

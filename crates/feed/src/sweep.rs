@@ -8,7 +8,7 @@ use crate::{Object, Page, Version};
 
 /// The part of a list of objects that wasn't read yet.
 #[derive(Debug, Default, PartialEq, Eq)]
-enum Remaining {
+enum UnreadPages {
     #[default]
     All,
     /// The pages of the list from this token on.
@@ -20,51 +20,51 @@ enum Remaining {
 type KeyAndUid = (Box<str>, Box<str>);
 
 #[derive(Debug, Default)]
-pub(crate) struct Sweep {
+pub(crate) struct DeletionScan {
     /// `resourceVersion` of the old snapshot.
-    pub(crate) version: Version,
-    earlier: VecDeque<Object>,
-    earlier_remaining: Remaining,
+    pub(crate) snapshot_version: Version,
+    snapshot: VecDeque<Object>,
+    snapshot_unread: UnreadPages,
     current: VecDeque<KeyAndUid>,
-    current_remaining: Remaining,
+    current_unread: UnreadPages,
 }
 
-impl Remaining {
+impl UnreadPages {
     fn from_token(continue_token: Option<Box<str>>) -> Self {
         continue_token.map_or(Self::Nothing, Self::After)
     }
 }
 
-impl Sweep {
+impl DeletionScan {
     /// Starts a search for the objects that existed at `snapshot_version` and are missing from the current list.
-    pub(crate) fn new(version: Version) -> Self {
+    pub(crate) fn new(snapshot_version: Version) -> Self {
         Self {
-            version,
+            snapshot_version,
             ..Self::default()
         }
     }
 
-    pub(crate) fn needs_earlier_page(&self) -> bool {
-        self.earlier.is_empty() && self.earlier_remaining != Remaining::Nothing
+    pub(crate) fn needs_snapshot_page(&self) -> bool {
+        self.snapshot.is_empty() && self.snapshot_unread != UnreadPages::Nothing
     }
 
     /// Returns the continue token for the old snapshot's next page; `None` before the first page and after the last.
-    pub(crate) fn earlier_token(&self) -> Option<Box<str>> {
-        match &self.earlier_remaining {
-            Remaining::After(token) => Some(token.clone()),
-            Remaining::All | Remaining::Nothing => None,
+    pub(crate) fn snapshot_token(&self) -> Option<Box<str>> {
+        match &self.snapshot_unread {
+            UnreadPages::After(token) => Some(token.clone()),
+            UnreadPages::All | UnreadPages::Nothing => None,
         }
     }
 
     /// Returns whether the old snapshot is fully compared with the current list.
     pub(crate) fn is_done(&self) -> bool {
-        self.earlier.is_empty() && self.earlier_remaining == Remaining::Nothing
+        self.snapshot.is_empty() && self.snapshot_unread == UnreadPages::Nothing
     }
 
     /// Adds a page of the old snapshot. Returns the objects that the current list is now known to lack: deleted ones.
-    pub(crate) fn add_earlier_page(&mut self, page: Page) -> Vec<Object> {
-        self.earlier = page.objects.into();
-        self.earlier_remaining = Remaining::from_token(page.next);
+    pub(crate) fn add_snapshot_page(&mut self, page: Page) -> Vec<Object> {
+        self.snapshot = page.objects.into();
+        self.snapshot_unread = UnreadPages::from_token(page.next);
         self.take_deleted()
     }
 
@@ -73,23 +73,23 @@ impl Sweep {
         let objects = page.objects.iter();
         self.current
             .extend(objects.map(|object| (object.key.clone(), object.uid.clone())));
-        self.current_remaining = Remaining::from_token(page.next.clone());
+        self.current_unread = UnreadPages::from_token(page.next.clone());
         self.take_deleted()
     }
 
     /// Merges the old snapshot and the current list by key, as far as both were read. Returns the deleted objects.
     fn take_deleted(&mut self) -> Vec<Object> {
         let mut deleted = Vec::new();
-        while let Some(object) = self.earlier.front() {
+        while let Some(object) = self.snapshot.front() {
             let is_before = |(key, _): &mut KeyAndUid| *key < object.key;
             while self.current.pop_front_if(is_before).is_some() {}
             let still_exists = match self.current.front() {
                 // The same key with another UID means that the object was deleted and created again.
                 Some((key, uid)) => *key == object.key && *uid == object.uid,
-                None if self.current_remaining == Remaining::Nothing => false,
+                None if self.current_unread == UnreadPages::Nothing => false,
                 None => return deleted,
             };
-            let object = self.earlier.pop_front();
+            let object = self.snapshot.pop_front();
             deleted.extend(object.filter(|_| !still_exists));
         }
         deleted
@@ -140,11 +140,11 @@ mod tests {
             let (earlier, current) = (list(), list());
             let mut earlier_pages = pages(&mut random, &earlier);
             let mut current_pages = pages(&mut random, &current);
-            let mut sweep = Sweep::new(1);
+            let mut sweep = DeletionScan::new(1);
             let mut deleted = Vec::new();
             while !sweep.is_done() {
-                if sweep.needs_earlier_page() {
-                    deleted.extend(sweep.add_earlier_page(earlier_pages.pop_front().unwrap()));
+                if sweep.needs_snapshot_page() {
+                    deleted.extend(sweep.add_snapshot_page(earlier_pages.pop_front().unwrap()));
                 } else {
                     deleted.extend(sweep.add_current_page(&current_pages.pop_front().unwrap()));
                 }

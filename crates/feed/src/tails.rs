@@ -23,19 +23,19 @@ use base::Millis;
 use bytes::Bytes;
 
 use crate::{
-    FeedState, Gap, MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, Missed, Now, Object, REPORT_AFTER_REFUSALS,
-    Trouble, backoff,
-    pod::{self, ContainerLog},
+    FeedState, Gap, GapCause, MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, Now, Object,
+    REPORT_AFTER_REFUSALS, SourceError, backoff,
+    pod::{self, ContainerStatus},
 };
 
 /// Maximum number of containers whose logs are followed at once: each needs a connection, and an entry in the status.
 pub const MAX_FOLLOWED: usize = 500;
 
 /// Maximum number of containers that are remembered. Those beyond [`MAX_FOLLOWED`] are followed when others have gone.
-const MAX_KNOWN: usize = 10_000;
+const MAX_TRACKED_CONTAINERS: usize = 10_000;
 
 /// Maximum number of finished containers that the Ingestor's status lists, so that no core sends their lines again.
-const MAX_ENDED: usize = 1_000;
+const MAX_ENDED_CONTAINERS: usize = 1_000;
 
 /// Shortest and longest wait before a log that couldn't be read is tried again.
 const FAILURE_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(20));
@@ -72,7 +72,7 @@ pub struct Container {
 
 /// Identifies a log line among those of its container.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Mark {
+pub struct LinePosition {
     /// When the log line was written, in nanoseconds since 1970.
     pub nanos: i64,
     /// Number of earlier lines of the container with the same time.
@@ -84,12 +84,12 @@ pub struct Mark {
 pub struct LineCursor {
     /// The container's restart count when the log line was written.
     pub restarts: u32,
-    pub mark: Mark,
+    pub mark: LinePosition,
 }
 
 /// Progress of a source of log lines, which is stored so that another core can continue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TailsProgress {
+pub struct LogsProgress {
     /// Only log lines that were written from this time on become events.
     pub since: Millis,
     pub last: BTreeMap<Container, LineCursor>,
@@ -107,7 +107,7 @@ pub struct Line {
     /// The Pod's name.
     pub pod: Box<str>,
     pub restarts: u32,
-    pub mark: Mark,
+    pub position: LinePosition,
     pub text: Bytes,
     /// True if `text` is only the beginning of a longer log line.
     pub is_truncated: bool,
@@ -149,12 +149,12 @@ enum Step {
 /// State of one request for a container's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct OpenLog {
-    restarts: u32,
+    run: u32,
     follows: bool,
     /// Last line read before the log was reopened. The API server repeats earlier lines, which are skipped up to this
     /// one. `None`: nothing is left to skip, or the log no longer has this line.
-    skip_until: Option<Mark>,
-    last_received: Option<Mark>,
+    skip_until: Option<LinePosition>,
+    last_received: Option<LinePosition>,
     /// True if the answer ended with a text without a timestamp, as API servers send after a failure in mid-stream.
     ends_with_error: bool,
     /// Last line of the container that had been read when this log was opened.
@@ -165,24 +165,24 @@ struct OpenLog {
 #[derive(Debug)]
 struct Tail {
     pod: Box<str>,
-    status: ContainerLog,
+    status: ContainerStatus,
     /// True if the container's log is followed. At most [`MAX_FOLLOWED`] are at once; other containers wait.
     is_followed: bool,
-    /// True if the Pod has appeared since the Pods were last listed from the beginning ([`Tails::relist_pods`]).
-    is_listed: bool,
+    /// True if the Pod has appeared since the Pods were last listed from the beginning ([`LogTailer::relist_pods`]).
+    is_in_pod_list: bool,
     is_deleted: bool,
     last_stored: Option<LineCursor>,
     last_read: Option<LineCursor>,
     /// Restart count of the container's last run whose log was read to its end.
-    completed_run: Option<u32>,
+    fully_read_run: Option<u32>,
     /// Restart count of the container's last run whose log was followed until the API server ended its answer. The
     /// log may still have more lines: the answer also ends if the connection to the container's node is lost.
-    followed_to_end: Option<u32>,
+    run_followed_to_end: Option<u32>,
     /// True if the current run's log ended after the last line that was read. A running container may write more.
     is_at_end: bool,
     step: Step,
     /// Lines that came before `skip_until`. They are dropped as repeats if it comes, and are new if the log lacks it.
-    held_lines: Vec<Line>,
+    possible_repeats: Vec<Line>,
     failures: u32,
 }
 
@@ -198,10 +198,10 @@ struct InFlight {
 /// Decides which logs of a source's containers are read next, and which of their lines are new.
 #[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 #[derive(Debug, Default)]
-pub struct Tails {
+pub struct LogTailer {
     /// Name of the only container whose log is followed in each Pod; `None`: all.
     only_container: Option<Box<str>>,
-    progress: TailsProgress,
+    progress: LogsProgress,
     tails: BTreeMap<Container, Tail>,
     buffer: Vec<Line>,
     buffer_bytes: usize,
@@ -209,22 +209,22 @@ pub struct Tails {
     is_denied: bool,
     is_pod_list_complete: bool,
     /// Since when there are more containers than [`MAX_FOLLOWED`].
-    overflow_since: Option<Millis>,
+    over_limit_since: Option<Millis>,
     is_failing: bool,
     /// If true, it is checked now which log can be read next; otherwise at `scan_at`.
     needs_scan: bool,
     scan_at: Option<Instant>,
     probed_at: Option<Instant>,
     journal_failures: u32,
-    journal_trouble: Option<Trouble>,
+    journal_error: Option<SourceError>,
     /// Containers whose log lines the journal didn't take. The lines are read again, as long as they are there.
     to_reread: BTreeSet<Container>,
 }
 
-impl Tails {
+impl LogTailer {
     /// Creates a source of log lines that continues from the stored `progress`.
     #[must_use]
-    pub fn new(only_container: Option<Box<str>>, progress: TailsProgress) -> Self {
+    pub fn new(only_container: Option<Box<str>>, progress: LogsProgress) -> Self {
         Self {
             only_container,
             progress,
@@ -251,7 +251,7 @@ impl Tails {
                 };
                 self.update_container(container, &pod.name, status, object.gone);
             }
-            self.update_pod_phase(&object.uid, pod.is_finished, object.gone);
+            self.mark_containers_of_ended_pod(&object.uid, pod.is_finished, object.gone);
         }
         self.drop_deleted_pods(now);
     }
@@ -278,7 +278,7 @@ impl Tails {
         let cursor_of = |line: &Line| (line.container.clone(), line.cursor());
         // Collected into a map, later lines overwrite earlier ones of the same container.
         let last_lines = lines.iter().map(cursor_of);
-        let oldest = lines.iter().map(|line| line.mark.millis()).min();
+        let oldest = lines.iter().map(|line| line.position.millis()).min();
         self.in_flight = Some(InFlight {
             last_lines: last_lines.collect(),
             count: lines.len() as u64,
@@ -289,14 +289,14 @@ impl Tails {
 
     /// Acknowledges the batch in flight: counts its lines as sent (`told`), and commits each container's `last` line. A
     /// container with new lines no longer counts as `ended`. `too_large` counts the lines left out for their size.
-    pub fn on_appended(&mut self, now: Now, too_large: u64) {
+    pub fn acknowledge_batch(&mut self, now: Now, too_large: u64) {
         self.to_reread.clear();
-        (self.journal_failures, self.journal_trouble) = (0, None);
+        (self.journal_failures, self.journal_error) = (0, None);
         let Some(batch) = self.in_flight.take() else {
             return;
         };
         if too_large > 0 {
-            self.record_gap(now, Missed::TooLarge, batch.oldest);
+            self.record_gap(now, GapCause::TooLarge, batch.oldest);
         }
         self.progress.told = self.progress.told.saturating_add(batch.count);
         for (container, last) in batch.last_lines {
@@ -312,11 +312,11 @@ impl Tails {
 
     /// Handles a failed append to the journal: drops all unstored lines, and rewinds each log to its last stored line
     /// after a backoff. The lines of containers that are gone can't be read again, and are reported as missed (a gap).
-    pub fn on_append_failed(&mut self, now: Now, trouble: Trouble, jitter: f64) {
+    pub fn on_append_failed(&mut self, now: Now, error: SourceError, jitter: f64) {
         let batch = self.in_flight.take().unwrap_or_default();
         let buffer = std::mem::take(&mut self.buffer).into_iter();
         let in_flight = batch.last_lines.into_keys().map(|it| (it, batch.oldest));
-        let dropped = in_flight.chain(buffer.map(|line| (line.container, line.mark.millis())));
+        let dropped = in_flight.chain(buffer.map(|line| (line.container, line.position.millis())));
         self.buffer_bytes = 0;
         let mut lost_since = None;
         for (container, time) in dropped {
@@ -327,11 +327,11 @@ impl Tails {
             }
         }
         if let Some(lost_since) = lost_since {
-            self.record_gap(now, Missed::Lines, lost_since);
+            self.record_gap(now, GapCause::Lines, lost_since);
         }
         self.journal_failures = self.journal_failures.saturating_add(1);
         if self.journal_failures >= REPORT_AFTER_REFUSALS {
-            self.journal_trouble = Some(trouble);
+            self.journal_error = Some(error);
         }
         let retry_at = now.instant + backoff(self.journal_failures, FAILURE_BACKOFF, jitter);
         self.clear_journal_error_if_idle();
@@ -339,9 +339,9 @@ impl Tails {
         let followed = self.tails.iter_mut().filter(|(_, tail)| tail.is_followed);
         for (container, tail) in followed {
             // Only a committed run (a restart count) counts as fully read: the container may have restarted.
-            let completed_run = self.progress.ended.get(container).copied();
+            let stored_run = self.progress.ended.get(container).copied();
             tail.last_read = tail.last_stored;
-            (tail.completed_run, tail.followed_to_end) = (completed_run, completed_run);
+            (tail.fully_read_run, tail.run_followed_to_end) = (stored_run, stored_run);
             tail.is_at_end = false;
             tail.step = Step::Waiting(retry_at);
         }
@@ -359,7 +359,7 @@ impl Tails {
     fn clear_journal_error_if_idle(&mut self) {
         let is_idle = self.buffer.is_empty() && self.in_flight.is_none();
         if is_idle && self.to_reread.is_empty() {
-            (self.journal_failures, self.journal_trouble) = (0, None);
+            (self.journal_failures, self.journal_error) = (0, None);
         }
     }
 
@@ -370,9 +370,9 @@ impl Tails {
         // A denial is reported only while a log is left to read: without a request, nothing would ever clear it.
         let has_unread = |tail: &Tail| tail.next_run_to_read().is_some();
         let is_denied = self.is_denied && self.tails.values().any(has_unread);
-        match &self.journal_trouble {
-            _ if is_denied => FeedState::Stands(Trouble::Forbidden("get")),
-            Some(trouble) => FeedState::Stands(trouble.clone()),
+        match &self.journal_error {
+            _ if is_denied => FeedState::Stands(SourceError::Forbidden("get")),
+            Some(error) => FeedState::Stands(error.clone()),
             None if self.is_failing || self.journal_failures > 0 => FeedState::CatchesUp,
             None => FeedState::Follows,
         }
@@ -380,12 +380,12 @@ impl Tails {
 
     /// Returns for each container the last log line that is in the journal, and the counts of lines and gaps.
     #[must_use]
-    pub const fn progress(&self) -> &TailsProgress {
+    pub const fn progress(&self) -> &LogsProgress {
         &self.progress
     }
 
     /// Records that log lines written after `since` may be missing in the journal.
-    fn record_gap(&mut self, now: Now, missed: Missed, since: Millis) {
+    fn record_gap(&mut self, now: Now, missed: GapCause, since: Millis) {
         self.progress.gaps = self.progress.gaps.saturating_add(1);
         self.progress.gap = Some(Gap {
             missed,
@@ -395,7 +395,7 @@ impl Tails {
     }
 }
 
-impl Mark {
+impl LinePosition {
     const fn millis(self) -> Millis {
         Millis(self.nanos.div_euclid(1_000_000))
     }
@@ -404,7 +404,7 @@ impl Mark {
 impl Line {
     /// Returns the cursor that points at this line.
     const fn cursor(&self) -> LineCursor {
-        let (restarts, mark) = (self.restarts, self.mark);
+        let (restarts, mark) = (self.restarts, self.position);
         LineCursor { restarts, mark }
     }
 
@@ -412,7 +412,7 @@ impl Line {
     #[must_use]
     pub fn id(&self) -> String {
         let Container { pod, name } = &self.container;
-        let Mark { nanos, number } = self.mark;
+        let LinePosition { nanos, number } = self.position;
         format!("line/{pod}/{name}/{nanos}/{number}")
     }
 }

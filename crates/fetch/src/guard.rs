@@ -21,9 +21,9 @@ use tokio_rustls::TlsConnector;
 use crate::{
     Bounds, Error, Options, address,
     connection::{Connection, KeepAlive, Socket},
-    slots::RequestSlots,
+    slots::ConcurrencyLimit,
     target::Target,
-    trust::Trust,
+    trust::TrustStore,
 };
 
 /// Each redirect must lead to the same host.
@@ -37,13 +37,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// HTTP client for URLs that users or senders name. It reaches only public addresses and allowed networks.
 #[derive(Clone, Debug)]
-pub struct Guard(Arc<Inner>);
+pub struct SsrfGuard(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     options: Options,
-    trust: Trust,
-    slots: RequestSlots,
+    trust_store: TrustStore,
+    concurrency_limit: ConcurrencyLimit,
 }
 
 /// Metadata services outside link-local ranges: EC2's, EKS Pod Identity's and Google's. They are always refused.
@@ -53,23 +53,23 @@ const METADATA_ADDRESSES: [IpAddr; 3] = [
     IpAddr::V6(Ipv6Addr::new(0xfd20, 0x00ce, 0, 0, 0, 0, 0, 0x0254)),
 ];
 
-impl Guard {
+impl SsrfGuard {
     #[must_use]
     pub fn new(options: Options) -> Self {
-        Self::with_slots(options, RequestSlots::default())
+        Self::with_concurrency_limit(options, ConcurrencyLimit::default())
     }
 
     /// Creates an HTTP client that runs at most `max_requests` requests at once, whatever their hosts.
     #[must_use]
     pub fn with_max_requests(options: Options, max_requests: usize) -> Self {
-        Self::with_slots(options, RequestSlots::new(max_requests, max_requests))
+        Self::with_concurrency_limit(options, ConcurrencyLimit::new(max_requests, max_requests))
     }
 
     /// Creates the SSRF-safe HTTP client, which trusts the platform's CAs and those of the file `options.ca`.
-    fn with_slots(options: Options, slots: RequestSlots) -> Self {
+    fn with_concurrency_limit(options: Options, concurrency_limit: ConcurrencyLimit) -> Self {
         Self(Arc::new(Inner {
-            trust: Trust::new(options.ca.clone()),
-            slots,
+            trust_store: TrustStore::new(options.ca.clone()),
+            concurrency_limit,
             options,
         }))
     }
@@ -83,7 +83,7 @@ impl Guard {
         let mut request = Request::new(Full::default());
         *request.uri_mut() = url.parse().map_err(|_broken| Error::Url("can't be read"))?;
         let keep_alive = &mut KeepAlive::default();
-        let response = self.send_within(request, bounds, &[], keep_alive).await?;
+        let response = self.send(request, bounds, &[], keep_alive).await?;
         if response.status() != http::StatusCode::OK {
             let status = response.status().as_u16();
             return Err(Error::Status { host, status });
@@ -96,17 +96,17 @@ impl Guard {
     ///
     /// # Errors
     /// The URL may not be requested, or there is no response within the `limits`.
-    pub async fn send_within(
+    pub async fn send(
         &self,
         request: Request<Full<Bytes>>,
-        bounds: Bounds,
-        networks: &[IpNet],
+        limits: Bounds,
+        extra_networks: &[IpNet],
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let target = Target::parse(&request.uri().to_string())?;
         let host = target.host.clone();
-        let time = bounds.time;
-        let sending = self.follow_redirects(request, target, bounds, networks, keep_alive);
+        let time = limits.time;
+        let sending = self.follow_redirects(request, target, limits, extra_networks, keep_alive);
         tokio::time::timeout(time, sending)
             .await
             .unwrap_or(Err(Error::Timeout { host, time }))
@@ -122,7 +122,7 @@ impl Guard {
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let host = target.host.clone();
-        let slot = self.0.slots.acquire(&host).await;
+        let slot = self.0.concurrency_limit.acquire(&host).await;
         let _slot = slot.map_err(|_closed| Error::Url("can't be asked any more"))?;
         for _ in 0..=MAX_REDIRECTS {
             let response = self
@@ -205,7 +205,7 @@ impl Guard {
         }
         let name = ServerName::try_from(target.host.clone());
         let name = name.map_err(|_broken| Error::Url("has no valid host"))?;
-        let connector = TlsConnector::from(self.0.trust.config().await?);
+        let connector = TlsConnector::from(self.0.trust_store.config().await?);
         let handshake = connector.connect(name, stream).await;
         handshake.map(Socket::Right).map_err(connect_error)
     }

@@ -19,9 +19,9 @@ use futures::future::BoxFuture;
 use ipnet::IpNet;
 
 pub use connection::KeepAlive;
-pub use guard::Guard;
+pub use guard::SsrfGuard;
 
-/// Settings of [`Guard`], the HTTP client for URLs that users or senders name.
+/// Settings of [`SsrfGuard`], the HTTP client for URLs that users or senders name.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Networks that requests may reach although they aren't part of the public internet.

@@ -12,7 +12,7 @@ const MAX_TOTAL: usize = 16;
 const MAX_PER_HOST: usize = 2;
 
 #[derive(Debug)]
-pub(crate) struct RequestSlots {
+pub(crate) struct ConcurrencyLimit {
     total: Arc<Semaphore>,
     max_per_host: usize,
     hosts: Mutex<HashMap<String, Arc<Semaphore>>>,
@@ -25,13 +25,13 @@ pub(crate) struct RequestSlot {
     _total: OwnedSemaphorePermit,
 }
 
-impl Default for RequestSlots {
+impl Default for ConcurrencyLimit {
     fn default() -> Self {
         Self::new(MAX_TOTAL, MAX_PER_HOST)
     }
 }
 
-impl RequestSlots {
+impl ConcurrencyLimit {
     pub(crate) fn new(max_total: usize, max_per_host: usize) -> Self {
         Self {
             total: Arc::new(Semaphore::new(max_total)),
@@ -64,7 +64,7 @@ mod tests {
 
     #[tokio::test]
     async fn one_host_leaves_room_for_others() {
-        let slots = RequestSlots::default();
+        let slots = ConcurrencyLimit::default();
         let try_acquire = |host: &str| slots.acquire(host).now_or_never().map(Result::unwrap);
         let mut held = Vec::new();
         for _ in 0..MAX_PER_HOST {

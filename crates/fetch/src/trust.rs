@@ -14,13 +14,13 @@ use crate::Error;
 
 /// TLS settings. They are created at the first request, so idle processes read no certificates, and when `ca` changes.
 #[derive(Debug)]
-pub(crate) struct Trust {
+pub(crate) struct TrustStore {
     ca: Option<PathBuf>,
     /// The settings, and the content of the file from which they were made.
     cached: Mutex<Option<(Vec<u8>, Arc<ClientConfig>)>>,
 }
 
-impl Trust {
+impl TrustStore {
     pub(crate) const fn new(ca: Option<PathBuf>) -> Self {
         Self {
             ca,

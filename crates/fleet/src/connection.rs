@@ -28,10 +28,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Request, Response, Status, Streaming};
 use tracing::{debug, warn};
 
-use super::metrics::{Metrics, Why};
+use super::metrics::{Metrics, Refusal};
 use base::tasks::Tasks;
 use coordination::{message::Message, names::PodName};
-use peer::{Credentials, Expected, PeerIdentity, Role, log_once::LogOnce};
+use peer::{Credentials, ExpectedPeer, PeerIdentity, Role, log_once::LogOnce};
 use proto::fleet::{
     Frame,
     frame::Kind,
@@ -39,11 +39,11 @@ use proto::fleet::{
     peer_server::{Peer, PeerServer},
 };
 use wire::{
-    message::{self, Hello, MOST_FRAME},
+    message::{self, Hello, MAX_FRAME_BYTES},
     swim,
 };
 
-/// Maximum number of frames that wait to be sent to one other replica, each of at most [`MOST_FRAME`] bytes. So
+/// Maximum number of frames that wait to be sent to one other replica, each of at most [`MAX_FRAME_BYTES`] bytes. So
 /// many come together within a second when many buckets change their owners.
 const QUEUE_CAPACITY: usize = 256;
 
@@ -100,7 +100,7 @@ pub(super) enum Payload {
 
 /// State that all connections to other replicas share.
 #[derive(Clone)]
-pub(super) struct Net {
+pub(super) struct Transport {
     pub(super) local_pod: PodName,
     pub(super) fleet: Arc<str>,
     pub(super) protocol: u32,
@@ -109,20 +109,20 @@ pub(super) struct Net {
     pub(super) credentials: Arc<Credentials>,
     pub(super) tasks: Tasks,
     pub(super) metrics: Metrics,
-    pub(super) logged_refusals: Arc<LogOnce<Why>>,
+    pub(super) logged_refusals: Arc<LogOnce<Refusal>>,
     pub(super) next_connection_id: Arc<AtomicU64>,
 }
 
-impl Net {
+impl Transport {
     /// Returns the gRPC service to which other replicas connect.
     pub(super) fn server(&self) -> PeerServer<Self> {
         PeerServer::new(self.clone())
-            .max_decoding_message_size(MOST_FRAME)
-            .max_encoding_message_size(MOST_FRAME)
+            .max_decoding_message_size(MAX_FRAME_BYTES)
+            .max_encoding_message_size(MAX_FRAME_BYTES)
     }
 
     /// Counts something that this replica refuses from another one, and logs it once per sender and reason.
-    pub(super) fn refuse(&self, pod: &str, why: Why, detail: &str) {
+    pub(super) fn refuse(&self, pod: &str, why: Refusal, detail: &str) {
         self.metrics.count_refusal(why);
         if self.logged_refusals.first(pod, why) {
             let reason = why.label();
@@ -173,7 +173,7 @@ impl Net {
         let Some(local_hello) = self.hello.borrow().clone() else {
             return false;
         };
-        let expected = Expected::pod(Role::Core, &pod.0);
+        let expected = ExpectedPeer::pod(Role::Core, &pod.0);
         let channel = match peer::dial(address, &self.credentials, &expected).await {
             Ok(channel) => channel,
             Err(error) => {
@@ -184,8 +184,8 @@ impl Net {
         };
         let (queue, outgoing) = self.new_queue(&local_hello);
         let mut client = PeerClient::new(channel)
-            .max_decoding_message_size(MOST_FRAME)
-            .max_encoding_message_size(MOST_FRAME);
+            .max_decoding_message_size(MAX_FRAME_BYTES)
+            .max_encoding_message_size(MAX_FRAME_BYTES);
         match tokio::time::timeout(HELLO_TIMEOUT, client.talk(outgoing)).await {
             Ok(Ok(response)) => {
                 let incoming = response.into_inner();
@@ -213,7 +213,7 @@ impl Net {
         };
         count_bytes(&self.metrics.bytes_received, &first);
         let Some(Kind::Hello(hello)) = first.kind else {
-            self.refuse(&pod.0, Why::Malformed, "the first word is no hello");
+            self.refuse(&pod.0, Refusal::Malformed, "the first word is no hello");
             return false;
         };
         let Some(mut hello) = self.check_hello(pod, hello) else {
@@ -251,10 +251,10 @@ impl Net {
                 Err(status) => {
                     let is_decode_error = status.message().contains("decode");
                     if status.code() == Code::OutOfRange {
-                        self.refuse(&pod.0, Why::TooLarge, "a frame is longer than 64 KiB");
+                        self.refuse(&pod.0, Refusal::TooLarge, "a frame is longer than 64 KiB");
                     } else if status.code() == Code::Internal && is_decode_error {
                         // This is how tonic reports bytes that are no message.
-                        self.refuse(&pod.0, Why::Malformed, "a frame can't be decoded");
+                        self.refuse(&pod.0, Refusal::Malformed, "a frame can't be decoded");
                     }
                     debug!(peer = %pod, %status, "connection ended");
                     break;
@@ -277,12 +277,12 @@ impl Net {
             }
             Kind::Gossip(packet) => match swim::sender(&packet) {
                 Ok(sender) if sender == pod.0 => return Some(Payload::Gossip(packet.into())),
-                Ok(_) => (Why::Name, "gossip in the name of another pod"),
-                Err(malformed) => (Why::Malformed, malformed.0),
+                Ok(_) => (Refusal::WrongPod, "gossip in the name of another pod"),
+                Err(malformed) => (Refusal::Malformed, malformed.0),
             },
             Kind::Message(message) => match message::decode(message, hello) {
                 Ok(message) => return Some(Payload::Message(message)),
-                Err(malformed) => (Why::Malformed, malformed.0),
+                Err(malformed) => (Refusal::Malformed, malformed.0),
             },
         };
         self.refuse(&pod.0, why, detail);
@@ -292,12 +292,14 @@ impl Net {
     /// Checks another replica's greeting. Returns `None` if it is refused, such as one from another fleet.
     fn check_hello(&self, pod: &PodName, hello: proto::fleet::Hello) -> Option<Arc<Hello>> {
         let (why, detail) = match Hello::decode(hello) {
-            Err(malformed) => (Why::Malformed, malformed.0),
-            Ok(hello) if hello.fleet != self.fleet => (Why::Fleet, "it is of another fleet"),
+            Err(malformed) => (Refusal::Malformed, malformed.0),
+            Ok(hello) if hello.fleet != self.fleet => (Refusal::Fleet, "it is of another fleet"),
             Ok(hello) if hello.protocol.abs_diff(self.protocol) > 1 => {
-                (Why::Protocol, "it is more than one protocol apart")
+                (Refusal::Protocol, "it is more than one protocol apart")
             }
-            Ok(hello) if hello.holder.pod != *pod => (Why::Name, "it is in another pod's name"),
+            Ok(hello) if hello.holder.pod != *pod => {
+                (Refusal::WrongPod, "it is in another pod's name")
+            }
             Ok(hello) => return Some(Arc::new(hello)),
         };
         self.refuse(&pod.0, why, detail);
@@ -311,7 +313,7 @@ fn count_bytes(counter: &prometheus::IntCounter, frame: &Frame) {
 }
 
 #[tonic::async_trait]
-impl Peer for Net {
+impl Peer for Transport {
     type TalkStream = BoxStream<'static, Result<Frame, Status>>;
 
     /// Serves the bidirectional gRPC stream `Talk` for another replica: reads its frames in a new task, and returns the
@@ -327,7 +329,7 @@ impl Peer for Net {
         // Two replicas share one connection, which the pod with the smaller name opens.
         if *pod >= *self.local_pod.0 {
             let detail = "the pod with the smaller name connects";
-            self.refuse(&pod, Why::Uninvited, detail);
+            self.refuse(&pod, Refusal::WrongDialer, detail);
             return Err(Status::failed_precondition("the smaller name connects"));
         }
         let local_hello = self.hello.borrow().clone();

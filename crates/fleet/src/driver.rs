@@ -18,7 +18,7 @@ use tracing::{debug, info, warn};
 use super::{
     Work, connection,
     inbox::Inbox,
-    metrics::{Metrics, Why, gauge_value},
+    metrics::{Metrics, Refusal, gauge_value},
     namesake::NameGuard,
     objects::Objects,
     peers::Peers,
@@ -34,7 +34,7 @@ use ops::kube::trouble::LogThrottle;
 
 /// Monotonic clock that begins at the wall clock's time, so that Leases show times that people can read.
 #[derive(Clone, Debug)]
-pub(super) struct Monotonic {
+pub(super) struct MonotonicClock {
     clock: Arc<dyn Clock>,
     start_instant: Instant,
     start_moment: Moment,
@@ -48,7 +48,7 @@ pub(super) struct Driver {
     pub(super) objects: Objects,
     pub(super) name_guard: NameGuard,
     pub(super) work: Arc<dyn Work>,
-    pub(super) clock: Monotonic,
+    pub(super) clock: MonotonicClock,
     pub(super) metrics: Metrics,
     pub(super) reported: ReportedState,
 }
@@ -56,7 +56,7 @@ pub(super) struct Driver {
 /// State that this replica has already shown in its metrics and logs, so that only changes are shown again.
 #[derive(Debug, Default)]
 pub(super) struct ReportedState {
-    refused_messages: BTreeMap<Why, u64>,
+    refused_messages: BTreeMap<Refusal, u64>,
     /// Last version of each Lease or ShardMap that could not be read: each version is reported once.
     malformed_versions: BTreeMap<Object, ResourceVersion>,
     owned_buckets: BTreeSet<Bucket>,
@@ -69,25 +69,25 @@ pub(super) struct ReportedState {
 #[derive(Default)]
 struct InFlight {
     requests: FuturesUnordered<BoxFuture<'static, (RequestId, Answer)>>,
-    surveys: FuturesUnordered<BoxFuture<'static, Vec<Epoch>>>,
+    epoch_queries: FuturesUnordered<BoxFuture<'static, Vec<Epoch>>>,
 }
 
 /// Commands to this pod's workers, batched by kind: hundreds of buckets may change at once, and each call wakes them.
 #[derive(Default)]
-struct Orders {
-    own: Vec<(Bucket, Epoch)>,
-    release: Vec<(Bucket, Epoch)>,
-    drop: Vec<Bucket>,
+struct BucketCommands {
+    to_start: Vec<(Bucket, Epoch)>,
+    to_stop: Vec<(Bucket, Epoch)>,
+    to_abandon: Vec<Bucket>,
 }
 
-impl Orders {
+impl BucketCommands {
     /// Adds an action to its batch if it tells the workers to start a bucket (shard), to stop it gracefully for a
     /// handover (`Release`), or to abandon it at once (`Drop`). All other actions are ignored.
     fn add(&mut self, action: &Action) {
         match *action {
-            Action::Own { bucket, epoch } => self.own.push((bucket, epoch)),
-            Action::Release { bucket, epoch } => self.release.push((bucket, epoch)),
-            Action::Drop { bucket } => self.drop.push(bucket),
+            Action::Own { bucket, epoch } => self.to_start.push((bucket, epoch)),
+            Action::Release { bucket, epoch } => self.to_stop.push((bucket, epoch)),
+            Action::Drop { bucket } => self.to_abandon.push(bucket),
             Action::Request { .. }
             | Action::Survey
             | Action::Send { .. }
@@ -101,20 +101,20 @@ impl Orders {
 
     /// Passes each batch of commands about buckets (shards) to the workers, unless the `next` action would join that
     /// batch. So consecutive commands of one kind make one call, and different kinds keep their order.
-    fn flush(&mut self, work: &dyn Work, next: Option<&Action>) {
-        if !self.own.is_empty() && !matches!(next, Some(Action::Own { .. })) {
-            work.own(&std::mem::take(&mut self.own));
+    fn flush(&mut self, workers: &dyn Work, next: Option<&Action>) {
+        if !self.to_start.is_empty() && !matches!(next, Some(Action::Own { .. })) {
+            workers.own(&std::mem::take(&mut self.to_start));
         }
-        if !self.release.is_empty() && !matches!(next, Some(Action::Release { .. })) {
-            work.release(&std::mem::take(&mut self.release));
+        if !self.to_stop.is_empty() && !matches!(next, Some(Action::Release { .. })) {
+            workers.release(&std::mem::take(&mut self.to_stop));
         }
-        if !self.drop.is_empty() && !matches!(next, Some(Action::Drop { .. })) {
-            work.drop_buckets(&std::mem::take(&mut self.drop));
+        if !self.to_abandon.is_empty() && !matches!(next, Some(Action::Drop { .. })) {
+            workers.drop_buckets(&std::mem::take(&mut self.to_abandon));
         }
     }
 }
 
-impl Monotonic {
+impl MonotonicClock {
     /// Anchors the monotonic clock at the present wall time. A `Moment` then counts microseconds since the Unix epoch.
     pub(super) fn start(clock: Arc<dyn Clock>) -> Self {
         let millis = u64::try_from(clock.now().0).unwrap_or_default();
@@ -164,7 +164,7 @@ impl Driver {
                         self.handle_input(input, &mut in_flight);
                     }
                 }
-                Some(epochs) = in_flight.surveys.next(), if !in_flight.surveys.is_empty() => {
+                Some(epochs) = in_flight.epoch_queries.next(), if !in_flight.epoch_queries.is_empty() => {
                     for epoch in epochs {
                         self.handle_input(Input::Surveyed(epoch), &mut in_flight);
                     }
@@ -186,11 +186,12 @@ impl Driver {
     /// runs its timers. Returns when to call this again.
     fn run_due_work(&mut self, in_flight: &mut InFlight) -> Option<Moment> {
         self.peers.gossip.handle_timeout(self.clock.now());
-        let (link_reports, links_due) = {
+        let (peer_reports, peers_due) = {
             let replica = self.replica.lock();
-            self.peers.link_reports(self.clock.now(), replica.links())
+            self.peers
+                .due_link_reports(self.clock.now(), replica.links())
         };
-        for input in link_reports {
+        for input in peer_reports {
             self.handle_input(input, in_flight);
         }
         let now = self.clock.now();
@@ -205,7 +206,7 @@ impl Driver {
         self.carry_out(actions, in_flight);
         self.peers.flush();
         self.update_metrics();
-        let deadlines = [replica_due, links_due, self.peers.gossip.next_timeout()];
+        let deadlines = [replica_due, peers_due, self.peers.gossip.next_timeout()];
         deadlines.into_iter().flatten().min()
     }
 
@@ -256,10 +257,10 @@ impl Driver {
     /// Carries out the actions of the replica's state machine, in order. Commands about buckets (`Own`, `Release`,
     /// `Drop`) reach the workers through `batch`; their match arms only keep the metrics.
     fn carry_out(&mut self, actions: Vec<Action>, in_flight: &mut InFlight) {
-        let mut orders = Orders::default();
+        let mut batch = BucketCommands::default();
         for action in actions {
-            orders.flush(&*self.work, Some(&action));
-            orders.add(&action);
+            batch.flush(&*self.work, Some(&action));
+            batch.add(&action);
             match action {
                 Action::Request { id, object, op } => {
                     // The guard holds a join back while another process uses this Pod's name.
@@ -270,7 +271,7 @@ impl Driver {
                 Action::Survey => {
                     let work = Arc::clone(&self.work);
                     let survey = async move { work.survey().await };
-                    in_flight.surveys.push(Box::pin(survey));
+                    in_flight.epoch_queries.push(Box::pin(survey));
                 }
                 Action::Send { to, message } => self.peers.send(to, message),
                 Action::Own { bucket, .. } => {
@@ -299,7 +300,7 @@ impl Driver {
                 }
             }
         }
-        orders.flush(&*self.work, None);
+        batch.flush(&*self.work, None);
     }
 
     /// Updates the metrics from the replica's status (`standing`) and its totals of rejected messages (`ignored`).
@@ -322,10 +323,10 @@ impl Driver {
         metrics.members.set(gauge_value(live.count()));
         for (rejection, total) in replica.ignored() {
             let why = match rejection {
-                MessageRejection::Fleet => Why::Fleet,
-                MessageRejection::Protocol => Why::Protocol,
-                MessageRejection::Incarnation => Why::Incarnation,
-                MessageRejection::Malformed => Why::Malformed,
+                MessageRejection::Fleet => Refusal::Fleet,
+                MessageRejection::Protocol => Refusal::Protocol,
+                MessageRejection::Incarnation => Refusal::Incarnation,
+                MessageRejection::Malformed => Refusal::Malformed,
             };
             metrics.sync_refused(&mut reported.refused_messages, why, *total);
         }
@@ -340,7 +341,7 @@ impl Driver {
         match event {
             Event::Joined(holder) => info!(%holder, "joined the fleet"),
             Event::Died(why) => {
-                metrics.count_death(why);
+                metrics.count_own_death(why);
                 warn!(
                     ?why,
                     "this core was declared dead; it continues as another holder"
@@ -356,7 +357,7 @@ impl Driver {
             Event::Challenged(holder) => info!(%holder, "asked whether it lives"),
             Event::Answered(holder) => info!(%holder, "answered: it lives"),
             Event::Marked(holder, evidence) => {
-                metrics.count_mark(evidence);
+                metrics.count_peer_death(evidence);
                 warn!(%holder, ?evidence, "declared dead");
             }
             Event::Wrote {
@@ -454,7 +455,7 @@ mod tests {
             release.clone(),
             release,
         ];
-        let (work, mut orders) = (RecordingWork::default(), Orders::default());
+        let (work, mut orders) = (RecordingWork::default(), BucketCommands::default());
         for action in &actions {
             orders.flush(&work, Some(action));
             orders.add(action);

@@ -93,7 +93,7 @@ impl Gossip {
     }
 
     /// Sets the identity under which this replica gossips. The first call starts the SWIM instance (`foca`).
-    pub(super) fn become_holder(&mut self, now: Moment, identity: Identity) {
+    pub(super) fn set_identity(&mut self, now: Moment, identity: Identity) {
         self.outbox.now = now;
         if let Some(foca) = &mut self.foca {
             // It fails only for the identity that is in use already, and then changes nothing.

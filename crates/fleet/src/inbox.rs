@@ -22,10 +22,10 @@ pub(super) struct Inbox {
 struct PendingInputs {
     is_terminating: bool,
     is_ready: bool,
-    drain: Option<Input>,
+    drain_request: Option<Input>,
     released: BTreeMap<Bucket, Epoch>,
     fenced: BTreeMap<Bucket, (Epoch, Holder)>,
-    load: BTreeMap<Bucket, u32>,
+    loads: BTreeMap<Bucket, u32>,
 }
 
 impl Inbox {
@@ -56,10 +56,10 @@ impl PendingInputs {
             // `Drain` means SIGTERM, and is final: it overrides an operator's cordon (`Vacate`) and `Undrain`.
             Input::Drain => {
                 self.is_terminating = true;
-                self.drain = Some(input);
+                self.drain_request = Some(input);
             }
             Input::Vacate | Input::Undrain if self.is_terminating => {}
-            Input::Vacate | Input::Undrain => self.drain = Some(input),
+            Input::Vacate | Input::Undrain => self.drain_request = Some(input),
             Input::Released { bucket, epoch } => {
                 let latest = self.released.entry(bucket).or_default();
                 *latest = epoch.max(*latest);
@@ -74,7 +74,7 @@ impl PendingInputs {
                     self.fenced.insert(bucket, (epoch, holder));
                 }
             }
-            Input::Load(loads) => self.load.extend(loads),
+            Input::Load(loads) => self.loads.extend(loads),
             // These inputs come from watches, peers and the API server, and never through this inbox.
             Input::Answer { .. }
             | Input::Seen { .. }
@@ -93,17 +93,17 @@ impl PendingInputs {
         let ready = self.is_ready.then_some(Input::Ready);
         let released = self.released.into_iter();
         let fenced = self.fenced.into_iter();
-        let load = (!self.load.is_empty()).then(|| Input::Load(self.load.into_iter().collect()));
+        let loads = (!self.loads.is_empty()).then(|| Input::Load(self.loads.into_iter().collect()));
         ready
             .into_iter()
-            .chain(self.drain)
+            .chain(self.drain_request)
             .chain(released.map(|(bucket, epoch)| Input::Released { bucket, epoch }))
             .chain(fenced.map(|(bucket, (epoch, holder))| Input::Fenced {
                 bucket,
                 epoch,
                 holder,
             }))
-            .chain(load)
+            .chain(loads)
             .collect()
     }
 }

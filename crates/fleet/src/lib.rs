@@ -42,7 +42,7 @@ use tonic::service::Routes;
 
 pub use self::namesake::Namesake;
 use self::{
-    connection::Net, driver::Driver, inbox::Inbox, metrics::Metrics, namesake::NameGuard,
+    connection::Transport, driver::Driver, inbox::Inbox, metrics::Metrics, namesake::NameGuard,
     peers::Peers, snapshot::Snapshot,
 };
 use base::{Bucket, Epoch, tasks::Tasks, time::Clock};
@@ -54,7 +54,7 @@ use coordination::{
     replica::{Me, Replica},
     timing::{Timing, TimingError},
 };
-use peer::{Bounds, Credentials, Expected, Role};
+use peer::{Bounds, Credentials, ExpectedPeer, Role};
 use wire::{FleetNames, Seconds, message::Hello};
 
 /// Capacity of the queue from the watches to the driver; the watches wait while it is full.
@@ -132,7 +132,7 @@ pub struct Handle {
     replica: Arc<Mutex<Replica>>,
     inbox: Arc<Inbox>,
     ended: CancellationToken,
-    clock: driver::Monotonic,
+    clock: driver::MonotonicClock,
     namesake: channel::Receiver<Option<Namesake>>,
 }
 
@@ -142,44 +142,44 @@ pub struct Handle {
 /// The coordination can't start, for one of the reasons in [`Error`]. No task is running then.
 pub fn start(
     options: Options,
-    ports: Ports,
+    deps: Ports,
     registry: &Registry,
     tasks: &Tasks,
 ) -> Result<Handle, Error> {
     let Options {
         me,
-        admin,
-        place,
+        admin: admin_address,
+        place: object_names,
         timing,
         assign,
         seed,
     } = options;
-    check_certificate(&me, &ports.credentials)?;
+    check_certificate(&me, &deps.credentials)?;
     let lease_duration = Seconds(u32::try_from(timing.lease.as_secs()).unwrap_or(u32::MAX));
     let request_timeout = timing.request;
     let name_guard = NameGuard::new(&me, timing.lease);
     let replica = Replica::new(me.clone(), timing, assign, seed, Protocol::default())?;
     let metrics = Metrics::register(registry)?;
-    let clock = driver::Monotonic::start(Arc::clone(&ports.clock));
+    let clock = driver::MonotonicClock::start(Arc::clone(&deps.clock));
 
     let (watch_sender, watch_events) = mpsc::channel(WATCH_QUEUE);
-    watch::spawn_both(&ports.client, &place, &watch_sender, &metrics, tasks);
+    watch::spawn_watches(&deps.client, &object_names, &watch_sender, &metrics, tasks);
     let (event_sender, connection_events) = mpsc::channel(EVENT_QUEUE);
     let (hello, hello_receiver) = channel::channel(None);
-    let net = Net {
+    let net = Transport {
         local_pod: me.pod.clone(),
         fleet: Arc::clone(&me.fleet),
         protocol: me.protocol,
         hello: hello_receiver,
         events: event_sender,
-        credentials: Arc::clone(&ports.credentials),
+        credentials: Arc::clone(&deps.credentials),
         tasks: tasks.clone(),
         metrics: metrics.clone(),
         logged_refusals: Arc::default(),
         next_connection_id: Arc::default(),
     };
-    let (listener, credentials) = (ports.listener, ports.credentials);
-    let (only_cores, bounds) = (Expected::role(Role::Core), Bounds::default());
+    let (listener, credentials) = (deps.listener, deps.credentials);
+    let (only_cores, bounds) = (ExpectedPeer::role(Role::Core), Bounds::default());
     let routes = Routes::new(net.server());
     peer::serve(listener, credentials, only_cores, routes, tasks, bounds);
 
@@ -195,17 +195,17 @@ pub fn start(
         replica: Arc::clone(&handle.replica),
         inbox: Arc::clone(&handle.inbox),
         ended: handle.ended.clone(),
-        peers: Peers::new(net, hello, hello_template(&me, admin), seed),
+        peers: Peers::new(net, hello, hello_template(&me, admin_address), seed),
         objects: objects::Objects {
-            client: ports.client,
-            names: place,
+            client: deps.client,
+            names: object_names,
             lease_duration,
             timeout: request_timeout,
-            clock: ports.clock,
+            clock: deps.clock,
             metrics: metrics.clone(),
         },
         name_guard,
-        work: ports.work,
+        work: deps.work,
         clock,
         metrics,
         reported: driver::ReportedState::default(),
@@ -230,7 +230,7 @@ fn check_certificate(me: &Me, credentials: &Credentials) -> Result<(), Error> {
 }
 
 /// Creates this replica's handshake message for peers. Its incarnation (restart counter) is 0 until it has joined.
-fn hello_template(me: &Me, admin: Arc<str>) -> Hello {
+fn hello_template(me: &Me, admin_address: Arc<str>) -> Hello {
     Hello {
         fleet: Arc::clone(&me.fleet),
         protocol: me.protocol,
@@ -242,7 +242,7 @@ fn hello_template(me: &Me, admin: Arc<str>) -> Hello {
         zone: Arc::clone(&me.zone),
         build: Arc::clone(&me.build),
         address: Arc::clone(&me.address),
-        admin: reachable_admin_address(admin, &me.address),
+        admin: reachable_admin_address(admin_address, &me.address),
     }
 }
 

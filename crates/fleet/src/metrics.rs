@@ -17,7 +17,7 @@ use ops::{
 with_names! {
     /// Reason why something that another replica sent was refused.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-    pub(super) enum Why: label {
+    pub(super) enum Refusal: label {
         /// The sender belongs to another fleet.
         Fleet = "fleet",
         /// The other replica's protocol version differs by more than one.
@@ -29,9 +29,9 @@ with_names! {
         /// The message is longer than a frame between replicas may be.
         TooLarge = "too_large",
         /// The message names another pod than the sender's certificate.
-        Name = "name",
+        WrongPod = "name",
         /// The sender has connected although it has the greater name.
-        Uninvited = "uninvited",
+        WrongDialer = "uninvited",
     }
 }
 
@@ -88,7 +88,7 @@ impl Metrics {
             "Leases and ShardMaps that could not be read or were not followed, by object",
             "object",
         )?;
-        for why in Why::ALL {
+        for why in Refusal::ALL {
             messages_refused.with_label_values(&[why.label()]).inc_by(0);
         }
         Ok(Self {
@@ -138,21 +138,26 @@ impl Metrics {
         })
     }
 
-    pub(super) fn count_refusal(&self, why: Why) {
+    pub(super) fn count_refusal(&self, why: Refusal) {
         self.messages_refused
             .with_label_values(&[why.label()])
             .inc();
     }
 
     /// Raises the counter of messages refused for `why` to the replica's `total`. `last_totals` has the earlier totals.
-    pub(super) fn sync_refused(&self, last_totals: &mut BTreeMap<Why, u64>, why: Why, total: u64) {
+    pub(super) fn sync_refused(
+        &self,
+        last_totals: &mut BTreeMap<Refusal, u64>,
+        why: Refusal,
+        total: u64,
+    ) {
         let last_total = last_totals.insert(why, total).unwrap_or_default();
         let counter = self.messages_refused.with_label_values(&[why.label()]);
         counter.inc_by(total.saturating_sub(last_total));
     }
 
     /// Counts that this replica has declared a peer dead: for closed ports, an unanswered probe or an expired Lease.
-    pub(super) fn count_mark(&self, evidence: Evidence) {
+    pub(super) fn count_peer_death(&self, evidence: Evidence) {
         let label = match evidence {
             Evidence::Refused => "refused",
             Evidence::Unanswered => "unanswered",
@@ -163,7 +168,7 @@ impl Metrics {
 
     /// Counts that this core has lost its identity in the fleet. A peer declared it dead in its Lease (`Marked`) or in
     /// the ShardMap (`Down`), another process replaced it (`Superseded`), or its Lease vanished (`Lost`).
-    pub(super) fn count_death(&self, death: Death) {
+    pub(super) fn count_own_death(&self, death: Death) {
         let label = match death {
             Death::Marked => "marked",
             Death::Superseded => "superseded",

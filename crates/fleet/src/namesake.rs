@@ -162,7 +162,7 @@ impl NameGuard {
             self.was_displaced,
         );
         Box::pin(async move {
-            if wait_until_gone(&lease, stale_after, was_displaced).await {
+            if wait_for_namesake_exit(&lease, stale_after, was_displaced).await {
                 objects.request(object, op).await
             } else {
                 // Nothing was sent. A conflict makes the replica read the Lease again, and retry from there.
@@ -230,7 +230,7 @@ impl NameGuard {
 /// Waits until the other process with this Pod name has ended, and returns true: it hasn't renewed the member Lease for
 /// `stale_after`, or its port refuses connections. The port is ignored if that process has taken the Lease from this
 /// one before. Returns false if the Lease is deleted or no longer `Live`, so that the caller must read it again.
-async fn wait_until_gone(
+async fn wait_for_namesake_exit(
     lease: &watch::Sender<Option<Lease>>,
     stale_after: Duration,
     was_displaced: bool,

@@ -15,9 +15,9 @@ use tokio::sync::watch;
 use tokio_util::sync::DropGuard;
 
 use super::{
-    connection::{ConnectionEvent, Net, NewConnection, Payload, Queue},
+    connection::{ConnectionEvent, NewConnection, Payload, Queue, Transport},
     gossip::Gossip,
-    metrics::{Why, gauge_value},
+    metrics::{Refusal, gauge_value},
     port_probe::PortProbe,
 };
 use coordination::{
@@ -54,7 +54,7 @@ const LEASELESS_RETENTION: Duration = Duration::from_mins(1);
 const MAX_PEERS: usize = 256;
 
 pub(super) struct Peers {
-    net: Net,
+    net: Transport,
     hello: watch::Sender<Option<Arc<Hello>>>,
     /// This replica's greeting, without its identity.
     hello_template: Hello,
@@ -75,7 +75,7 @@ struct Peer {
     connection: Option<Connection>,
     hello: Option<Arc<Hello>>,
     probe: Option<(u64, DropGuard)>,
-    ports_refuse: bool,
+    are_ports_closed: bool,
     last_heard: Moment,
     last_report: Option<(Holder, Link, Moment)>,
 }
@@ -87,7 +87,7 @@ struct Connection {
 
 impl Peers {
     pub(super) fn new(
-        net: Net,
+        net: Transport,
         hello: watch::Sender<Option<Arc<Hello>>>,
         hello_template: Hello,
         seed: u64,
@@ -111,7 +111,7 @@ impl Peers {
             ..self.hello_template.clone()
         });
         let identity = Identity::new(holder, &hello.region, &hello.zone, &hello.address);
-        self.gossip.become_holder(now, identity);
+        self.gossip.set_identity(now, identity);
         self.hello.send_replace(Some(Arc::clone(&hello)));
         for connection in self.connections() {
             self.net
@@ -204,7 +204,7 @@ impl Peers {
                 if let Some(peer) = self.by_pod.get_mut(&pod)
                     && peer.probe.as_ref().is_some_and(|(id, _)| *id == probe_id)
                 {
-                    peer.ports_refuse = refused;
+                    peer.are_ports_closed = refused;
                 }
             }
         }
@@ -227,7 +227,7 @@ impl Peers {
         peer.connection = Some(Connection { id, queue });
         peer.hello = Some(new.hello);
         peer.probe = None;
-        peer.ports_refuse = false;
+        peer.are_ports_closed = false;
         peer.last_heard = now;
         self.update_link_gauge();
     }
@@ -250,7 +250,7 @@ impl Peers {
             }
             Payload::Gossip(packet) => {
                 if let Err(error) = self.gossip.receive(now, &packet) {
-                    self.net.refuse(&pod.0, Why::Malformed, &error);
+                    self.net.refuse(&pod.0, Refusal::Malformed, &error);
                 }
                 None
             }
@@ -326,10 +326,10 @@ impl Peers {
     /// Returns the due reports on whether peers can be reached, and when to call this next. A report is due if it is
     /// new or must be repeated. `known_links` is what the state machine knows already. Also announces this replica to
     /// connected peers that gossip doesn't list yet.
-    pub(super) fn link_reports(
+    pub(super) fn due_link_reports(
         &mut self,
         now: Moment,
-        accepted: &BTreeMap<Holder, Link>,
+        known_links: &BTreeMap<Holder, Link>,
     ) -> (Vec<Input>, Option<Moment>) {
         let (mut reports, mut deadlines) = (Vec::new(), Vec::new());
         let mut unknown_to_gossip = Vec::new();
@@ -338,12 +338,12 @@ impl Peers {
                 continue;
             };
             let is_silent = self.gossip.is_silent(&holder);
-            let (link, changes_at) = peer.link(now, is_silent);
-            deadlines.extend(changes_at);
+            let (link, expires_at) = peer.reachability(now, is_silent);
+            deadlines.extend(expires_at);
             if peer.connection.is_some() && !self.gossip.is_active(&holder) {
                 unknown_to_gossip.push(holder.clone());
             }
-            let Some(report_at) = peer.next_report(now, &holder, link, accepted.get(&holder))
+            let Some(report_at) = peer.next_report_at(now, &holder, link, known_links.get(&holder))
             else {
                 continue;
             };
@@ -376,18 +376,18 @@ impl Peer {
     /// Returns when to report this peer's reachability (`link`) to the state machine. A change is due now. Reports are
     /// then repeated, since the state machine ignores them while it takes the peer for dead. `None`: the peer is
     /// reached, and the state machine knows that (`known_link`).
-    fn next_report(
+    fn next_report_at(
         &self,
         now: Moment,
         holder: &Holder,
         link: Link,
-        accepted: Option<&Link>,
+        known_link: Option<&Link>,
     ) -> Option<Moment> {
         match &self.last_report {
             Some((last_holder, last_link, reported_at))
                 if last_holder == holder && *last_link == link =>
             {
-                let is_acknowledged = link == Link::Reached && accepted == Some(&link);
+                let is_acknowledged = link == Link::Reached && known_link == Some(&link);
                 (!is_acknowledged).then(|| reported_at.after(REPORT_INTERVAL))
             }
             Some(_) | None => Some(now),
@@ -396,11 +396,11 @@ impl Peer {
 
     /// Returns this peer's reachability, and the time at which that result expires, if it does. A peer that is
     /// disconnected, or down in gossip, still counts as reached for a grace period after it last sent something.
-    fn link(&self, now: Moment, is_silent: bool) -> (Link, Option<Moment>) {
-        if self.connection.is_none() && self.ports_refuse {
+    fn reachability(&self, now: Moment, is_down_in_gossip: bool) -> (Link, Option<Moment>) {
+        if self.connection.is_none() && self.are_ports_closed {
             return (Link::Refused, None);
         }
-        let grace = match (is_silent, &self.connection) {
+        let grace = match (is_down_in_gossip, &self.connection) {
             (true, _) => RECENTLY_HEARD,
             (false, None) => DISCONNECTED_LIMIT,
             (false, Some(_)) => return (Link::Reached, None),

@@ -131,7 +131,7 @@ impl Snapshot {
                     stage: progress_name(progress).to_owned(),
                 })
                 .collect(),
-            moves: map.map_or_else(Vec::new, |map| moves(map)),
+            moves: map.map_or_else(Vec::new, |map| bucket_moves(map)),
         }
     }
 }
@@ -183,7 +183,7 @@ fn members(replica: &Replica, map: Option<&ShardMapSpec>, now: Moment) -> Vec<Me
 }
 
 /// Lists the buckets (shards) that are moving. The leader asks their owner to stop, then warns it, then fences it out.
-fn moves(map: &ShardMapSpec) -> Vec<Move> {
+fn bucket_moves(map: &ShardMapSpec) -> Vec<Move> {
     let moves = map.moves.iter().map(|(bucket, transfer)| Move {
         bucket: bucket.0,
         from: transfer.from.to_string(),

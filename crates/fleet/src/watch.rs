@@ -110,13 +110,13 @@ impl Watch {
 
     /// Lists and watches in a loop, with a backoff after failures, until the receiver of the events is gone.
     async fn watch_with_retries(self) {
-        let mut known = BTreeSet::new();
+        let mut known_keys = BTreeSet::new();
         let mut resume_version: Option<String> = None;
         let mut backoff = MIN_BACKOFF;
-        let mut trouble = LogThrottle::default();
+        let mut log_throttle = LogThrottle::default();
         loop {
             let previous_version = resume_version.clone();
-            let watching = self.list_and_watch(&mut known, &mut resume_version, &mut backoff);
+            let watching = self.list_and_watch(&mut known_keys, &mut resume_version, &mut backoff);
             let error = match watching.await {
                 // The watch ended normally after some events: the next one resumes at the last version.
                 Ok(()) if resume_version != previous_version => continue,
@@ -134,7 +134,7 @@ impl Watch {
             {
                 resume_version = None;
             }
-            self.log_interruption(&error, backoff, &mut trouble);
+            self.log_interruption(&error, backoff, &mut log_throttle);
             tokio::time::sleep(backoff.mul_f64(0.5 + 0.5 * rand::random::<f64>())).await;
             if matches!(error, WatchError::Status(404)) {
                 // The CRD is probably not installed, so the next attempt waits longer.
@@ -210,9 +210,9 @@ impl Watch {
         match event.get("type").and_then(Value::as_str) {
             Some("ADDED" | "MODIFIED") => self.report_object(known, object).await?,
             Some("DELETED") => {
-                if let Some(object) = self.fleet_object(object) {
+                if let Some(object) = self.object_key(object) {
                     known.remove(&object);
-                    self.send(absent(object)).await?;
+                    self.send(not_found_event(object)).await?;
                 }
             }
             Some("BOOKMARK") => self.confirm_current().await?,
@@ -253,11 +253,11 @@ impl Watch {
             }
         };
         for object in known.iter().filter(|object| !listed.contains(object)) {
-            self.send(absent(object.clone())).await?;
+            self.send(not_found_event(object.clone())).await?;
         }
         if self.kind == Kind::Map && !listed.contains(&Object::Map) && !known.contains(&Object::Map)
         {
-            self.send(absent(Object::Map)).await?;
+            self.send(not_found_event(Object::Map)).await?;
         }
         *known = listed;
         self.confirm_current().await?;
@@ -268,19 +268,23 @@ impl Watch {
     /// Objects that don't belong to the fleet are ignored.
     async fn report_object(
         &self,
-        known: &mut BTreeSet<Object>,
-        value: &Value,
+        known_keys: &mut BTreeSet<Object>,
+        json: &Value,
     ) -> Result<(), WatchError> {
-        let Some(object) = self.fleet_object(value) else {
+        let Some(key) = self.object_key(json) else {
             return Ok(());
         };
-        let stored = Some(wire::decode(&object, value));
-        known.insert(object.clone());
-        self.send(Input::Seen { object, stored }).await
+        let stored = Some(wire::decode(&key, json));
+        known_keys.insert(key.clone());
+        self.send(Input::Seen {
+            object: key,
+            stored,
+        })
+        .await
     }
 
     /// Returns which of the fleet's objects this JSON is. `None`: it doesn't belong to the fleet.
-    fn fleet_object(&self, value: &Value) -> Option<Object> {
+    fn object_key(&self, value: &Value) -> Option<Object> {
         let name = metadata_text(value, "name")?;
         match self.kind {
             Kind::Leases => self.names.lease(name),
@@ -335,7 +339,7 @@ impl Watch {
 }
 
 /// Creates the watch event which tells the replica that a Lease or the ShardMap doesn't exist.
-const fn absent(object: Object) -> Input {
+const fn not_found_event(object: Object) -> Input {
     Input::Seen {
         object,
         stored: None,
@@ -349,7 +353,7 @@ fn metadata_text<'v>(value: &'v Value, field: &str) -> Option<&'v str> {
 }
 
 /// Starts the watch on the fleet's Leases and the watch on its ShardMap.
-pub(super) fn spawn_both(
+pub(super) fn spawn_watches(
     client: &Client,
     names: &FleetNames,
     inputs: &mpsc::Sender<Input>,

@@ -38,7 +38,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// State of the watch of Ingestors: whether it has ever worked, and whether the API server refuses it now.
 #[derive(Debug, Default)]
 pub(super) struct WatchHealth {
-    refusal: watch::Sender<Option<String>>,
+    forbidden_reason: watch::Sender<Option<String>>,
     has_listed: AtomicBool,
 }
 
@@ -46,7 +46,7 @@ impl WatchHealth {
     /// Records that the gateway's watch of Ingestors works, because the API server has answered it.
     pub(super) fn record_success(&self) {
         self.has_listed.store(true, Ordering::Relaxed);
-        self.refusal
+        self.forbidden_reason
             .send_if_modified(|refusal| refusal.take().is_some());
     }
 
@@ -54,19 +54,19 @@ impl WatchHealth {
     pub(super) fn record_failure(&self, error: &watcher::Error) {
         let http_status = code(error);
         // `explained` returns advice for such errors, and `None` for transient ones.
-        let Some(why) = explained("Ingestors", http_status) else {
+        let Some(advice) = explained("Ingestors", http_status) else {
             return;
         };
-        self.refusal.send_if_modified(|refusal| {
-            let is_new = refusal.is_none();
-            *refusal = Some(why);
+        self.forbidden_reason.send_if_modified(|reason| {
+            let is_new = reason.is_none();
+            *reason = Some(advice);
             is_new
         });
     }
 
     /// Returns whether the API server refuses the watch of Ingestors, so that this gateway may not know all of them.
     pub(super) fn is_refused(&self) -> bool {
-        self.refusal.borrow().is_some()
+        self.forbidden_reason.borrow().is_some()
     }
 
     /// Starts a task, stopped with `tasks`, that keeps the gateway unready while it can't watch Ingestors.
@@ -90,11 +90,11 @@ impl WatchHealth {
 
     /// Keeps a `/readyz` check up to date (`open`: ready, `shut`: unready). The check fails once the watch of Ingestors
     /// has been forbidden for the grace period, or at once if the gateway has never listed them.
-    async fn run(&self, api: Api<Ingestor>, gate: Gate) {
-        let mut refusal = self.refusal.subscribe();
+    async fn run(&self, api: Api<Ingestor>, readiness: Gate) {
+        let mut reason = self.forbidden_reason.subscribe();
         loop {
-            gate.open();
-            if refusal.wait_for(Option::is_some).await.is_err() {
+            readiness.open();
+            if reason.wait_for(Option::is_some).await.is_err() {
                 return;
             }
             let grace = if self.has_listed.load(Ordering::Relaxed) {
@@ -104,14 +104,14 @@ impl WatchHealth {
             };
             let becoming_unready = async {
                 tokio::time::sleep(grace).await;
-                if let Some(why) = self.refusal.borrow().clone() {
-                    gate.shut(why);
+                if let Some(why) = self.forbidden_reason.borrow().clone() {
+                    readiness.shut(why);
                 }
                 std::future::pending::<()>().await;
             };
             tokio::select! {
                 () = becoming_unready => {}
-                _ = refusal.wait_for(Option::is_none) => {}
+                _ = reason.wait_for(Option::is_none) => {}
                 () = self.poll_until_allowed(&api) => {}
             }
             info!("the API server shows Ingestors to this gateway");
@@ -124,7 +124,7 @@ impl WatchHealth {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             if api.list_metadata(&first_item).await.is_ok() {
-                self.refusal.send_replace(None);
+                self.forbidden_reason.send_replace(None);
                 return;
             }
         }
@@ -169,7 +169,7 @@ mod tests {
         health.spawn_readiness_check(server(&refuses), &Options::loopback(), gate, &tasks);
         let after = async |seconds| {
             tokio::time::sleep(Duration::from_secs(seconds)).await;
-            readiness.waiting().pop().map(|(_, why)| why)
+            readiness.failing_checks().pop().map(|(_, why)| why)
         };
         assert_eq!(after(1).await, None);
         health.record_success();

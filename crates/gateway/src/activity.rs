@@ -27,11 +27,11 @@ const IDLE_CAPACITY: usize = 4 * 1_024;
 
 /// State of a client's connection, shared by its socket, its requests and its header and idle timer.
 #[derive(Debug)]
-pub(super) struct Activity {
+pub(super) struct ConnectionActivity {
     clock: Arc<dyn Clock>,
     opened_at: Instant,
     /// When the connection became idle or began to receive a header, in milliseconds after it was opened.
-    phase_start_millis: AtomicU64,
+    timeout_start_millis: AtomicU64,
     /// True if the client has sent the beginning of a request's header, but not yet all of it.
     is_reading_header: AtomicBool,
     /// Number of requests in progress on the connection.
@@ -42,12 +42,12 @@ pub(super) struct Activity {
     /// TLS certificates that the client has sent. `None` if it has none or wasn't asked for them.
     pub(super) certificates: Option<Chain>,
     /// Bytes read since the last request began, to check the next header for request smuggling. `None` for HTTP/2.
-    raw_header: Option<Mutex<Vec<u8>>>,
+    http1_raw_header: Option<Mutex<Vec<u8>>>,
 }
 
 /// Guard that counts one request of a connection as in progress until the guard is dropped.
 #[derive(Debug)]
-pub(super) struct InFlight(Arc<Activity>);
+pub(super) struct InFlight(Arc<ConnectionActivity>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
@@ -55,7 +55,7 @@ pub(super) enum Protocol {
     Http2,
 }
 
-impl Activity {
+impl ConnectionActivity {
     /// Creates the state of a connection. If its first byte has come, the time limit of the header counts from then.
     pub(super) fn new(
         clock: Arc<dyn Clock>,
@@ -67,13 +67,13 @@ impl Activity {
         Self {
             opened_at: first_byte_at.unwrap_or_else(|| clock.instant()),
             clock,
-            phase_start_millis: AtomicU64::new(0),
+            timeout_start_millis: AtomicU64::new(0),
             is_reading_header: AtomicBool::new(is_reading_header),
             in_flight: AtomicUsize::new(0),
             has_unread_body: AtomicBool::new(false),
             first_response: CancellationToken::new(),
             certificates: None,
-            raw_header: (protocol == Protocol::Http1).then(Mutex::default),
+            http1_raw_header: (protocol == Protocol::Http1).then(Mutex::default),
         }
     }
 
@@ -90,9 +90,9 @@ impl Activity {
     }
 
     /// Restarts the time limit, because the connection becomes idle or begins to receive a header.
-    fn start_phase(&self) {
+    fn restart_timeout(&self) {
         let now = self.elapsed_millis();
-        self.phase_start_millis.store(now, Ordering::Relaxed);
+        self.timeout_start_millis.store(now, Ordering::Relaxed);
     }
 
     /// Counts a request as in flight until the returned guard is dropped, and clears the buffer with its raw HTTP/1
@@ -104,7 +104,7 @@ impl Activity {
     ) -> (InFlight, Option<Framing>) {
         self.in_flight.fetch_add(1, Ordering::Relaxed);
         let mut framing = None;
-        if let Some(raw_header) = &self.raw_header {
+        if let Some(raw_header) = &self.http1_raw_header {
             self.is_reading_header.store(false, Ordering::Relaxed);
             let mut raw_header = raw_header.lock();
             framing = chunked.then(|| framing::check(&raw_header, method));
@@ -118,14 +118,14 @@ impl Activity {
     /// Tracks whether the client is in the middle of a request's header after these `bytes`, and restarts the timeout
     /// when that changes. Only HTTP/1 connections have a raw header buffer. For HTTP/2, `frames` parses the bytes.
     pub(super) fn record_read(&self, bytes: &[u8], frames: &mut FrameScanner) {
-        if let Some(raw_header) = &self.raw_header {
+        if let Some(raw_header) = &self.http1_raw_header {
             self.record_http1_read(bytes, raw_header);
             return;
         }
         frames.scan(bytes);
         let is_in_header = frames.is_within_header();
         if self.is_reading_header.swap(is_in_header, Ordering::Relaxed) != is_in_header {
-            self.start_phase();
+            self.restart_timeout();
         }
     }
 
@@ -135,7 +135,7 @@ impl Activity {
             return;
         }
         if !self.is_reading_header.swap(true, Ordering::Relaxed) {
-            self.start_phase();
+            self.restart_timeout();
         }
         let mut raw_header = raw_header.lock();
         let room = MAX_RAW_HEADER.saturating_sub(raw_header.len());
@@ -145,7 +145,7 @@ impl Activity {
     /// Returns whether an HTTP/1 header is arriving and no request is in flight. Any response that is written in this
     /// state is hyper's own parse error.
     pub(super) fn is_reading_http1_header(&self) -> bool {
-        let is_http1 = self.raw_header.is_some();
+        let is_http1 = self.http1_raw_header.is_some();
         is_http1
             && self.is_reading_header.load(Ordering::Relaxed)
             && self.in_flight.load(Ordering::Relaxed) == 0
@@ -166,7 +166,7 @@ impl Activity {
         } else {
             idle_timeout
         };
-        let phase_start = self.phase_start_millis.load(Ordering::Relaxed);
+        let phase_start = self.timeout_start_millis.load(Ordering::Relaxed);
         let spent_millis = self.elapsed_millis().saturating_sub(phase_start);
         limit
             .checked_sub(Duration::from_millis(spent_millis))
@@ -179,10 +179,10 @@ impl Activity {
 impl Drop for InFlight {
     fn drop(&mut self) {
         let activity = &self.0;
-        activity.start_phase();
+        activity.restart_timeout();
         activity.in_flight.fetch_sub(1, Ordering::Relaxed);
         // Cancelling the token signals that a response is done. A shutdown waits for that only on HTTP/2 connections.
-        let is_http2 = activity.raw_header.is_none();
+        let is_http2 = activity.http1_raw_header.is_none();
         if is_http2 {
             activity.first_response.cancel();
         }
@@ -200,14 +200,14 @@ mod tests {
     /// A connection that has 5 seconds for a header, and may idle for 60.
     struct Connection {
         clock: ManualClock,
-        activity: Arc<Activity>,
+        activity: Arc<ConnectionActivity>,
         frames: FrameScanner,
     }
 
     impl Connection {
         fn open(protocol: Protocol) -> Self {
             let clock = ManualClock::at(Millis(0));
-            let activity = Activity::new(Arc::new(clock.clone()), protocol, None);
+            let activity = ConnectionActivity::new(Arc::new(clock.clone()), protocol, None);
             Self {
                 clock,
                 activity: Arc::new(activity),
@@ -243,7 +243,11 @@ mod tests {
         let clock = Arc::new(connection.clock.clone());
         let first_byte_at = Some(clock.instant());
         connection.wait(4);
-        connection.activity = Arc::new(Activity::new(clock, Protocol::Http1, first_byte_at));
+        connection.activity = Arc::new(ConnectionActivity::new(
+            clock,
+            Protocol::Http1,
+            first_byte_at,
+        ));
         connection.receive(b"P");
         assert_eq!(connection.wait(0), ONE_SECOND);
         assert_eq!(connection.wait(1), None);
@@ -253,7 +257,7 @@ mod tests {
     fn header_buffer_shrinks_after_large_request() {
         let mut connection = Connection::open(Protocol::Http1);
         connection.receive(&vec![b'x'; 2 * MAX_RAW_HEADER]);
-        let buffer = connection.activity.raw_header.as_ref().unwrap();
+        let buffer = connection.activity.http1_raw_header.as_ref().unwrap();
         assert_eq!(buffer.lock().capacity(), MAX_RAW_HEADER);
         drop(connection.activity.begin_request("POST", false));
         assert_eq!(buffer.lock().capacity(), IDLE_CAPACITY);

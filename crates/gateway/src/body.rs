@@ -169,13 +169,13 @@ impl Drop for BodyMemory {
 /// The body is too large (413), too slow (408) or broken off (400), or the memory budget is used up (503).
 pub(super) async fn read(
     body: impl Body<Data = Bytes, Error: Display> + Unpin,
-    may_borrow: bool,
+    zero_copy: bool,
     max: usize,
     timeout: Duration,
-    memory: Option<BodyMemory>,
+    reservation: Option<BodyMemory>,
 ) -> Result<Payload, Problem> {
     // The timer is armed only when the body isn't there yet.
-    tokio::time::timeout(timeout, collect(body, may_borrow, max, memory))
+    tokio::time::timeout(timeout, collect(body, zero_copy, max, reservation))
         .await
         .unwrap_or_else(|_| Err(Kind::Timeout.because("the body did not come in time")))
 }
@@ -184,7 +184,7 @@ pub(super) async fn read(
 /// counted and dropped. With `zero_copy`, a body that comes in one frame isn't copied.
 async fn collect(
     mut body: impl Body<Data = Bytes, Error: Display> + Unpin,
-    may_borrow: bool,
+    zero_copy: bool,
     max: usize,
     mut memory: Option<BodyMemory>,
 ) -> Result<Payload, Problem> {
@@ -206,7 +206,7 @@ async fn collect(
         }
         if let Some(reservation) = &mut memory {
             reservation.grow(data.len())?;
-            if may_borrow && buffer.is_empty() && body.is_end_stream() {
+            if zero_copy && buffer.is_empty() && body.is_end_stream() {
                 return Ok(Payload {
                     bytes: data,
                     length,

@@ -21,10 +21,12 @@ use std::{
 use k8s_openapi::jiff::Timestamp;
 use kube::core::ObjectMeta;
 
-pub use self::input::{Action, Found, Input, Listing, NamespaceRead, Settled, Unreadable};
-use self::{entry::Entry, key_objects::AllKeyObjects};
+pub use self::input::{
+    Action, Input, Listing, NamespaceRead, Settled, Unreadable, WatchedIngestor,
+};
+use self::{entry::Entry, key_objects::KeyCaches};
 use super::secrets::{KeySource, SecretRead, WatchKey};
-use api::{Ingestor, paths, tenant::Allowance};
+use api::{Ingestor, paths, tenant::TenantLimits};
 use base::IngestorUid;
 use endpoint::{routes::Table, tenant::Tenant};
 use verify::EndpointInfo;
@@ -49,28 +51,28 @@ pub struct Catalog {
     any_host: bool,
     entries: BTreeMap<Name, Entry>,
     /// Ingestors that this gateway can't parse. An earlier version that it could parse stays in use.
-    unreadable: BTreeMap<Name, IngestorUid>,
+    unparsable: BTreeMap<Name, IngestorUid>,
     /// Names of all Ingestors that exist, by UID, also of Ingestors that can't be parsed.
     by_uid: HashMap<IngestorUid, Name>,
     path_claims: PathClaims,
     namespaces: HashMap<String, Namespace>,
     /// Limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
-    default_allowance: Allowance,
-    key_objects: AllKeyObjects,
+    default_limits: TenantLimits,
+    key_objects: KeyCaches,
     /// Ingestors whose decision spec is being written to the journal.
-    storing_spec: BTreeSet<Name>,
+    pending_spec_writes: BTreeSet<Name>,
     table: Table,
-    /// Paths whose Ingestor has moved or was deleted since the last [`Catalog::settle`]. They may still be routed.
+    /// Paths whose Ingestor has moved or was deleted since the last [`Catalog::reconcile`]. They may still be routed.
     vacated_paths: Vec<(Arc<str>, IngestorUid)>,
-    /// Ingestors whose route and facts the next [`Catalog::settle`] computes again.
+    /// Ingestors whose route and facts the next [`Catalog::reconcile`] computes again.
     dirty: BTreeSet<Name>,
     deleted_uids: Vec<IngestorUid>,
     /// Deleted Ingestors whose data the journal must still remove, each with the number of failed attempts.
     to_forget: Vec<(IngestorUid, u32)>,
     /// Namespaces whose initial list of Ingestors hasn't come yet. `None`: one cluster-wide list is awaited.
-    unlisted_namespaces: Option<BTreeSet<String>>,
+    awaiting_initial_list: Option<BTreeSet<String>>,
     namespaces_listed: bool,
-    published_synced: bool,
+    is_table_synced: bool,
 }
 
 impl Catalog {
@@ -80,16 +82,16 @@ impl Catalog {
     pub fn new(public_url: &str, scope: &[String]) -> Self {
         Self {
             public_url: public_url.trim_end_matches('/').to_owned(),
-            unlisted_namespaces: (!scope.is_empty()).then(|| scope.iter().cloned().collect()),
+            awaiting_initial_list: (!scope.is_empty()).then(|| scope.iter().cloned().collect()),
             ..Self::default()
         }
     }
 
     /// Sets the default tenant limits (rate, idempotency window), which apply until an endpoint's Namespace is read.
     #[must_use]
-    pub fn allowing(self, allowance: Allowance) -> Self {
+    pub fn allowing(self, tenant_limits: TenantLimits) -> Self {
         Self {
-            default_allowance: allowance,
+            default_limits: tenant_limits,
             ..self
         }
     }
@@ -101,18 +103,18 @@ impl Catalog {
     }
 
     /// Records a watch event, fetched keys or the result of a journal call, and marks the affected Ingestors as dirty.
-    /// The next [`Catalog::settle`] recomputes their routes.
+    /// The next [`Catalog::reconcile`] recomputes their routes.
     pub fn apply(&mut self, input: Input) {
         match input {
             Input::IngestorsListed(listed) => {
-                self.unlisted_namespaces = Some(BTreeSet::new());
-                self.list_ingestors(None, listed);
+                self.awaiting_initial_list = Some(BTreeSet::new());
+                self.replace_ingestors(None, listed);
             }
             Input::IngestorsListedIn(namespace, listed) => {
-                if let Some(unlisted) = &mut self.unlisted_namespaces {
+                if let Some(unlisted) = &mut self.awaiting_initial_list {
                     unlisted.remove(&namespace);
                 }
-                self.list_ingestors(Some(&namespace), listed);
+                self.replace_ingestors(Some(&namespace), listed);
             }
             Input::IngestorApplied(found) => self.apply_ingestor(found),
             Input::IngestorUnreadable(unreadable) => self.keep_unreadable(unreadable),
@@ -131,11 +133,11 @@ impl Catalog {
             }
             Input::Secret(name, read) => self.put_key_object(KeySource::Secret, name, read),
             Input::SecretsListed(namespace, listed) => {
-                self.list_key_objects(KeySource::Secret, &namespace, listed);
+                self.replace_key_objects(KeySource::Secret, &namespace, listed);
             }
             Input::ConfigMap(name, read) => self.put_key_object(KeySource::ConfigMap, name, read),
             Input::ConfigMapsListed(namespace, listed) => {
-                self.list_key_objects(KeySource::ConfigMap, &namespace, listed);
+                self.replace_key_objects(KeySource::ConfigMap, &namespace, listed);
             }
             Input::Url(name, read) => self.put_key_object(KeySource::Url, name, read),
             Input::SecretsForbidden(key) => {
@@ -148,7 +150,7 @@ impl Catalog {
                     && let Some(entry) = self.entries.get_mut(name)
                 {
                     entry.record_stored_spec(put);
-                    self.storing_spec.remove(name);
+                    self.pending_spec_writes.remove(name);
                     self.dirty.insert(name.clone());
                 }
             }
@@ -164,21 +166,21 @@ impl Catalog {
     /// Recomputes the route, the status data (`facts`) and the rate limit for in-cluster events (`sources`) of each
     /// changed Ingestor. Returns these with the journal calls to make, and the watches of keys to start or stop.
     #[must_use]
-    pub fn settle(&mut self) -> Settled {
-        let mut settled = Settled::default();
-        let mut is_table_changed = self.published_synced != self.ingestors_listed();
+    pub fn reconcile(&mut self) -> Settled {
+        let mut changes = Settled::default();
+        let mut is_table_changed = self.is_table_synced != self.has_synced_ingestors();
         for uid in std::mem::take(&mut self.deleted_uids) {
             is_table_changed = true;
             // `None` tells the receivers to drop the Ingestor.
-            settled.facts.push((uid.clone(), None));
-            settled.sources.push((uid.clone(), None));
+            changes.facts.push((uid.clone(), None));
+            changes.sources.push((uid.clone(), None));
             let failed_attempts = 0;
             self.to_forget.push((uid, failed_attempts));
         }
         let forget_actions = std::mem::take(&mut self.to_forget).into_iter();
         let forget_actions =
             forget_actions.map(|(ingestor, attempt)| Action::Forget { ingestor, attempt });
-        settled.actions.extend(forget_actions);
+        changes.actions.extend(forget_actions);
         for (path, uid) in std::mem::take(&mut self.vacated_paths) {
             self.table.remove(&path, &uid);
         }
@@ -190,52 +192,52 @@ impl Catalog {
             };
             // Until a starting gateway has read the namespaces, each endpoint gets the default limits for itself.
             let tenant = namespace.map_or_else(
-                || Arc::new(Tenant::new(self.default_allowance)),
+                || Arc::new(Tenant::new(self.default_limits)),
                 |namespace| Arc::clone(&namespace.tenant),
             );
             if let Some(text) =
-                namespace.and_then(|namespace_state| entry.spec_to_store(&namespace_state.uid))
+                namespace.and_then(|namespace_state| entry.begin_spec_write(&namespace_state.uid))
             {
                 let ingestor = entry.uid.clone();
-                self.storing_spec.insert(name);
-                settled.actions.push(Action::PutSpec { ingestor, text });
+                self.pending_spec_writes.insert(name);
+                changes.actions.push(Action::PutSpec { ingestor, text });
             }
             let source_tenant = entry.has_cluster_source().then(|| Arc::clone(&tenant));
-            settled.sources.push((entry.uid.clone(), source_tenant));
+            changes.sources.push((entry.uid.clone(), source_tenant));
             let had_route = entry.route.is_some();
-            let context = EndpointInfo {
+            let endpoint_info = EndpointInfo {
                 public_url: &self.public_url,
                 any_host: self.any_host,
                 ..EndpointInfo::default()
             };
-            let facts = entry.rebuild(owns_path, &self.key_objects, context, &tenant);
+            let facts = entry.rebuild(owns_path, &self.key_objects, endpoint_info, &tenant);
             is_table_changed |= had_route || entry.route.is_some();
             match &entry.route {
                 Some(route) => self.table.put(Arc::clone(&entry.path), Arc::clone(route)),
                 None => self.table.remove(&entry.path, &entry.uid),
             }
             if let Some(facts) = facts {
-                settled.facts.push((entry.uid.clone(), Some(facts)));
+                changes.facts.push((entry.uid.clone(), Some(facts)));
             }
         }
         for (kind, objects) in KeySource::ALL.into_iter().zip(&mut self.key_objects.0) {
             let unread = objects.prune_and_take_unread().into_iter();
-            settled.unread.extend(unread.map(|name| (kind, name)));
-            settled
+            changes.unread.extend(unread.map(|name| (kind, name)));
+            changes
                 .watches
                 .extend(objects.references.take_watch_changes());
         }
         if is_table_changed {
-            self.published_synced = self.ingestors_listed();
-            settled.table = Some(self.table.synced(self.published_synced));
+            self.is_table_synced = self.has_synced_ingestors();
+            changes.table = Some(self.table.synced(self.is_table_synced));
         }
-        settled
+        changes
     }
 
     /// Returns whether the gateway has read all Ingestors and namespaces.
     #[must_use]
     pub fn listed(&self) -> bool {
-        self.ingestors_listed() && self.namespaces_listed
+        self.has_synced_ingestors() && self.namespaces_listed
     }
 
     /// Returns the watch that reports changes of this Secret or `ConfigMap`, or fetches this URL regularly.
@@ -248,11 +250,11 @@ impl Catalog {
     /// Returns why the gateway isn't ready yet, such as `Secrets are being read`. `None`: it is ready.
     #[must_use]
     pub fn waiting(&self) -> Option<&'static str> {
-        if !self.ingestors_listed() {
+        if !self.has_synced_ingestors() {
             Some("Ingestors are being read")
         } else if !self.namespaces_listed {
             Some("namespaces are being read")
-        } else if !self.storing_spec.is_empty() {
+        } else if !self.pending_spec_writes.is_empty() {
             Some("decision specs are being recorded")
         } else if self.has_unread(KeySource::Secret) {
             Some("Secrets are being read")
@@ -266,7 +268,7 @@ impl Catalog {
     }
 
     fn has_unread(&self, kind: KeySource) -> bool {
-        !self.key_objects.get(kind).unread.is_empty()
+        !self.key_objects.get(kind).not_yet_read.is_empty()
     }
 
     /// Returns whether an Ingestor with this UID exists, even if it can't be parsed.
@@ -276,15 +278,15 @@ impl Catalog {
     }
 
     /// Returns whether every initial list of Ingestors has come. The set is `None` until a cluster-wide list has.
-    fn ingestors_listed(&self) -> bool {
-        self.unlisted_namespaces
+    fn has_synced_ingestors(&self) -> bool {
+        self.awaiting_initial_list
             .as_ref()
             .is_some_and(BTreeSet::is_empty)
     }
 
     /// Replaces the Ingestors of one namespace, or of all, by those of a new list.
-    fn list_ingestors(&mut self, scope: Option<&str>, listing: Listing) {
-        let known = self.entries.keys().chain(self.unreadable.keys());
+    fn replace_ingestors(&mut self, scope: Option<&str>, listing: Listing) {
+        let known = self.entries.keys().chain(self.unparsable.keys());
         let in_scope = known.filter(|(namespace, _)| scope.is_none_or(|scope| namespace == scope));
         let mut deleted: BTreeSet<Name> = in_scope.cloned().collect();
         for found in &listing.found {
@@ -309,13 +311,13 @@ impl Catalog {
         let Unreadable { name, uid } = unreadable;
         self.delete_if_replaced(&name, &uid);
         self.by_uid.insert(uid.clone(), name.clone());
-        self.unreadable.insert(name, uid);
+        self.unparsable.insert(name, uid);
     }
 
     /// Deletes an Ingestor from the catalog if another Ingestor, with the UID `uid`, has taken its name.
     fn delete_if_replaced(&mut self, name: &Name, uid: &IngestorUid) {
         let entry = self.entries.get(name).map(|entry| &entry.uid);
-        let known = entry.or_else(|| self.unreadable.get(name));
+        let known = entry.or_else(|| self.unparsable.get(name));
         if known.is_some_and(|known| known != uid) {
             self.delete_ingestor(name);
         }
@@ -323,23 +325,23 @@ impl Catalog {
 
     /// Adds or updates an Ingestor. Registers the URL path that it asks for, which the oldest claimant gets, and the
     /// Secrets, `ConfigMap`s and URLs with its verification keys. A path that it no longer wants is marked as vacated.
-    fn apply_ingestor(&mut self, found: Found) {
-        let name = name_of(&found.ingestor.metadata);
+    fn apply_ingestor(&mut self, watched: WatchedIngestor) {
+        let name = name_of(&watched.ingestor.metadata);
         let ingestor_name = name.1.clone();
-        let uid = found.ingestor.metadata.uid.clone().unwrap_or_default();
+        let uid = watched.ingestor.metadata.uid.clone().unwrap_or_default();
         let uid = IngestorUid(uid.into());
         self.delete_if_replaced(&name, &uid);
-        self.unreadable.remove(&name);
-        self.release_claim_and_references(&name);
+        self.unparsable.remove(&name);
+        self.release_path_and_key_refs(&name);
         let entry = match self.entries.remove(&name) {
             Some(mut entry) => {
-                let served = entry.served_path();
-                entry.set_ingestor(found.ingestor);
+                let old_path = entry.served_path();
+                entry.set_ingestor(watched.ingestor);
                 self.vacated_paths
-                    .extend(served.filter(|(path, _)| *path != entry.path));
+                    .extend(old_path.filter(|(path, _)| *path != entry.path));
                 entry
             }
-            None => Entry::new(uid.clone(), found),
+            None => Entry::new(uid.clone(), watched),
         };
         for (kind, object) in entry.key_references() {
             self.key_objects
@@ -358,9 +360,9 @@ impl Catalog {
 
     /// Removes an Ingestor, parsable or not, and queues the removal of its route and of its data in the journal.
     fn delete_ingestor(&mut self, name: &Name) {
-        self.release_claim_and_references(name);
-        self.storing_spec.remove(name);
-        let mut deleted_uid = self.unreadable.remove(name);
+        self.release_path_and_key_refs(name);
+        self.pending_spec_writes.remove(name);
+        let mut deleted_uid = self.unparsable.remove(name);
         if let Some(entry) = self.entries.remove(name) {
             self.vacated_paths.extend(entry.served_path());
             deleted_uid = Some(entry.uid);
@@ -372,7 +374,7 @@ impl Catalog {
     }
 
     /// Removes an Ingestor's claim to its URL path, and its references to Secrets, `ConfigMap`s and URLs with keys.
-    fn release_claim_and_references(&mut self, name: &Name) {
+    fn release_path_and_key_refs(&mut self, name: &Name) {
         let Some(entry) = self.entries.get(name) else {
             return;
         };
@@ -429,19 +431,22 @@ impl Catalog {
 
     /// Stores the content of a Secret, `ConfigMap` or URL, and marks the Ingestors that take keys from it as dirty.
     fn put_key_object(&mut self, kind: KeySource, name: Name, read: SecretRead) {
-        let users = self.key_objects.get_mut(kind).put(name, read);
-        self.dirty.extend(users);
+        let ingestors = self.key_objects.get_mut(kind).put(name, read);
+        self.dirty.extend(ingestors);
     }
 
     /// Replaces a namespace's cached Secrets or `ConfigMap`s (verification keys), and marks their Ingestors as dirty.
-    fn list_key_objects(
+    fn replace_key_objects(
         &mut self,
         kind: KeySource,
         namespace: &str,
         listed: BTreeMap<String, SecretRead>,
     ) {
-        let users = self.key_objects.get_mut(kind).list(namespace, listed);
-        self.dirty.extend(users);
+        let ingestors = self
+            .key_objects
+            .get_mut(kind)
+            .replace_namespace(namespace, listed);
+        self.dirty.extend(ingestors);
     }
 }
 
@@ -455,4 +460,16 @@ pub(crate) fn name_of(metadata: &ObjectMeta) -> Name {
 /// Returns the namespace and the path at which an Ingestor wants its endpoint.
 fn claimed_path(ingestor: &Ingestor) -> Option<Name> {
     paths::path_of(ingestor).map(|(namespace, path)| (namespace.to_owned(), path.to_owned()))
+}
+
+/// Name of [`WatchedIngestor`] in earlier releases.
+#[doc(hidden)]
+pub use WatchedIngestor as Found;
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Catalog {
+    pub fn settle(&mut self) -> Settled {
+        self.reconcile()
+    }
 }

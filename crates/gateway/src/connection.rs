@@ -23,20 +23,20 @@ use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 
 use super::{
-    activity::{Activity, MAX_RAW_HEADER, Protocol},
+    activity::{ConnectionActivity, MAX_RAW_HEADER, Protocol},
     frames::PREFACE,
     handler::{ConnectionInfo, Shared},
-    movable::Socket,
+    movable::MovableSocket,
     remainder::DrainOnDrop,
-    sender_score::SenderScore,
-    slots::{Slot, is_near_limit},
+    sender_score::SlowLaneState,
+    slots::{KeyedPermit, is_near_limit},
     watched_socket::WatchedSocket,
 };
 
 /// Maximum idle time of a connection while the gateway, or one client, has almost as many connections as allowed.
 /// It is longer than the 60 s for which AWS' load balancers and ingress-nginx keep idle connections. With a shorter
 /// one, they would use connections that the gateway is just closing, and answer their clients with 502.
-const CROWDED_IDLE: Duration = Duration::from_secs(75);
+const IDLE_TIMEOUT_NEAR_LIMIT: Duration = Duration::from_secs(75);
 
 /// Interval at which idle HTTP/2 connections are pinged, to close those of vanished clients before the idle timeout.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
@@ -53,14 +53,14 @@ const MAX_PENDING_RESETS: usize = 20;
 #[derive(Clone, Copy)]
 pub(super) struct Peer<'a> {
     pub(super) address: IpAddr,
-    pub(super) slot: &'a Slot<IpAddr>,
-    pub(super) score: &'a Arc<SenderScore>,
+    pub(super) address_permit: &'a KeyedPermit<IpAddr>,
+    pub(super) lane_state: &'a Arc<SlowLaneState>,
 }
 
 /// Serves the requests of one client's connection until it ends.
 pub(super) async fn serve(
     shared: Arc<Shared>,
-    mut socket: Socket,
+    mut socket: MovableSocket,
     peer: Peer<'_>,
     tls: Option<TlsAcceptor>,
 ) {
@@ -68,7 +68,7 @@ pub(super) async fn serve(
     // No request has begun before the first byte, so a drain ends such a connection at once.
     let has_data = tokio::select! {
         biased;
-        has_data = wait_for_first_byte(&shared, &mut socket, peer.slot, tls.is_some()) => has_data,
+        has_data = wait_for_first_byte(&shared, &mut socket, peer.address_permit, tls.is_some()) => has_data,
         () = shared.draining.cancelled() => return,
     };
     if !has_data {
@@ -80,7 +80,7 @@ pub(super) async fn serve(
     let Some(acceptor) = tls else {
         match tokio::time::timeout(limits.header_timeout, detect_protocol(&mut socket)).await {
             Ok(Ok((protocol, prefix))) => {
-                let activity = Activity::new(clock, protocol, Some(first_byte_at));
+                let activity = ConnectionActivity::new(clock, protocol, Some(first_byte_at));
                 serve_http(shared, socket, prefix, activity, protocol, peer).await;
             }
             Ok(Err(error)) => debug!(peer = %address, %error, "connection ended before a request"),
@@ -95,7 +95,7 @@ pub(super) async fn serve(
                 Some(b"h2") => Protocol::Http2,
                 _ => Protocol::Http1,
             };
-            let mut activity = Activity::new(clock, protocol, None);
+            let mut activity = ConnectionActivity::new(clock, protocol, None);
             activity.certificates = session.peer_certificates().map(Into::into);
             let prefix = Bytes::new();
             serve_http(shared, stream, prefix, activity, protocol, peer).await;
@@ -113,8 +113,8 @@ pub(super) async fn serve(
 /// connections near their limit (`address_permit` counts this address's), so the wait is made in steps.
 async fn wait_for_first_byte(
     shared: &Shared,
-    socket: &mut Socket,
-    slot: &Slot<IpAddr>,
+    socket: &mut MovableSocket,
+    address_permit: &KeyedPermit<IpAddr>,
     is_tls: bool,
 ) -> bool {
     let header_timeout = shared.options.limits.header_timeout;
@@ -123,7 +123,7 @@ async fn wait_for_first_byte(
         let limit = if is_tls {
             header_timeout
         } else {
-            idle_timeout(shared, slot)
+            idle_timeout(shared, address_permit)
         };
         let next_wait = limit.saturating_sub(waited).min(header_timeout);
         if next_wait.is_zero() {
@@ -139,11 +139,11 @@ async fn wait_for_first_byte(
 
 /// Returns a connection's idle timeout. It is shorter while the client's address or the whole gateway has three
 /// quarters of its allowed connections open, so that the last quarter is left for new ones.
-fn idle_timeout(shared: &Shared, slot: &Slot<IpAddr>) -> Duration {
+fn idle_timeout(shared: &Shared, address_permit: &KeyedPermit<IpAddr>) -> Duration {
     let limits = &shared.options.limits;
     let open = usize::try_from(shared.metrics.connections.get()).unwrap_or_default();
-    if slot.is_near_limit() || is_near_limit(open, limits.connections) {
-        limits.idle_timeout.min(CROWDED_IDLE)
+    if address_permit.is_near_limit() || is_near_limit(open, limits.connections) {
+        limits.idle_timeout.min(IDLE_TIMEOUT_NEAR_LIMIT)
     } else {
         limits.idle_timeout
     }
@@ -176,24 +176,24 @@ async fn serve_http(
     shared: Arc<Shared>,
     socket: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     prefix: Bytes,
-    activity: Activity,
+    activity: ConnectionActivity,
     protocol: Protocol,
     peer: Peer<'_>,
 ) {
-    let (address, slot, activity) = (peer.address, peer.slot, Arc::new(activity));
-    let on_refusal = {
+    let (address, permit, activity) = (peer.address, peer.address_permit, Arc::new(activity));
+    let on_parse_error = {
         let shared = Arc::clone(&shared);
         move |kind| shared.count_unparsable(kind, address)
     };
-    let watched = WatchedSocket::new(socket, prefix, Arc::clone(&activity), on_refusal);
+    let watched = WatchedSocket::new(socket, prefix, Arc::clone(&activity), on_parse_error);
     let watched = TokioIo::new(watched);
     let limits = &shared.options.limits;
     let service = {
         let (shared, activity) = (Arc::clone(&shared), Arc::clone(&activity));
-        let score = Arc::clone(peer.score);
+        let lane_state = Arc::clone(peer.lane_state);
         service_fn(move |request| {
-            let (activity, score) = (Arc::clone(&activity), Arc::clone(&score));
-            serve_request(Arc::clone(&shared), activity, score, address, request)
+            let (activity, lane_state) = (Arc::clone(&activity), Arc::clone(&lane_state));
+            serve_request(Arc::clone(&shared), activity, lane_state, address, request)
         })
     };
     match protocol {
@@ -210,7 +210,7 @@ async fn serve_http(
             // connection. Connections that are still idle are closed when the drain begins.
             let shutdown = shared.draining.cancelled();
             let graceful = http1::Connection::graceful_shutdown;
-            drive(&shared, &activity, slot, connection, shutdown, graceful).await;
+            drive(&shared, &activity, permit, connection, shutdown, graceful).await;
         }
         Protocol::Http2 => {
             let connection = http2::Builder::new(TokioExecutor::new())
@@ -233,7 +233,7 @@ async fn serve_http(
                 }
             };
             let graceful = http2::Connection::graceful_shutdown;
-            drive(&shared, &activity, slot, connection, shutdown, graceful).await;
+            drive(&shared, &activity, permit, connection, shutdown, graceful).await;
         }
     }
 }
@@ -242,8 +242,8 @@ async fn serve_http(
 /// `address_permit` shortens the idle timeout while the client is near its connection limit.
 async fn drive<C: Future<Output = hyper::Result<()>>>(
     shared: &Shared,
-    activity: &Activity,
-    slot: &Slot<IpAddr>,
+    activity: &ConnectionActivity,
+    address_permit: &KeyedPermit<IpAddr>,
     connection: C,
     shutdown: impl Future<Output = ()>,
     graceful_shutdown: fn(Pin<&mut C>),
@@ -267,7 +267,7 @@ async fn drive<C: Future<Output = hyper::Result<()>>>(
             }
             () = watchdog.as_mut() => {
                 // `None`: a timeout has expired.
-                let Some(next_check) = activity.next_check_in(limits.header_timeout, idle_timeout(shared, slot)) else {
+                let Some(next_check) = activity.next_check_in(limits.header_timeout, idle_timeout(shared, address_permit)) else {
                     shared.metrics.connections_timed_out.inc();
                     return;
                 };
@@ -280,8 +280,8 @@ async fn drive<C: Future<Output = hyper::Result<()>>>(
 /// Passes a request to the handler, with what only its connection knows, such as the client's certificates.
 async fn serve_request(
     shared: Arc<Shared>,
-    activity: Arc<Activity>,
-    score: Arc<SenderScore>,
+    activity: Arc<ConnectionActivity>,
+    lane_state: Arc<SlowLaneState>,
     peer: IpAddr,
     mut request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
@@ -294,7 +294,7 @@ async fn serve_request(
         peer,
         framing,
         has_unread_body: &activity.has_unread_body,
-        score: &score,
+        lane_state: &lane_state,
     };
     let is_http2 = request.version() == http::Version::HTTP_2;
     let request = request.map(|body| DrainOnDrop::new(body, is_http2));

@@ -52,7 +52,7 @@ pub(super) struct ControlLoop {
     /// Calls to the journal that are in progress: at most two per Ingestor.
     journal_calls: FuturesUnordered<BoxFuture<'static, Option<Input>>>,
     key_watches: BTreeMap<WatchKey, KeyWatch>,
-    has_forgotten_orphans: bool,
+    has_purged_deleted_ingestors: bool,
     was_ready: bool,
 }
 
@@ -88,7 +88,7 @@ impl ControlLoop {
             inputs,
             journal_calls: FuturesUnordered::new(),
             key_watches: BTreeMap::new(),
-            has_forgotten_orphans: false,
+            has_purged_deleted_ingestors: false,
             was_ready: false,
         }
     }
@@ -131,18 +131,19 @@ impl ControlLoop {
             let journal = Arc::clone(&self.journal);
             let (client, sender) = (self.client.clone(), self.sender.clone());
             let health = Arc::clone(&self.shared.watch_health);
-            let watching = watch::ingestors(client, scope, journal, sender, stop.clone(), health);
+            let watching =
+                watch::watch_ingestors(client, scope, journal, sender, stop.clone(), health);
             tasks.spawn("gateway-ingestors", watching);
         }
         let (client, sender) = (self.client.clone(), self.sender.clone());
-        let watching = watch::namespaces(client, options.limits.tenant, sender, stop.clone());
+        let watching = watch::watch_namespaces(client, options.limits.tenant, sender, stop.clone());
         tasks.spawn("gateway-namespaces", watching);
     }
 
     /// Reconciles the catalog and publishes the result: the routing table, the limits of in-cluster sources and the
     /// Ingestors' status data (`facts`). Starts the needed journal calls and Secret watches, and updates readiness.
     fn publish_changes(&mut self) {
-        let changes = self.catalog.settle();
+        let changes = self.catalog.reconcile();
         for action in changes.actions {
             self.start_journal_call(action);
         }
@@ -152,9 +153,9 @@ impl ControlLoop {
             self.shared.intake.routes.store(Arc::new(table));
         }
         self.shared.sources.update(changes.sources);
-        self.shared.intake.status_facts.update(changes.facts);
+        self.shared.intake.statuses.update(changes.facts);
         self.update_key_watches(changes.watches, &changes.unread);
-        self.forget_orphans();
+        self.purge_deleted_ingestors();
         let not_ready_reason = self.catalog.waiting();
         match not_ready_reason {
             _ if self.shared.draining.is_cancelled() => {}
@@ -195,24 +196,24 @@ impl ControlLoop {
     /// unreferenced objects, so it is asked to read those in `newly_referenced` again.
     fn update_key_watches(
         &mut self,
-        changed: BTreeMap<WatchKey, bool>,
-        unread: &BTreeSet<(KeySource, Name)>,
+        needed_by_watch: BTreeMap<WatchKey, bool>,
+        newly_referenced: &BTreeSet<(KeySource, Name)>,
     ) {
-        let unneeded = changed.iter().filter(|(_, needed)| !**needed);
-        for (key, _) in unneeded {
-            if let Some(watch) = self.key_watches.remove(key) {
+        let unneeded = needed_by_watch.iter().filter(|(_, needed)| !**needed);
+        for (watch_id, _) in unneeded {
+            if let Some(watch) = self.key_watches.remove(watch_id) {
                 watch.stop.cancel();
             }
         }
-        for (kind, object @ (_, name)) in unread {
+        for (kind, object @ (_, name)) in newly_referenced {
             if let Some(watch) = self.key_watches.get(&self.catalog.watch_of(*kind, object)) {
                 watch.rereads.push(name);
             }
         }
-        for (key, needed) in changed {
-            if needed && !self.key_watches.contains_key(&key) {
-                let watch = self.start_key_watch(key.clone());
-                self.key_watches.insert(key, watch);
+        for (watch_id, needed) in needed_by_watch {
+            if needed && !self.key_watches.contains_key(&watch_id) {
+                let watch = self.start_key_watch(watch_id.clone());
+                self.key_watches.insert(watch_id, watch);
             }
         }
     }
@@ -228,8 +229,10 @@ impl ControlLoop {
             KeySource::Url => "gateway-keys",
         };
         let watching = match key.kind {
-            KeySource::Secret => watch::keys::<Secret>(client, key, sender, queue).boxed(),
-            KeySource::ConfigMap => watch::keys::<ConfigMap>(client, key, sender, queue).boxed(),
+            KeySource::Secret => watch::watch_keys::<Secret>(client, key, sender, queue).boxed(),
+            KeySource::ConfigMap => {
+                watch::watch_keys::<ConfigMap>(client, key, sender, queue).boxed()
+            }
             KeySource::Url => fetcher.refresh_regularly(key, sender, queue).boxed(),
         };
         // The task is cancelled even during a send, so that its stale values can't arrive after a newer watch's.
@@ -240,11 +243,11 @@ impl ControlLoop {
     }
 
     /// Removes from the journal, once, the watched namespaces' Ingestors that were deleted while the gateway was down.
-    fn forget_orphans(&mut self) {
-        if self.has_forgotten_orphans || !self.catalog.listed() {
+    fn purge_deleted_ingestors(&mut self) {
+        if self.has_purged_deleted_ingestors || !self.catalog.listed() {
             return;
         }
-        self.has_forgotten_orphans = true;
+        self.has_purged_deleted_ingestors = true;
         for (ingestor, _) in self.endpoints.tallies() {
             let Some(spec) = self.journal.spec_in_force(&ingestor) else {
                 continue;

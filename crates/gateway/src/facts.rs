@@ -14,8 +14,8 @@ use super::refusals::{RefusalLog, RefusedRequest, SuppressedRefusals};
 use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
 use journal::{
-    changes::{Changes, Cursor, Since},
-    facts::{FactSource, Facts},
+    changes::{ChangeSet, Changes, Cursor},
+    facts::{FactSource, IngestorState},
     port::Endpoints,
 };
 
@@ -27,49 +27,49 @@ const LOG_LINES_PER_SECOND: u32 = 10;
 const LOG_BURST: u32 = 100;
 
 #[derive(Debug)]
-pub(super) struct StatusFactTable {
+pub(super) struct StatusTable {
     endpoints: Arc<dyn Endpoints>,
     clock: Arc<dyn Clock>,
-    state: RwLock<ReportedFacts>,
+    state: RwLock<StatusData>,
     log_limit: TokenBucket,
     changes: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
-struct ReportedFacts {
-    by_ingestor: HashMap<IngestorUid, Facts>,
+struct StatusData {
+    by_ingestor: HashMap<IngestorUid, IngestorState>,
     /// Ingestors that hit their journal quota, and whether it was still full at the last poll. No event reports room.
-    full_shares: HashMap<IngestorUid, bool>,
+    is_quota_full: HashMap<IngestorUid, bool>,
     /// For each Ingestor, its name for the log, and the requests that its endpoint has refused.
     refusals: HashMap<IngestorUid, (Arc<str>, RefusalLog)>,
     /// Refused requests whose path belongs to no endpoint.
-    unrouted: RefusalLog,
+    unrouted_refusals: RefusalLog,
     /// Ingestors with refused requests that the cores haven't been told about yet.
-    unreported: HashSet<IngestorUid>,
+    with_new_refusals: HashSet<IngestorUid>,
     last_report: Option<Instant>,
-    changes: Changes<IngestorUid>,
+    change_feed: Changes<IngestorUid>,
 }
 
-impl ReportedFacts {
+impl StatusData {
     /// Replaces the data for an Ingestor's status (`facts`), and marks it as changed for the cores that write the
     /// status. `None`: the Ingestor was deleted. `share_full` means that the Ingestor's journal quota is used up.
-    fn put(&mut self, ingestor: IngestorUid, facts: Option<Facts>) {
-        self.changes.note(&ingestor);
-        self.full_shares.remove(&ingestor);
+    fn put(&mut self, ingestor: IngestorUid, facts: Option<IngestorState>) {
+        self.change_feed.note(&ingestor);
+        self.is_quota_full.remove(&ingestor);
         let Some(facts) = facts else {
             self.refusals.remove(&ingestor);
-            self.unreported.remove(&ingestor);
+            self.with_new_refusals.remove(&ingestor);
             self.by_ingestor.remove(&ingestor);
             return;
         };
         if facts.share_full {
-            self.full_shares.insert(ingestor.clone(), true);
+            self.is_quota_full.insert(ingestor.clone(), true);
         }
         self.by_ingestor.insert(ingestor, facts);
     }
 }
 
-impl StatusFactTable {
+impl StatusTable {
     pub(super) fn new(endpoints: Arc<dyn Endpoints>, clock: Arc<dyn Clock>) -> Self {
         Self {
             endpoints,
@@ -81,7 +81,7 @@ impl StatusFactTable {
     }
 
     /// Stores the data for Ingestors' statuses, and wakes the readers. `None`: the Ingestor was deleted.
-    pub(super) fn update(&self, changed: Vec<(IngestorUid, Option<Facts>)>) {
+    pub(super) fn update(&self, changed: Vec<(IngestorUid, Option<IngestorState>)>) {
         if changed.is_empty() {
             return;
         }
@@ -94,7 +94,7 @@ impl StatusFactTable {
     }
 
     /// Records whether the Ingestor's part of the journal's disk space was full when its last event came.
-    pub(super) fn set_share_full(&self, ingestor: &IngestorUid, full: bool) {
+    pub(super) fn set_quota_full(&self, ingestor: &IngestorUid, full: bool) {
         self.modify(ingestor, |facts| facts.share_full = full);
     }
 
@@ -104,7 +104,7 @@ impl StatusFactTable {
     }
 
     /// Changes the facts for an Ingestor's status if the Ingestor is known, and wakes the readers.
-    fn modify(&self, ingestor: &IngestorUid, change: impl FnOnce(&mut Facts)) {
+    fn modify(&self, ingestor: &IngestorUid, change: impl FnOnce(&mut IngestorState)) {
         let mut state = self.state.write();
         if let Some(mut facts) = state.by_ingestor.get(ingestor).cloned() {
             change(&mut facts);
@@ -121,26 +121,26 @@ impl StatusFactTable {
         &self,
         endpoint: Option<(&IngestorUid, &Arc<str>)>,
         refused: &RefusedRequest<'_>,
-        now: Duration,
+        uptime: Duration,
     ) -> Option<u64> {
-        let may_log = || self.log_limit.take(now).is_ok();
+        let may_log = || self.log_limit.take(uptime).is_ok();
         let mut state = self.state.write();
         let Some((ingestor, name)) = endpoint else {
-            return state.unrouted.record(refused, now, may_log);
+            return state.unrouted_refusals.record(refused, uptime, may_log);
         };
         // An Ingestor that is gone must not be added: nobody would remove it again.
         if !state.by_ingestor.contains_key(ingestor) {
             return None;
         }
-        if !state.unreported.contains(ingestor) {
-            state.unreported.insert(ingestor.clone());
+        if !state.with_new_refusals.contains(ingestor) {
+            state.with_new_refusals.insert(ingestor.clone());
         }
         if !state.refusals.contains_key(ingestor) {
             let refusals = (Arc::clone(name), RefusalLog::default());
             state.refusals.insert(ingestor.clone(), refusals);
         }
         let (_, refusals) = state.refusals.get_mut(ingestor)?;
-        refusals.record(refused, now, may_log)
+        refusals.record(refused, uptime, may_log)
     }
 
     /// Returns the endpoints that refused the most requests since the start: the Ingestor's name, the number of
@@ -164,7 +164,10 @@ impl StatusFactTable {
     ) -> Vec<(Option<Arc<str>>, SuppressedRefusals)> {
         let may_log = || self.log_limit.take(now).is_ok();
         let mut state = self.state.write();
-        let unrouted = state.unrouted.take_unlogged(now, may_log).into_iter();
+        let unrouted = state
+            .unrouted_refusals
+            .take_unlogged(now, may_log)
+            .into_iter();
         let mut lines: Vec<_> = unrouted.map(|unlogged| (None, unlogged)).collect();
         for (name, refusals) in state.refusals.values_mut() {
             for unlogged in refusals.take_unlogged(now, may_log) {
@@ -180,35 +183,35 @@ impl StatusFactTable {
         let now = self.clock.instant();
         let mut state = self.state.write();
         let is_recent = |last| now.saturating_duration_since(last) < REPORT_INTERVAL;
-        if state.unreported.is_empty() || state.last_report.is_some_and(is_recent) {
+        if state.with_new_refusals.is_empty() || state.last_report.is_some_and(is_recent) {
             return;
         }
         state.last_report = Some(now);
-        for ingestor in std::mem::take(&mut state.unreported) {
-            state.changes.note(&ingestor);
+        for ingestor in std::mem::take(&mut state.with_new_refusals) {
+            state.change_feed.note(&ingestor);
         }
     }
 
     /// Rechecks the journal quota of the Ingestors that have hit it. Those whose quota has room again, or is full
     /// again, are added to the change feed, so that cores update their statuses.
-    fn refresh_full_shares(&self) {
+    fn refresh_quota_flags(&self) {
         // The journal is asked without the lock.
-        let full_shares = self.state.read().full_shares.clone();
-        for (uid, was_full) in full_shares {
-            if self.is_share_full(&uid) == was_full {
+        let flags = self.state.read().is_quota_full.clone();
+        for (uid, was_full) in flags {
+            if self.is_quota_full(&uid) == was_full {
                 continue;
             }
             let mut state = self.state.write();
-            if let Some(is_full) = state.full_shares.get_mut(&uid) {
+            if let Some(is_full) = state.is_quota_full.get_mut(&uid) {
                 *is_full = !was_full;
-                state.changes.note(&uid);
+                state.change_feed.note(&uid);
             }
         }
     }
 
     /// Returns whether less than an eighth of the Ingestor's share of the journal is free. After a refused event, the
     /// status reports the share as full until this is false.
-    fn is_share_full(&self, ingestor: &IngestorUid) -> bool {
+    fn is_quota_full(&self, ingestor: &IngestorUid) -> bool {
         let share = self.endpoints.share(ingestor);
         share.used > share.limit / 8 * 7
     }
@@ -218,21 +221,21 @@ impl StatusFactTable {
     }
 }
 
-impl FactSource for StatusFactTable {
+impl FactSource for StatusTable {
     /// Returns what this gateway reports for an Ingestor's status, with the current counts of refused requests.
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
         let state = self.state.read();
         let mut facts = state.by_ingestor.get(ingestor)?.clone();
         let refusals = state.refusals.get(ingestor);
         facts.refused_requests = refusals.map_or_else(Vec::new, |(_, log)| log.requests());
         drop(state);
         // The stored flag says that the last event hit the journal quota. Space may have been freed since.
-        facts.share_full = facts.share_full && self.is_share_full(ingestor);
+        facts.share_full = facts.share_full && self.is_quota_full(ingestor);
         Some(facts)
     }
 
     /// Returns what this gateway reports for the status of each Ingestor, such as its URL and its refused requests.
-    fn all(&self) -> Vec<(IngestorUid, Facts)> {
+    fn all(&self) -> Vec<(IngestorUid, IngestorState)> {
         let ingestors: Vec<_> = self.state.read().by_ingestor.keys().cloned().collect();
         let with_facts = |uid| self.facts(&uid).map(|facts| (uid, facts));
         ingestors.into_iter().filter_map(with_facts).collect()
@@ -240,10 +243,10 @@ impl FactSource for StatusFactTable {
 
     /// Returns the next cursor, and the status data of the Ingestors that have changed since `cursor` (`None`:
     /// deleted). First adds changed journal quotas and new refusals to the change feed.
-    fn since(&self, cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Facts>)>) {
-        self.refresh_full_shares();
+    fn since(&self, cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<IngestorState>)>) {
+        self.refresh_quota_flags();
         self.report_refusals();
-        let (cursor, since) = self.state.write().changes.since(cursor);
+        let (cursor, since) = self.state.write().change_feed.since(cursor);
         let changed = since.map(|uid| {
             let facts = self.facts(&uid);
             (uid, facts)

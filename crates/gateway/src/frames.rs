@@ -24,7 +24,7 @@ pub(super) struct FrameScanner {
     /// Number of bytes of the current frame's payload that haven't arrived yet.
     payload_remaining: usize,
     /// Flags of the latest frame of the request's header that is being received. `None`: none is.
-    header_flags: Option<u8>,
+    open_block_flags: Option<u8>,
 }
 
 impl FrameScanner {
@@ -53,7 +53,7 @@ impl FrameScanner {
 
     /// Returns whether the client is in the middle of the HTTP/2 preface or of a request's header.
     pub(super) const fn is_within_header(&self) -> bool {
-        self.preface_len < PREFACE.len() || self.header_flags.is_some()
+        self.preface_len < PREFACE.len() || self.open_block_flags.is_some()
     }
 
     /// Reads the payload's length and the flags from a frame header that has just become complete.
@@ -62,7 +62,7 @@ impl FrameScanner {
         self.payload_remaining =
             usize::from(high) << 16 | usize::from(middle) << 8 | usize::from(low);
         if matches!(kind, HEADERS | CONTINUATION) {
-            self.header_flags = Some(flags);
+            self.open_block_flags = Some(flags);
         }
     }
 
@@ -70,8 +70,8 @@ impl FrameScanner {
     fn end_of_frame(&mut self) {
         if self.payload_remaining == 0 {
             let is_last = |flags: u8| flags & END_HEADERS != 0;
-            if self.header_flags.is_some_and(is_last) {
-                self.header_flags = None;
+            if self.open_block_flags.is_some_and(is_last) {
+                self.open_block_flags = None;
             }
         }
     }

@@ -9,19 +9,19 @@ use prometheus::{
 };
 use tokio::sync::Semaphore;
 
-use super::{body::BodyBudget, facts::StatusFactTable};
-use endpoint::limits::Addresses;
+use super::{body::BodyBudget, facts::StatusTable};
+use endpoint::limits::FailureLimiter;
 use ops::metrics::INGESTOR;
 
 #[derive(Debug)]
 pub(super) struct LoadGauges {
     bodies: Arc<BodyBudget>,
-    addresses: Arc<Addresses>,
-    waiters: Arc<Semaphore>,
+    failures: Arc<FailureLimiter>,
+    wait_permits: Arc<Semaphore>,
     max_waiters: usize,
     body_bytes: IntGauge,
     failing_addresses: IntGauge,
-    waiting: IntGauge,
+    waiting_requests: IntGauge,
 }
 
 impl LoadGauges {
@@ -29,14 +29,14 @@ impl LoadGauges {
     /// requests that wait until their event is processed (`Prefer: wait`). No wait permit may be taken yet.
     pub(super) fn new(
         bodies: Arc<BodyBudget>,
-        addresses: Arc<Addresses>,
-        waiters: Arc<Semaphore>,
+        failures: Arc<FailureLimiter>,
+        wait_permits: Arc<Semaphore>,
     ) -> prometheus::Result<Self> {
         Ok(Self {
             bodies,
-            addresses,
-            max_waiters: waiters.available_permits(),
-            waiters,
+            failures,
+            max_waiters: wait_permits.available_permits(),
+            wait_permits,
             body_bytes: IntGauge::new(
                 "gateway_bodies_bytes",
                 "Bytes of bodies in memory: being read, or on their way into the journal",
@@ -45,7 +45,7 @@ impl LoadGauges {
                 "gateway_failing_addresses",
                 "Client addresses whose failing requests are remembered, each once for a namespace",
             )?,
-            waiting: IntGauge::new(
+            waiting_requests: IntGauge::new(
                 "gateway_waiting",
                 "Requests that wait for their event's end",
             )?,
@@ -53,7 +53,11 @@ impl LoadGauges {
     }
 
     const fn gauges(&self) -> [&IntGauge; 3] {
-        [&self.body_bytes, &self.failing_addresses, &self.waiting]
+        [
+            &self.body_bytes,
+            &self.failing_addresses,
+            &self.waiting_requests,
+        ]
     }
 }
 
@@ -64,9 +68,9 @@ impl Collector for LoadGauges {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let free_permits = self.waiters.available_permits();
+        let free_permits = self.wait_permits.available_permits();
         let waiting = self.max_waiters.saturating_sub(free_permits);
-        let levels = [self.bodies.used_bytes(), self.addresses.len(), waiting];
+        let levels = [self.bodies.used_bytes(), self.failures.len(), waiting];
         let mut families = Vec::new();
         for (gauge, level) in self.gauges().into_iter().zip(levels) {
             gauge.set(i64::try_from(level).unwrap_or(i64::MAX));
@@ -82,13 +86,13 @@ const MAX_ENDPOINT_SERIES: usize = 100;
 /// Prometheus counters of refused requests and accepted events, for the endpoints that have refused the most.
 #[derive(Debug)]
 pub(super) struct RefusalCounters {
-    status_facts: Arc<StatusFactTable>,
+    status_facts: Arc<StatusTable>,
     /// Names and help texts for the Prometheus registry. The values are computed whenever they are collected.
     descriptions: [IntCounterVec; 2],
 }
 
 impl RefusalCounters {
-    pub(super) fn new(facts: Arc<StatusFactTable>) -> prometheus::Result<Self> {
+    pub(super) fn new(facts: Arc<StatusTable>) -> prometheus::Result<Self> {
         Ok(Self {
             status_facts: facts,
             descriptions: Self::counters()?,

@@ -34,14 +34,14 @@ use super::{
     options::Options,
     remainder::DrainOnDrop,
     request::{PendingRequest, random_uuid},
-    sender_score::{Outcome, SenderScore},
+    sender_score::{Outcome, SlowLaneState},
     sources::SourceLimiter,
 };
 use base::{tasks::Tasks, time::Clock};
 use endpoint::{
     address,
     handshake::{self, HandshakeReply},
-    limits::Addresses,
+    limits::FailureLimiter,
     problem::{Kind, Problem},
     routes::{self, Route},
 };
@@ -65,7 +65,7 @@ pub(super) struct Shared {
     pub(super) sources: Arc<SourceLimiter>,
     pub(super) key_fetcher: Arc<KeyFetcher>,
     /// Limits each address's connections without an accepted event. Beyond it, new ones start in the slow lane.
-    pub(super) eventless_addresses: Addresses,
+    pub(super) eventless_connections: FailureLimiter,
     pub(super) body_budget: Arc<BodyBudget>,
     /// Limits how many responses to senders over a rate limit are delayed at the same time: [`MAX_DELAYED`].
     pub(super) delay_permits: Semaphore,
@@ -87,7 +87,7 @@ pub(super) struct ConnectionInfo<'a> {
     pub(super) framing: Option<Framing>,
     /// Set when the request's body was not read to its end.
     pub(super) has_unread_body: &'a AtomicBool,
-    pub(super) score: &'a SenderScore,
+    pub(super) lane_state: &'a SlowLaneState,
 }
 
 /// Response to a request that isn't refused.
@@ -113,7 +113,7 @@ impl Refusal {
 
     /// Turns a 408 or 429 into a 503 if the sender retries only after a 5xx. Such a sender is recognized by its
     /// headers, or by the provider that the endpoint's `handshake` setting names.
-    fn for_sender(mut self, headers: &HeaderMap) -> Self {
+    fn with_5xx_if_needed(mut self, headers: &HeaderMap) -> Self {
         let route = self.route.as_ref();
         let handshake = route.and_then(|route| route.endpoint.handshake);
         if handshake::needs_5xx(handshake, headers) {
@@ -159,7 +159,7 @@ impl Shared {
         let mut pending = PendingRequest {
             metrics: &self.metrics,
             span: span.clone(),
-            is_in_metrics: false,
+            is_counted: false,
         };
         let request_id = request_id(&head.headers);
         let client = address::client(
@@ -171,7 +171,7 @@ impl Shared {
             .process(&head, body, client, connection, &mut pending)
             .instrument(span.clone())
             .await;
-        self.update_score(&outcome, connection);
+        self.update_lane_state(&outcome, connection);
         let is_terminating = self.terminating.is_cancelled();
         match outcome {
             Ok(reply) => {
@@ -185,9 +185,9 @@ impl Shared {
                 response
             }
             Err(refusal) => {
-                let refusal = refusal.for_sender(&head.headers);
+                let refusal = refusal.with_5xx_if_needed(&head.headers);
                 let kind = refusal.problem.kind;
-                pending.is_in_metrics = true;
+                pending.is_counted = true;
                 self.metrics.count_rejected(kind);
                 if kind.charges_address() {
                     let tenant = routes::namespace_of(head.uri.path());
@@ -213,17 +213,17 @@ impl Shared {
 
     /// Records a request's outcome, which may move its connection to the slow lane (a low-priority thread) or back. A
     /// provider's handshake counts as refused, because anybody can send one.
-    fn update_score(&self, outcome: &Result<Reply, Refusal>, connection: ConnectionInfo<'_>) {
+    fn update_lane_state(&self, outcome: &Result<Reply, Refusal>, connection: ConnectionInfo<'_>) {
         let is_rate_limit = |kind| matches!(kind, Kind::EndpointLimited | Kind::TenantLimited);
         let outcome = match outcome {
             Ok(Reply::Accepted(_)) => Outcome::Accepted,
-            Err(refusal) if is_rate_limit(refusal.problem.kind) => Outcome::Limited,
+            Err(refusal) if is_rate_limit(refusal.problem.kind) => Outcome::RateLimited,
             Ok(Reply::Handshake(_)) | Err(_) => Outcome::Refused,
         };
-        let is_first_accepted_event = connection.score.record(outcome);
+        let is_first_accepted_event = connection.lane_state.record(outcome);
         if is_first_accepted_event {
             // The address has proved to be a real sender, so its count of connections without events is reset.
-            self.eventless_addresses.forgive(connection.peer);
+            self.eventless_connections.forgive(connection.peer);
         }
     }
 
@@ -302,13 +302,13 @@ impl Shared {
         let namespace = &route.endpoint.namespace;
         let is_handshake =
             handshake::is_unsigned_validation(route.endpoint.handshake, &head.headers);
-        let memory = (is_handshake || route.may_verify(&head.headers)).then(|| {
+        let reservation = (is_handshake || route.may_verify(&head.headers)).then(|| {
             let client = (!is_proxy).then_some(client);
             self.body_budget.reserve(client, namespace)
         });
         // HTTP/1 doesn't need its read buffer until the response, so the body can stay there.
         let is_http1 = head.version < http::Version::HTTP_2;
-        let payload = body::read(body, is_http1, max, timeout, memory)
+        let payload = body::read(body, is_http1, max, timeout, reservation)
             .await
             .inspect_err(|_problem| connection.has_unread_body.store(true, Ordering::Relaxed))?;
         let length = u64::try_from(payload.length).unwrap_or_default();

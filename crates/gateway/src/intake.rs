@@ -19,11 +19,11 @@ use arc_swap::ArcSwap;
 use tokio::{runtime::Handle, sync::Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use super::{facts::StatusFactTable, metrics::Metrics};
+use super::{facts::StatusTable, metrics::Metrics};
 use ::region::Regions;
 use base::{tasks::Tasks, time::Clock};
 use endpoint::{
-    limits::Addresses,
+    limits::FailureLimiter,
     problem::{Kind, Problem},
     routes::{Route, Table},
 };
@@ -39,7 +39,7 @@ pub(crate) struct Intake {
     pub(crate) regions: KnownRegions,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) started_at: Instant,
-    pub(crate) status_facts: Arc<StatusFactTable>,
+    pub(crate) statuses: Arc<StatusTable>,
     pub(crate) metrics: Metrics,
     /// Cancelled when the gateway accepts no more events.
     pub(crate) draining: CancellationToken,
@@ -53,9 +53,9 @@ pub(crate) struct IntakeLimits {
     /// Maximum time that a sender may ask to wait until its event is processed.
     pub(crate) max_wait: Duration,
     /// Limits how many senders wait so at once.
-    pub(crate) waiters: Arc<Semaphore>,
+    pub(crate) wait_permits: Arc<Semaphore>,
     /// Limits the failed requests of each client address.
-    pub(crate) failed_requests: Arc<Addresses>,
+    pub(crate) failed_requests: Arc<FailureLimiter>,
 }
 
 /// Appends events to the journal, and finishes an append even if its sender hangs up.

@@ -11,7 +11,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use fetch::{Bounds, Guard};
+use fetch::{Bounds, SsrfGuard};
 use parking_lot::Mutex;
 use secrecy::SecretSlice;
 use signatures::sns::Certificate;
@@ -22,7 +22,7 @@ use self::schedule::RefreshSchedule;
 use super::{
     catalog::{Input, Name},
     secrets::{SecretRead, WatchKey},
-    slots::{Slot, Slots},
+    slots::{KeyedPermit, KeyedSemaphore},
     watch::RereadQueue,
 };
 use base::time::Clock;
@@ -58,21 +58,21 @@ const MAX_URLS_PER_HOST: usize = 8;
 
 /// Fetches keys to verify requests with, each URL at a limited rate, and remembers the last responses of the URLs.
 pub(super) struct KeyFetcher {
-    guarded_client: Guard,
+    guarded_client: SsrfGuard,
     clock: Arc<dyn Clock>,
-    urls: Mutex<HashMap<Arc<str>, Arc<UrlState>>>,
+    urls: Mutex<HashMap<Arc<str>, Arc<CacheEntry>>>,
     /// URLs that are fetched regularly, by the namespace of their Ingestors.
-    namespace_slots: Slots<String>,
-    waiters: Semaphore,
+    url_permits_by_namespace: KeyedSemaphore<String>,
+    wait_permits: Semaphore,
 }
 
 /// Cache entry of one key URL. Only one fetch runs at a time, and everyone who needs the keys waits for it.
 #[derive(Debug, Default)]
-struct UrlState {
+struct CacheEntry {
     last_fetch: AsyncMutex<Option<FetchResult>>,
     keys_changed: Notify,
     /// Namespace whose endpoint got a request that names this URL. `None`: an Ingestor's `auth` names it.
-    requested_in: Option<Box<str>>,
+    requesting_namespace: Option<Box<str>>,
     /// Certificate at this URL, which verifies the requests that name it. It never changes, so all namespaces share it.
     certificate: OnceLock<Bytes>,
 }
@@ -101,13 +101,13 @@ impl fmt::Debug for KeyFetcher {
 
 impl KeyFetcher {
     /// Creates a fetcher of public keys. `guarded_client` is an HTTP client that refuses addresses inside the cluster.
-    pub(super) fn new(guard: Guard, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(guarded_client: SsrfGuard, clock: Arc<dyn Clock>) -> Self {
         Self {
-            guarded_client: guard,
+            guarded_client,
             clock,
             urls: Mutex::default(),
-            namespace_slots: Slots::new(),
-            waiters: Semaphore::new(MAX_WAITERS),
+            url_permits_by_namespace: KeyedSemaphore::new(),
+            wait_permits: Semaphore::new(MAX_WAITERS),
         }
     }
 
@@ -118,19 +118,19 @@ impl KeyFetcher {
         url: &str,
         namespace: &str,
     ) -> Result<Bytes, String> {
-        let state = self.url_state(url, Some(namespace));
+        let state = self.get_or_insert_entry(url, Some(namespace));
         let state = state.ok_or("its host was asked for too many URLs just now")?;
         if let Some(certificate) = state.certificate.get() {
             return Ok(certificate.clone());
         }
-        let permit = self.waiters.try_acquire();
+        let permit = self.wait_permits.try_acquire();
         let _permit = permit.map_err(|_full| "too many requests wait for keys")?;
         let fetching = self.fetch_if_older(&state, url, MIN_FETCH_INTERVAL);
         let result = tokio::time::timeout(MAX_REQUEST_WAIT, fetching).await;
         let result = result.map_err(|_late| "it did not answer in time")?;
         let body = result.into_fresh_body()?;
         // An SNS message names its signing certificate, which unlike a key set never changes and is cached for ever.
-        let is_named_by_request = state.requested_in.is_some();
+        let is_named_by_request = state.requesting_namespace.is_some();
         if is_named_by_request && Certificate::read(&body).is_ok() {
             state.certificate.get_or_init(|| body.clone());
         }
@@ -145,7 +145,11 @@ impl KeyFetcher {
     /// Returns the cache entry of a public-key URL. A new one is inserted after evicting stale ones. `None`: too many
     /// URLs. `requesting_namespace` is set if a request names the URL, and not an Ingestor. Senders can invent such
     /// URLs, so a namespace may have only [`MAX_URLS_PER_HOST`] per host that haven't returned a valid certificate.
-    fn url_state(&self, url: &str, requested_in: Option<&str>) -> Option<Arc<UrlState>> {
+    fn get_or_insert_entry(
+        &self,
+        url: &str,
+        requesting_namespace: Option<&str>,
+    ) -> Option<Arc<CacheEntry>> {
         let mut urls = self.urls.lock();
         if let Some(state) = urls.get(url) {
             return Some(Arc::clone(state));
@@ -165,9 +169,9 @@ impl KeyFetcher {
         });
         let host_of = |url: &str| url.split('/').nth(2).unwrap_or_default().to_owned();
         let host = host_of(url);
-        let counts_against_host = |(known_url, state): &(&Arc<str>, &Arc<UrlState>)| {
-            let is_same_namespace =
-                requested_in.is_some() && state.requested_in.as_deref() == requested_in;
+        let counts_against_host = |(known_url, state): &(&Arc<str>, &Arc<CacheEntry>)| {
+            let is_same_namespace = requesting_namespace.is_some()
+                && state.requesting_namespace.as_deref() == requesting_namespace;
             is_same_namespace && state.certificate.get().is_none() && host_of(known_url) == host
         };
         if urls.len() >= MAX_URLS
@@ -175,16 +179,21 @@ impl KeyFetcher {
         {
             return None;
         }
-        let state = Arc::new(UrlState {
-            requested_in: requested_in.map(Box::from),
-            ..UrlState::default()
+        let state = Arc::new(CacheEntry {
+            requesting_namespace: requesting_namespace.map(Box::from),
+            ..CacheEntry::default()
         });
         urls.insert(url.into(), Arc::clone(&state));
         Some(state)
     }
 
     /// Returns the last response from a URL with senders' keys, or a new one if the last is older than `max_age`.
-    async fn fetch_if_older(&self, state: &UrlState, url: &str, max_age: Duration) -> FetchResult {
+    async fn fetch_if_older(
+        &self,
+        state: &CacheEntry,
+        url: &str,
+        max_age: Duration,
+    ) -> FetchResult {
         let mut last = state.last_fetch.lock().await;
         let now = self.clock.instant();
         if let Some(result) = &*last
@@ -217,23 +226,23 @@ impl KeyFetcher {
 
     /// Waits until the namespace and the whole cache both have room for another key URL. Returns the namespace's permit
     /// and the cache entry. Meanwhile, reports the keys as unavailable (`Away`). `None`: the gateway is stopping.
-    async fn wait_for_url_slot(
+    async fn wait_for_url_permit(
         &self,
-        name: &Name,
+        namespaced_url: &Name,
         sender: &mpsc::Sender<Input>,
-    ) -> Option<(Slot<String>, Arc<UrlState>)> {
-        let (namespace, url) = name;
-        let slots = &self.namespace_slots;
+    ) -> Option<(KeyedPermit<String>, Arc<CacheEntry>)> {
+        let (namespace, url) = namespaced_url;
+        let permits = &self.url_permits_by_namespace;
         loop {
-            if let Some(slot) = slots.try_acquire(namespace.clone(), MAX_URLS_PER_NAMESPACE)
-                && let Some(state) = self.url_state(url, None)
+            if let Some(permit) = permits.try_acquire(namespace.clone(), MAX_URLS_PER_NAMESPACE)
+                && let Some(state) = self.get_or_insert_entry(url, None)
             {
-                return Some((slot, state));
+                return Some((permit, state));
             }
             let why = format!(
                 "the Ingestors of a namespace may name {MAX_URLS_PER_NAMESPACE} URLs, and all together {MAX_URLS}: copy the keys into a ConfigMap"
             );
-            let input = Input::Url(name.clone(), SecretRead::Away(why));
+            let input = Input::Url(namespaced_url.clone(), SecretRead::Away(why));
             sender.send(input).await.ok()?;
             tokio::time::sleep(MIN_FETCH_INTERVAL).await;
         }
@@ -253,7 +262,7 @@ impl KeyFetcher {
         let name = (key.namespace, url.clone());
         let sender = &sender;
         let report = |keys: &_| sender.send(Input::Url(name.clone(), to_secret_read(keys)));
-        let Some((_permit, state)) = self.wait_for_url_slot(&name, sender).await else {
+        let Some((_permit, state)) = self.wait_for_url_permit(&name, sender).await else {
             return;
         };
         let mut schedule = RefreshSchedule::default();

@@ -61,10 +61,10 @@ use self::{
     answer::Responder,
     body::BodyBudget,
     control::ControlLoop,
-    facts::StatusFactTable,
+    facts::StatusTable,
     gauges::{LoadGauges, RefusalCounters},
     handler::Shared,
-    intake::{EventStore, Intake, IntakeLimits, KnownRegions, region::RegionTaker},
+    intake::{EventStore, Intake, IntakeLimits, KnownRegions, region::ForwardedEventSink},
     key_fetcher::KeyFetcher,
     listener::{Dispatcher, EVENTLESS_BURST, EVENTLESS_PER_SECOND, Listener},
     metrics::Metrics,
@@ -74,7 +74,7 @@ use self::{
 };
 use base::{tasks::Tasks, time::Clock};
 use endpoint::{
-    limits::{Addresses, Quota},
+    limits::{FailureLimiter, Quota},
     routes::Table,
 };
 use journal::{Journal, Parts, facts::FactSource, outgoing::Sender};
@@ -158,14 +158,14 @@ pub struct Handle {
 
 /// Validated options of a gateway that hasn't started, and the TLS certificate that they name.
 #[derive(Debug)]
-pub struct Prepared {
+pub struct PreparedGateway {
     options: Options,
     certificates: Option<Arc<Certificates>>,
     regions: KnownRegions,
     is_draining: bool,
 }
 
-impl Prepared {
+impl PreparedGateway {
     /// Validates the gateway's options and loads its TLS certificate, so that mistakes show before anything starts.
     ///
     /// # Errors
@@ -221,23 +221,23 @@ impl Prepared {
             limits.bodies_bytes_per_address,
             limits.bodies_bytes_per_tenant,
         ));
-        let addresses = Arc::new(Addresses::new(limits.address));
-        let waiters = Arc::new(Semaphore::new(limits.waiters));
+        let failures = Arc::new(FailureLimiter::new(limits.address));
+        let wait_permits = Arc::new(Semaphore::new(limits.waiters));
         let load_gauges = LoadGauges::new(
             Arc::clone(&bodies),
-            Arc::clone(&addresses),
-            Arc::clone(&waiters),
+            Arc::clone(&failures),
+            Arc::clone(&wait_permits),
         )?;
         registry.register(Box::new(load_gauges))?;
-        let facts = StatusFactTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(clock));
-        let facts = Arc::new(facts);
-        let refusal_counters = RefusalCounters::new(Arc::clone(&facts))?;
+        let statuses = StatusTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(clock));
+        let statuses = Arc::new(statuses);
+        let refusal_counters = RefusalCounters::new(Arc::clone(&statuses))?;
         registry.register(Box::new(refusal_counters))?;
         let draining = CancellationToken::new();
         if self.is_draining {
             draining.cancel();
         }
-        let guard = fetch::Guard::new(self.options.fetch.clone());
+        let guarded_client = fetch::SsrfGuard::new(self.options.fetch.clone());
         let recent = ops::recent::Recent::new(self.options.recent_bytes, clock.now());
         let store = EventStore {
             journal: Arc::<Parts<_>>::clone(journal),
@@ -253,25 +253,28 @@ impl Prepared {
             limits: IntakeLimits {
                 body_bytes: limits.body_bytes,
                 max_wait: limits.wait,
-                waiters,
-                failed_requests: addresses,
+                wait_permits,
+                failed_requests: failures,
             },
             regions: self.regions,
             clock: Arc::clone(clock),
             started_at: clock.instant(),
-            status_facts: facts,
+            statuses,
             metrics: metrics.clone(),
             draining: draining.clone(),
         };
         Ok(Arc::new(Shared {
             intake: Arc::new(intake),
-            eventless_addresses: Addresses::new(Quota::new(EVENTLESS_PER_SECOND, EVENTLESS_BURST)),
+            eventless_connections: FailureLimiter::new(Quota::new(
+                EVENTLESS_PER_SECOND,
+                EVENTLESS_BURST,
+            )),
             body_budget: bodies,
             delay_permits: Semaphore::new(handler::MAX_DELAYED),
             terminating: CancellationToken::new(),
             draining,
             responder: Responder::new(self.certificates.is_some()),
-            key_fetcher: Arc::new(KeyFetcher::new(guard, Arc::clone(clock))),
+            key_fetcher: Arc::new(KeyFetcher::new(guarded_client, Arc::clone(clock))),
             sources: Arc::new(SourceLimiter::new(Arc::clone(clock))),
             clock: Arc::clone(clock),
             metrics,
@@ -284,12 +287,12 @@ impl Prepared {
 }
 
 impl Gateway {
-    /// Checks the options like [`Prepared::of`], and starts the gateway like [`Gateway::serve`].
+    /// Checks the options like [`PreparedGateway::of`], and starts the gateway like [`Gateway::serve`].
     ///
     /// # Errors
     /// An option is invalid, or a file or socket can't be opened.
     pub async fn start(options: Options, process: Surroundings<'_>) -> Result<Handle, Error> {
-        Self::serve(Prepared::of(options).await?, process).await
+        Self::serve(PreparedGateway::of(options).await?, process).await
     }
 
     /// Binds the gateway's socket, starts its watches, and serves requests. Adds two `/readyz` checks: [`GATE`] passes
@@ -298,19 +301,23 @@ impl Gateway {
     ///
     /// # Errors
     /// The socket can't be bound, or the metrics can't be registered.
-    pub async fn serve(prepared: Prepared, process: Surroundings<'_>) -> Result<Handle, Error> {
+    pub async fn serve(
+        prepared: PreparedGateway,
+        process: Surroundings<'_>,
+    ) -> Result<Handle, Error> {
         let (clock, tasks) = (&process.clock, process.tasks);
         let certificates = prepared.certificates.clone();
         // `Parts` adapts the journal to its narrower traits.
         let journal = Arc::new(Parts(Arc::clone(&process.journal)));
         let shared = prepared.into_shared(&process, &journal)?;
         let (socket, address) = listen(shared.options.listen).await?;
-        let slow_connections = shared.metrics.slow_connections.clone();
+        let slow_connections = shared.metrics.slow_lane_connections.clone();
         let slow_lane =
             SlowLane::start(Arc::clone(clock), slow_connections).map_err(Error::Thread)?;
         let url = shared.options.public_url.clone();
         let url = url.unwrap_or_else(|| local_url(address, certificates.is_some()));
-        let (gate, access) = (process.readiness.gate(GATE), process.readiness.gate(ACCESS));
+        let (loaded_check, access_check) =
+            (process.readiness.gate(GATE), process.readiness.gate(ACCESS));
         let outbound = Outbound::new(
             process.client.clone(),
             Arc::clone(clock),
@@ -320,9 +327,15 @@ impl Gateway {
             Arc::clone(&shared.intake.regions.own_name),
         );
         let (health, client) = (&shared.watch_health, process.client.clone());
-        health.spawn_readiness_check(client, &shared.options, access, tasks);
+        health.spawn_readiness_check(client, &shared.options, access_check, tasks);
         let client = process.client;
-        let control = ControlLoop::new(Arc::clone(&shared), journal, client, gate.clone(), &url);
+        let control = ControlLoop::new(
+            Arc::clone(&shared),
+            journal,
+            client,
+            loaded_check.clone(),
+            &url,
+        );
         tasks.spawn("gateway-control", control.run());
         if let Some(certificates) = &certificates {
             let reloading = Arc::clone(certificates);
@@ -334,7 +347,7 @@ impl Gateway {
             address,
             url,
             shared: Arc::clone(&shared),
-            ready_gate: gate,
+            ready_gate: loaded_check,
             listener_ended: ended.subscribe(),
             abort: CancellationToken::new(),
             outbound,
@@ -389,7 +402,7 @@ impl Handle {
     /// Returns what the gateway knows about each Ingestor. Cores write it into the Ingestor's status.
     #[must_use]
     pub fn facts(&self) -> Arc<dyn FactSource> {
-        Arc::<StatusFactTable>::clone(&self.shared.intake.status_facts)
+        Arc::<StatusTable>::clone(&self.shared.intake.statuses)
     }
 
     /// Returns the rate limits for events of sources inside the cluster.
@@ -413,7 +426,7 @@ impl Handle {
     /// Returns the receiver that stores, in this gateway's journal, the events that other regions forward.
     #[must_use]
     pub fn taker(&self) -> Arc<dyn Taker> {
-        Arc::new(RegionTaker {
+        Arc::new(ForwardedEventSink {
             intake: Arc::clone(&self.shared.intake),
             terminating: self.shared.terminating.clone(),
         })
@@ -443,3 +456,7 @@ impl Handle {
         drop(ended.wait_for(|ended| *ended).await);
     }
 }
+
+/// Name of [`PreparedGateway`] in earlier releases.
+#[doc(hidden)]
+pub use PreparedGateway as Prepared;

@@ -15,10 +15,10 @@ use tracing::{debug, warn};
 use super::{
     connection::{self, Peer},
     handler::Shared,
-    movable::{MovableConnection, Socket},
+    movable::{MovableConnection, MovableSocket},
     options::Options,
-    sender_score::SenderScore,
-    slots::{Slot, Slots},
+    sender_score::SlowLaneState,
+    slots::{KeyedPermit, KeyedSemaphore},
     slow_lane::SlowLane,
     tls::Certificates,
 };
@@ -66,7 +66,7 @@ impl Listener {
         let (dispatcher, shared) = (&self.dispatcher, &self.dispatcher.shared);
         let stop = shared.tasks.token();
         let mut connections = Connections::new();
-        let slots = Slots::new();
+        let permits = KeyedSemaphore::new();
         let limits = shared.options.limits.clone();
         let mut sweep = tokio::time::interval(SWEEP_INTERVAL);
         loop {
@@ -77,21 +77,21 @@ impl Listener {
                 Some(ended) = connections.join_next() => dispatcher.on_task_end(ended, &mut connections),
                 _ = sweep.tick() => {
                     shared.intake.limits.failed_requests.sweep(shared.intake.uptime());
-                    shared.eventless_addresses.sweep(shared.intake.uptime());
+                    shared.eventless_connections.sweep(shared.intake.uptime());
                     shared.log_suppressed_refusals();
                 }
                 accepted = self.socket.accept(), if connections.len() < limits.connections => {
                     let Some((socket, peer)) = configure_accepted(accepted).await else {
                         continue;
                     };
-                    let Some(slot) = try_admit(&slots, &shared.options, peer) else {
+                    let Some(permit) = try_admit(&permits, &shared.options, peer) else {
                         shared.metrics.connections_refused.inc();
                         debug!(%peer, "too many connections of one address");
                         continue;
                     };
                     shared.metrics.connections.inc();
                     shared.metrics.connections_total.inc();
-                    let serving = dispatcher.prepare(socket, peer, slot);
+                    let serving = dispatcher.prepare(socket, peer, permit);
                     dispatcher.spawn(serving, &mut connections);
                 }
             }
@@ -123,29 +123,34 @@ impl Dispatcher {
     /// Creates the future that serves an accepted connection and can move between threads. `lane_state` tracks
     /// refusals, and moves it to the slow lane (a low-priority thread). It starts there if its address has lately
     /// opened too many connections without an accepted event. Trusted proxies are exempt.
-    fn prepare(&self, stream: TcpStream, peer: IpAddr, slot: Slot<IpAddr>) -> MovableConnection {
+    fn prepare(
+        &self,
+        stream: TcpStream,
+        peer: IpAddr,
+        permit: KeyedPermit<IpAddr>,
+    ) -> MovableConnection {
         let shared = Arc::clone(&self.shared);
         let is_proxy = address::within(&shared.options.trusted_proxies, peer);
         let now = shared.intake.uptime();
-        let is_slow = shared.eventless_addresses.check(peer, now).is_err();
-        let is_scored = !is_proxy;
-        let score = Arc::new(SenderScore::new(is_scored, is_slow));
+        let starts_slow = shared.eventless_connections.check(peer, now).is_err();
+        let may_demote = !is_proxy;
+        let lane_state = Arc::new(SlowLaneState::new(may_demote, starts_slow));
         let wants_certificate = shared.intake.routes.load().wants_client_certs();
         let tls = self.certificates.as_ref();
         let tls =
             tls.map(|certificates| TlsAcceptor::from(certificates.current(wants_certificate)));
-        let socket = Socket::new(stream, Arc::clone(&score));
-        let task_score = Arc::clone(&score);
-        MovableConnection::new(score, async move {
+        let socket = MovableSocket::new(stream, Arc::clone(&lane_state));
+        let task_lane_state = Arc::clone(&lane_state);
+        MovableConnection::new(lane_state, async move {
             let client = Peer {
                 address: peer,
-                slot: &slot,
-                score: &task_score,
+                address_permit: &permit,
+                lane_state: &task_lane_state,
             };
             connection::serve(Arc::clone(&shared), socket, client, tls).await;
-            if task_score.was_eventless() {
+            if task_lane_state.was_eventless() {
                 let now = shared.intake.uptime();
-                shared.eventless_addresses.charge(peer, now);
+                shared.eventless_connections.charge(peer, now);
             }
         })
     }
@@ -178,13 +183,17 @@ impl Dispatcher {
 
 /// Counts another open connection of a peer, unless it has too many. An IPv6 host has 2^64 addresses, and counts as
 /// one peer. A trusted proxy speaks for many clients, so only the total limits it.
-fn try_admit(slots: &Slots<IpAddr>, options: &Options, peer: IpAddr) -> Option<Slot<IpAddr>> {
+fn try_admit(
+    permits: &KeyedSemaphore<IpAddr>,
+    options: &Options,
+    peer: IpAddr,
+) -> Option<KeyedPermit<IpAddr>> {
     let limit = if address::within(&options.trusted_proxies, peer) {
         usize::MAX
     } else {
         options.limits.connections_per_address
     };
-    slots.try_acquire(network_of(peer), limit)
+    permits.try_acquire(network_of(peer), limit)
 }
 
 /// Returns the socket and the client's address of an accepted connection. If the kernel has no resources for
@@ -220,7 +229,7 @@ mod tests {
 
     #[test]
     fn each_host_has_a_limit_unless_it_is_a_proxy() {
-        let (slots, mut options) = (Slots::new(), Options::loopback());
+        let (slots, mut options) = (KeyedSemaphore::new(), Options::loopback());
         options.limits.connections_per_address = 1;
         options.trusted_proxies = vec!["10.0.0.0/8".parse().unwrap()];
         let admit = |peer: &str| try_admit(&slots, &options, peer.parse().unwrap());

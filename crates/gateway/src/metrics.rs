@@ -14,9 +14,9 @@ use verify::Rejected;
 #[derive(Clone, Debug)]
 pub(super) struct Metrics {
     pub(super) accepted: IntCounter,
-    pub(super) replayed: IntCounter,
+    pub(super) duplicates: IntCounter,
     pub(super) handshakes_answered: IntCounter,
-    pub(super) handed_over: IntCounter,
+    pub(super) forwarded_to_region: IntCounter,
     /// Number of events that only one region stores although `spec.placement` asks for two.
     pub(super) single_copies: IntCounter,
     rejected: BTreeMap<Kind, IntCounter>,
@@ -26,7 +26,7 @@ pub(super) struct Metrics {
     pub(super) body_bytes: IntCounter,
     pub(super) hung_up: IntCounter,
     pub(super) connections: IntGauge,
-    pub(super) slow_connections: IntGauge,
+    pub(super) slow_lane_connections: IntGauge,
     pub(super) connections_total: IntCounter,
     pub(super) connections_refused: IntCounter,
     pub(super) connections_timed_out: IntCounter,
@@ -61,9 +61,9 @@ impl Metrics {
         )?;
         Ok(Self {
             accepted: requests.with_label_values(&["accepted"]),
-            replayed: requests.with_label_values(&["replayed"]),
+            duplicates: requests.with_label_values(&["replayed"]),
             handshakes_answered: requests.with_label_values(&["handshake"]),
-            handed_over: requests.with_label_values(&["handed_over"]),
+            forwarded_to_region: requests.with_label_values(&["handed_over"]),
             single_copies: add.counter(
                 "gateway_single_copies_total",
                 "Events accepted with one copy, where spec.placement asks for two",
@@ -88,7 +88,7 @@ impl Metrics {
                 "Requests whose sender was gone before their append was done; it was finished nevertheless",
             )?,
             connections: add.gauge("gateway_connections", "Open connections")?,
-            slow_connections: add.gauge(
+            slow_lane_connections: add.gauge(
                 "gateway_connections_apart",
                 "Open connections that are served after the others, since their requests are refused or over a limit",
             )?,

@@ -13,29 +13,29 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::{sender_score::SenderScore, slow_lane::SlowLaneGuard};
+use super::{sender_score::SlowLaneState, slow_lane::SlowLaneGuard};
 
 /// Future that serves a connection, from its first byte to its end. Another Tokio runtime can take it over.
 pub(super) struct MovableConnection {
     connection: Pin<Box<dyn Future<Output = ()> + Send>>,
-    score: Arc<SenderScore>,
+    lane_state: Arc<SlowLaneState>,
 }
 
 impl MovableConnection {
     /// Wraps a connection's future, so that it can move to a low-priority thread when its requests keep being refused,
-    /// and back. `lane_state` decides this, and must be shared with the [`Socket`] in the future.
+    /// and back. `lane_state` decides this, and must be shared with the [`MovableSocket`] in the future.
     pub(super) fn new(
-        score: Arc<SenderScore>,
+        lane_state: Arc<SlowLaneState>,
         connection: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
         Self {
             connection: Box::pin(connection),
-            score,
+            lane_state,
         }
     }
 
     pub(super) fn is_in_slow_lane(&self) -> bool {
-        self.score.is_in_slow_lane()
+        self.lane_state.is_in_slow_lane()
     }
 
     /// Serves the connection until it ends (`None`), or returns it to be respawned on another runtime. It moves to or
@@ -44,9 +44,9 @@ impl MovableConnection {
         let ended = poll_fn(|cx| {
             let ended = self.connection.as_mut().poll(cx).is_ready();
             if let Some(guard) = &slow_lane {
-                guard.pause_if_due();
+                guard.throttle_cpu();
             }
-            if ended || self.score.is_in_slow_lane() != slow_lane.is_some() {
+            if ended || self.lane_state.is_in_slow_lane() != slow_lane.is_some() {
                 Poll::Ready(ended)
             } else {
                 Poll::Pending
@@ -55,26 +55,26 @@ impl MovableConnection {
         if ended.await {
             return None;
         }
-        self.score.mark_moved();
+        self.lane_state.mark_runtime_change();
         Some(self)
     }
 }
 
 /// Socket of a connection. After a move to another Tokio runtime, it registers there at its next use.
 #[derive(Debug)]
-pub(super) struct Socket {
+pub(super) struct MovableSocket {
     /// TCP stream of the connection. `None` if a Tokio runtime could not take it over. The connection then ends.
     stream: Option<TcpStream>,
-    score: Arc<SenderScore>,
+    lane_state: Arc<SlowLaneState>,
 }
 
-impl Socket {
+impl MovableSocket {
     /// Wraps a stream that can move to another Tokio runtime, as `lane_state` signals. The stream is an `Option`,
     /// because it is taken out to be registered there.
-    pub(super) const fn new(stream: TcpStream, score: Arc<SenderScore>) -> Self {
+    pub(super) const fn new(stream: TcpStream, lane_state: Arc<SlowLaneState>) -> Self {
         Self {
             stream: Some(stream),
-            score,
+            lane_state,
         }
     }
 
@@ -94,7 +94,7 @@ impl Socket {
 
     /// Returns the TCP stream. If another Tokio runtime has taken the connection over, registers it there first.
     fn registered_stream(&mut self) -> io::Result<&mut TcpStream> {
-        if self.score.take_moved() {
+        if self.lane_state.take_runtime_change() {
             let stream = self.stream.take().map(TcpStream::into_std).transpose()?;
             self.stream = stream.map(TcpStream::from_std).transpose()?;
         }
@@ -103,7 +103,7 @@ impl Socket {
     }
 }
 
-impl AsyncRead for Socket {
+impl AsyncRead for MovableSocket {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -113,7 +113,7 @@ impl AsyncRead for Socket {
     }
 }
 
-impl AsyncWrite for Socket {
+impl AsyncWrite for MovableSocket {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -6,7 +6,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use http::HeaderName;
 use ipnet::IpNet;
 
-use api::tenant::{self, Allowance};
+use api::tenant::{self, TenantLimits};
 use config::bounds;
 use endpoint::limits::Quota;
 
@@ -80,7 +80,7 @@ pub struct Limits {
     /// Rate limit for failed requests of one client address, for each namespace.
     pub address: Quota,
     /// Rate limit, and time for which deliveries are remembered, of namespaces whose annotations set none.
-    pub tenant: Allowance,
+    pub tenant: TenantLimits,
 }
 
 /// Option of the gateway with an invalid value.
@@ -144,7 +144,7 @@ impl Limits {
                 gateway.address_failures_per_second,
                 gateway.address_failures_burst,
             ),
-            tenant: Allowance {
+            tenant: TenantLimits {
                 rate: tenant::rate(gateway.tenant_requests_per_second, gateway.tenant_burst),
                 window: gateway.tenant_replay_window,
             },
@@ -173,15 +173,15 @@ impl Limits {
             refuse("limits.body_bytes", "must be at least 1");
         }
         // `body_bytes` limits one body. The `bodies_bytes*` limit all buffered bodies together, so one must fit.
-        let one_body = "must be at least limits.body_bytes";
+        let must_fit_one_body = "must be at least limits.body_bytes";
         if self.bodies_bytes < self.body_bytes {
-            refuse("limits.bodies_bytes", one_body);
+            refuse("limits.bodies_bytes", must_fit_one_body);
         }
         if self.bodies_bytes_per_address < self.body_bytes {
-            refuse("limits.bodies_bytes_per_address", one_body);
+            refuse("limits.bodies_bytes_per_address", must_fit_one_body);
         }
         if self.bodies_bytes_per_tenant < self.body_bytes {
-            refuse("limits.bodies_bytes_per_tenant", one_body);
+            refuse("limits.bodies_bytes_per_tenant", must_fit_one_body);
         }
         // `waiters` limits the requests that wait until their event is processed (`Prefer: wait`).
         if self.waiters > bounds::WAITERS {
@@ -295,7 +295,7 @@ mod tests {
             for (name, value) in line.split(' ').filter_map(|flag| flag.split_once('=')) {
                 flags = flags.with(name, value);
             }
-            let loaded = config::Loaded::of([], &flags).unwrap();
+            let loaded = config::LoadedConfig::of([], &flags).unwrap();
             let options = Options::from_config(&loaded.config.gateway);
             assert_eq!(options.validate(), Ok(()), "{flags:?}");
         }

@@ -28,14 +28,14 @@ pub(super) struct RefusedRequest<'a> {
 /// Refused requests of one endpoint, by reason. Reasons are fixed words of this program, so there are few.
 #[derive(Debug, Default)]
 pub(super) struct RefusalLog {
-    entries: BTreeMap<&'static str, ReasonEntry>,
+    entries: BTreeMap<&'static str, RefusalsOfReason>,
 }
 
 #[derive(Debug)]
-struct ReasonEntry {
+struct RefusalsOfReason {
     /// Count of the refused requests, and details of the last one. Its `client` is filled in only for a report.
-    requests: RefusedRequests,
-    client: IpAddr,
+    report: RefusedRequests,
+    last_client: IpAddr,
     /// Time of the last log line about requests that were refused for this reason, since the gateway's start.
     last_logged: Option<Duration>,
     /// Number of requests that were refused for this reason since the last log line about it.
@@ -61,8 +61,8 @@ impl RefusalLog {
         may_log: impl FnOnce() -> bool,
     ) -> Option<u64> {
         let entry = self.entry(refused);
-        entry.client = refused.client;
-        let requests = &mut entry.requests;
+        entry.last_client = refused.client;
+        let requests = &mut entry.report;
         requests.count = requests.count.saturating_add(1);
         requests.last_at = refused.at;
         refused.request_id.clone_into(&mut requests.request_id);
@@ -77,21 +77,23 @@ impl RefusalLog {
         Some(std::mem::take(&mut entry.unlogged))
     }
 
-    fn entry(&mut self, refused: &RefusedRequest<'_>) -> &mut ReasonEntry {
+    fn entry(&mut self, refused: &RefusedRequest<'_>) -> &mut RefusalsOfReason {
         let reason = refused.reason;
-        self.entries.entry(reason).or_insert_with(|| ReasonEntry {
-            client: refused.client,
-            requests: RefusedRequests {
-                reason: reason.into(),
-                count: 0,
-                last_at: Millis(0),
-                client: String::new(),
-                request_id: String::new(),
-                detail: String::new(),
-            },
-            last_logged: None,
-            unlogged: 0,
-        })
+        self.entries
+            .entry(reason)
+            .or_insert_with(|| RefusalsOfReason {
+                last_client: refused.client,
+                report: RefusedRequests {
+                    reason: reason.into(),
+                    count: 0,
+                    last_at: Millis(0),
+                    client: String::new(),
+                    request_id: String::new(),
+                    detail: String::new(),
+                },
+                last_logged: None,
+                unlogged: 0,
+            })
     }
 
     /// Returns, by reason, the suppressed refusals that are due for a log line, and marks them as logged.
@@ -113,21 +115,21 @@ impl RefusalLog {
 
     pub(super) fn count(&self) -> u64 {
         let entries = self.entries.values();
-        entries.map(|entry| entry.requests.count).sum()
+        entries.map(|entry| entry.report.count).sum()
     }
 
     pub(super) fn requests(&self) -> Vec<RefusedRequests> {
         let entries = self.entries.values();
-        entries.map(ReasonEntry::to_report).collect()
+        entries.map(RefusalsOfReason::to_report).collect()
     }
 }
 
-impl ReasonEntry {
+impl RefusalsOfReason {
     /// Returns the report on the requests refused for one reason. The last client's address is formatted only now.
     fn to_report(&self) -> RefusedRequests {
         RefusedRequests {
-            client: self.client.to_string(),
-            ..self.requests.clone()
+            client: self.last_client.to_string(),
+            ..self.report.clone()
         }
     }
 

@@ -17,7 +17,7 @@ use hyper::{
 use hyper_util::rt::TokioExecutor;
 use tokio::runtime::Handle;
 
-use super::watched_socket::{LINGER, LINGER_SILENCE};
+use super::watched_socket::{LINGER_IDLE_TIMEOUT, LINGER_TIMEOUT};
 
 /// Body of an HTTP request. If it is dropped before its end over HTTP/2, the rest is read and discarded.
 pub(super) struct DrainOnDrop {
@@ -69,9 +69,9 @@ impl Drop for DrainOnDrop {
 
 /// Discards the rest of an HTTP/2 body, because a stream reset makes some clients lose the response.
 async fn drain(mut body: Incoming) {
-    let pieces = async {
-        while let Ok(Some(Ok(_))) = tokio::time::timeout(LINGER_SILENCE, body.frame()).await {}
+    let discard_frames = async {
+        while let Ok(Some(Ok(_))) = tokio::time::timeout(LINGER_IDLE_TIMEOUT, body.frame()).await {}
     };
     // A sender that takes longer has its stream reset.
-    drop(tokio::time::timeout(LINGER, pieces).await);
+    drop(tokio::time::timeout(LINGER_TIMEOUT, discard_frames).await);
 }

@@ -16,12 +16,12 @@ use verify::Request;
 pub(crate) struct PendingRequest<'a> {
     pub(crate) metrics: &'a Metrics,
     pub(crate) span: Span,
-    pub(crate) is_in_metrics: bool,
+    pub(crate) is_counted: bool,
 }
 
 impl Drop for PendingRequest<'_> {
     fn drop(&mut self) {
-        if !self.is_in_metrics {
+        if !self.is_counted {
             self.metrics.count_rejected(Kind::Aborted);
         }
     }

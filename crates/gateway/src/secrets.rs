@@ -49,7 +49,7 @@ const MAX_NAMED_WATCHES: usize = 8;
 pub struct References {
     kind: KeySource,
     /// Names of the Ingestors that reference each Secret, by namespace and Secret.
-    users: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
+    secrets_by_namespace: BTreeMap<String, BTreeMap<String, BTreeSet<String>>>,
     /// Namespaces in which the gateway may watch Secrets only by name.
     by_name_only: BTreeSet<String>,
     /// Watches that must run now, so that the gateway learns of changes of all referenced Secrets.
@@ -70,7 +70,10 @@ impl References {
 
     /// Records that an Ingestor references a Secret of its namespace.
     pub fn add(&mut self, namespace: &str, secret: &str, ingestor: &str) {
-        let secrets = self.users.entry(namespace.to_owned()).or_default();
+        let secrets = self
+            .secrets_by_namespace
+            .entry(namespace.to_owned())
+            .or_default();
         if let Some(users) = secrets.get_mut(secret) {
             users.insert(ingestor.to_owned());
             return;
@@ -83,7 +86,7 @@ impl References {
 
     /// Removes an Ingestor's reference to a Secret. Returns true if nobody references the Secret any more.
     pub fn remove(&mut self, namespace: &str, secret: &str, ingestor: &str) -> bool {
-        let Some(secrets) = self.users.get_mut(namespace) else {
+        let Some(secrets) = self.secrets_by_namespace.get_mut(namespace) else {
             return true;
         };
         let Some(users) = secrets.get_mut(secret) else {
@@ -96,8 +99,12 @@ impl References {
         secrets.remove(secret);
         let old_count = secrets.len() + 1;
         self.update_watches(namespace, secret, old_count);
-        if self.users.get(namespace).is_some_and(BTreeMap::is_empty) {
-            self.users.remove(namespace);
+        if self
+            .secrets_by_namespace
+            .get(namespace)
+            .is_some_and(BTreeMap::is_empty)
+        {
+            self.secrets_by_namespace.remove(namespace);
         }
         true
     }
@@ -105,12 +112,15 @@ impl References {
     /// Updates the watches of Secrets after a Secret got its first reference or lost its last one. Either only its
     /// own watch comes or goes, or the namespace switches between one watch for each Secret and one watch for all.
     fn update_watches(&mut self, namespace: &str, secret: &str, old_count: usize) {
-        let count = self.users.get(namespace).map_or(0, BTreeMap::len);
+        let count = self
+            .secrets_by_namespace
+            .get(namespace)
+            .map_or(0, BTreeMap::len);
         let by_name = self.is_watched_by_name(namespace, count);
         if by_name != self.is_watched_by_name(namespace, old_count) {
             self.replace_watches(namespace, by_name);
         } else if by_name {
-            self.set_needed(self.watch_key(namespace, Some(secret)), count > old_count);
+            self.set_watch_needed(self.watch_key(namespace, Some(secret)), count > old_count);
         }
     }
 
@@ -119,14 +129,14 @@ impl References {
         let watches_from = self.watches.range(self.watch_key(namespace, None)..);
         let old_watches = watches_from.take_while(|key| key.namespace == namespace);
         for key in old_watches.cloned().collect::<Vec<_>>() {
-            self.set_needed(key, false);
+            self.set_watch_needed(key, false);
         }
         if by_name {
             for name in self.of_namespace(namespace).cloned().collect::<Vec<_>>() {
-                self.set_needed(self.watch_key(namespace, Some(&name)), true);
+                self.set_watch_needed(self.watch_key(namespace, Some(&name)), true);
             }
         } else {
-            self.set_needed(self.watch_key(namespace, None), true);
+            self.set_watch_needed(self.watch_key(namespace, None), true);
         }
     }
 
@@ -139,7 +149,7 @@ impl References {
     }
 
     /// Adds or removes a watch of referenced Secrets, and queues a change for [`References::take_watch_changes`].
-    fn set_needed(&mut self, key: WatchKey, needed: bool) {
+    fn set_watch_needed(&mut self, key: WatchKey, needed: bool) {
         let changed = if needed {
             self.watches.insert(key.clone())
         } else {
@@ -152,14 +162,14 @@ impl References {
 
     /// Returns the names of the Ingestors that reference a Secret.
     pub fn users(&self, namespace: &str, secret: &str) -> impl Iterator<Item = &String> {
-        let secrets = self.users.get(namespace);
+        let secrets = self.secrets_by_namespace.get(namespace);
         let users = secrets.and_then(|secrets| secrets.get(secret));
         users.into_iter().flatten()
     }
 
     /// Returns the names of the referenced Secrets in a namespace.
     pub fn of_namespace(&self, namespace: &str) -> impl Iterator<Item = &String> {
-        let secrets = self.users.get(namespace);
+        let secrets = self.secrets_by_namespace.get(namespace);
         secrets.into_iter().flat_map(BTreeMap::keys)
     }
 
@@ -173,8 +183,11 @@ impl References {
     /// Returns which watch covers a Secret: its own, or that of its whole namespace if many are referenced there.
     #[must_use]
     pub fn watch_of(&self, namespace: &str, secret: &str) -> WatchKey {
-        let count = self.users.get(namespace).map_or(0, BTreeMap::len);
-        let by_name = self.is_watched_by_name(namespace, count);
+        let secret_count = self
+            .secrets_by_namespace
+            .get(namespace)
+            .map_or(0, BTreeMap::len);
+        let by_name = self.is_watched_by_name(namespace, secret_count);
         self.watch_key(namespace, by_name.then_some(secret))
     }
 
@@ -221,7 +234,7 @@ mod tests {
     /// Returns the watches of Secrets that are needed, computed from all references from scratch.
     fn all_watches(references: &References) -> BTreeSet<WatchKey> {
         let mut watches = BTreeSet::new();
-        for (namespace, secrets) in &references.users {
+        for (namespace, secrets) in &references.secrets_by_namespace {
             let key =
                 |name: Option<&String>| references.watch_key(namespace, name.map(String::as_str));
             if references.is_watched_by_name(namespace, secrets.len()) {

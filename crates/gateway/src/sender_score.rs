@@ -15,13 +15,13 @@ const ACCEPTED_TO_RECOVER: u32 = 32;
 
 /// State that decides whether a connection runs in the slow lane, the low-priority thread for refused senders.
 #[derive(Debug)]
-pub(super) struct SenderScore {
+pub(super) struct SlowLaneState {
     /// Score of the connection, which rises with refusals and falls with accepted events: see [`Outcome::next_penalty`].
     penalty: AtomicU32,
-    is_scored: bool,
-    has_accepted: AtomicBool,
+    may_demote: bool,
+    has_accepted_event: AtomicBool,
     /// True if another Tokio runtime is taking the connection over, and its socket is not registered there yet.
-    has_moved: AtomicBool,
+    has_changed_runtime: AtomicBool,
 }
 
 /// Result of a request. Refused requests raise the score of their connection, and accepted ones lower it.
@@ -32,7 +32,7 @@ pub(super) enum Outcome {
     /// The request was refused for any reason, or was a provider's validation request, which anybody may send.
     Refused,
     /// The endpoint or its tenant is over a rate limit.
-    Limited,
+    RateLimited,
 }
 
 impl Outcome {
@@ -45,53 +45,54 @@ impl Outcome {
             Self::Accepted => penalty - 1,
             Self::Refused if penalty < SLOW_LANE_THRESHOLD => penalty + 1,
             Self::Refused => penalty,
-            Self::Limited => SLOW_LANE_THRESHOLD + ACCEPTED_TO_RECOVER - 1,
+            Self::RateLimited => SLOW_LANE_THRESHOLD + ACCEPTED_TO_RECOVER - 1,
         }
     }
 }
 
-impl SenderScore {
+impl SlowLaneState {
     /// Creates a new connection's state. If `may_demote`, repeated refusals move it to the slow lane (a low-priority
     /// thread). If also `starts_slow`, it starts there, so its socket must register with that thread's runtime.
-    pub(super) const fn new(is_scored: bool, starts_slow: bool) -> Self {
+    pub(super) const fn new(may_demote: bool, starts_slow: bool) -> Self {
         Self {
             penalty: AtomicU32::new(if starts_slow { SLOW_LANE_THRESHOLD } else { 0 }),
-            is_scored,
-            has_accepted: AtomicBool::new(false),
-            has_moved: AtomicBool::new(is_scored && starts_slow),
+            may_demote,
+            has_accepted_event: AtomicBool::new(false),
+            has_changed_runtime: AtomicBool::new(may_demote && starts_slow),
         }
     }
 
     /// Updates the penalty that moves an often refused connection to a low-priority thread. Connections of trusted
     /// proxies are never demoted. Returns true for the connection's first accepted event.
     pub(super) fn record(&self, outcome: Outcome) -> bool {
-        if !self.is_scored {
+        if !self.may_demote {
             return false;
         }
         let next = |penalty| outcome.next_penalty(penalty);
         self.penalty
             .update(Ordering::Relaxed, Ordering::Relaxed, next);
-        outcome == Outcome::Accepted && !self.has_accepted.swap(true, Ordering::Relaxed)
+        outcome == Outcome::Accepted && !self.has_accepted_event.swap(true, Ordering::Relaxed)
     }
 
     /// Returns whether the connection belongs to the thread for refused senders.
     pub(super) fn is_in_slow_lane(&self) -> bool {
-        self.is_scored && self.penalty.load(Ordering::Relaxed) >= SLOW_LANE_THRESHOLD
+        self.may_demote && self.penalty.load(Ordering::Relaxed) >= SLOW_LANE_THRESHOLD
     }
 
     /// Returns whether the connection brought no accepted event. One without requests counts: its handshake costs more.
     pub(super) fn was_eventless(&self) -> bool {
-        self.is_scored && !self.has_accepted.load(Ordering::Relaxed)
+        self.may_demote && !self.has_accepted_event.load(Ordering::Relaxed)
     }
 
     /// Records that the connection moves to the thread for refused senders, or back to the other threads.
-    pub(super) fn mark_moved(&self) {
-        self.has_moved.store(true, Ordering::Relaxed);
+    pub(super) fn mark_runtime_change(&self) {
+        self.has_changed_runtime.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether the connection has moved to another thread (Tokio runtime) since the last call.
-    pub(super) fn take_moved(&self) -> bool {
-        self.has_moved.load(Ordering::Relaxed) && self.has_moved.swap(false, Ordering::Relaxed)
+    pub(super) fn take_runtime_change(&self) -> bool {
+        self.has_changed_runtime.load(Ordering::Relaxed)
+            && self.has_changed_runtime.swap(false, Ordering::Relaxed)
     }
 }
 
@@ -99,8 +100,8 @@ impl SenderScore {
 mod tests {
     use super::*;
 
-    fn after(outcomes: impl IntoIterator<Item = Outcome>) -> SenderScore {
-        let score = SenderScore::new(true, false);
+    fn after(outcomes: impl IntoIterator<Item = Outcome>) -> SlowLaneState {
+        let score = SlowLaneState::new(true, false);
         for outcome in outcomes {
             score.record(outcome);
         }
@@ -125,7 +126,7 @@ mod tests {
 
     #[test]
     fn limited_sender_is_slow_until_it_complies() {
-        let score = after([Outcome::Accepted, Outcome::Limited]);
+        let score = after([Outcome::Accepted, Outcome::RateLimited]);
         for _ in 1..ACCEPTED_TO_RECOVER {
             score.record(Outcome::Accepted);
             assert!(score.is_in_slow_lane());
@@ -136,10 +137,10 @@ mod tests {
 
     #[test]
     fn proxy_is_not_scored() {
-        let proxy = SenderScore::new(false, true);
+        let proxy = SlowLaneState::new(false, true);
         for outcome in [Outcome::Refused; 100]
             .into_iter()
-            .chain([Outcome::Limited])
+            .chain([Outcome::RateLimited])
         {
             proxy.record(outcome);
         }

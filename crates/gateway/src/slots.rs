@@ -6,46 +6,50 @@ use parking_lot::Mutex;
 
 /// Semaphore with a separate count of permits for each key. A key without permits takes no memory.
 #[derive(Debug)]
-pub(super) struct Slots<K>(Arc<Mutex<HashMap<K, usize>>>);
+pub(super) struct KeyedSemaphore<K>(Arc<Mutex<HashMap<K, usize>>>);
 
 /// One permit of a key. It is released on drop, which also happens when its task panics.
 #[derive(Debug)]
-pub(super) struct Slot<K: Eq + Hash> {
-    slots: Slots<K>,
+pub(super) struct KeyedPermit<K: Eq + Hash> {
+    semaphore: KeyedSemaphore<K>,
     key: K,
     limit: usize,
 }
 
-impl<K: Clone + Eq + Hash> Slots<K> {
+impl<K: Clone + Eq + Hash> KeyedSemaphore<K> {
     pub(super) fn new() -> Self {
         Self(Arc::default())
     }
 
     /// Takes another permit for `key`, unless it already holds `limit` permits.
-    pub(super) fn try_acquire(&self, key: K, limit: usize) -> Option<Slot<K>> {
+    pub(super) fn try_acquire(&self, key: K, limit: usize) -> Option<KeyedPermit<K>> {
         let mut counts = self.0.lock();
         let held = counts.entry(key.clone()).or_default();
         if *held >= limit {
             return None;
         }
         *held += 1;
-        let slots = Self(Arc::clone(&self.0));
-        Some(Slot { slots, key, limit })
+        let semaphore = Self(Arc::clone(&self.0));
+        Some(KeyedPermit {
+            semaphore,
+            key,
+            limit,
+        })
     }
 }
 
-impl<K: Eq + Hash> Slot<K> {
+impl<K: Eq + Hash> KeyedPermit<K> {
     /// Returns whether this permit's key holds three quarters of its limit.
     pub(super) fn is_near_limit(&self) -> bool {
-        let held = self.slots.0.lock().get(&self.key).copied();
+        let held = self.semaphore.0.lock().get(&self.key).copied();
         is_near_limit(held.unwrap_or_default(), self.limit)
     }
 }
 
-impl<K: Eq + Hash> Drop for Slot<K> {
+impl<K: Eq + Hash> Drop for KeyedPermit<K> {
     /// Releases one permit of the key, such as one connection of an address, and forgets a key that has none left.
     fn drop(&mut self) {
-        let mut counts = self.slots.0.lock();
+        let mut counts = self.semaphore.0.lock();
         if let Some(held) = counts.get_mut(&self.key) {
             *held -= 1;
             if *held == 0 {
@@ -66,7 +70,7 @@ mod tests {
 
     #[test]
     fn each_key_has_its_own_limit() {
-        let slots = Slots::new();
+        let slots = KeyedSemaphore::new();
         let held = [slots.try_acquire("a", 2), slots.try_acquire("a", 2)];
         assert!(held.iter().all(Option::is_some));
         assert!(slots.try_acquire("a", 2).is_none());

@@ -130,7 +130,7 @@ impl SlowLane {
 impl SlowLaneGuard {
     /// Pauses the slow lane's thread if it has worked for too long. This is called after each poll of a connection,
     /// because a sender that always has more to send would otherwise keep the thread from pausing.
-    pub(super) fn pause_if_due(&self) {
+    pub(super) fn throttle_cpu(&self) {
         let worked = self.work_timer.elapsed();
         if worked >= MAX_WORK_TIME {
             std::thread::sleep(pause_after(worked));
@@ -171,7 +171,7 @@ mod tests {
         let guest = lane.enter();
         clock.advance(MAX_WORK_TIME);
         assert_eq!(guest.work_timer.elapsed(), MAX_WORK_TIME);
-        guest.pause_if_due();
+        guest.throttle_cpu();
         assert_eq!(guest.work_timer.elapsed(), Duration::ZERO);
     }
 

@@ -57,13 +57,13 @@ impl SourceLimiter {
 impl SourceLimit for SourceLimiter {
     fn check(&self, ingestor: &IngestorUid) -> Result<(), String> {
         self.tenant_and_uptime(ingestor)
-            .map_or(Ok(()), |(tenant, now)| tenant.check_sources(now))
+            .map_or(Ok(()), |(tenant, uptime)| tenant.check_sources(uptime))
     }
 
     /// Charges `events` from inside the cluster (watched objects, logs) to the rate limit of the Ingestor's namespace.
     fn spend(&self, ingestor: &IngestorUid, events: u64) {
-        if let Some((tenant, now)) = self.tenant_and_uptime(ingestor) {
-            tenant.spend_sources(events, now);
+        if let Some((tenant, uptime)) = self.tenant_and_uptime(ingestor) {
+            tenant.spend_sources(events, uptime);
         }
     }
 }

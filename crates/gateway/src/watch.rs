@@ -28,12 +28,12 @@ use self::rereads::DirectReads;
 pub(super) use self::rereads::RereadQueue;
 use super::{
     access::WatchHealth,
-    catalog::{Found, Input, Listing, Name, NamespaceRead, Unreadable, name_of},
+    catalog::{Input, Listing, Name, NamespaceRead, Unreadable, WatchedIngestor, name_of},
     secrets::{SecretRead, WatchKey},
 };
 use api::{
     Ingestor,
-    tenant::{Allowance, Unusable},
+    tenant::{TenantLimits, Unusable},
 };
 use base::{
     IngestorUid,
@@ -47,7 +47,7 @@ use ops::kube::{
 };
 
 /// Sends watch events to the catalog. A whole list counts as one. A busy catalog holds up watches and API server.
-pub(super) type Inputs = mpsc::Sender<Input>;
+pub(super) type CatalogSender = mpsc::Sender<Input>;
 
 /// Time after which the gateway asks again for Secrets that it may not read. Once it may, it must use them as
 /// quickly as changed ones. One request per second costs the API server little.
@@ -102,7 +102,7 @@ where
 async fn forward<K: Send>(
     resource: &'static str,
     changes: impl Stream<Item = Result<WatchChange<K>, watcher::Error>> + Send,
-    sender: Inputs,
+    sender: CatalogSender,
     stop: CancellationToken,
     to_input: impl Fn(WatchChange<K>) -> Input + Send,
 ) {
@@ -125,11 +125,11 @@ async fn forward<K: Send>(
 
 /// Watches the Ingestors of one namespace, or of all, and sends each change to the gateway's catalog. Each Ingestor
 /// goes with the rules that the `journal` has last stored for it (`in_force`).
-pub(super) async fn ingestors(
+pub(super) async fn watch_ingestors(
     client: Client,
     namespace: Option<String>,
     journal: Arc<dyn Log>,
-    sender: Inputs,
+    sender: CatalogSender,
     stop: CancellationToken,
     health: Arc<WatchHealth>,
 ) {
@@ -141,7 +141,7 @@ pub(super) async fn ingestors(
         Ok(ingestor) => {
             let uid = IngestorUid(ingestor.metadata.uid.clone().unwrap_or_default().into());
             let in_force = journal.spec_in_force(&uid);
-            Ok(Found { ingestor, in_force })
+            Ok(WatchedIngestor { ingestor, in_force })
         }
         Err(invalid) => {
             let name = name_of(&invalid.metadata);
@@ -179,16 +179,16 @@ pub(super) async fn ingestors(
 
 /// Watches namespaces, and sends the UID and tenant limits of each to the gateway's catalog. A namespace's annotations
 /// override the `default_limits`. Invalid annotations are logged and ignored.
-pub(super) async fn namespaces(
+pub(super) async fn watch_namespaces(
     client: Client,
-    defaults: Allowance,
-    sender: Inputs,
+    default_limits: TenantLimits,
+    sender: CatalogSender,
     stop: CancellationToken,
 ) {
     let api: Api<PartialObjectMeta<Namespace>> = Api::all(client);
     let parse = |object: &PartialObjectMeta<Namespace>| {
-        let (allowance, unusable) = defaults.with(object.annotations());
-        for Unusable { annotation, why } in unusable {
+        let (allowance, invalid_annotations) = default_limits.with(object.annotations());
+        for Unusable { annotation, why } in invalid_annotations {
             let namespace = object.name_any();
             warn!(%namespace, annotation, why, "an annotation of the namespace can't be used: the gateway's flags apply instead");
         }
@@ -253,18 +253,18 @@ impl KeyObject for ConfigMap {
 
 /// Watches one Secret or `ConfigMap`, or all of a namespace, and sends their values to the gateway's catalog. `rereads`
 /// names newly referenced objects to read again. Restarts the watch until the catalog is gone.
-pub(super) async fn keys<K: KeyObject>(
+pub(super) async fn watch_keys<K: KeyObject>(
     client: Client,
-    key: WatchKey,
-    sender: Inputs,
+    target: WatchKey,
+    sender: CatalogSender,
     rereads: Arc<RereadQueue>,
 ) {
-    let api: Api<K> = Api::namespaced(client, &key.namespace);
+    let api: Api<K> = Api::namespaced(client, &target.namespace);
     let mut config = client::watch_config();
-    if let Some(name) = &key.name {
+    if let Some(name) = &target.name {
         config = config.fields(&format!("metadata.name={name}"));
     }
-    while let Ok(()) = follow_secrets(&api, &config, &key, &sender, &rereads).await {}
+    while let Ok(()) = follow_secrets(&api, &config, &target, &sender, &rereads).await {}
 }
 
 /// Reports the changes of Secrets or `ConfigMap`s that one watch sees to the catalog, and reads the newly referenced
@@ -273,7 +273,7 @@ async fn follow_secrets<K: KeyObject>(
     api: &Api<K>,
     config: &watcher::Config,
     key: &WatchKey,
-    sender: &Inputs,
+    sender: &CatalogSender,
     rereads: &RereadQueue,
 ) -> Result<(), mpsc::error::SendError<Input>> {
     let changes = changes(api.clone(), config.clone());

@@ -1,4 +1,4 @@
-//! Wraps the socket below hyper, and reports to [`Activity`] what is read. It also replaces hyper's own
+//! Wraps the socket below hyper, and reports to [`ConnectionActivity`] what is read. It also replaces hyper's own
 //! refusals, and lets a refused sender finish writing before the connection is closed.
 
 mod linger;
@@ -14,24 +14,24 @@ use std::{
 use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-pub(super) use self::linger::{LINGER, LINGER_SILENCE};
+pub(super) use self::linger::{LINGER_IDLE_TIMEOUT, LINGER_TIMEOUT};
 use self::{linger::Linger, refusal::replacement_for};
-use super::{activity::Activity, frames::FrameScanner};
+use super::{activity::ConnectionActivity, frames::FrameScanner};
 use endpoint::problem::Kind;
 
 /// Callback for a request that hyper refuses by itself. It runs at most once, because the connection then ends.
-type OnRefusal = Box<dyn FnOnce(Kind) + Send>;
+type OnParseError = Box<dyn FnOnce(Kind) + Send>;
 
 /// Wrapper around a socket that observes what is read and written.
 pub(super) struct WatchedSocket<S> {
     socket: S,
     /// Bytes that were read from the client to detect the protocol. The HTTP library gets them first.
-    prefix: Bytes,
-    activity: Arc<Activity>,
+    already_read: Bytes,
+    activity: Arc<ConnectionActivity>,
     frames: FrameScanner,
     /// Unwritten rest of the problem document that replaces hyper's response to a request that it can't parse.
-    replacement: Option<Bytes>,
-    on_refusal: Option<OnRefusal>,
+    replacement_response: Option<Bytes>,
+    on_parse_error: Option<OnParseError>,
     linger: Option<Linger>,
 }
 
@@ -40,17 +40,17 @@ impl<S> WatchedSocket<S> {
     /// `already_read` are bytes that were taken from the socket before, which hyper gets first.
     pub(super) fn new(
         socket: S,
-        prefix: Bytes,
-        activity: Arc<Activity>,
-        on_refusal: impl FnOnce(Kind) + Send + 'static,
+        already_read: Bytes,
+        activity: Arc<ConnectionActivity>,
+        on_parse_error: impl FnOnce(Kind) + Send + 'static,
     ) -> Self {
         Self {
             frames: FrameScanner::default(),
             socket,
-            prefix,
+            already_read,
             activity,
-            replacement: None,
-            on_refusal: Some(Box::new(on_refusal)),
+            replacement_response: None,
+            on_parse_error: Some(Box::new(on_parse_error)),
             linger: None,
         }
     }
@@ -59,22 +59,22 @@ impl<S> WatchedSocket<S> {
 impl<S: AsyncWrite + Unpin> WatchedSocket<S> {
     /// Checks whether `bytes` are a refusal that the HTTP library has written by itself. If so, writes the
     /// gateway's own problem document to the client instead. `None`: they aren't, and must be written as they are.
-    fn replace_library_refusal(
+    fn replace_hyper_error(
         &mut self,
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Option<Poll<io::Result<usize>>> {
-        if self.replacement.is_none() {
+        if self.replacement_response.is_none() {
             let refusal =
                 replacement_for(bytes).filter(|_| self.activity.is_reading_http1_header());
             let (kind, document) = refusal?;
-            self.replacement = Some(document);
+            self.replacement_response = Some(document);
             self.activity.has_unread_body.store(true, Ordering::Relaxed);
-            if let Some(on_refusal) = self.on_refusal.take() {
-                on_refusal(kind);
+            if let Some(on_parse_error) = self.on_parse_error.take() {
+                on_parse_error(kind);
             }
         }
-        let document = self.replacement.as_mut()?;
+        let document = self.replacement_response.as_mut()?;
         while document.has_remaining() {
             match Pin::new(&mut self.socket).poll_write(cx, document) {
                 Poll::Ready(Ok(0)) => {
@@ -85,7 +85,7 @@ impl<S: AsyncWrite + Unpin> WatchedSocket<S> {
                 Poll::Pending => return Some(Poll::Pending),
             }
         }
-        self.replacement = None;
+        self.replacement_response = None;
         Some(Poll::Ready(Ok(bytes.len())))
     }
 }
@@ -97,9 +97,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for WatchedSocket<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let filled = buffer.filled().len();
-        if self.prefix.has_remaining() {
-            let length = self.prefix.len().min(buffer.remaining());
-            let bytes = self.prefix.split_to(length);
+        if self.already_read.has_remaining() {
+            let length = self.already_read.len().min(buffer.remaining());
+            let bytes = self.already_read.split_to(length);
             buffer.put_slice(&bytes);
         } else {
             ready!(Pin::new(&mut self.socket).poll_read(cx, buffer))?;
@@ -118,7 +118,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WatchedSocket<S> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if let Some(written) = self.replace_library_refusal(cx, bytes) {
+        if let Some(written) = self.replace_hyper_error(cx, bytes) {
             return written;
         }
         Pin::new(&mut self.socket).poll_write(cx, bytes)
@@ -131,7 +131,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for WatchedSocket<S> {
         buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         if let Some(first) = buffers.iter().find(|buffer| !buffer.is_empty())
-            && let Some(written) = self.replace_library_refusal(cx, first)
+            && let Some(written) = self.replace_hyper_error(cx, first)
         {
             return written;
         }

@@ -7,14 +7,14 @@
 //! ```no_run
 //! # use std::sync::Arc;
 //! use base::time::{Clock, SystemClock};
-//! use feed::{Feed, Following, Initial, Progress, Scope, FeedState};
+//! use feed::{Feed, FeedSettings, Initial, Progress, Scope, FeedState};
 //! use zen_fabric_informer::Informer;
 //! use resources::objects::{ObjectReader, ObjectSelector};
 //!
 //! # async fn handle(_: feed::Object) -> Result<(), String> { Ok(()) }
 //! # async fn follow(client: kube::Client, stored: Progress) {
 //! let pods = ObjectSelector { version: "v1".into(), resource: "pods".into(), ..ObjectSelector::default() };
-//! let following = Following { initial: Initial::Emit, scope: Scope::Everywhere, deletions: false };
+//! let following = FeedSettings { initial: Initial::Emit, scope: Scope::Everywhere, deletions: false };
 //! let feed = Feed::new(following, stored);
 //! let mut informer = Informer::new(feed, ObjectReader::own(client, pods));
 //! loop {
@@ -49,23 +49,23 @@ use std::{fmt, time::Instant};
 pub use InformerEvent as Heard;
 pub use shared::SharedWatches;
 
-use base::{time::Clock, wait::optional};
-use feed::{Ask, Failure, Feed, Now, Object, Trouble, WatchEvent, object};
+use base::{time::Clock, wait::await_and_clear};
+use feed::{ApiRequest, Failure, Feed, Now, Object, SourceError, WatchEvent, object};
 use futures::{FutureExt as _, future::BoxFuture};
 use kube::client::Body;
 use tracing::debug;
 
 use self::shared::Reader;
 use ops::kube::lines::Lines;
-use resources::objects::{Answer, Objects};
+use resources::objects::{Answer, ObjectReader};
 
 /// Follows the objects of one kind: sends the requests that its [`Feed`] wants, and passes the answers to it.
 pub struct Informer {
     pub feed: Feed,
-    objects: Objects,
-    shared: Option<SharedWatches>,
+    client: ObjectReader,
+    shared_watches: Option<SharedWatches>,
     watch: Option<Watch>,
-    request: Option<BoxFuture<'static, Answer>>,
+    pending_request: Option<BoxFuture<'static, Answer>>,
 }
 
 enum Watch {
@@ -91,13 +91,13 @@ impl fmt::Debug for Informer {
 
 impl Informer {
     /// Creates an informer. `feed` is the list-and-watch state machine, and `client` sends the requests that it wants.
-    pub const fn new(feed: Feed, objects: Objects) -> Self {
+    pub const fn new(feed: Feed, client: ObjectReader) -> Self {
         Self {
             feed,
-            objects,
-            shared: None,
+            client,
+            shared_watches: None,
             watch: None,
-            request: None,
+            pending_request: None,
         }
     }
 
@@ -105,7 +105,7 @@ impl Informer {
     #[must_use]
     pub fn sharing(self, watches: SharedWatches) -> Self {
         Self {
-            shared: Some(watches),
+            shared_watches: Some(watches),
             ..self
         }
     }
@@ -131,13 +131,14 @@ impl Informer {
     /// Marks the last batch of objects as handled, so that the informer goes on after it.
     pub fn done(&mut self, clock: &dyn Clock) {
         let skipped_as_too_large = 0;
-        self.feed.on_appended(now(clock), skipped_as_too_large);
+        self.feed
+            .acknowledge_batch(now(clock), skipped_as_too_large);
     }
 
     /// Schedules the last batch for another delivery after a backoff, since the caller couldn't handle it. After
     /// repeated failures, the feed's state reports `why`.
     pub fn again(&mut self, clock: &dyn Clock, why: String) {
-        let why = Trouble::Full(why);
+        let why = SourceError::Full(why);
         self.feed.on_append_failed(now(clock), why, rand::random());
     }
 
@@ -146,20 +147,20 @@ impl Informer {
     pub fn ask(&mut self, now: Instant) {
         self.feed.on_tick(now);
         if !self.feed.needs_open_request() {
-            (self.request, self.watch) = (None, None);
+            (self.pending_request, self.watch) = (None, None);
         }
-        if self.request.is_none()
+        if self.pending_request.is_none()
             && self.watch.is_none()
-            && let Some(ask) = self.feed.next_request(now)
+            && let Some(request) = self.feed.next_request(now)
         {
-            if let (Some(shared), Ask::Watch(after)) = (&self.shared, &ask)
-                && let Some(reader) = shared.join(&self.objects, *after, now)
+            if let (Some(shared), ApiRequest::Watch(after)) = (&self.shared_watches, &request)
+                && let Some(reader) = shared.join(&self.client, *after, now)
             {
                 self.feed.on_watch_opened(reader.opened_at());
                 self.watch = Some(Watch::Shared(reader));
                 return;
             }
-            self.request = Some(self.objects.clone().ask(ask).boxed());
+            self.pending_request = Some(self.client.clone().ask(request).boxed());
         }
     }
 
@@ -167,7 +168,7 @@ impl Informer {
     /// true: the caller can take more objects. Nothing is lost if the future is dropped.
     pub async fn next(&mut self, has_room: bool) -> InformerEvent {
         tokio::select! {
-            answer = optional(&mut self.request) => InformerEvent::Answer(answer),
+            answer = await_and_clear(&mut self.pending_request) => InformerEvent::Answer(answer),
             event = next_watch_event(&mut self.watch), if has_room => event,
         }
     }
@@ -180,18 +181,18 @@ impl Informer {
             InformerEvent::Answer(Answer::Looked(version)) => feed.on_current_version(now, version),
             InformerEvent::Answer(Answer::Listed(page, bytes)) => feed.on_page(now, page, bytes),
             InformerEvent::Answer(Answer::ListedBefore(page, bytes)) => {
-                feed.on_earlier_page(now, page, bytes);
+                feed.on_snapshot_page(now, page, bytes);
             }
             InformerEvent::Answer(Answer::Watches(lines)) => {
-                let Some(shared) = &self.shared else {
+                let Some(shared) = &self.shared_watches else {
                     self.watch = Some(Watch::Own(lines));
                     return feed.on_watch_opened(now.instant);
                 };
                 let after = feed.resume_version();
                 // Another informer may have opened a shared watch meanwhile. This one is then dropped.
-                let reader = shared.join(&self.objects, after, now.instant);
+                let reader = shared.join(&self.client, after, now.instant);
                 let reader =
-                    reader.unwrap_or_else(|| shared.open(&self.objects, after, lines, now.instant));
+                    reader.unwrap_or_else(|| shared.share(&self.client, after, lines, now.instant));
                 feed.on_watch_opened(reader.opened_at());
                 self.watch = Some(Watch::Shared(reader));
             }

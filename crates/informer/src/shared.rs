@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::{InformerEvent, read_event};
 use ops::kube::lines::Lines;
-use resources::objects::Objects;
+use resources::objects::ObjectReader;
 
 /// Minimum time that a watch must still stay open for another informer to read it. When a watch ends without a change,
 /// its reader takes for granted that it was told of all that had changed before it began to read.
@@ -25,10 +25,10 @@ pub struct SharedWatches(Arc<Mutex<Vec<Weak<SharedWatch>>>>);
 /// A watch that several informers read. Whoever has read all changes first waits for the next one, for all of them.
 #[derive(Debug)]
 struct SharedWatch {
-    objects: Objects,
+    client: ObjectReader,
     opened_at: Instant,
     lines: tokio::sync::Mutex<Lines<Body>>,
-    buffer: watch::Sender<ChangeBuffer>,
+    buffer_tx: watch::Sender<ChangeBuffer>,
 }
 
 /// The latest changes from a shared watch.
@@ -39,15 +39,15 @@ struct ChangeBuffer {
     /// Size of the objects in `changes`, in bytes.
     bytes: usize,
     /// Number of earlier changes, which were dropped.
-    dropped_count: usize,
+    first_index: usize,
     /// No change after this version was dropped.
-    complete_after: Version,
+    last_evicted_version: Version,
 }
 
 /// Position of an informer in a shared watch.
 pub(super) struct Reader {
     watch: Arc<SharedWatch>,
-    buffer: watch::Receiver<ChangeBuffer>,
+    buffer_rx: watch::Receiver<ChangeBuffer>,
     /// Number of changes that were read, or dropped before.
     next_index: usize,
     /// The informer already has the changes up to this version.
@@ -56,22 +56,27 @@ pub(super) struct Reader {
 
 impl SharedWatches {
     /// Joins an open watch that covers `objects`, still has all changes `after` a version, and won't time out soon.
-    pub(super) fn join(&self, objects: &Objects, after: Version, now: Instant) -> Option<Reader> {
+    pub(super) fn join(
+        &self,
+        objects: &ObjectReader,
+        after: Version,
+        now: Instant,
+    ) -> Option<Reader> {
         let mut watches = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         watches.retain(|watch| watch.strong_count() > 0);
         let mut live = watches.iter().filter_map(Weak::upgrade);
         live.find_map(|watch| {
             let age = now.saturating_duration_since(watch.opened_at);
-            let is_usable = age + MIN_REMAINING < WATCH_TIMEOUT && watch.objects.covers(objects);
+            let is_usable = age + MIN_REMAINING < WATCH_TIMEOUT && watch.client.covers(objects);
             is_usable.then(|| Reader::new(watch, after)).flatten()
         })
     }
 
     /// Shares a newly opened watch with other informers, and returns its first reader. `lines` is the response stream,
     /// with the changes `after` that `resourceVersion` of the objects that `client` selects.
-    pub(super) fn open(
+    pub(super) fn share(
         &self,
-        objects: &Objects,
+        client: &ObjectReader,
         after: Version,
         lines: Lines<Body>,
         opened_at: Instant,
@@ -79,19 +84,19 @@ impl SharedWatches {
         let buffer = ChangeBuffer {
             changes: VecDeque::new(),
             bytes: 0,
-            dropped_count: 0,
-            complete_after: after,
+            first_index: 0,
+            last_evicted_version: after,
         };
         let watch = Arc::new(SharedWatch {
-            objects: objects.clone(),
+            client: client.clone(),
             opened_at,
             lines: lines.into(),
-            buffer: watch::Sender::new(buffer),
+            buffer_tx: watch::Sender::new(buffer),
         });
         let mut watches = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         watches.push(Arc::downgrade(&watch));
         Reader {
-            buffer: watch.buffer.subscribe(),
+            buffer_rx: watch.buffer_tx.subscribe(),
             watch,
             next_index: 0,
             after_version: after,
@@ -103,16 +108,16 @@ impl Reader {
     /// Creates a reader for the changes `after` a `resourceVersion`, at the start of the buffer. Returns `None` if some
     /// of them were evicted already, or if the watch has ended: its last entry is the end marker `None`, or an error.
     fn new(watch: Arc<SharedWatch>, after: Version) -> Option<Self> {
-        let buffer = watch.buffer.subscribe();
+        let buffer = watch.buffer_tx.subscribe();
         let next_index = {
             let buffer = buffer.borrow();
             let last = buffer.changes.back();
             let is_open = !matches!(last, Some(None | Some(WatchEvent::Error { .. })));
-            (is_open && buffer.complete_after <= after).then_some(buffer.dropped_count)?
+            (is_open && buffer.last_evicted_version <= after).then_some(buffer.first_index)?
         };
         Some(Self {
             watch,
-            buffer,
+            buffer_rx: buffer,
             next_index,
             after_version: after,
         })
@@ -131,9 +136,9 @@ impl Reader {
             }
             tokio::select! {
                 // This can't fail: the reader keeps the sender alive.
-                _ = self.buffer.changed() => {}
+                _ = self.buffer_rx.changed() => {}
                 mut lines = self.watch.lines.lock() => {
-                    if !self.buffer.has_changed().unwrap_or_default() {
+                    if !self.buffer_rx.has_changed().unwrap_or_default() {
                         let change = match read_event(&mut lines).await {
                             InformerEvent::Change(change) => Some(change),
                             InformerEvent::End => None,
@@ -141,7 +146,7 @@ impl Reader {
                                 Some(retry_event(format!("{other:?}")))
                             }
                         };
-                        self.watch.buffer.send_modify(|buffer| buffer.push(change));
+                        self.watch.buffer_tx.send_modify(|buffer| buffer.push(change));
                     }
                 }
             }
@@ -151,9 +156,9 @@ impl Reader {
     /// Returns the next buffered change that is new to this reader; `None` if there is none yet. A buffered `None`
     /// marks the watch's end. If the reader's next change was evicted, returns an error event that makes it watch anew.
     fn next_buffered(&mut self) -> Option<InformerEvent> {
-        let buffer = self.buffer.borrow_and_update();
+        let buffer = self.buffer_rx.borrow_and_update();
         loop {
-            let Some(offset) = self.next_index.checked_sub(buffer.dropped_count) else {
+            let Some(offset) = self.next_index.checked_sub(buffer.first_index) else {
                 let message = "other readers of the watch are far ahead".to_owned();
                 return Some(InformerEvent::Change(retry_event(message)));
             };
@@ -177,9 +182,9 @@ impl ChangeBuffer {
         while self.bytes > MAX_BATCH_BYTES && self.changes.len() > 1 {
             let dropped = self.changes.pop_front().flatten();
             self.bytes -= size(dropped.as_ref());
-            self.dropped_count += 1;
+            self.first_index += 1;
             let version = dropped.as_ref().and_then(version);
-            self.complete_after = version.unwrap_or_default().max(self.complete_after);
+            self.last_evicted_version = version.unwrap_or_default().max(self.last_evicted_version);
         }
     }
 }

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use crate::{AppendError, Fenced};
 use base::{Epoch, Holder, IngestorUid, Key, Millis};
 
-/// Name of [`BatchCounts`] in earlier releases.
+/// Names of earlier releases.
 #[doc(hidden)]
-pub use BatchCounts as Taken;
+pub use self::{BatchCounts as Taken, BatchError as NotTaken, SourceEvent as Sourced};
 
 /// Events from one Ingestor's source inside the cluster, in their order, which a core sends to a gateway's journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,12 +19,12 @@ pub struct Batch {
     pub holder: Holder,
     pub epoch: Epoch,
     pub accepted_at: Millis,
-    pub events: Vec<Sourced>,
+    pub events: Vec<SourceEvent>,
 }
 
 /// An event from a source inside the cluster, such as a changed object. The journal adds an event's other fields.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sourced {
+pub struct SourceEvent {
     /// The event's id, which begins with its origin: `object/…` for an object's version, `line/…` for a log line.
     pub id: Arc<str>,
     /// Idempotency key. The payload isn't compared: an API server may serialize one object version in several ways.
@@ -47,7 +47,7 @@ pub struct BatchCounts {
 
 /// Why a batch was not stored, or only in part. It may be sent again: the journal recognises events by their keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NotTaken {
+pub enum BatchError {
     /// Another core owns the Ingestor's bucket.
     #[error(transparent)]
     Fenced(#[from] Fenced),
@@ -68,7 +68,7 @@ pub enum NotTaken {
     Closing,
 }
 
-impl From<AppendError> for NotTaken {
+impl From<AppendError> for BatchError {
     /// Converts the error of appending one event into the error of its batch. `ShareFull` is the Ingestor's exhausted
     /// quota, and `NoSpec` means that the journal doesn't have the Ingestor's mapping yet.
     fn from(error: AppendError) -> Self {

@@ -34,9 +34,9 @@ use tokio::sync::watch;
 
 use self::bench::Bench;
 use super::{
-    AppendError, Appended, Claim, End, Ended, FetchLimit, Items, Journal, Local, Parts, Source,
-    Subscription,
-    facts::{FactSource, Facts},
+    AppendError, Appended, Claim, EventOutcome, FetchLimit, ItemCounts, Journal, Local,
+    OutcomeKind, Parts, Source, Subscription,
+    facts::{FactSource, IngestorState},
     port::Log,
 };
 use base::{
@@ -135,11 +135,11 @@ pub struct Nothing {
 }
 
 impl FactSource for Nothing {
-    fn facts(&self, _: &IngestorUid) -> Option<Facts> {
+    fn facts(&self, _: &IngestorUid) -> Option<IngestorState> {
         None
     }
 
-    fn all(&self) -> Vec<(IngestorUid, Facts)> {
+    fn all(&self) -> Vec<(IngestorUid, IngestorState)> {
         Vec::new()
     }
 
@@ -291,15 +291,15 @@ async fn assert_ready(subscription: &dyn Subscription, ingestor: &IngestorUid) {
     assert_eq!(subscription.ready().await, Ok(vec![ingestor.clone()]));
 }
 
-fn ended(record: RecordId, end: End) -> Ended {
-    let mut items = Items::default();
+fn ended(record: RecordId, end: OutcomeKind) -> EventOutcome {
+    let mut items = ItemCounts::default();
     match end {
-        End::Filtered => items.filtered = 1,
-        End::Deduplicated => items.deduplicated = 1,
-        End::Observed => items.observed = 1,
-        End::DeadLettered => items.dead_lettered = 1,
+        OutcomeKind::Filtered => items.filtered = 1,
+        OutcomeKind::Deduplicated => items.deduplicated = 1,
+        OutcomeKind::Observed => items.observed = 1,
+        OutcomeKind::DeadLettered => items.dead_lettered = 1,
     }
-    Ended {
+    EventOutcome {
         position: record.position,
         end,
         items,
@@ -315,7 +315,12 @@ fn limit(records: u32) -> FetchLimit {
     }
 }
 
-async fn commit(subscription: &dyn Subscription, ingestor: &IngestorUid, id: RecordId, end: End) {
+async fn commit(
+    subscription: &dyn Subscription,
+    ingestor: &IngestorUid,
+    id: RecordId,
+    end: OutcomeKind,
+) {
     let ends = vec![ended(id, end)];
     subscription.commit(ingestor, ends).await.unwrap();
 }

@@ -20,19 +20,19 @@ pub struct Cursor(u64);
 
 /// Keys of a table that have new values, such as the Ingestors with new event counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Since<K> {
+pub enum ChangeSet<K> {
     /// Any value may have changed: the reader is new, or missed more changes than are remembered.
     All,
     /// Only the values of these keys have changed or were removed.
     These(Vec<K>),
 }
 
-impl<K> Since<K> {
+impl<K> ChangeSet<K> {
     /// Converts each key in this set of changed keys. `All` (any key may have changed) stays as it is.
-    pub fn map<T>(self, convert: impl FnMut(K) -> T) -> Since<T> {
+    pub fn map<T>(self, convert: impl FnMut(K) -> T) -> ChangeSet<T> {
         match self {
-            Self::All => Since::All,
-            Self::These(keys) => Since::These(keys.into_iter().map(convert).collect()),
+            Self::All => ChangeSet::All,
+            Self::These(keys) => ChangeSet::These(keys.into_iter().map(convert).collect()),
         }
     }
 }
@@ -41,24 +41,24 @@ impl<K> Since<K> {
 #[derive(Debug)]
 pub struct Changes<K> {
     /// Sequence number of the latest change.
-    latest_change: u64,
+    latest_seq: u64,
     /// Value of `latest_seq` at the last read. A key with a newer, still unread change keeps its sequence number.
-    last_read_change: u64,
+    last_read_seq: u64,
     /// Number of the latest change whose key is forgotten. A reader that hasn't seen it must read the whole table.
-    newest_forgotten: u64,
-    number_by_key: HashMap<K, u64>,
-    key_by_number: BTreeMap<u64, K>,
+    pruned_up_to_seq: u64,
+    seq_by_key: HashMap<K, u64>,
+    key_by_seq: BTreeMap<u64, K>,
 }
 
 impl<K> Default for Changes<K> {
     fn default() -> Self {
         Self {
             // A new reader's cursor is 0. Sequence numbers start above it, so that reader is told to read everything.
-            latest_change: 1,
-            last_read_change: 1,
-            newest_forgotten: 1,
-            number_by_key: HashMap::new(),
-            key_by_number: BTreeMap::new(),
+            latest_seq: 1,
+            last_read_seq: 1,
+            pruned_up_to_seq: 1,
+            seq_by_key: HashMap::new(),
+            key_by_seq: BTreeMap::new(),
         }
     }
 }
@@ -66,47 +66,51 @@ impl<K> Default for Changes<K> {
 impl<K: Clone + Eq + Hash> Changes<K> {
     /// Records that the value of a key was changed, added or removed.
     pub fn note(&mut self, key: &K) {
-        if let Some(change_number) = self.number_by_key.get_mut(key) {
+        if let Some(seq) = self.seq_by_key.get_mut(key) {
             // No reader has seen the key's previous change yet, so that change covers this one too.
-            if *change_number > self.last_read_change {
+            if *seq > self.last_read_seq {
                 return;
             }
-            self.key_by_number.remove(change_number);
-            self.latest_change += 1;
-            *change_number = self.latest_change;
+            self.key_by_seq.remove(seq);
+            self.latest_seq += 1;
+            *seq = self.latest_seq;
         } else {
-            self.latest_change += 1;
-            self.number_by_key.insert(key.clone(), self.latest_change);
+            self.latest_seq += 1;
+            self.seq_by_key.insert(key.clone(), self.latest_seq);
         }
-        self.key_by_number.insert(self.latest_change, key.clone());
-        if self.key_by_number.len() > MAX_REMEMBERED
-            && let Some((oldest_number, oldest_key)) = self.key_by_number.pop_first()
+        self.key_by_seq.insert(self.latest_seq, key.clone());
+        if self.key_by_seq.len() > MAX_REMEMBERED
+            && let Some((oldest_seq, oldest_key)) = self.key_by_seq.pop_first()
         {
-            self.number_by_key.remove(&oldest_key);
-            self.newest_forgotten = oldest_number;
+            self.seq_by_key.remove(&oldest_key);
+            self.pruned_up_to_seq = oldest_seq;
         }
     }
 
     /// Records that any value in the table may have changed, so that every reader looks at the whole table.
     pub fn note_all(&mut self) {
-        self.latest_change += 1;
-        self.newest_forgotten = self.latest_change;
-        self.number_by_key.clear();
-        self.key_by_number.clear();
+        self.latest_seq += 1;
+        self.pruned_up_to_seq = self.latest_seq;
+        self.seq_by_key.clear();
+        self.key_by_seq.clear();
     }
 
     /// Returns the cursor for the next call, and the keys that changed since the call that returned `cursor`.
-    pub fn since(&mut self, cursor: Cursor) -> (Cursor, Since<K>) {
-        self.last_read_change = self.latest_change;
-        let keys = if cursor.0 < self.newest_forgotten {
-            Since::All
+    pub fn since(&mut self, cursor: Cursor) -> (Cursor, ChangeSet<K>) {
+        self.last_read_seq = self.latest_seq;
+        let keys = if cursor.0 < self.pruned_up_to_seq {
+            ChangeSet::All
         } else {
-            let changed = self.key_by_number.range(cursor.0.saturating_add(1)..);
-            Since::These(changed.map(|(_, key)| key.clone()).collect())
+            let changed = self.key_by_seq.range(cursor.0.saturating_add(1)..);
+            ChangeSet::These(changed.map(|(_, key)| key.clone()).collect())
         };
-        (Cursor(self.latest_change), keys)
+        (Cursor(self.latest_seq), keys)
     }
 }
+
+/// Name of [`ChangeSet`] in earlier releases.
+#[doc(hidden)]
+pub use ChangeSet as Since;
 
 #[cfg(test)]
 mod tests {
@@ -138,8 +142,8 @@ mod tests {
                 let (cursor, expected) = &mut readers[reader];
                 let (next, since) = changes.since(*cursor);
                 let found = match since {
-                    Since::All => None,
-                    Since::These(keys) => {
+                    ChangeSet::All => None,
+                    ChangeSet::These(keys) => {
                         let count = keys.len();
                         let keys: BTreeSet<u16> = keys.into_iter().collect();
                         assert_eq!(keys.len(), count, "each once");
@@ -160,11 +164,14 @@ mod tests {
             changes.note(&key);
         }
         let (late, since) = changes.since(cursor);
-        assert!(matches!(since, Since::These(keys) if keys.len() == MAX_REMEMBERED));
+        assert!(matches!(since, ChangeSet::These(keys) if keys.len() == MAX_REMEMBERED));
         changes.note(&MAX_REMEMBERED);
-        assert_eq!(changes.since(cursor).1, Since::All);
-        assert_eq!(changes.since(late).1, Since::These(vec![MAX_REMEMBERED]));
-        assert_eq!(changes.key_by_number.len(), MAX_REMEMBERED);
-        assert_eq!(changes.number_by_key.len(), MAX_REMEMBERED);
+        assert_eq!(changes.since(cursor).1, ChangeSet::All);
+        assert_eq!(
+            changes.since(late).1,
+            ChangeSet::These(vec![MAX_REMEMBERED])
+        );
+        assert_eq!(changes.key_by_seq.len(), MAX_REMEMBERED);
+        assert_eq!(changes.seq_by_key.len(), MAX_REMEMBERED);
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// Outcome of an accepted event. If the Ingestor's `explode` splits an event into items with different outcomes,
 /// the event has the one that is furthest down in this list: a dead letter counts more than an Observation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum End {
+pub enum OutcomeKind {
     /// A filter dropped the event, or the list into which the Ingestor's `explode` splits it was empty.
     Filtered,
     /// The event was a duplicate of another one.
@@ -19,7 +19,7 @@ pub enum End {
 
 /// Number of items, the parts into which one event was exploded, for each outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Items {
+pub struct ItemCounts {
     pub observed: u32,
     pub filtered: u32,
     pub deduplicated: u32,
@@ -28,10 +28,10 @@ pub struct Items {
 
 /// Outcome of one event. A core stores it in the journal once the event is processed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ended {
+pub struct EventOutcome {
     pub position: Position,
-    pub end: End,
-    pub items: Items,
+    pub end: OutcomeKind,
+    pub items: ItemCounts,
     /// Dead letters: the items that could not be processed. The journal keeps the event's body with them.
     pub letters: Vec<Letter>,
     /// Name of the event's Observation, if there is exactly one. It is not stored: only waiting callers get it.

@@ -4,7 +4,7 @@
 
 use std::{borrow::Cow, fmt};
 
-use super::changes::{Cursor, Since};
+use super::changes::{ChangeSet, Cursor};
 use base::{IngestorUid, Millis};
 
 /// State of the Secrets to which an Ingestor refers: usable, or why not.
@@ -54,8 +54,8 @@ impl SecretState {
     /// `Usable`, and several give `NoKeys` with all their texts. If no entry has usable keys, only the first problem is
     /// returned, so that the Ingestor's condition gets a precise reason, such as `SecretMissing`.
     #[must_use]
-    pub fn of_all(mut problems: Vec<Self>, is_closed: bool) -> Self {
-        if is_closed {
+    pub fn of_all(mut problems: Vec<Self>, has_no_usable_keys: bool) -> Self {
+        if has_no_usable_keys {
             problems.truncate(1);
         }
         if problems.len() > 1 {
@@ -103,7 +103,7 @@ pub struct RefusedRequests {
 
 /// State of one Ingestor at a gateway, which a core writes into the Ingestor's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Facts {
+pub struct IngestorState {
     /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its decision spec is in use, or
     /// was refused. `None`: the gateway serves no endpoint for the Ingestor, for example because it is disabled.
     pub generation: Option<i64>,
@@ -132,17 +132,21 @@ pub struct Facts {
 /// Provides the state of each Ingestor at the gateway, for the engine's status updates and `events replay`.
 pub trait FactSource: Send + Sync + fmt::Debug + 'static {
     /// Returns the state of one Ingestor. `None`: the gateway doesn't know the Ingestor.
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState>;
 
     /// Returns the state of each Ingestor that the gateway knows. The order is undefined.
-    fn all(&self) -> Vec<(IngestorUid, Facts)>;
+    fn all(&self) -> Vec<(IngestorUid, IngestorState)>;
 
     /// Returns the next cursor, and the Ingestors whose state has changed since `cursor`. `None` instead of a state:
     /// the gateway doesn't know the Ingestor any more. The default tracks nothing: every state may have changed.
-    fn since(&self, _cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Facts>)>) {
-        (Cursor::default(), Since::All)
+    fn since(&self, _cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<IngestorState>)>) {
+        (Cursor::default(), ChangeSet::All)
     }
 
     /// Returns a counter that rises whenever the state of an Ingestor changes, so that a reader can wait for it.
     fn changes(&self) -> tokio::sync::watch::Receiver<u64>;
 }
+
+/// Name of [`IngestorState`] in earlier releases.
+#[doc(hidden)]
+pub use IngestorState as Facts;

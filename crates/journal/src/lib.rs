@@ -40,7 +40,7 @@ mod whole;
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
 pub use append::{AppendError, Appended, EarlierDelivery};
-pub use ends::{End, Ended, ItemTally, Items, Tally};
+pub use ends::{EventOutcome, ItemCounts, ItemTally, OutcomeKind, Tally};
 pub use letter::{DeadLetter, LetterSummary};
 pub use parts::Parts;
 pub use source::{Claim, Local, News, NewsCursor, Subscription};
@@ -51,9 +51,11 @@ use base::{
     SpecDigest,
 };
 
-/// Name of [`EarlierDelivery`] in earlier releases.
+/// Names of earlier releases.
 #[doc(hidden)]
-pub use EarlierDelivery as Seen;
+pub use self::{
+    EarlierDelivery as Seen, EventOutcome as Ended, ItemCounts as Items, OutcomeKind as End,
+};
 
 /// Name of [`NewsCursor`] in earlier releases.
 #[doc(hidden)]

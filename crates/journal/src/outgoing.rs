@@ -18,7 +18,7 @@ pub struct StoredObservations {
 
 /// Request of a core to send Observations to a Destination. The gateway reads the Destination's address by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sending {
+pub struct SendRequest {
     /// UID of the Destination. A Destination belongs to a bucket, as an Ingestor does.
     pub destination: IngestorUid,
     pub namespace: Box<str>,
@@ -69,5 +69,9 @@ pub enum NotSent {
 
 /// Sends Observations to Destinations. A request that has begun is finished even if its caller stops waiting.
 pub trait Sender: Send + Sync + fmt::Debug + 'static {
-    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>>;
+    fn send(&self, sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>>;
 }
+
+/// Name of [`SendRequest`] in earlier releases.
+#[doc(hidden)]
+pub use SendRequest as Sending;

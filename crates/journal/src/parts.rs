@@ -6,13 +6,13 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 
 use crate::{
-    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, Journal, KeyHash,
-    LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, Source, SpecDigest,
-    SpecText, Stats, Subscription, SubscriptionError, Tally,
-    batch::{Batch, BatchCounts, NotTaken},
-    changes::{Cursor, Since},
-    facts::Facts,
-    outgoing::{Answer, NotSent, Sending, StoredObservations},
+    AppendError, Appended, DeadLetter, Epoch, Event, EventOutcome, Holder, IngestorUid, Journal,
+    KeyHash, LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, Source,
+    SpecDigest, SpecText, Stats, Subscription, SubscriptionError, Tally,
+    batch::{Batch, BatchCounts, BatchError},
+    changes::{ChangeSet, Cursor},
+    facts::IngestorState,
+    outgoing::{Answer, NotSent, SendRequest, StoredObservations},
     port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues},
 };
 
@@ -49,7 +49,7 @@ impl Log for Parts<dyn Journal> {
         fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool;
         fn subscribe(&self, holder: Holder) -> Result<Arc<dyn Subscription>, SubscriptionError>;
         fn highest_epoch(&self) -> Epoch;
-        fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>>;
+        fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<EventOutcome>>;
         fn stats(&self) -> Stats;
         fn close(&self) -> BoxFuture<'_, ()>;
     }
@@ -59,7 +59,7 @@ impl Endpoints for Parts<dyn Journal> {
     as_the_whole_does! {
         fn tally(&self, ingestor: &IngestorUid) -> Tally;
         fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
-        fn tallies_since(&self, cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Tally>)>);
+        fn tallies_since(&self, cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<Tally>)>);
         fn share(&self, ingestor: &IngestorUid) -> Share;
     }
 }
@@ -87,8 +87,8 @@ impl IngestorStates for Parts<dyn Source> {
         fn gateway(&self) -> Option<Arc<str>>;
         fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
         fn tally(&self, ingestor: &IngestorUid) -> Tally;
-        fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
-        fn all_facts(&self) -> Vec<(IngestorUid, Facts)>;
+        fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState>;
+        fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)>;
         fn news(&self, heard: NewsCursor) -> News;
         fn changes(&self) -> watch::Receiver<u64>;
         fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
@@ -96,11 +96,11 @@ impl IngestorStates for Parts<dyn Source> {
 }
 
 impl Intake for Parts<dyn Source> {
-    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         self.0.append(batch)
     }
 
-    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
+    fn send(&self, sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
         self.0.send(sending)
     }
 

@@ -18,13 +18,13 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::watch;
 
 use crate::{
-    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId,
-    LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, SpecDigest, SpecText, Stats,
-    Subscription, SubscriptionError, Tally,
-    batch::{Batch, BatchCounts, NotTaken},
-    changes::{Cursor, Since},
-    facts::Facts,
-    outgoing::{Answer, NotSent, Sending, StoredObservations},
+    AppendError, Appended, DeadLetter, Epoch, Event, EventOutcome, Holder, IngestorUid, KeyHash,
+    LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, SpecDigest,
+    SpecText, Stats, Subscription, SubscriptionError, Tally,
+    batch::{Batch, BatchCounts, BatchError},
+    changes::{ChangeSet, Cursor},
+    facts::IngestorState,
+    outgoing::{Answer, NotSent, SendRequest, StoredObservations},
 };
 
 /// Name of [`IngestorStates`] in earlier releases.
@@ -86,7 +86,7 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
 
     /// Waits until an event is processed, and returns its outcome. `None`: the journal has forgotten the outcome. The
     /// outcome's `observation` is set only if the call already waited when the event was processed.
-    fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>>;
+    fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<EventOutcome>>;
 
     fn stats(&self) -> Stats;
 
@@ -103,8 +103,8 @@ pub trait Endpoints: Send + Sync + fmt::Debug + 'static {
     fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
 
     /// Returns the next cursor, and a snapshot of the event counts that changed since `cursor`. `None`: the journal has
-    /// nothing of that Ingestor any more. An implementation that records no changes returns [`Since::All`].
-    fn tallies_since(&self, cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Tally>)>);
+    /// nothing of that Ingestor any more. An implementation that records no changes returns [`ChangeSet::All`].
+    fn tallies_since(&self, cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<Tally>)>);
 
     fn share(&self, ingestor: &IngestorUid) -> Share;
 }
@@ -113,10 +113,10 @@ pub trait Endpoints: Send + Sync + fmt::Debug + 'static {
 pub trait Intake: Send + Sync + fmt::Debug + 'static {
     /// Stores the events of a source, such as a watch, durably and in order. They are processed by the Ingestor's
     /// current decision spec. Events that the journal has already are not written again.
-    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>>;
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>>;
 
     /// Sends Observations to a Destination through the journal's gateway. The default has no gateway and sends nothing.
-    fn send(&self, _sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
+    fn send(&self, _sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
         async { Err(NotSent::Unsupported) }.boxed()
     }
 
@@ -174,10 +174,10 @@ pub trait IngestorStates: Send + Sync + fmt::Debug + 'static {
     fn tally(&self, ingestor: &IngestorUid) -> Tally;
 
     /// Returns the state of an Ingestor at the gateway. `None`: the gateway doesn't know the Ingestor.
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState>;
 
     /// Returns the state of each Ingestor at the gateway. The order is undefined.
-    fn all_facts(&self) -> Vec<(IngestorUid, Facts)>;
+    fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)>;
 
     /// Returns the Ingestors whose event counts or states changed since the call that returned `cursor`.
     fn news(&self, cursor: NewsCursor) -> News;

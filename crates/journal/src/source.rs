@@ -15,11 +15,11 @@ use tokio_util::sync::CancellationToken;
 
 pub use super::whole::Source;
 use super::{
-    Ended, Fenced, FetchLimit, Fetched, Journal, SpecText, SubscriptionError, Tally,
-    batch::{Batch, BatchCounts, NotTaken},
-    changes::{Cursor, Since},
-    facts::{FactSource, Facts},
-    outgoing::{Answer, NotSent, Sender, Sending, StoredObservations},
+    EventOutcome, Fenced, FetchLimit, Fetched, Journal, SpecText, SubscriptionError, Tally,
+    batch::{Batch, BatchCounts, BatchError},
+    changes::{ChangeSet, Cursor},
+    facts::{FactSource, IngestorState},
+    outgoing::{Answer, NotSent, SendRequest, Sender, StoredObservations},
     port::{IngestorStates, Intake, Queues},
 };
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, SpecDigest};
@@ -43,15 +43,15 @@ pub struct NewsCursor {
     pub facts: Cursor,
 }
 
-/// Ingestors whose event counts or states at the gateway ([`Facts`]) changed since a core last asked.
+/// Ingestors whose event counts or states at the gateway ([`IngestorState`]) changed since a core last asked.
 #[derive(Debug)]
 pub struct News {
     /// Mark for the reader's next call, which then returns only later changes.
     pub heard: NewsCursor,
     /// Ingestors with new event counts. `None`: the journal has nothing of the Ingestor any more.
-    pub tallies: Since<(IngestorUid, Option<Tally>)>,
+    pub tallies: ChangeSet<(IngestorUid, Option<Tally>)>,
     /// Ingestors with a new state. `None`: the gateway doesn't know the Ingestor any more.
-    pub facts: Since<(IngestorUid, Option<Facts>)>,
+    pub facts: ChangeSet<(IngestorUid, Option<IngestorState>)>,
 }
 
 /// A core's subscription to a journal: the queues of the Ingestors whose buckets the core has claimed. Dropping the
@@ -108,7 +108,7 @@ pub trait Subscription: Send + Sync + fmt::Debug + 'static {
     fn commit(
         &self,
         ingestor: &IngestorUid,
-        ends: Vec<Ended>,
+        outcomes: Vec<EventOutcome>,
     ) -> BoxFuture<'_, Result<(), SubscriptionError>>;
 }
 
@@ -116,11 +116,11 @@ pub trait Subscription: Send + Sync + fmt::Debug + 'static {
 #[derive(Clone, Debug)]
 pub struct Local {
     journal: Arc<dyn Journal>,
-    fact_source: Arc<dyn FactSource>,
+    state_source: Arc<dyn FactSource>,
     gateway: Option<Arc<str>>,
     /// Cancelled when the gateway accepts no more events.
     draining: CancellationToken,
-    sender: Option<Arc<dyn Sender>>,
+    destination_sender: Option<Arc<dyn Sender>>,
     stored_observations: watch::Sender<StoredObservations>,
 }
 
@@ -128,13 +128,13 @@ impl Local {
     /// Creates the interface through which a core reads a `journal` in its own process. `state_source` has the
     /// gateway's state of each Ingestor. Nothing is sent to Destinations until [`Local::sending`] sets a sender.
     #[must_use]
-    pub fn new(journal: Arc<dyn Journal>, facts: Arc<dyn FactSource>) -> Self {
+    pub fn new(journal: Arc<dyn Journal>, state_source: Arc<dyn FactSource>) -> Self {
         Self {
             journal,
-            fact_source: facts,
+            state_source,
             gateway: None,
             draining: CancellationToken::new(),
-            sender: None,
+            destination_sender: None,
             stored_observations: watch::Sender::default(),
         }
     }
@@ -143,7 +143,10 @@ impl Local {
     #[must_use]
     pub fn sending(self, sender: Arc<dyn Sender>) -> Self {
         let sender = Some(sender);
-        Self { sender, ..self }
+        Self {
+            destination_sender: sender,
+            ..self
+        }
     }
 
     /// Sets the channel that gets the cores' reports of how many Observations are stored.
@@ -204,31 +207,31 @@ impl IngestorStates for Local {
         self.journal.tally(ingestor)
     }
 
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
-        self.fact_source.facts(ingestor)
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
+        self.state_source.facts(ingestor)
     }
 
-    fn all_facts(&self) -> Vec<(IngestorUid, Facts)> {
-        self.fact_source.all()
+    fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)> {
+        self.state_source.all()
     }
 
     /// Returns which Ingestors' event counts (`tallies`) and states at the gateway (`facts`) changed since `cursor`.
     /// The caller passes the result's `heard` as its next cursor.
     fn news(&self, cursor: NewsCursor) -> News {
-        let (tally_cursor, changed_tallies) = self.journal.tallies_since(cursor.tallies);
-        let (facts_cursor, changed_facts) = self.fact_source.since(cursor.facts);
+        let (counts_cursor, changed_counts) = self.journal.tallies_since(cursor.tallies);
+        let (states_cursor, changed_states) = self.state_source.since(cursor.facts);
         News {
             heard: NewsCursor {
-                tallies: tally_cursor,
-                facts: facts_cursor,
+                tallies: counts_cursor,
+                facts: states_cursor,
             },
-            tallies: changed_tallies,
-            facts: changed_facts,
+            tallies: changed_counts,
+            facts: changed_states,
         }
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
-        self.fact_source.changes()
+        self.state_source.changes()
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
@@ -237,9 +240,9 @@ impl IngestorStates for Local {
 }
 
 impl Intake for Local {
-    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         if self.draining.is_cancelled() {
-            return async { Err(NotTaken::Closing) }.boxed();
+            return async { Err(BatchError::Closing) }.boxed();
         }
         self.journal.append_all(batch)
     }
@@ -251,24 +254,27 @@ impl Intake for Local {
 
     /// Sends Observations to a Destination through this process's gateway, if the calling core still owns the
     /// Destination's bucket (shard). Destinations are sharded by UID like Ingestors, so the Ingestors' check is reused.
-    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
+    fn send(&self, request: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
         async move {
-            let sender = self.sender.as_ref().ok_or(NotSent::Unsupported)?;
+            let sender = self
+                .destination_sender
+                .as_ref()
+                .ok_or(NotSent::Unsupported)?;
             if self.draining.is_cancelled() {
                 return Err(NotSent::Closing);
             }
             // An empty batch writes nothing. It only checks that the calling core still owns the bucket.
             let ownership_check = Batch {
-                ingestor: sending.destination.clone(),
-                holder: sending.holder.clone(),
-                epoch: sending.epoch,
+                ingestor: request.destination.clone(),
+                holder: request.holder.clone(),
+                epoch: request.epoch,
                 accepted_at: Millis(0),
                 events: Vec::new(),
             };
             match self.journal.append_all(ownership_check).await {
-                Err(NotTaken::Fenced(fenced)) => Err(fenced.into()),
-                Err(NotTaken::Closing) => Err(NotSent::Closing),
-                _ => sender.send(sending).await,
+                Err(BatchError::Fenced(fenced)) => Err(fenced.into()),
+                Err(BatchError::Closing) => Err(NotSent::Closing),
+                _ => sender.send(request).await,
             }
         }
         .boxed()

@@ -2,7 +2,7 @@
 
 use crate::{
     Tally,
-    facts::{Facts, RefusedRequests, SecretState},
+    facts::{IngestorState, RefusedRequests, SecretState},
 };
 
 /// Adds the counts of an Ingestor's events in one journal to the sum of the others.
@@ -47,7 +47,7 @@ pub fn add(sum: &mut Tally, tally: &Tally) {
 /// is kept: the worst state of a Secret, a full storage quota (`share_full`), a refused spec (`refused`), or an event
 /// that is stored in only one region (`single`). The notes on which values of Secrets are ignored (`unused`) or used
 /// (`keys`) are not added up: the longest list is taken.
-pub fn merge(per_gateway: impl IntoIterator<Item = Facts>) -> Option<Facts> {
+pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<IngestorState> {
     per_gateway.into_iter().reduce(|mut merged, other| {
         merged.generation = merged.generation.min(other.generation);
         merged.serving |= other.serving;
@@ -146,9 +146,9 @@ mod tests {
             request_id: id.to_owned(),
             detail: String::new(),
         };
-        let facts = |refused_requests| Facts {
+        let facts = |refused_requests| IngestorState {
             refused_requests,
-            ..Facts::default()
+            ..IngestorState::default()
         };
         let one = facts(vec![refused("stale", 2, 9, "a")]);
         let two = facts(vec![
@@ -161,19 +161,19 @@ mod tests {
 
     #[test]
     fn facts_merge_to_worst_state() {
-        let serving = Facts {
+        let serving = IngestorState {
             generation: Some(3),
             serving: true,
             endpoint: Some("https://one".into()),
-            ..Facts::default()
+            ..IngestorState::default()
         };
         let missing = SecretState::Missing { name: "s".into() };
-        let behind = Facts {
+        let behind = IngestorState {
             generation: Some(2),
             secret: missing.clone(),
             share_full: true,
             endpoint: Some("https://two".into()),
-            ..Facts::default()
+            ..IngestorState::default()
         };
         let merged = merge([serving.clone(), behind.clone()]).unwrap();
         assert_eq!(merged.generation, Some(2));

@@ -53,8 +53,8 @@ use self::{
     format::EntryKind,
     index::keys::KeySlot,
     read::{ReadResult, read_entries},
-    recover::SPEC_IN_FORCE,
-    stage::{Admission, Effect, EncodedEvent},
+    recover::CURRENT_SPEC_FLAG,
+    stage::{Effect, EncodedEvent, StageResult},
 };
 use super::{AppendError, Appended, EarlierDelivery, Event, IngestorUid, LogId, SpecDigest};
 use base::{disk, time::Clock};
@@ -206,13 +206,17 @@ impl Wal {
 
     /// Appends an event and waits until it is durable. `may_replay_again` matters only if the event replays a dead
     /// letter: it skips the check that the dead letter wasn't replayed before.
-    async fn append_event(&self, event: Event, force: bool) -> Result<Appended, AppendError> {
-        let limit = self.engine.options.record_bytes;
-        let encoded = EncodedEvent::new(&event, headers_of(&event), force, limit)?;
+    async fn append_event(
+        &self,
+        event: Event,
+        may_replay_again: bool,
+    ) -> Result<Appended, AppendError> {
+        let max_bytes = self.engine.options.record_bytes;
+        let encoded = EncodedEvent::new(&event, headers_of(&event), may_replay_again, max_bytes)?;
         // Free the event: what follows needs only its encoded form.
         drop(event);
-        let admission = self.engine.admit(&encoded)?;
-        self.finish_append(encoded, admission).await
+        let attempt = self.engine.admit(&encoded)?;
+        self.finish_append(encoded, attempt).await
     }
 
     /// Waits until an encoded event is durable, or turns out to be a duplicate delivery (`Replayed`). `attempt` is the
@@ -221,26 +225,26 @@ impl Wal {
     async fn finish_append(
         &self,
         encoded: EncodedEvent,
-        mut admission: Admission,
+        mut attempt: StageResult,
     ) -> Result<Appended, AppendError> {
         loop {
-            match admission {
-                Admission::Staged(commit, id) => {
+            match attempt {
+                StageResult::Staged(commit, id) => {
                     commit.wait().await?;
                     return Ok(Appended::Accepted(id));
                 }
                 // The commit's result is ignored: the next attempt looks up the idempotency key again.
-                Admission::RetryAfter(commit) => drop(commit.wait().await),
-                Admission::KnownKey {
-                    slot,
+                StageResult::RetryAfter(commit) => drop(commit.wait().await),
+                StageResult::KnownKey {
+                    known_key,
                     is_same_payload,
-                } => match self.read_earlier_delivery(&slot).await? {
+                } => match self.read_earlier_delivery(&known_key).await? {
                     Some(earlier) if is_same_payload => return Ok(Appended::Replayed(earlier)),
                     Some(earlier) => return Err(AppendError::Conflict(earlier)),
                     None => {}
                 },
             }
-            admission = self.engine.admit(&encoded)?;
+            attempt = self.engine.admit(&encoded)?;
         }
     }
 
@@ -261,7 +265,7 @@ impl Wal {
             let index = &mut self.engine.state().index;
             let current = index.keys.by_position(key.position);
             if current.is_some_and(|current| current.location == key.location) {
-                index.forget_key(key.position);
+                index.forget_idempotency_key(key.position);
             }
         }
         Ok(earlier)
@@ -294,8 +298,13 @@ impl Wal {
                 digest,
                 text,
             };
-            self.engine
-                .stage_control(&mut state, EntryKind::Spec, SPEC_IN_FORCE, &payload, effect)
+            self.engine.stage_control(
+                &mut state,
+                EntryKind::Spec,
+                CURRENT_SPEC_FLAG,
+                &payload,
+                effect,
+            )
         };
         commit.wait().await?;
         Ok(digest)

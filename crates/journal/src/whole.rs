@@ -9,13 +9,13 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::watch;
 
 use crate::{
-    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId,
-    LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, SpecDigest, SpecText, Stats,
-    Subscription, SubscriptionError, Tally,
-    batch::{Batch, BatchCounts, NotTaken},
-    changes::{Cursor, Since},
-    facts::Facts,
-    outgoing::{Answer, NotSent, Sending, StoredObservations},
+    AppendError, Appended, DeadLetter, Epoch, Event, EventOutcome, Holder, IngestorUid, KeyHash,
+    LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, SpecDigest,
+    SpecText, Stats, Subscription, SubscriptionError, Tally,
+    batch::{Batch, BatchCounts, BatchError},
+    changes::{ChangeSet, Cursor},
+    facts::IngestorState,
+    outgoing::{Answer, NotSent, SendRequest, StoredObservations},
     port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues, owned},
 };
 
@@ -49,23 +49,23 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
 
     /// Stores events from a source inside the cluster, such as changed Kubernetes objects. The default refuses them. It
     /// is for a journal that can't check whether the calling core owns the Ingestor's bucket.
-    fn append_all(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
-        async { Err(NotTaken::Unsupported) }.boxed()
+    fn append_all(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
+        async { Err(BatchError::Unsupported) }.boxed()
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
 
     fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>>;
 
-    fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>>;
+    fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<EventOutcome>>;
 
     fn tally(&self, ingestor: &IngestorUid) -> Tally;
 
     fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
 
     /// Returns the event counts that changed since the cursor. The default tracks nothing: any may have changed.
-    fn tallies_since(&self, _cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Tally>)>) {
-        (Cursor::default(), Since::All)
+    fn tallies_since(&self, _cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<Tally>)>) {
+        (Cursor::default(), ChangeSet::All)
     }
 
     fn share(&self, ingestor: &IngestorUid) -> Share;
@@ -114,13 +114,13 @@ impl<T: Log + Endpoints + Intake + Letters> Journal for T {
         Log: fn put_spec(&self, ingestor: &IngestorUid, text: Arc<str>) -> BoxFuture<'_, Result<SpecDigest, AppendError>>;
         Log: fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
         Log: fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool;
-        Intake: fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>>;
+        Intake: fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>>;
         Log: fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
         Log: fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>>;
-        Log: fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>>;
+        Log: fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<EventOutcome>>;
         Endpoints: fn tally(&self, ingestor: &IngestorUid) -> Tally;
         Endpoints: fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
-        Endpoints: fn tallies_since(&self, cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Tally>)>);
+        Endpoints: fn tallies_since(&self, cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<Tally>)>);
         Endpoints: fn share(&self, ingestor: &IngestorUid) -> Share;
         Log: fn subscribe(&self, holder: Holder) -> Result<Arc<dyn Subscription>, SubscriptionError>;
         Log: fn highest_epoch(&self) -> Epoch;
@@ -154,14 +154,14 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
     fn news(&self, cursor: NewsCursor) -> News {
         News {
             heard: cursor,
-            tallies: Since::All,
-            facts: Since::All,
+            tallies: ChangeSet::All,
+            facts: ChangeSet::All,
         }
     }
 
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState>;
 
-    fn all_facts(&self) -> Vec<(IngestorUid, Facts)>;
+    fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)>;
 
     fn changes(&self) -> watch::Receiver<u64>;
 
@@ -169,12 +169,12 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
 
     /// Stores events from inside the cluster durably, as [`Intake::append_all`] does. This default implementation
     /// refuses them. It is for a journal that can't check whether the calling core owns the Ingestor's bucket.
-    fn append(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
-        async { Err(NotTaken::Unsupported) }.boxed()
+    fn append(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
+        async { Err(BatchError::Unsupported) }.boxed()
     }
 
     /// Lets the gateway send Observations to a Destination, as [`Intake::send`] does. The default sends nothing.
-    fn send(&self, _sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
+    fn send(&self, _sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
         async { Err(NotSent::Unsupported) }.boxed()
     }
 
@@ -201,18 +201,18 @@ impl<T: Queues + IngestorStates + Intake> Source for T {
         IngestorStates: fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
         IngestorStates: fn tally(&self, ingestor: &IngestorUid) -> Tally;
         IngestorStates: fn news(&self, heard: NewsCursor) -> News;
-        IngestorStates: fn facts(&self, ingestor: &IngestorUid) -> Option<Facts>;
-        IngestorStates: fn all_facts(&self) -> Vec<(IngestorUid, Facts)>;
+        IngestorStates: fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState>;
+        IngestorStates: fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)>;
         IngestorStates: fn changes(&self) -> watch::Receiver<u64>;
         IngestorStates: fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
-        Intake: fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>>;
+        Intake: fn send(&self, sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>>;
         Intake: fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()>;
         Queues: fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>>;
         IngestorStates: fn gateway(&self) -> Option<Arc<str>>;
         Queues: fn is_local(&self) -> bool;
     }
 
-    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
+    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         Intake::append_all(self, batch)
     }
 }

@@ -44,7 +44,7 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
     let mut steps = vec![
         step("method", check_method(endpoint, request)),
         step("contentType", accepted_type),
-        step("size", check_size(endpoint, request)),
+        step("size", check_body_size(endpoint, request)),
     ];
     let unpacked_body = match &unpacked {
         Ok(unpacked_body) => unpacked_body.as_deref(),
@@ -143,7 +143,7 @@ fn check_method(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Pr
 }
 
 /// Checks the body's size against the endpoint's `maxBodyBytes`. `Ok` has a text that shows both to the user.
-fn check_size(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem> {
+fn check_body_size(endpoint: &Endpoint, request: &Request<'_>) -> Result<String, Problem> {
     let (bytes, max) = (request.body.len(), endpoint.max_body);
     if bytes > max {
         let problem = Problem::too_large(max);

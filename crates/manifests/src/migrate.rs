@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use super::validate::{self, Document, Input};
 use command::{Exit, Failure, Streams, cluster::text_at};
-use ops::escaped::is_obeyed;
+use ops::escaped::is_terminal_control;
 
 /// API group of Zen Watcher, the older project whose objects are converted.
 const GROUP: &str = "zen.kube-zen.io";
@@ -135,12 +135,12 @@ fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
 
 /// Appends a converted object as YAML, after a comment that lists the old fields without a counterpart.
 fn append_yaml(
-    title: &str,
+    source_name: &str,
     converted: &Converted,
     text: &mut String,
 ) -> Result<(), serde_saphyr::ser::Error> {
     let mut object = serde_saphyr::to_string(&converted.object)?;
-    if object.contains(is_obeyed) {
+    if object.contains(is_terminal_control) {
         // The output stream escapes control characters, and YAML reads escapes only in quoted strings. So the object
         // is written as JSON, which quotes all strings and is valid YAML.
         object = format!("{:#}", converted.object);
@@ -154,7 +154,7 @@ fn append_yaml(
         ". Without a counterpart:"
     };
     // Writing to a String can't fail.
-    writeln!(text, "# From {title}{heading_end}").ok();
+    writeln!(text, "# From {source_name}{heading_end}").ok();
     for UnmappedField { field, advice: why } in &converted.unmapped {
         writeln!(text, "#   {}: {why}", one_line(field)).ok();
     }

@@ -25,7 +25,7 @@ pub fn document() -> Value {
         },
         "servers": [server("The port for senders", "https://{host}", "localhost:8080")],
         "paths": {
-            "/hooks/{namespace}/{path}": { "post": send_event_operation() },
+            "/hooks/{namespace}/{path}": { "post": webhook_operation() },
             "/healthz": { "get": health_operation() },
             "/livez": admin_path("getLive", "Whether the process runs", &[("200", "It runs.")]),
             "/readyz": admin_path("getReady", "Whether the process does its work", &[
@@ -54,7 +54,7 @@ fn server(description: &str, url: &str, default_host: &str) -> Value {
     json!({ "url": url, "description": description, "variables": variables })
 }
 
-fn send_event_operation() -> Value {
+fn webhook_operation() -> Value {
     let path_parameter = |name: &str, description: &str| {
         json!({
             "name": name, "in": "path", "required": true, "description": description,
@@ -84,7 +84,7 @@ fn send_event_operation() -> Value {
             "required": true,
             "content": { "application/json": { "schema": {} } },
         },
-        "responses": send_event_responses(),
+        "responses": webhook_responses(),
         "x-limits": {
             "headerFields": limits.headers,
             "headerBytes": limits.header_bytes,
@@ -97,7 +97,7 @@ fn send_event_operation() -> Value {
 }
 
 /// Builds the `OpenAPI` `responses` of a webhook POST: the 2xx ones, and one for each status with which it is refused.
-fn send_event_responses() -> Value {
+fn webhook_responses() -> Value {
     let document = json!({ "schema": { "$ref": "#/components/schemas/Accepted" } });
     let accepted = |description: &str, content: Value| {
         let headers = ["Location", "Idempotency-Replayed", "Preference-Applied"];
@@ -120,9 +120,9 @@ fn send_event_responses() -> Value {
         ("204", accepted("The event is on disk.", json!({}))),
     ].map(|(status, answer)| (status.to_owned(), answer)));
     let mut titles = BTreeMap::<u16, BTreeSet<&str>>::new();
-    for kind in Kind::ALL {
-        let status = kind.status().as_u16();
-        titles.entry(status).or_default().insert(kind.title());
+    for problem in Kind::ALL {
+        let status = problem.status().as_u16();
+        titles.entry(status).or_default().insert(problem.title());
     }
     for (status, titles) in titles {
         let titles = titles.into_iter().collect::<Vec<_>>().join(". ");

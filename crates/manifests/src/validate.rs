@@ -221,14 +221,15 @@ fn parse<K: DeserializeOwned>(object: Value) -> Result<K, Complaint> {
 
 /// Warns of unquoted keys that `kubectl` coerces (`on` to `true`), and rejects unquoted values that it can't parse.
 fn quoting_faults(document: &Document) -> Vec<Complaint> {
-    let renamed = document.renamed().into_iter().map(|(field, name)| {
-        let why =
-            format!("kubectl reads this name as {name}, since it has no quotes: put it in quotes");
+    let coerced_keys = document.renamed().into_iter().map(|(field, coerced_to)| {
+        let why = format!(
+            "kubectl reads this name as {coerced_to}, since it has no quotes: put it in quotes"
+        );
         warning(field, why)
     });
     let why = "kubectl can't read a `?` within { } or [ ]: put the value in quotes";
     let unreadable = document.needing_quotes().into_iter();
-    renamed
+    coerced_keys
         .chain(unreadable.map(|field| error(field, why)))
         .collect()
 }

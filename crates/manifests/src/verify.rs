@@ -25,13 +25,13 @@ pub(super) use self::capture::CapturedRequest;
 use self::{
     causes::Diagnosis,
     lookup::{AuthKeys, ObjectSource, load_missing_keys, secret},
-    report::{Check, Report},
+    report::{CheckResult, Report},
 };
 use api::{Ingestor, ingestor::Auth, paths};
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams, connection, output::Format, request};
 use endpoint::routes::Endpoint;
-use verify::{EndpointInfo, Request, SecretBytes, Unusable, Verifier};
+use verify::{AuthError, EndpointInfo, Request, SecretBytes, Verifier};
 
 /// Variable that may hold the secret: other users of the machine see flags, but not variables.
 const SECRET_VARIABLE: &str = "ZEN_VERIFY_SECRET";
@@ -203,25 +203,25 @@ async fn judge_capture(
     let path = endpoint_of(&target);
     let now = SystemClock.now().0.div_euclid(1_000);
     let now = captured.sent_at.unwrap_or(now);
-    let reference = args.ingestor.as_deref();
-    let Some(ingestor) = objects.find_ingestor(reference, path).await? else {
+    let ingestor_name = args.ingestor.as_deref();
+    let Some(ingestor) = objects.find_ingestor(ingestor_name, path).await? else {
         let why = format!("no Ingestor has the path {target}: the gateway answers 404");
-        return Ok(Report::new("none", now).with(Check::route(Err(why))));
+        return Ok(Report::new("none", now).with(CheckResult::route(Err(why))));
     };
     let mut report = Report::new(&title(&ingestor), now);
     report.notes.append(&mut captured.notes);
-    let mut report = report.with(Check::route(check_route(&ingestor, path)));
+    let mut report = report.with(CheckResult::route(check_route(&ingestor, path)));
     let endpoint = match Endpoint::of(&ingestor) {
         Ok(endpoint) => endpoint,
-        Err(refused) => return Ok(report.with(Check::closed(refused.to_string()))),
+        Err(refused) => return Ok(report.with(CheckResult::unusable(refused.to_string()))),
     };
-    let given = given_secrets(args, environment)?;
+    let user_keys = given_secrets(args, environment)?;
     let mut keys = Vec::new();
     for auth in &endpoint.auth {
-        keys.push(if given.is_empty() {
+        keys.push(if user_keys.is_empty() {
             objects.auth_keys(&ingestor, auth).await?
         } else {
-            AuthKeys::Values(given.clone())
+            AuthKeys::List(user_keys.clone())
         });
     }
     let public_url = public_url(args, &ingestor, &captured);
@@ -241,7 +241,7 @@ async fn judge_capture(
         }
     }
     if verifiers.is_empty() {
-        return Ok(report.with(Check::closed(unusable.join("; "))));
+        return Ok(report.with(CheckResult::unusable(unusable.join("; "))));
     }
     let unusable = unusable.iter();
     let notes = unusable.map(|why| format!("an entry of `auth` accepts nobody: {why}"));
@@ -255,7 +255,7 @@ async fn judge_capture(
         target: &target,
         certificates: &certificates,
     };
-    load_missing_keys(&verifiers, &request, &given).await?;
+    load_missing_keys(&verifiers, &request, &user_keys).await?;
     let diagnosis = Diagnosis {
         entries: &entries,
         info,
@@ -288,7 +288,7 @@ fn add_checks(
     let body = body.map_or(request.body, |(_, body)| body.as_slice());
     let request = Request { body, ..request };
     for step in judge::judge(endpoint, diagnosis.verifiers, &request) {
-        let mut check = Check::for_step(step);
+        let mut check = CheckResult::for_step(step);
         if check.check == "signature" && !check.ok {
             check.add_advice(diagnosis.find_cause(&request), captured.sent_at.is_some());
         }
@@ -328,7 +328,7 @@ pub(super) fn endpoint_of(target: &str) -> Option<(&str, &str)> {
 
 /// Checks that the request was sent to the Ingestor's endpoint. Returns that URL, or else why a gateway answers 404.
 /// `requested` is the namespace and name in the request's URL. `None`: it was captured elsewhere, as by a request bin.
-fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String, String> {
+fn check_route(ingestor: &Ingestor, requested: Option<(&str, &str)>) -> Result<String, String> {
     let endpoint_path = paths::path_of(ingestor);
     let (namespace, name) =
         endpoint_path.ok_or("the Ingestor has no webhook: the gateway answers 404")?;
@@ -336,9 +336,9 @@ fn check_route(ingestor: &Ingestor, path: Option<(&str, &str)>) -> Result<String
     if !ingestor.spec.enabled {
         return Err("spec.enabled is false: the gateway answers 404".to_owned());
     }
-    match path {
-        Some(path) if endpoint_path != Some(path) => {
-            let (namespace, name) = path;
+    match requested {
+        Some(requested) if endpoint_path != Some(requested) => {
+            let (namespace, name) = requested;
             Err(format!(
                 "it was sent to /hooks/{namespace}/{name}, and the endpoint is {url}: the gateway answers 404"
             ))
@@ -357,12 +357,12 @@ fn build_verifier(
 ) -> Result<Verifier, String> {
     let verifier = match keys {
         AuthKeys::Missing(what) => return Err(format!("{what} doesn't exist")),
-        AuthKeys::Object(values) => {
-            Verifier::with_held(info, auth, values).map(|(verifier, _used_keys)| verifier)
+        AuthKeys::SecretData(data) => {
+            Verifier::with_held(info, auth, data).map(|(verifier, _used_keys)| verifier)
         }
-        AuthKeys::Values(values) => Verifier::at(info, auth, values),
+        AuthKeys::List(list) => Verifier::at(info, auth, list),
     };
-    verifier.map_err(|error: Unusable| error.to_string())
+    verifier.map_err(|error: AuthError| error.to_string())
 }
 
 /// Returns the endpoint's URL before the path: by the flag, else the Ingestor's status, else the capture; or nothing.

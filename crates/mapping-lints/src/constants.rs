@@ -9,7 +9,7 @@ use api::ingestor::Field;
 const TEMPLATES: [(&str, &str); 3] = [("{{", "}}"), ("$(", ")"), ("${", "}")];
 
 /// Finds constants of the field at `path` that look like expressions: `body.kind`, `$(body.kind)`, `{{ .body.kind }}`.
-pub(super) fn find(path: &str, field: &Field, scope: Scope) -> Vec<Finding> {
+pub(super) fn lint_constants(path: &str, field: &Field, scope: Scope) -> Vec<Finding> {
     let direct = [("value", &field.value), ("default", &field.default)];
     let direct = direct
         .into_iter()
@@ -75,7 +75,7 @@ mod tests {
                 value: Some(text.to_owned()),
                 ..Field::default()
             };
-            let found = find("normalize.eventType", &field, Scope::REQUEST);
+            let found = lint_constants("normalize.eventType", &field, Scope::REQUEST);
             assert_eq!(found.len(), 1, "{text}: {found:?}");
             assert_eq!(found[0].field, "normalize.eventType.value");
             let advice = format!("`expression: {expression}`");
@@ -88,7 +88,7 @@ mod tests {
             ..Field::default()
         };
         let found = |scope| {
-            let found = find("a", &field, scope).into_iter();
+            let found = lint_constants("a", &field, scope).into_iter();
             found.map(|finding| finding.field).collect::<Vec<_>>()
         };
         assert_eq!(found(Scope::REQUEST), ["a.default"]);

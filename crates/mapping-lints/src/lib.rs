@@ -38,8 +38,8 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
     let mut findings = Vec::new();
     if let Some(text) = &spec.explode {
         // `explode` splits an event into items, so no Observation is made if it fails.
-        let is_needed = true;
-        findings.extend(context.lint_expression("explode", text, is_needed));
+        let must_succeed = true;
+        findings.extend(context.lint_expression("explode", text, must_succeed));
         findings.extend(lint_explode(text));
     }
     let scope = match spec.explode {
@@ -47,18 +47,22 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
         None => Scope::REQUEST,
     };
     for (name, field) in normalize_fields(normalize) {
-        findings.extend(constants::find(&format!("normalize.{name}"), field, scope));
-        let is_required = ["category", "severity", "eventType"].contains(&name.as_str());
+        findings.extend(constants::lint_constants(
+            &format!("normalize.{name}"),
+            field,
+            scope,
+        ));
+        let is_mandatory = ["category", "severity", "eventType"].contains(&name.as_str());
         if let Some(text) = &field.expression {
-            let is_needed = is_required && field.default.is_none();
+            let must_succeed = is_mandatory && field.default.is_none();
             let path = format!("normalize.{name}.expression");
-            findings.extend(context.lint_expression(&path, text, is_needed));
+            findings.extend(context.lint_expression(&path, text, must_succeed));
         }
     }
-    let is_needed = false;
+    let must_succeed = false;
     for (index, filter) in spec.filters.iter().enumerate() {
         let path = format!("filters[{index}].keepIf");
-        findings.extend(context.lint_expression(&path, &filter.keep_if, is_needed));
+        findings.extend(context.lint_expression(&path, &filter.keep_if, must_succeed));
     }
     for (index, text) in spec.dedup.fields.iter().enumerate() {
         let path = format!("dedup.fields[{index}]");
@@ -70,7 +74,7 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
                 why: unknown_detail(detail),
                 fatal: false,
             }),
-            None => findings.extend(context.lint_expression(&path, text, is_needed)),
+            None => findings.extend(context.lint_expression(&path, text, must_succeed)),
         }
     }
     findings.extend(lint_vocabulary("severity", &normalize.severity, |word| {
@@ -80,7 +84,7 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
         vocabulary::category(word).is_some()
     }));
     if let Some(endpoint) = endpoint {
-        findings.extend(senders::find(endpoint));
+        findings.extend(senders::lint_endpoint(endpoint));
     }
     findings.dedup();
     findings
@@ -121,7 +125,7 @@ struct LintContext<'a> {
 impl LintContext<'_> {
     /// Returns a finding for each field access (`Lookup`) in a CEL expression that can't work for any event. A finding
     /// is fatal if the expression must succeed for an Observation to be made, and fails without the field (`needed`).
-    fn lint_expression(&self, path: &str, text: &str, is_needed: bool) -> Vec<Finding> {
+    fn lint_expression(&self, path: &str, text: &str, must_succeed: bool) -> Vec<Finding> {
         let scope = Scope::REQUEST.with(Variable::Item).with(Variable::Event);
         // An expression that doesn't compile is reported elsewhere, and gives no finding here.
         let program = Program::compile(text, scope).ok();
@@ -130,7 +134,7 @@ impl LintContext<'_> {
             Some(Finding {
                 field: path.to_owned(),
                 why: self.why_absent(&lookup)?,
-                fatal: is_needed && lookup.needed,
+                fatal: must_succeed && lookup.needed,
             })
         };
         lookups.filter_map(finding).collect()
@@ -157,7 +161,7 @@ impl LintContext<'_> {
                     "the body is a text where contentTypes is {list}: {advice}"
                 ))
             }
-            Variable::Event => self.why_event_field_absent(lookup, name),
+            Variable::Event => self.lint_event_field(lookup, name),
             Variable::Query | Variable::QueryValues => self
                 .endpoint
                 .is_none()
@@ -190,7 +194,7 @@ impl LintContext<'_> {
 
     /// Explains why an access to `event.<name>` can't work: the field never exists, or never equals a string literal
     /// that the expression compares it with (`lookup.compared`). `None`: the access may work.
-    fn why_event_field_absent(&self, lookup: &Lookup, name: &str) -> Option<String> {
+    fn lint_event_field(&self, lookup: &Lookup, name: &str) -> Option<String> {
         let subfield = lookup.path.get(1);
         let why_never_equal = |canonical: fn(&str) -> Option<&'static str>| {
             let mut compared = lookup.compared.iter().map(|word| &**word);

@@ -25,7 +25,7 @@ const CONSTANT_HEADERS: [&str; 12] = [
 ];
 
 /// Returns the endpoint's settings that don't fit the requests of its webhook provider.
-pub(super) fn find(endpoint: &Endpoint) -> Vec<Finding> {
+pub(super) fn lint_endpoint(endpoint: &Endpoint) -> Vec<Finding> {
     let mut findings = lint_media_types(endpoint);
     findings.extend(lint_method(endpoint));
     findings.extend(lint_handshake(endpoint));
@@ -125,11 +125,13 @@ fn lint_response_status(endpoint: &Endpoint) -> Option<Finding> {
 /// identify one. All but the first of them would be refused.
 fn lint_idempotency_header(endpoint: &Endpoint) -> Option<Finding> {
     let event_type_headers = SCHEMES.iter().filter_map(|scheme| scheme.about.event);
-    let mut constant = event_type_headers.chain(CONSTANT_HEADERS);
+    let mut constant_headers = event_type_headers.chain(CONSTANT_HEADERS);
     let name = &endpoint.replay.header;
-    constant.any(|constant| name == constant).then(|| Finding {
-        field: "source.webhook.idempotency.header".to_owned(),
-        why: format!("many deliveries have the same {name}: it names none of them"),
-        fatal: true,
-    })
+    constant_headers
+        .any(|header| name == header)
+        .then(|| Finding {
+            field: "source.webhook.idempotency.header".to_owned(),
+            why: format!("many deliveries have the same {name}: it names none of them"),
+            fatal: true,
+        })
 }

@@ -31,7 +31,7 @@ use ops::{
 };
 use peer::{
     PeerIdentity, Role,
-    ca::{self, Authority, LEAF_DAYS, Pair},
+    ca::{self, Authority, CertificateAndKey, LEAF_DAYS},
 };
 
 /// Interval at which `--watch` checks whether the authority has changed or the certificate must be renewed.
@@ -138,7 +138,7 @@ async fn run_ca(
 ) -> Result<Exit, Failure> {
     let Some(name) = &args.secret else {
         let dir = args.out.clone().unwrap_or_default();
-        let outcome = ensure_ca_in_files(&dir)?;
+        let outcome = ensure_ca_in_dir(&dir)?;
         writeln!(streams.out, "{}: {outcome}", dir.display())?;
         return Ok(Exit::Success);
     };
@@ -151,22 +151,22 @@ async fn run_ca(
     Ok(Exit::Success)
 }
 
-const CREATED: &str = "made a new authority";
-const ALREADY_EXISTS: &str = "already has a CA, which was left as it is";
+const CREATED_MESSAGE: &str = "made a new authority";
+const EXISTS_MESSAGE: &str = "already has a CA, which was left as it is";
 
-fn create_ca() -> Result<Pair, ca::Error> {
+fn create_ca() -> Result<CertificateAndKey, ca::Error> {
     Authority::create(Some(SystemClock.now())).map(|(_, pair)| pair)
 }
 
 /// Creates a CA and writes it to `dir`. An existing CA is only validated. Returns the message for the user.
-fn ensure_ca_in_files(dir: &Path) -> Result<&'static str, Failure> {
+fn ensure_ca_in_dir(dir: &Path) -> Result<&'static str, Failure> {
     if dir.join("tls.crt").exists() || dir.join("tls.key").exists() {
         let object = format!("authority in {}", dir.display());
         Authority::read(dir).map_err(|source| Error { object, source })?;
-        return Ok(ALREADY_EXISTS);
+        return Ok(EXISTS_MESSAGE);
     }
     create_ca()?.keep(dir)?;
-    Ok(CREATED)
+    Ok(CREATED_MESSAGE)
 }
 
 async fn ensure_ca_in_secret(
@@ -189,7 +189,7 @@ async fn ensure_ca_in_secret(
         "stringData": { "tls.crt": pair.certificate, "tls.key": *pair.key },
     });
     match cluster::create(&client, object.clone(), collection, &secret).await {
-        Ok(_) => Ok(CREATED),
+        Ok(_) => Ok(CREATED_MESSAGE),
         // Another process has created the Secret meanwhile, so its CA is used.
         Err(failure) if failure.cause.code() == Some(409) => match get_secret().await? {
             Some(secret) => check_existing_ca(object, secret),
@@ -210,7 +210,7 @@ fn check_existing_ca(object: String, secret: Value) -> Result<&'static str, Fail
     let (certificate, key) = (text("tls.crt"), text("tls.key"));
     Authority::of(("tls.crt".into(), &certificate), ("tls.key".into(), &key))
         .map_err(|source| Error { object, source })?;
-    Ok(ALREADY_EXISTS)
+    Ok(EXISTS_MESSAGE)
 }
 
 /// Issues the certificate of one core or gateway. With `--watch`, it then keeps renewing it.
@@ -310,9 +310,9 @@ mod tests {
     #[test]
     fn incomplete_ca_is_kept_and_reported() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(ensure_ca_in_files(dir.path()).unwrap(), CREATED);
+        assert_eq!(ensure_ca_in_dir(dir.path()).unwrap(), CREATED_MESSAGE);
         fs::remove_file(dir.path().join("tls.crt")).unwrap();
-        let message = ensure_ca_in_files(dir.path()).unwrap_err().to_string();
+        let message = ensure_ca_in_dir(dir.path()).unwrap_err().to_string();
         assert!(message.contains("delete it"), "{message}");
         assert!(message.contains("tls.crt"), "{message}");
     }

@@ -161,14 +161,14 @@ impl Selection {
         let page = observations.selected(namespace, &query, PAGE_SIZE, continue_token);
         let mut page = page.await?;
         let now = page.date().unwrap_or_else(|| SystemClock.now());
-        page.items.retain(|object| self.selects(object, now));
+        page.items.retain(|object| self.should_remove(object, now));
         let next = page.next().map(str::to_owned);
         Ok((page.items, next))
     }
 
     /// Returns whether an Observation is old enough to be removed. One whose dedup window is still open stays: the next
     /// duplicate of its event would create it again.
-    fn selects(&self, object: &Aging, now: Millis) -> bool {
+    fn should_remove(&self, object: &Aging, now: Millis) -> bool {
         let created = object.metadata.creation_timestamp.as_ref();
         let age = created.map_or(0, |time| now.0.saturating_sub(time.0.as_millisecond()));
         u128::try_from(age).is_ok_and(|age| age >= self.older_than.as_millis())
@@ -236,14 +236,14 @@ impl Selection {
 /// Deletes an Observation, at the pace of `rate_limiter`. Returns false if it is gone (404) or has another UID (409).
 async fn remove_one(
     observations: &Observations,
-    object: &Aging,
-    ticker: &mut Interval,
+    observation: &Aging,
+    rate_limiter: &mut Interval,
 ) -> Result<bool, Failure> {
-    let meta = &object.metadata;
+    let meta = &observation.metadata;
     let (Some(namespace), Some(name), Some(uid)) = (&meta.namespace, &meta.name, &meta.uid) else {
         return Ok(false);
     };
-    ticker.tick().await;
+    rate_limiter.tick().await;
     match observations.delete(namespace, name, uid).await {
         Ok(()) => Ok(true),
         Err(failure) if matches!(failure.cause.code(), Some(404 | 409)) => Ok(false),

@@ -1,7 +1,7 @@
 //! `zen-fabric config`: prints the effective settings, and where each value comes from.
 
 use command::{Environment, Exit, Failure, Streams};
-use config::{Loaded, flags::Flags};
+use config::{LoadedConfig, flags::Flags};
 
 /// The arguments of `zen-fabric config`.
 #[derive(clap::Args, Debug)]
@@ -16,7 +16,7 @@ pub fn run(
     environment: Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let loaded = Loaded::of(environment, &args.flags).map_err(Failure::usage)?;
+    let loaded = LoadedConfig::of(environment, &args.flags).map_err(Failure::usage)?;
     let effective = loaded.effective();
     let width = |length: fn(&config::Effective) -> usize| effective.iter().map(length).max();
     let name_width = width(|value| value.name.len()).unwrap_or_default();

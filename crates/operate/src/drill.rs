@@ -36,7 +36,7 @@ use super::{
     fleet::FleetClient,
     http::Client as Http,
     replicas::duration,
-    send::{deliver::Template, sign::Scheme},
+    send::{deliver::RequestTemplate, sign::Scheme},
 };
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams};
@@ -177,7 +177,7 @@ enum Error {
     #[error("stopped by a signal")]
     Stopped,
     #[error("somebody has removed the drill's Ingestor")]
-    Removed,
+    IngestorDeleted,
     #[error("--url: `{0}` is no address such as https://hooks.example.com")]
     Url(String),
     #[error("write the report to {}", .0.display())]
@@ -316,7 +316,7 @@ impl Drill<'_> {
         let uri = endpoint_url(self.args.url.as_ref(), endpoint)?;
         let rate = self.args.rate;
         writeln!(streams.err, "sending {rate} events a second to {uri}")?;
-        let template = Template {
+        let template = RequestTemplate {
             method: Method::POST,
             uri,
             content_type: HeaderValue::from_static("application/json"),
@@ -338,20 +338,20 @@ impl Drill<'_> {
         traffic: &Traffic,
         fixtures: &[Fixture],
         timeline: &Timeline,
-        findings: Vec<Finding>,
-        description: String,
+        recovery_findings: Vec<Finding>,
+        disturbance: String,
     ) -> Result<Report, Failure> {
         let (args, names, limits) = (self.args, &self.fleet_client.names, self.limits());
         let max_wait = limits.max_wait.unwrap_or(args.timeout);
         traffic.finish(fixtures, max_wait).await?;
         let mut verdict = judge(&traffic.ledger(), timeline, &limits);
-        verdict.checks.extend(findings);
+        verdict.checks.extend(recovery_findings);
         let recovery_millis = timeline.recovery_time().map(millis);
         Ok(Report {
             version: report::VERSION,
             passed: verdict.passed(),
             kind: args.kind.as_str().to_owned(),
-            what: description,
+            what: disturbance,
             fleet: format!("{}/{}", names.namespace, names.release),
             endpoint: traffic.url(),
             per_second: args.rate,

@@ -42,7 +42,7 @@ pub(crate) enum Error {
     #[error(
         "there is no ShardMap {0}: the fabric has not started there, or has another name or namespace (--fleet, --namespace); or its kinds are not installed (zen-fabric crd)"
     )]
-    NoMap(String, #[source] Box<Failure>),
+    NoShardMap(String, #[source] Box<Failure>),
     #[error("read from the cluster")]
     Call(#[source] Box<Failure>),
     #[error("read {}", .0.display())]
@@ -78,17 +78,17 @@ impl Fleet {
     /// Returns the input from which the leader would assign the buckets.
     pub(super) fn assignment_input(&self) -> Wanted {
         let loads = self.loads.clone().unwrap_or_default();
-        explain::wanted(&self.projected_map(), loads, &builds(&self.leases))
+        explain::wanted(&self.next_map(), loads, &builds(&self.leases))
     }
 
     /// Returns the ShardMap as the leader will soon write it: with replicas that have just started, and new states.
-    pub(super) fn projected_map(&self) -> ShardMapSpec {
+    pub(super) fn next_map(&self) -> ShardMapSpec {
         outlook(&self.map, &self.leases)
     }
 
     /// Returns `load`, a number of Ingestors, or `None` if the Ingestors weren't listed, so that the number is
     /// meaningless.
-    pub(super) fn known_load(&self, load: u64) -> Option<u64> {
+    pub(super) fn if_load_known(&self, load: u64) -> Option<u64> {
         self.loads.is_some().then_some(load)
     }
 
@@ -123,8 +123,8 @@ impl FleetClient {
     ) -> Result<Self, Error> {
         let client = connection::connect(kubeconfig, environment).await?;
         let fleet = Config::default().fleet;
-        let setting = |flag: Option<&str>, variable, default: &str| {
-            let name = flag.or_else(|| non_empty_variable(environment, variable));
+        let setting = |flag: Option<&str>, env_var, default: &str| {
+            let name = flag.or_else(|| non_empty_variable(environment, env_var));
             validated_name(name.unwrap_or(default))
         };
         // `release` is the prefix of the fleet's object names. `owned` (by a Pod) matters only for writing Leases.
@@ -148,7 +148,10 @@ impl FleetClient {
         let object = format!("shardmap {namespace}/{name}");
         let shard_map = match get(client, object, uri).await {
             Err(failure) if failure.cause.code() == Some(404) => {
-                return Err(Error::NoMap(format!("{namespace}/{name}"), failure.into()));
+                return Err(Error::NoShardMap(
+                    format!("{namespace}/{name}"),
+                    failure.into(),
+                ));
             }
             shard_map => shard_map?,
         };

@@ -106,13 +106,13 @@ pub async fn run(
         (cluster.read(streams).await?, Some(cluster))
     };
     match &args.command {
-        Command::Show => print::show(&fleet, args.output, streams)?,
+        Command::Show => print::ownership(&fleet, args.output, streams)?,
         Command::Explain { key } => {
             let lookup = fleet::find_bucket(key, cluster.as_ref()).await?;
             let input = fleet.assignment_input();
             let placement = assign(&input).remove(&lookup.bucket);
             let standby = placement.and_then(|placement| placement.standby);
-            let mut explained = explain(&fleet.projected_map(), &input, lookup.bucket, standby);
+            let mut explained = explain(&fleet.next_map(), &input, lookup.bucket, standby);
             if fleet.loads.is_none() {
                 explained = explained.without_loads();
             }

@@ -99,7 +99,7 @@ pub async fn run(
     let secret = read_secret(args, environment)?;
     let scheme = args.options.scheme(args.scheme, secret.as_ref());
     let scheme = scheme.map_err(Failure::usage)?;
-    let template = deliver::Template {
+    let template = deliver::RequestTemplate {
         method: args.method.clone(),
         uri: checked_url(&args.url)?,
         content_type: args.content_type.clone(),

@@ -109,8 +109,8 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
         let Followers { count, behind, .. } = sources;
         writeln!(out, "sources   {count} inside the cluster, {behind} behind")?;
     }
-    for line in &status.waits {
-        writeln!(out, "not ready {line}")?;
+    for reason in &status.waits {
+        writeln!(out, "not ready {reason}")?;
     }
     let head = [
         "REPLICA", "STATE", "ZONE", "BUILD", "BUCKETS", "EPOCHS", "GATE", "LINK", "BACKLOG", "",

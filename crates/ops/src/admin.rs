@@ -114,9 +114,9 @@ impl Admin {
 
 /// Routes of the admin port that are set some time after the port was opened. Until then they answer 503.
 #[derive(Clone, Debug, Default)]
-pub struct Late(Arc<OnceLock<Router>>);
+pub struct DeferredRouter(Arc<OnceLock<Router>>);
 
-impl Late {
+impl DeferredRouter {
     /// Returns a router that forwards each request to the one given to [`Self::attach`], and answers 503 until then.
     pub fn routes(&self) -> Router {
         Router::new()
@@ -130,9 +130,12 @@ impl Late {
     }
 }
 
-/// Passes a request on to the routes that [`Late::attach`] has set, or answers 503 while the process is starting.
-async fn forward_if_attached(State(late): State<Late>, request: Request<Body>) -> Response {
-    let Some(router) = late.0.get() else {
+/// Passes a request on to the routes that [`DeferredRouter::attach`] has set, or answers 503 while the process is starting.
+async fn forward_if_attached(
+    State(deferred): State<DeferredRouter>,
+    request: Request<Body>,
+) -> Response {
+    let Some(router) = deferred.0.get() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "starting\n").into_response();
     };
     router.clone().oneshot(request).await.into_response()
@@ -151,7 +154,7 @@ pub fn probes(probes: Probes) -> Router {
 }
 
 /// Returns the route `/openapi.json`. `document` is the `OpenAPI` document of the process's ports, as JSON.
-pub fn contract(document: String) -> Router {
+pub fn openapi_route(document: String) -> Router {
     let document = Bytes::from(document);
     let json = [(header::CONTENT_TYPE, "application/json")];
     let serve_document = move || async move { (json, document) };
@@ -269,3 +272,7 @@ async fn serve_connection(
         debug!(%error, %peer, "admin connection");
     }
 }
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{DeferredRouter as Late, openapi_route as contract};

@@ -9,12 +9,12 @@ pub struct Escaped<W>(pub W);
 /// Returns whether a terminal would interpret the character instead of showing it: a Unicode bidi control, or a
 /// control character other than newline and tab.
 #[must_use]
-pub fn is_obeyed(char: char) -> bool {
-    let is_direction = matches!(
+pub fn is_terminal_control(char: char) -> bool {
+    let is_bidi_control = matches!(
         char,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
     );
-    is_direction || (char.is_control() && !matches!(char, '\n' | '\t'))
+    is_bidi_control || (char.is_control() && !matches!(char, '\n' | '\t'))
 }
 
 impl<W: Write> Write for Escaped<W> {
@@ -23,7 +23,7 @@ impl<W: Write> Write for Escaped<W> {
         let mut escaped = Vec::with_capacity(bytes.len());
         for chunk in bytes.utf8_chunks() {
             for char in chunk.valid().chars() {
-                if is_obeyed(char) {
+                if is_terminal_control(char) {
                     write!(escaped, "\\u{:04x}", u32::from(char))?;
                 } else {
                     escaped.extend_from_slice(char.encode_utf8(&mut [0; 4]).as_bytes());
@@ -39,6 +39,10 @@ impl<W: Write> Write for Escaped<W> {
         self.0.flush()
     }
 }
+
+/// Name of [`is_terminal_control`] in earlier releases.
+#[doc(hidden)]
+pub use is_terminal_control as is_obeyed;
 
 #[cfg(test)]
 mod tests {

@@ -105,11 +105,15 @@ impl Collector for WithoutNames {
 
 /// Returns a view of a registry without the metrics whose labels name an Ingestor or a Destination. It is for scrapers
 /// that aren't authorized to see these names.
-pub fn nameless(registry: Registry) -> prometheus::Result<Registry> {
+pub fn without_object_names(registry: Registry) -> prometheus::Result<Registry> {
     let view = Registry::new();
     view.register(Box::new(WithoutNames(registry)))?;
     Ok(view)
 }
+
+/// Name of [`without_object_names`] in earlier releases.
+#[doc(hidden)]
+pub use without_object_names as nameless;
 
 #[cfg(test)]
 mod tests {
@@ -124,7 +128,7 @@ mod tests {
         registry.register(Box::new(named)).unwrap();
         let text = |registry: &Registry| String::from_utf8(text(registry).unwrap()).unwrap();
         assert!(text(&registry).contains("team-a"));
-        let shown = text(&nameless(registry).unwrap());
+        let shown = text(&without_object_names(registry).unwrap());
         assert!(!shown.contains("team-a"), "{shown}");
         assert!(!shown.contains("github"), "{shown}");
         assert!(shown.contains("zen_fabric_build_info{version="), "{shown}");

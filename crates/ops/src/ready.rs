@@ -39,10 +39,10 @@ impl Readiness {
 
     /// Returns the name and the reason of each failing readiness check. Empty if the process is ready.
     #[must_use]
-    pub fn waiting(&self) -> Vec<(&'static str, String)> {
-        let gates = self.gates().into_iter();
-        gates
-            .filter_map(|(name, reason)| Some((name, reason?)))
+    pub fn failing_checks(&self) -> Vec<(&'static str, String)> {
+        let checks = self.gates().into_iter();
+        checks
+            .filter_map(|(name, failure)| Some((name, failure?)))
             .collect()
     }
 
@@ -73,5 +73,13 @@ impl Gate {
     /// Stores why this readiness check fails, or `None` if it passes.
     fn set_failure(&self, reason: Option<String>) {
         self.readiness.gates.lock().insert(self.name, reason);
+    }
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl Readiness {
+    pub fn waiting(&self) -> Vec<(&'static str, String)> {
+        self.failing_checks()
     }
 }

@@ -18,8 +18,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use delivery::{Counts, Digest, Item, answer::Verdict, answer::verdict, formats::Style};
-use fetch::{Bounds, Guard, KeepAlive};
+use delivery::{
+    Item, MessageContent, SeverityCounts, answer::Verdict, answer::verdict, formats::ChatStyle,
+};
+use fetch::{Bounds, KeepAlive, SsrfGuard};
 use futures::{FutureExt as _, future::BoxFuture};
 use http::{HeaderMap, Response, header};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
@@ -36,7 +38,7 @@ use self::{
 };
 use api::{Destination, annotations::DELIVER_TO, destination::ANSWER};
 use base::{IngestorUid, tasks::Tasks, time::Clock};
-use journal::outgoing::{Answer, NotSent, Sender, Sending};
+use journal::outgoing::{Answer, NotSent, SendRequest, Sender};
 use ops::kube::{call, date};
 
 /// Limits for a receiver's response. Slack answers within a second.
@@ -76,25 +78,25 @@ const fn v4(address: Ipv4Addr, prefix: u8) -> IpNet {
 
 /// Sends Observations to the receivers of Destinations, each message in a task of its own.
 #[derive(Clone)]
-pub struct Outbound(Arc<Inner>);
+pub struct Outbound(Arc<Dispatcher>);
 
-struct Inner {
+struct Dispatcher {
     client: Client,
     clock: Arc<dyn Clock>,
     tasks: Tasks,
-    guard: Guard,
+    http_client: SsrfGuard,
     region: Arc<str>,
     allowed_networks: Vec<IpNet>,
     rate_limit: Mutex<RateLimit>,
     /// For each Destination: when it was last used, its receiver, and what was sent. `IngestorUid` holds its UID.
-    receivers: Mutex<HashMap<IngestorUid, (Instant, SharedReceiver)>>,
+    delivery_states: Mutex<HashMap<IngestorUid, (Instant, SharedDeliveryState)>>,
 }
 
-type SharedReceiver = Arc<tokio::sync::Mutex<ReceiverState>>;
+type SharedDeliveryState = Arc<tokio::sync::Mutex<DeliveryState>>;
 
 /// A Destination's receiver, and what it accepted lately. Locked during a request, so that only one runs at a time.
 #[derive(Default)]
-struct ReceiverState {
+struct DeliveryState {
     /// Receiver, the `metadata.generation` of the Destination that it was read from, and the time of reading.
     target: Option<(Target, i64, Instant)>,
     accepted: AcceptedCache,
@@ -109,17 +111,17 @@ impl fmt::Debug for Outbound {
 
 impl Sender for Outbound {
     /// Spawns a task that delivers a core's Observations. The Destination's lock allows one message at a time.
-    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
-        let receiver = self.0.receiver(&sending.destination);
-        let inner = Arc::clone(&self.0);
+    fn send(&self, request: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
+        let state = self.0.delivery_state(&request.destination);
+        let dispatcher = Arc::clone(&self.0);
         let (reply, answer) = oneshot::channel();
         let delivery = async move {
-            let mut receiver = receiver.lock_owned().await;
+            let mut state = state.lock_owned().await;
             if reply.is_closed() {
                 // The core has stopped waiting before anything was sent. Its successor repeats the request.
                 return;
             }
-            let result = inner.deliver(&mut receiver, sending).await;
+            let result = dispatcher.deliver(&mut state, request).await;
             // If the core is gone, its successor repeats the request, and the cache of accepted Observations answers.
             reply.send(result).ok();
         };
@@ -142,15 +144,15 @@ impl Outbound {
             allowed: Vec::new(),
             ..fetch.clone()
         };
-        let inner = Arc::new(Inner {
+        let inner = Arc::new(Dispatcher {
             client,
             clock,
             tasks,
-            guard: Guard::with_max_requests(options, MAX_REQUESTS),
+            http_client: SsrfGuard::with_max_requests(options, MAX_REQUESTS),
             region,
             allowed_networks,
             rate_limit: Mutex::default(),
-            receivers: Mutex::default(),
+            delivery_states: Mutex::default(),
         });
         let (sweeper, stop) = (Arc::clone(&inner), inner.tasks.token());
         inner.tasks.spawn("gateway-receivers", async move {
@@ -162,28 +164,28 @@ impl Outbound {
     }
 }
 
-impl Inner {
+impl Dispatcher {
     /// Returns a Destination's delivery state, and marks it as used. Destinations use `IngestorUid` for their UIDs too.
-    fn receiver(&self, destination: &IngestorUid) -> SharedReceiver {
+    fn delivery_state(&self, destination_uid: &IngestorUid) -> SharedDeliveryState {
         let now = self.clock.instant();
-        let mut receivers = self.receivers.lock();
-        let (used_at, receiver) = receivers
-            .entry(destination.clone())
+        let mut states = self.delivery_states.lock();
+        let (used_at, state) = states
+            .entry(destination_uid.clone())
             .or_insert_with(|| (now, Arc::default()));
         *used_at = now;
-        Arc::clone(receiver)
+        Arc::clone(state)
     }
 
     /// Closes idle connections, and forgets the Destinations and namespaces that send no more.
     fn forget_idle(&self) {
         let now = self.clock.instant();
         self.rate_limit.lock().forget_idle(now);
-        self.receivers.lock().retain(|_, (used_at, receiver)| {
+        self.delivery_states.lock().retain(|_, (used_at, state)| {
             let idle = now.saturating_duration_since(*used_at);
             if idle >= SWEEP_EVERY
-                && let Ok(mut receiver) = receiver.try_lock()
+                && let Ok(mut state) = state.try_lock()
             {
-                receiver.connection = KeepAlive::default();
+                state.connection = KeepAlive::default();
             }
             idle < FORGET_AFTER
         });
@@ -193,66 +195,66 @@ impl Inner {
     /// accepts. If a chat refuses the message, it is sent once more without the texts that senders wrote.
     async fn deliver(
         &self,
-        receiver: &mut ReceiverState,
-        sending: Sending,
+        state: &mut DeliveryState,
+        request: SendRequest,
     ) -> Result<Answer, NotSent> {
         let now = self.clock.instant();
-        let target = match &receiver.target {
+        let target = match &state.target {
             Some((target, generation, loaded_at))
-                if *generation >= sending.generation
+                if *generation >= request.generation
                     && now.saturating_duration_since(*loaded_at) < RELOAD_EVERY =>
             {
                 target.clone()
             }
             _ => {
-                receiver.target = None;
-                receiver.connection = KeepAlive::default();
-                let (target, generation) = self.load_target(&sending).await?;
-                receiver.target = Some((target.clone(), generation, now));
+                state.target = None;
+                state.connection = KeepAlive::default();
+                let (target, generation) = self.load_target(&request).await?;
+                state.target = Some((target.clone(), generation, now));
                 target
             }
         };
-        let mut digest = Digest {
-            shown: parse_items(sending.observations)?,
-            omitted_counts: sending.others,
+        let mut content = MessageContent {
+            items: parse_items(request.observations)?,
+            omitted_counts: request.others,
         };
         // A message with counts of omitted Observations isn't deduplicated, since the omitted ones may be new.
-        if digest.omitted_counts == Counts::default() {
-            digest.shown.retain(|item| {
+        if content.omitted_counts == SeverityCounts::default() {
+            content.items.retain(|item| {
                 let incident = target.incident_key(item);
-                !receiver.accepted.contains(item, incident.as_deref())
+                !state.accepted.contains(item, incident.as_deref())
             });
         }
-        if digest.is_empty() {
+        if content.is_empty() {
             return Ok(redacted_answer(&target, Response::new(Bytes::new())));
         }
-        let namespace = &sending.namespace;
-        let connection = &mut receiver.connection;
+        let namespace = &request.namespace;
+        let connection = &mut state.connection;
         let region = &*self.region;
         let omits_sender_text = false;
-        let mut style = Style {
+        let mut style = ChatStyle {
             region,
             omits_sender_text,
         };
-        let first_try = self.send_message(&target, connection, &digest, namespace, style);
+        let first_try = self.send_message(&target, connection, &content, namespace, style);
         let mut response = first_try.await?;
         let status = response.status();
         if !target.is_webhook_or_pager() && verdict(status.as_u16()) == Verdict::Refused {
-            warn!(%namespace, destination = %sending.name, %status, "a chat refuses a message, and gets it without texts of senders");
+            warn!(%namespace, destination = %request.name, %status, "a chat refuses a message, and gets it without texts of senders");
             style.omits_sender_text = true;
-            let second_try = self.send_message(&target, connection, &digest, namespace, style);
+            let second_try = self.send_message(&target, connection, &content, namespace, style);
             response = second_try.await?;
         }
         match verdict(response.status().as_u16()) {
             Verdict::Accepted => {
                 let now = self.clock.instant();
-                for item in &digest.shown {
+                for item in &content.items {
                     let incident = target.incident_key(item);
-                    receiver.accepted.add(item, incident.as_deref(), now);
+                    state.accepted.add(item, incident.as_deref(), now);
                 }
             }
             // The core next tests whether the receiver refuses every Observation. A cache hit would fake an acceptance.
-            Verdict::Refused => receiver.accepted = AcceptedCache::default(),
+            Verdict::Refused => state.accepted = AcceptedCache::default(),
             Verdict::Failed => {}
         }
         Ok(redacted_answer(&target, response))
@@ -263,9 +265,9 @@ impl Inner {
         &self,
         target: &Target,
         connection: &mut KeepAlive,
-        digest: &Digest,
+        content: &MessageContent,
         namespace: &str,
-        style: Style<'_>,
+        style: ChatStyle<'_>,
     ) -> Result<Response<Bytes>, NotSent> {
         let now = self.clock.instant();
         let wait = self.rate_limit.lock().reserve(namespace, now);
@@ -273,20 +275,20 @@ impl Inner {
             sleep(wait).await;
         }
         let seconds = self.clock.now().0.div_euclid(1_000);
-        let request = target.request(digest, seconds, style)?;
-        let guard = &self.guard;
+        let request = target.request(content, seconds, style)?;
+        let client = &self.http_client;
         let networks = &target.allowed_networks;
-        let sending = guard.send_within(request, RESPONSE_LIMITS, networks, connection);
+        let sending = client.send(request, RESPONSE_LIMITS, networks, connection);
         sending.await.map_err(|error| request_error(&error))
     }
 
     /// Reads a Destination and its Secret, and returns its receiver and generation. If the Namespace's annotation
     /// `DELIVER_TO` lists the host, it may be private. Otherwise a PagerDuty URL must lead to `pagerduty.com`.
-    async fn load_target(&self, sending: &Sending) -> Result<(Target, i64), NotSent> {
-        let (namespace, name) = (&*sending.namespace, &*sending.name);
+    async fn load_target(&self, request: &SendRequest) -> Result<(Target, i64), NotSent> {
+        let (namespace, name) = (&*request.namespace, &*request.name);
         let destination = call::get::<Destination>(&self.client, Some(namespace), name).await;
         let destination = destination.map_err(|failure| destination_read_error(&failure))?;
-        if destination.metadata.uid.as_deref() != Some(&*sending.destination.0) {
+        if destination.metadata.uid.as_deref() != Some(&*request.destination.0) {
             let message = "another Destination has taken its name";
             return Err(not_sent("Gone", message));
         }

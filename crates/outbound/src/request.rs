@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use delivery::{
-    Digest, Item, Rules,
-    formats::{self, Style},
+    Item, MessageContent, Rules,
+    formats::{self, ChatStyle},
 };
 use http::{Method, Request, Uri, header::CONTENT_TYPE};
 use http_body_util::Full;
@@ -227,13 +227,13 @@ impl Target {
     /// count is one more than that of its Observations, which lets Destinations stop forwarding loops.
     pub(super) fn request(
         &self,
-        digest: &Digest,
+        content: &MessageContent,
         now: i64,
-        style: Style<'_>,
+        style: ChatStyle<'_>,
     ) -> Result<Request<Full<Bytes>>, NotSent> {
-        let (content_type, body) = self.body(digest, style)?;
-        let id = message_id(digest);
-        let hops = digest.shown.iter().map(Item::hops).max();
+        let (content_type, body) = self.body(content, style)?;
+        let id = message_id(content);
+        let hops = content.items.iter().map(Item::hops).max();
         let mut request = Request::post(&self.uri)
             .header(CONTENT_TYPE, content_type)
             .header("webhook-id", &id)
@@ -264,9 +264,13 @@ impl Target {
     }
 
     /// Returns a request's media type and body: a webhook's own `body`, `CloudEvents`, PagerDuty, Teams or Slack.
-    fn body(&self, digest: &Digest, style: Style<'_>) -> Result<(&'static str, Bytes), NotSent> {
+    fn body(
+        &self,
+        content: &MessageContent,
+        style: ChatStyle<'_>,
+    ) -> Result<(&'static str, Bytes), NotSent> {
         const JSON: &str = "application/json";
-        let (spec, items) = (&self.spec, digest.shown.as_slice());
+        let (spec, items) = (&self.spec, content.items.as_slice());
         let message = match (items, &spec.webhook, &spec.pager_duty) {
             ([item], Some(_), _) if let Some(body) = self.rules.body(item) => {
                 return Ok((JSON, body.map_err(cannot_build)?.into()));
@@ -287,8 +291,8 @@ impl Target {
                 let incident = (&*key, resolves_incident);
                 formats::pager_duty(item, self.secret.expose_secret(), incident)
             }
-            _ if spec.teams.is_some() => formats::teams(digest, style),
-            _ => formats::slack(digest, style),
+            _ if spec.teams.is_some() => formats::teams(content, style),
+            _ => formats::slack(content, style),
         };
         Ok((JSON, message.to_string().into()))
     }
@@ -299,8 +303,8 @@ fn cannot_build(error: impl std::fmt::Display) -> NotSent {
 }
 
 /// Returns the id by which the receiver recognizes a repeated message: the Observation's UID, or a hash of all UIDs.
-fn message_id(digest: &Digest) -> String {
-    let items = digest.shown.iter();
+fn message_id(content: &MessageContent) -> String {
+    let items = content.items.iter();
     let uids: Vec<&str> = items.map(|item| &*item.metadata.uid).collect();
     match uids.as_slice() {
         [uid] => (*uid).to_owned(),

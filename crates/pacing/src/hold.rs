@@ -96,10 +96,10 @@ impl HoldReason {
 /// Pauses of one Ingestor's writes after failures: of single Observations, or of all its writes.
 #[derive(Clone, Debug, Default)]
 pub struct Holds {
-    ingestor_hold: Option<Hold>,
-    name_holds: BTreeMap<String, Hold>,
+    ingestor_backoff: Option<Hold>,
+    by_observation: BTreeMap<String, Hold>,
     /// Names of the Observations whose writes have failed since the last success.
-    failed_in_a_row: BTreeSet<String>,
+    names_failed_in_a_row: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -134,18 +134,18 @@ impl Hold {
     fn after_failure(
         previous: Option<&Self>,
         now: Instant,
-        failed: Failed<'_>,
+        failure: Failed<'_>,
         jitter: f64,
     ) -> Self {
         // The count restarts when a transient failure (one that `heals`) follows a lasting one, or the reverse. A
         // restarted API server may refuse a request before it has loaded the roles; that must not cause a 30 s wait.
-        let same_kind = previous.filter(|hold| hold.reason.heals() == failed.reason.heals());
+        let same_kind = previous.filter(|hold| hold.reason.heals() == failure.reason.heals());
         let attempts = same_kind.map_or(0, |hold| hold.attempts).saturating_add(1);
-        let wait = backoff(attempts, failed.reason.longest_wait(), jitter);
-        let retry_after = failed.retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
+        let wait = backoff(attempts, failure.reason.longest_wait(), jitter);
+        let retry_after = failure.retry_after.unwrap_or_default().min(MAX_RETRY_AFTER);
         Self {
-            reason: failed.reason,
-            message: failed.message.to_owned(),
+            reason: failure.reason,
+            message: failure.message.to_owned(),
             until: now + wait.max(retry_after),
             attempts,
         }
@@ -170,21 +170,21 @@ impl Holds {
         &mut self,
         now: Instant,
         name: &str,
-        failed: Failed<'_>,
+        failure: Failed<'_>,
         jitter: f64,
     ) -> Option<&Hold> {
-        let hold = Hold::after_failure(self.name_holds.get(name), now, failed, jitter);
-        self.name_holds.insert(name.to_owned(), hold);
-        self.failed_in_a_row.insert(name.to_owned());
-        let too_many = self.name_holds.len() > MAX_HELD_NAMES;
+        let hold = Hold::after_failure(self.by_observation.get(name), now, failure, jitter);
+        self.by_observation.insert(name.to_owned(), hold);
+        self.names_failed_in_a_row.insert(name.to_owned());
+        let too_many = self.by_observation.len() > MAX_HELD_NAMES;
         if too_many {
             self.evict_least_failed();
         }
-        let must_hold_all = self.failed_in_a_row.len() >= NAMES_TO_HOLD_ALL || too_many;
+        let must_hold_all = self.names_failed_in_a_row.len() >= NAMES_TO_HOLD_ALL || too_many;
         if !must_hold_all && !self.holds_all() {
             return None;
         }
-        self.ingestor_failed(now, failed, jitter)
+        self.ingestor_failed(now, failure, jitter)
     }
 
     /// Backs off (holds) all writes of the Ingestor after a failure, and returns the backoff if it is new. A failure
@@ -192,52 +192,57 @@ impl Holds {
     pub fn ingestor_failed(
         &mut self,
         now: Instant,
-        failed: Failed<'_>,
+        failure: Failed<'_>,
         jitter: f64,
     ) -> Option<&Hold> {
-        let current = self.ingestor_hold.as_ref();
+        let current = self.ingestor_backoff.as_ref();
         let is_new = current.is_none();
         if current.is_none_or(|hold| hold.until <= now) {
-            self.ingestor_hold = Some(Hold::after_failure(current, now, failed, jitter));
+            self.ingestor_backoff = Some(Hold::after_failure(current, now, failure, jitter));
         }
         // The set only serves to trigger this backoff.
-        self.failed_in_a_row.clear();
-        self.ingestor_hold.as_ref().filter(|_| is_new)
+        self.names_failed_in_a_row.clear();
+        self.ingestor_backoff.as_ref().filter(|_| is_new)
     }
 
     /// Records a successful write of the Observation `name`. Returns whether that ended a hold of the Ingestor.
     pub fn succeeded(&mut self, name: &str) -> bool {
-        self.name_holds.remove(name);
-        self.failed_in_a_row.clear();
-        self.ingestor_hold.take().is_some()
+        self.by_observation.remove(name);
+        self.names_failed_in_a_row.clear();
+        self.ingestor_backoff.take().is_some()
     }
 
     /// Returns when the Observation `name` may be written; `None`: at once.
     #[must_use]
     pub fn held_until(&self, now: Instant, name: &str) -> Option<Instant> {
-        let ingestor_until = self.ingestor_hold.as_ref().map(|hold| hold.until);
-        let name_until = self.name_holds.get(name).map(|hold| hold.until);
+        let ingestor_until = self.ingestor_backoff.as_ref().map(|hold| hold.until);
+        let name_until = self.by_observation.get(name).map(|hold| hold.until);
         ingestor_until.max(name_until).filter(|until| *until > now)
     }
 
     /// Returns how many writes of the Observation `name` have failed in a row. Trial writes choose the lowest.
     #[must_use]
     pub fn failure_count(&self, name: &str) -> u32 {
-        self.name_holds.get(name).map_or(0, |hold| hold.attempts)
+        self.by_observation
+            .get(name)
+            .map_or(0, |hold| hold.attempts)
     }
 
     /// Forgets the backoff of the Observation with the fewest failed writes, to bound the memory.
     fn evict_least_failed(&mut self) {
-        let least_failed = self.name_holds.iter().min_by_key(|(_, hold)| hold.attempts);
+        let least_failed = self
+            .by_observation
+            .iter()
+            .min_by_key(|(_, hold)| hold.attempts);
         if let Some(name) = least_failed.map(|(name, _)| name.clone()) {
-            self.name_holds.remove(&name);
+            self.by_observation.remove(&name);
         }
     }
 
     /// Returns whether all writes of the Ingestor wait after failures.
     #[must_use]
     pub const fn holds_all(&self) -> bool {
-        self.ingestor_hold.is_some()
+        self.ingestor_backoff.is_some()
     }
 
     /// Returns how many writes may be under way at once: `usual`, or one trial write while all are held.
@@ -249,14 +254,18 @@ impl Holds {
     /// Returns the hold to report in the status: that of the Ingestor, or else the one with the most failed attempts.
     #[must_use]
     pub fn worst(&self) -> Option<&Hold> {
-        let worst_name = || self.name_holds.values().max_by_key(|hold| hold.attempts);
-        self.ingestor_hold.as_ref().or_else(worst_name)
+        let worst_name = || {
+            self.by_observation
+                .values()
+                .max_by_key(|hold| hold.attempts)
+        };
+        self.ingestor_backoff.as_ref().or_else(worst_name)
     }
 
     /// Returns whether no write is held.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.ingestor_hold.is_none() && self.name_holds.is_empty()
+        self.ingestor_backoff.is_none() && self.by_observation.is_empty()
     }
 }
 

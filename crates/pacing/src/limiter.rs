@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use base::{time::Clock, wait::sleep_until};
 
-use crate::pace::{Signal, Width};
+use crate::pace::{ConcurrencyLimit, Signal};
 
 /// An Ingestor may have at most this many times as many writes under way as are still free. Of 90 writes, one busy
 /// Ingestor gets 72, and two get 40 each. So another Ingestor can always begin a write at once.
@@ -24,18 +24,18 @@ const MAX_PROBES: usize = 8;
 #[derive(Debug)]
 pub struct Limiter {
     permits: Arc<Semaphore>,
-    probes: Arc<Semaphore>,
+    probe_permits: Arc<Semaphore>,
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
 }
 
 #[derive(Debug)]
 struct State {
-    adaptive_limit: Width,
+    adaptive_limit: ConcurrencyLimit,
     /// How many writes may be under way at once: the number of permits, free or in use, without those to revoke.
     limit: usize,
     /// Number of permits in use that are too many since `limit` has shrunk. They are destroyed when their writes end.
-    surplus: usize,
+    permits_to_revoke: usize,
     in_use: usize,
     paused_until: Option<Instant>,
 }
@@ -61,16 +61,16 @@ impl Limiter {
     /// of failing Ingestors have a pool of their own.
     #[must_use]
     pub fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
-        let width = Width::new();
-        let limit = width.get();
+        let adaptive_limit = ConcurrencyLimit::new();
+        let limit = adaptive_limit.get();
         Arc::new(Self {
             permits: Arc::new(Semaphore::new(limit)),
-            probes: Arc::new(Semaphore::new(MAX_PROBES)),
+            probe_permits: Arc::new(Semaphore::new(MAX_PROBES)),
             clock,
             state: Mutex::new(State {
-                adaptive_limit: width,
+                adaptive_limit,
                 limit,
-                surplus: 0,
+                permits_to_revoke: 0,
                 in_use: 0,
                 paused_until: None,
             }),
@@ -92,7 +92,7 @@ impl Limiter {
     /// Waits until another trial write may begin, which tests whether writes of a failing Ingestor work again.
     /// Trial writes are counted separately, so they delay no other writes. Cancel-safe.
     pub async fn probe(self: Arc<Self>) -> Permit {
-        let permit = Arc::clone(&self.probes).acquire_owned().await.ok();
+        let permit = Arc::clone(&self.probe_permits).acquire_owned().await.ok();
         self.wait_out_pause().await;
         Permit {
             limiter: self,
@@ -136,11 +136,11 @@ impl Limiter {
         let shrink = state.limit.saturating_sub(limit);
         state.limit = limit;
         // Permits in use can be revoked only when they return. Growth cancels such pending revocations first.
-        let kept_surplus = grow.min(state.surplus);
-        state.surplus -= kept_surplus;
+        let kept_surplus = grow.min(state.permits_to_revoke);
+        state.permits_to_revoke -= kept_surplus;
         self.permits.add_permits(grow - kept_surplus);
-        state.surplus += shrink;
-        state.surplus -= self.permits.forget_permits(state.surplus);
+        state.permits_to_revoke += shrink;
+        state.permits_to_revoke -= self.permits.forget_permits(state.permits_to_revoke);
     }
 
     /// Returns how many writes to the API server may be under way at once.
@@ -164,10 +164,10 @@ impl Drop for Permit {
         }
         let mut state = self.limiter.state.lock();
         state.in_use = state.in_use.saturating_sub(1);
-        if state.surplus > 0
+        if state.permits_to_revoke > 0
             && let Some(permit) = self.permit.take()
         {
-            state.surplus -= 1;
+            state.permits_to_revoke -= 1;
             permit.forget();
         }
     }
@@ -229,7 +229,7 @@ mod tests {
             tokio::time::advance(Duration::from_millis(20)).await;
             let state = limiter.state.lock();
             let sum = limiter.permits.available_permits() + held.len();
-            assert_eq!(sum, state.limit + state.surplus);
+            assert_eq!(sum, state.limit + state.permits_to_revoke);
         }
     }
 }

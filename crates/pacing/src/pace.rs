@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 pub struct Pace {
     per_minute: Option<u32>,
     /// When the token bucket would be full again (the theoretical arrival time of the next write).
-    full_at: Option<Instant>,
+    bucket_full_at: Option<Instant>,
 }
 
 /// Answer of the Ingestor's `maxPerMinute` to another write of an Observation.
@@ -31,7 +31,7 @@ impl Pace {
         let changed = self.per_minute != per_minute;
         if changed {
             self.per_minute = per_minute;
-            self.full_at = None;
+            self.bucket_full_at = None;
         }
         changed
     }
@@ -50,9 +50,9 @@ impl Pace {
         if per_minute == 0 {
             return Permission::Paused;
         }
-        let tolerance = burst_capacity(per_minute).saturating_sub(MINUTE / per_minute);
+        let tolerance = burst_duration(per_minute).saturating_sub(MINUTE / per_minute);
         match self
-            .full_at
+            .bucket_full_at
             .and_then(|full_at| full_at.checked_sub(tolerance))
         {
             Some(at) if at > now => Permission::At(at),
@@ -63,8 +63,8 @@ impl Pace {
     /// Takes the token for one write: moves the time at which the token bucket is full again by one interval.
     pub fn spend(&mut self, now: Instant) {
         if let Some(per_minute) = self.per_minute.filter(|n| *n > 0) {
-            let start = self.full_at.map_or(now, |full_at| full_at.max(now));
-            self.full_at = Some(start + MINUTE / per_minute);
+            let start = self.bucket_full_at.map_or(now, |full_at| full_at.max(now));
+            self.bucket_full_at = Some(start + MINUTE / per_minute);
         }
     }
 
@@ -76,8 +76,8 @@ impl Pace {
             return if self.is_paused() { 0 } else { max_writes };
         };
         let interval = MINUTE / per_minute;
-        let end = now + span + burst_capacity(per_minute);
-        let start = self.full_at.map_or(now, |full_at| full_at.max(now));
+        let end = now + span + burst_duration(per_minute);
+        let start = self.bucket_full_at.map_or(now, |full_at| full_at.max(now));
         let available = end.saturating_duration_since(start);
         let writes = available.as_nanos() / interval.as_nanos().max(1);
         u32::try_from(writes).unwrap_or(u32::MAX).min(max_writes)
@@ -86,7 +86,7 @@ impl Pace {
 
 /// Returns the token bucket's capacity as a duration: one second, or one write's interval if that is longer. So a
 /// slightly late caller loses no writes, and no minute has more than a sixtieth above `maxPerMinute`.
-fn burst_capacity(per_minute: u32) -> Duration {
+fn burst_duration(per_minute: u32) -> Duration {
     let interval = MINUTE / per_minute;
     interval.max(Duration::from_secs(1))
 }
@@ -94,7 +94,7 @@ fn burst_capacity(per_minute: u32) -> Duration {
 /// How many writes to the API server may be under way at once: additive increase while they are answered in time,
 /// multiplicative decrease when the server says that it has too much, or gets slow.
 #[derive(Clone, Debug)]
-pub struct Width {
+pub struct ConcurrencyLimit {
     limit: f64,
     /// Moving mean of the API server's response time, in seconds.
     latency: Option<f64>,
@@ -111,7 +111,7 @@ pub enum Signal {
     Overloaded,
 }
 
-impl Width {
+impl ConcurrencyLimit {
     /// How many writes to the API server are under way at once in the beginning. With 32 writes that take about 20
     /// ms each, there are up to 1,600 a second. An API server with two CPUs takes 1,100 to 1,600.
     const INITIAL: f64 = 32.0;
@@ -127,7 +127,7 @@ impl Width {
     /// Factor by which the number of writes at once shrinks when the API server is slow.
     const SLOW_FACTOR: f64 = 0.9;
     /// Weight of one answer in the mean response time: about the last 20 answers count.
-    const WEIGHT: f64 = 0.05;
+    const EWMA_WEIGHT: f64 = 0.05;
 
     /// Creates the limit of concurrent API writes at its initial value, with no latency measured yet.
     #[must_use]
@@ -155,7 +155,7 @@ impl Width {
             Signal::Answered(took) => {
                 let took = took.as_secs_f64();
                 let mean = self.latency.unwrap_or(took);
-                let mean = mean + (took - mean) * Self::WEIGHT;
+                let mean = mean + (took - mean) * Self::EWMA_WEIGHT;
                 self.latency = Some(mean);
                 if mean > Self::SLOW_SECS {
                     self.shrink(now, Self::SLOW_FACTOR, Duration::from_secs_f64(mean));
@@ -186,11 +186,15 @@ impl Width {
     }
 }
 
-impl Default for Width {
+impl Default for ConcurrencyLimit {
     fn default() -> Self {
         Self::new()
     }
 }
+
+/// Name of [`ConcurrencyLimit`] in earlier releases.
+#[doc(hidden)]
+pub use ConcurrencyLimit as Width;
 
 #[cfg(test)]
 mod tests;

@@ -20,31 +20,31 @@ const COUNT_AT_LIMIT_EVERY: Duration = Duration::from_secs(5);
 
 /// Limit of stored Observations, with their number in the cluster and in single namespaces.
 #[derive(Debug)]
-pub struct StorageLimit {
-    max: u64,
-    total: Count,
+pub struct ObservationLimit {
+    limit: u64,
+    total: ObservationCount,
     /// Namespaces in which Observations are created while the limit is near.
-    namespaces: HashMap<String, Count>,
+    namespaces: HashMap<String, ObservationCount>,
 }
 
 /// Number of Observations: what the API server has counted, and what this core has created since.
 #[derive(Debug, Default)]
-struct Count {
+struct ObservationCount {
     stored: u64,
     created_since: u64,
     /// Time of the API server's last answer. `None`: the next one is due, or under way.
     counted_at: Option<Instant>,
 }
 
-impl Count {
-    const fn sum(&self) -> u64 {
+impl ObservationCount {
+    const fn estimate(&self) -> u64 {
         self.stored.saturating_add(self.created_since)
     }
 
     /// Returns whether to ask the API server for a new count, and if so prepares for its answer. The count stays due
     /// until that answer is recorded. The interval is short once this core has used a tenth of the room below `limit`.
-    fn begin_count_if_due(&mut self, allowed: u64, now: Instant) -> bool {
-        let free = allowed.saturating_sub(self.sum());
+    fn begin_count_if_due(&mut self, limit: u64, now: Instant) -> bool {
+        let free = limit.saturating_sub(self.estimate());
         let interval = if self.created_since.saturating_mul(RESERVE_DIVISOR) >= free {
             COUNT_AT_LIMIT_EVERY
         } else {
@@ -53,7 +53,7 @@ impl Count {
         let is_due = self.counted_at.is_none_or(|at| now >= at + interval);
         if is_due {
             // The coming count replaces `stored`. Only Observations created from now on are added to it.
-            self.stored = self.sum();
+            self.stored = self.estimate();
             self.created_since = 0;
             self.counted_at = None;
         }
@@ -61,52 +61,52 @@ impl Count {
     }
 }
 
-impl StorageLimit {
+impl ObservationLimit {
     /// Creates the limit on the number of Observations in the cluster, before any are counted.
-    pub fn new(max: u64) -> Self {
+    pub fn new(max_observations: u64) -> Self {
         Self {
-            max,
-            total: Count::default(),
+            limit: max_observations,
+            total: ObservationCount::default(),
             namespaces: HashMap::new(),
         }
     }
 
     /// Returns how many Observations the cluster has, as far as this core knows.
-    pub const fn stored(&self) -> u64 {
-        self.total.sum()
+    pub const fn estimated_total(&self) -> u64 {
+        self.total.estimate()
     }
 
     /// Returns the limit, from which on the namespaces with the most Observations wait.
     pub const fn max(&self) -> u64 {
-        self.max
+        self.limit
     }
 
     /// Returns whether the limit is so near that the Observations of single namespaces are counted, too.
     const fn is_near_limit(&self) -> bool {
-        self.stored() >= self.max - self.max / RESERVE_DIVISOR
+        self.estimated_total() >= self.limit - self.limit / RESERVE_DIVISOR
     }
 
     /// Returns whether the limit is near, and nobody has asked yet how many Observations the namespace has.
-    pub fn is_unknown(&self, namespace: &str) -> bool {
+    pub fn needs_first_count(&self, namespace: &str) -> bool {
         self.is_near_limit() && !self.namespaces.contains_key(namespace)
     }
 
     /// Returns how many Observations a namespace may hold now: ten times the room below the hard limit (110 %). The
     /// quota equals the limit when that is reached, and then falls to 0, so that the largest namespaces stop first.
-    const fn namespace_share(&self) -> u64 {
-        let hard_limit = self.max.saturating_add(self.max / RESERVE_DIVISOR);
-        let free = hard_limit.saturating_sub(self.stored());
+    const fn namespace_quota(&self) -> u64 {
+        let hard_limit = self.limit.saturating_add(self.limit / RESERVE_DIVISOR);
+        let free = hard_limit.saturating_sub(self.estimated_total());
         free.saturating_mul(RESERVE_DIVISOR)
     }
 
     /// Returns whether a namespace has reached its quota of Observations, which applies only near the cluster's limit.
     /// Begins to track a new namespace, as empty until it is counted.
-    pub fn holds_back(&mut self, namespace: &str) -> bool {
+    pub fn is_over_quota(&mut self, namespace: &str) -> bool {
         if !self.is_near_limit() {
             return false;
         }
         let count = self.namespaces.entry(namespace.to_owned()).or_default();
-        count.sum() >= self.namespace_share()
+        count.estimate() >= self.namespace_quota()
     }
 
     pub fn record_created(&mut self, namespace: &str) {
@@ -117,14 +117,17 @@ impl StorageLimit {
     }
 
     /// Begins the counts of Observations that are due, and returns their namespaces; `None` is the whole cluster.
-    pub fn due_for_count(&mut self, now: Instant) -> Vec<Option<String>> {
-        let cluster = self.total.begin_count_if_due(self.max, now).then_some(None);
-        let share = self.namespace_share();
+    pub fn begin_due_counts(&mut self, now: Instant) -> Vec<Option<String>> {
+        let cluster = self
+            .total
+            .begin_count_if_due(self.limit, now)
+            .then_some(None);
+        let quota = self.namespace_quota();
         // With a quota of 0 every namespace is over it, so none needs counting.
-        let namespaces = self.namespaces.iter_mut().filter(|_| share > 0);
+        let namespaces = self.namespaces.iter_mut().filter(|_| quota > 0);
         let namespaces = namespaces.filter_map(|(name, count)| {
             count
-                .begin_count_if_due(share, now)
+                .begin_count_if_due(quota, now)
                 .then(|| Some(name.clone()))
         });
         cluster.into_iter().chain(namespaces).collect()
@@ -152,9 +155,9 @@ mod tests {
     use base::time::Clock as _;
 
     /// Creates as many Observations as the limit allows, up to `most`, and returns how many.
-    fn fill(limit: &mut StorageLimit, namespace: &str, most: u64) -> u64 {
+    fn fill(limit: &mut ObservationLimit, namespace: &str, most: u64) -> u64 {
         let writes = (0..most).take_while(|_| {
-            let goes = !limit.holds_back(namespace);
+            let goes = !limit.is_over_quota(namespace);
             if goes {
                 limit.record_created(namespace);
             }
@@ -164,14 +167,14 @@ mod tests {
     }
 
     /// Returns a limit that is reached, with the number of Observations in each namespace.
-    fn full(max: u64, now: Instant, held: &[(&str, u64)]) -> StorageLimit {
-        let mut limit = StorageLimit::new(max);
-        limit.due_for_count(now);
+    fn full(max: u64, now: Instant, held: &[(&str, u64)]) -> ObservationLimit {
+        let mut limit = ObservationLimit::new(max);
+        limit.begin_due_counts(now);
         limit.record_count(now, None, held.iter().map(|(_, count)| count).sum());
         for (namespace, _) in held {
-            limit.holds_back(namespace);
+            limit.is_over_quota(namespace);
         }
-        limit.due_for_count(now);
+        limit.begin_due_counts(now);
         for (namespace, count) in held {
             limit.record_count(now, Some(namespace), *count);
         }
@@ -202,35 +205,42 @@ mod tests {
     fn counting_speeds_up_near_the_limit() {
         let now = base::time::SystemClock.instant();
         let after = |secs| now + Duration::from_secs(secs);
-        let mut limit = StorageLimit::new(1_000);
-        assert_eq!(limit.due_for_count(now), [None]);
-        assert_eq!(limit.due_for_count(now), [None], "the server didn't answer");
+        let mut limit = ObservationLimit::new(1_000);
+        assert_eq!(limit.begin_due_counts(now), [None]);
+        assert_eq!(
+            limit.begin_due_counts(now),
+            [None],
+            "the server didn't answer"
+        );
         limit.record_count(now, None, 100);
-        assert!(limit.due_for_count(after(59)).is_empty());
-        assert_eq!(limit.due_for_count(after(60)), [None]);
+        assert!(limit.begin_due_counts(after(59)).is_empty());
+        assert_eq!(limit.begin_due_counts(after(60)), [None]);
         limit.record_count(after(60), None, 100);
         // Other cores may have created as many.
         assert_eq!(fill(&mut limit, "a", 90), 90);
-        assert_eq!(limit.due_for_count(after(65)), [None]);
+        assert_eq!(limit.begin_due_counts(after(65)), [None]);
         limit.record_count(after(65), None, 1_000);
-        assert!(limit.is_unknown("a"));
-        assert!(!limit.holds_back("a"), "nobody knows yet what it holds");
-        assert!(!limit.is_unknown("a"));
-        assert_eq!(limit.due_for_count(after(65)), [Some("a".to_owned())]);
+        assert!(limit.needs_first_count("a"));
+        assert!(!limit.is_over_quota("a"), "nobody knows yet what it holds");
+        assert!(!limit.needs_first_count("a"));
+        assert_eq!(limit.begin_due_counts(after(65)), [Some("a".to_owned())]);
         limit.record_count(after(65), Some("a"), 1_000);
-        assert!(limit.holds_back("a"));
-        assert_eq!(limit.due_for_count(after(70)), [None, Some("a".to_owned())]);
+        assert!(limit.is_over_quota("a"));
+        assert_eq!(
+            limit.begin_due_counts(after(70)),
+            [None, Some("a".to_owned())]
+        );
         limit.record_count(after(70), None, 999);
-        assert!(!limit.holds_back("a"), "expired ones have made room");
+        assert!(!limit.is_over_quota("a"), "expired ones have made room");
     }
 
     #[test]
     fn creations_during_a_count_are_added() {
         let now = base::time::SystemClock.instant();
-        let mut limit = StorageLimit::new(100);
-        limit.due_for_count(now);
+        let mut limit = ObservationLimit::new(100);
+        limit.begin_due_counts(now);
         fill(&mut limit, "a", 60);
         limit.record_count(now, None, 50);
-        assert_eq!(limit.stored(), 110);
+        assert_eq!(limit.estimated_total(), 110);
     }
 }

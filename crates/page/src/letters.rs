@@ -27,7 +27,7 @@ const MIN_PAUSE: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub struct DeadLetterScan {
     /// `None`: no scan has reached the end yet.
-    next_due: Option<Instant>,
+    next_scan_at: Option<Instant>,
     /// The last dead letter that was read. `None`: the scan hasn't begun.
     pub cursor: Option<LetterId>,
     dead_letters: DeadLetters,
@@ -38,7 +38,7 @@ impl DeadLetterScan {
     /// Returns whether to read dead letters from the journal now: a scan is under way, or its pause is over.
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
-        self.next_due.is_none_or(|due_at| due_at <= now)
+        self.next_scan_at.is_none_or(|due_at| due_at <= now)
     }
 
     /// Adds the next batch to a scan of the journal's dead letters, which may span several HTTP requests.
@@ -62,7 +62,7 @@ impl DeadLetterScan {
             // The pause is ten times as long as the scan took, which limits the load on the journal.
             let pause = ((self.time_spent + spent) * 10).max(MIN_PAUSE);
             let next_scan = Self {
-                next_due: Some(now + pause),
+                next_scan_at: Some(now + pause),
                 ..Self::default()
             };
             let finished = std::mem::replace(self, next_scan);
@@ -73,7 +73,7 @@ impl DeadLetterScan {
         }
         self.time_spent += spent;
         // The first scan has no predecessor, so the page shows its partial result.
-        let is_first_scan = self.next_due.is_none();
+        let is_first_scan = self.next_scan_at.is_none();
         ControlFlow::Break(is_first_scan.then(|| self.dead_letters.clone()))
     }
 }
@@ -138,9 +138,9 @@ impl DeadLetters {
     /// Marks an event's row on the web page as "Not processed" if the event has a dead letter, even a replayed one.
     /// The row was computed from the Ingestor's mapping, which can't know that the API server refused the Observation.
     pub fn mark_row_if_failed(&self, row: &mut Row, record: RecordId) {
-        let letter = self.iter().find(|letter| letter.id.record == record);
-        let (kind, detail) = match letter {
-            Some(letter) => (Kind::Bad, letter.letter.message.clone()),
+        let dead_letter = self.iter().find(|dead| dead.id.record == record);
+        let (kind, detail) = match dead_letter {
+            Some(dead) => (Kind::Bad, dead.letter.message.clone()),
             None if self.replayed.contains(&record) => {
                 (Kind::None, "at first, and then processed again".to_owned())
             }

@@ -20,7 +20,7 @@ mod server;
 pub mod trial;
 
 pub use fleet::Fleet;
-pub use server::{Page, ServerState, add_security_headers, routes, static_files};
+pub use server::{PageServer, ServerState, add_security_headers, routes, static_files};
 
 #[cfg(test)]
 mod tests;

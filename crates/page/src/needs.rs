@@ -17,7 +17,7 @@ const MAX_PROBLEMS: usize = 3;
 
 /// An Ingestor as this gateway knows it.
 #[derive(Clone, Debug, Default)]
-pub struct Endpoint {
+pub struct IngestorHealth {
     /// The Ingestor's `namespace/name`.
     pub name: String,
     pub tally: Tally,
@@ -55,7 +55,7 @@ pub enum Urgency {
 /// highest urgency, [`Urgency::Act`].
 #[must_use]
 pub fn headline_and_problems(
-    endpoints: &[Endpoint],
+    endpoints: &[IngestorHealth],
     now: Millis,
     dead_letter_ttl: Duration,
 ) -> (String, Vec<Problem>) {
@@ -79,7 +79,7 @@ pub fn headline_and_problems(
 
 /// Returns a problem if the endpoint has recently refused a request and accepted none since. An endpoint that has
 /// never accepted one is still being set up, which isn't urgent.
-fn refusals_problem(endpoint: &Endpoint, now: Millis) -> Option<Problem> {
+fn refusals_problem(endpoint: &IngestorHealth, now: Millis) -> Option<Problem> {
     let accepted_at = endpoint.tally.last_accepted_at?;
     let refusals = endpoint.refused.iter();
     let last_refusal = refusals.max_by_key(|requests| requests.last_at)?;
@@ -101,7 +101,7 @@ fn refusals_problem(endpoint: &Endpoint, now: Millis) -> Option<Problem> {
 }
 
 /// Returns a problem if the endpoint has dead letters. Its label is the day on which the oldest is deleted.
-fn dead_letters_problem(endpoint: &Endpoint, dead_letter_ttl: Duration) -> Option<Problem> {
+fn dead_letters_problem(endpoint: &IngestorHealth, dead_letter_ttl: Duration) -> Option<Problem> {
     let (failed_at, message) = endpoint.oldest_dead_letter.as_ref()?;
     let ttl_millis = i64::try_from(dead_letter_ttl.as_millis()).unwrap_or(i64::MAX);
     let expires_at = Millis(failed_at.0.saturating_add(ttl_millis));
@@ -116,7 +116,7 @@ fn dead_letters_problem(endpoint: &Endpoint, dead_letter_ttl: Duration) -> Optio
 }
 
 /// Returns a problem if the endpoint has a backlog of unprocessed events, unless that has only just begun.
-fn backlog_problem(endpoint: &Endpoint, now: Millis) -> Option<Problem> {
+fn backlog_problem(endpoint: &IngestorHealth, now: Millis) -> Option<Problem> {
     let is_old = |since: &Millis| now.0 - since.0 >= BACKLOG_MIN_AGE_MS;
     let since = endpoint.backlog_since.filter(is_old)?;
     let (label, cause) = match &endpoint.blocked_reason {

@@ -1,13 +1,13 @@
 //! Creates the row of the page that says what became of an event. It does no I/O.
 
 use decide::pipeline::{Decision, Verdict};
-use journal::End;
+use journal::OutcomeKind;
 use ops::recent::{Kind, Row};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    Waits,
-    Ended(End),
+    Pending,
+    Ended(OutcomeKind),
     /// The event was processed, but the journal doesn't keep the result any more.
     ResultExpired,
     /// The request repeated a delivery that came before.
@@ -24,34 +24,36 @@ pub fn event_row(progress: Progress, decision: Option<&Decision>) -> Row {
     for item in decision.iter().flat_map(|decision| &decision.items) {
         match item {
             Verdict::Write(item) => observations.push(&item.spec),
-            Verdict::Dead(letter) => failure = failure.or_else(|| Some(letter.message.clone())),
+            Verdict::Dead(dead) => failure = failure.or_else(|| Some(dead.message.clone())),
             Verdict::Filtered { filter: name } => filter = filter.or(Some(name)),
         }
     }
     // If the journal has forgotten the event's outcome, it is inferred from `decision`.
     let outcome = match progress {
         Progress::Ended(outcome) => Some(outcome),
-        Progress::ResultExpired if !observations.is_empty() => Some(End::Observed),
-        Progress::ResultExpired if failure.is_some() => Some(End::DeadLettered),
-        Progress::ResultExpired if filter.is_some() => Some(End::Filtered),
-        Progress::Waits | Progress::ResultExpired | Progress::Repeated => None,
+        Progress::ResultExpired if !observations.is_empty() => Some(OutcomeKind::Observed),
+        Progress::ResultExpired if failure.is_some() => Some(OutcomeKind::DeadLettered),
+        Progress::ResultExpired if filter.is_some() => Some(OutcomeKind::Filtered),
+        Progress::Pending | Progress::ResultExpired | Progress::Repeated => None,
     };
     let (kind, label, detail) = match outcome {
-        None if progress == Progress::Waits => (Kind::Waits, "Waits", "for a core".into()),
+        None if progress == Progress::Pending => (Kind::Waits, "Waits", "for a core".into()),
         None if progress == Progress::Repeated => {
             (Kind::None, "Repeated", "this delivery came before".into())
         }
         None => (Kind::None, "Processed", String::new()),
-        Some(End::Observed) => (Kind::Made, "Observation", summarize(&observations)),
-        Some(End::Filtered) => {
+        Some(OutcomeKind::Observed) => (Kind::Made, "Observation", summarize(&observations)),
+        Some(OutcomeKind::Filtered) => {
             let detail = filter.map(|filter| format!("by {filter}"));
             (Kind::None, "Filtered", detail.unwrap_or_default())
         }
-        Some(End::Deduplicated) => {
+        Some(OutcomeKind::Deduplicated) => {
             let detail = "in an Observation that was there";
             (Kind::None, "Counted", detail.to_owned())
         }
-        Some(End::DeadLettered) => (Kind::Bad, "Not processed", failure.unwrap_or_default()),
+        Some(OutcomeKind::DeadLettered) => {
+            (Kind::Bad, "Not processed", failure.unwrap_or_default())
+        }
     };
     let event_type = observations.first().map(|spec| spec.event_type.clone());
     Row {

@@ -33,7 +33,7 @@ use tokio::sync::watch;
 use crate::{
     fleet::Fleet,
     letters::{self, DeadLetterScan, DeadLetters},
-    needs::{self, Endpoint},
+    needs::{self, IngestorHealth},
     rows::{self, Progress},
 };
 
@@ -55,7 +55,7 @@ const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; conn
 
 /// Everything that the page shows about one gateway.
 #[derive(Debug)]
-pub struct Page {
+pub struct PageServer {
     pub journal: Arc<dyn Journal>,
     pub fact_source: Arc<dyn FactSource>,
     pub recent: Arc<Recent>,
@@ -124,7 +124,7 @@ pub fn static_files() -> Router {
 }
 
 /// Serves the data that the page shows, such as the list of events.
-pub fn routes(page: Arc<Page>) -> Router {
+pub fn routes(page: Arc<PageServer>) -> Router {
     Router::new()
         .route("/page/events", get(events))
         .route("/page/events/{id}", get(event_details))
@@ -149,7 +149,7 @@ pub async fn add_security_headers(mut response: Response) -> Response {
 }
 
 /// Answers `GET /page/fleet` with the cores, their shards and the last takeovers.
-async fn fleet(State(page): State<Arc<Page>>) -> Json<Value> {
+async fn fleet(State(page): State<Arc<PageServer>>) -> Json<Value> {
     Json(page.fleet.to_json(page.clock.now()))
 }
 
@@ -164,13 +164,13 @@ struct EventsQuery {
 }
 
 /// Answers `GET /page/events`, which the web page polls. Refreshes the cached dead letters first, if that is due.
-async fn events(State(page): State<Arc<Page>>, Query(query): Query<EventsQuery>) -> Response {
+async fn events(State(page): State<Arc<PageServer>>, Query(query): Query<EventsQuery>) -> Response {
     page.scan_dead_letters().await;
     json_in_background("list events", move || page.events_json(&query)).await
 }
 
 /// Returns a recent event with its headers and its payload.
-async fn event_details(State(page): State<Arc<Page>>, Path(id): Path<u64>) -> Response {
+async fn event_details(State(page): State<Arc<PageServer>>, Path(id): Path<u64>) -> Response {
     let Some(entry) = page.recent.get(id) else {
         let why = "This event isn't kept any more. Newer events of its Ingestor are.\n";
         return (StatusCode::NOT_FOUND, why).into_response();
@@ -209,13 +209,13 @@ async fn json_in_background<T: Serialize + Send + 'static>(
     }
 }
 
-impl Page {
+impl PageServer {
     /// Returns the page's data: a headline, problems that need a person (`needs`), the number of stored Observations,
     /// and rows for recent events, refused requests and dead letters. `isNew` says that no request has come yet.
     fn events_json(&self, query: &EventsQuery) -> Value {
         let ingestor = query.ingestor.as_str();
-        let facts = self.fact_source.all().into_iter();
-        let endpoints = self.endpoints();
+        let endpoint_infos = self.fact_source.all().into_iter();
+        let ingestors = self.ingestor_states();
         let is_wanted = |name: &str| ingestor.is_empty() || name == ingestor;
         let dead_letters = self.state.cache.lock().dead_letters.unreplayed();
         let dead_ids: HashSet<_> = dead_letters.iter().map(|letter| letter.id.record).collect();
@@ -233,7 +233,7 @@ impl Page {
             .iter()
             .map(|entry| self.list_row(entry))
             .collect();
-        let wanted = endpoints
+        let wanted = ingestors
             .iter()
             .filter(|endpoint| is_wanted(&endpoint.name));
         rows.extend(wanted.flat_map(refusal_rows));
@@ -244,13 +244,13 @@ impl Page {
         });
         rows.extend(letter_rows.take(MAX_ROWS));
         let (headline, problems) =
-            needs::headline_and_problems(&endpoints, self.clock.now(), self.dead_letter_ttl);
-        let urls = facts.map(|(uid, facts)| (self.ingestor_name(&uid), facts.endpoint));
+            needs::headline_and_problems(&ingestors, self.clock.now(), self.dead_letter_ttl);
+        let urls = endpoint_infos.map(|(uid, info)| (self.ingestor_name(&uid), info.endpoint));
         json!({
             "gateway": self.gateway_name,
             "since": self.started_at.0,
             "isRecording": self.recent.is_on(),
-            "isNew": endpoints.iter().all(|endpoint| endpoint.tally.last_accepted_at.is_none() && endpoint.refused.is_empty()),
+            "isNew": ingestors.iter().all(|endpoint| endpoint.tally.last_accepted_at.is_none() && endpoint.refused.is_empty()),
             "headline": headline,
             "needs": problems,
             "stored": *self.stored_observations.borrow(),
@@ -313,7 +313,7 @@ impl Page {
 
     /// Returns the row that says what became of a recent event. The row is cached with the event until its progress
     /// changes.
-    fn result_row(&self, entry: &Entry) -> Row {
+    fn outcome_row(&self, entry: &Entry) -> Row {
         let event = &entry.kept;
         let record = &event.record;
         let progress = match &entry.row {
@@ -322,18 +322,18 @@ impl Page {
             // `ended` waits for the event's outcome, and gives `None` if the journal has forgotten it. It is polled
             // only once: if it is pending, the browser's next request tries again.
             _ => match self.journal.ended(record.id).now_or_never() {
-                None => Progress::Waits,
+                None => Progress::Pending,
                 Some(Some(ended)) => Progress::Ended(ended.end),
                 Some(None) => Progress::ResultExpired,
             },
         };
         // The event still waits, so its cached row is still right.
-        if let (Some((row, _)), Progress::Waits) = (&entry.row, progress) {
+        if let (Some((row, _)), Progress::Pending) = (&entry.row, progress) {
             return row.clone();
         }
         let decision = event.has_payload.then(|| self.rerun_mapping(record));
         let row = rows::event_row(progress, decision.flatten().as_ref());
-        let is_final = progress != Progress::Waits;
+        let is_final = progress != Progress::Pending;
         self.recent.cache_row(entry.id, row.clone(), is_final);
         row
     }
@@ -341,7 +341,7 @@ impl Page {
     /// Returns a recent event's row with its id, time and Ingestor, as the browser receives it. It has no extra fields
     /// (`facts`). A dead letter marks the row of the first delivery as failed, but not those of repeated deliveries.
     fn list_row(&self, entry: &Entry) -> ListRow {
-        let mut row = self.result_row(entry);
+        let mut row = self.outcome_row(entry);
         let event = &entry.kept;
         if !event.is_repeat {
             let (cache, record_id) = (self.state.cache.lock(), event.record.id);
@@ -379,29 +379,29 @@ impl Page {
     }
 
     /// Returns the state of each Ingestor that this gateway knows, and remembers since when it has a backlog.
-    fn endpoints(&self) -> Vec<Endpoint> {
+    fn ingestor_states(&self) -> Vec<IngestorHealth> {
         let now = self.clock.now();
-        let tallies: HashMap<_, _> = self.journal.tallies().into_iter().collect();
+        let counters: HashMap<_, _> = self.journal.tallies().into_iter().collect();
         let facts: HashMap<_, _> = self.fact_source.all().into_iter().collect();
-        let uids: HashSet<&IngestorUid> = tallies.keys().chain(facts.keys()).collect();
-        let mut endpoints = Vec::new();
+        let uids: HashSet<&IngestorUid> = counters.keys().chain(facts.keys()).collect();
+        let mut states = Vec::new();
         let mut backlogs = HashMap::new();
         for uid in uids {
             let name = self.ingestor_name(uid);
-            let tally = tallies.get(uid).copied().unwrap_or_default();
+            let tally = counters.get(uid).copied().unwrap_or_default();
             let cache = self.state.cache.lock();
             if tally.backlog > 0 {
                 // The cache has `(since, done_at_count)`. The events that waited at the time `since` are done when the
                 // processed count reaches `done_at_count`. The pair then starts anew for the events that wait now.
                 let previous = cache.backlogs.get(uid).copied();
                 let processed = processed_count(&tally);
-                let ongoing = previous.filter(|(_, target_count)| processed < *target_count);
+                let ongoing = previous.filter(|(_, done_at_count)| processed < *done_at_count);
                 let backlog = ongoing.unwrap_or((now, processed + tally.backlog));
                 backlogs.insert(uid.clone(), backlog);
             }
             let dead_letters = cache.dead_letters.count_and_oldest(uid);
             let facts = facts.get(uid);
-            endpoints.push(Endpoint {
+            states.push(IngestorHealth {
                 name,
                 tally,
                 refused: facts.map_or_else(Vec::new, |facts| facts.refused_requests.clone()),
@@ -413,7 +413,7 @@ impl Page {
             });
         }
         self.state.cache.lock().backlogs = backlogs;
-        endpoints
+        states
     }
 }
 
@@ -424,11 +424,11 @@ const fn processed_count(tally: &Tally) -> u64 {
 
 /// Returns one row of the web page for each reason for which an Ingestor's endpoint has refused requests. `word` is the
 /// result's label, and `rest` its detail. `facts` are the fields that appear when the user expands the row.
-fn refusal_rows(endpoint: &Endpoint) -> impl Iterator<Item = ListRow> {
-    endpoint.refused.iter().map(|refused| ListRow {
-        id: format!("refused/{}/{}", endpoint.name, refused.reason),
+fn refusal_rows(ingestor: &IngestorHealth) -> impl Iterator<Item = ListRow> {
+    ingestor.refused.iter().map(|refused| ListRow {
+        id: format!("refused/{}/{}", ingestor.name, refused.reason),
         at: refused.last_at.0,
-        ingestor: endpoint.name.clone(),
+        ingestor: ingestor.name.clone(),
         row: Row {
             event: "–".to_owned(),
             kind: Kind::Bad,

@@ -9,13 +9,13 @@ use base::{
 };
 use bytes::Bytes;
 use decide::pipeline::Compiled;
-use journal::{End, LetterSummary, Tally, facts::RefusedRequests};
+use journal::{LetterSummary, OutcomeKind, Tally, facts::RefusedRequests};
 use ops::recent::{Kind, Recent, RecentEvent};
 use serde_json::{Value, json};
 
 use crate::{
     letters::{BATCH_SIZE, DeadLetterScan, DeadLetters},
-    needs::{Endpoint, Urgency, headline_and_problems},
+    needs::{IngestorHealth, Urgency, headline_and_problems},
     rows::{Progress, event_row},
     trial::{dry_run, mapping_text},
 };
@@ -120,12 +120,12 @@ fn a_row_says_what_became_of_the_event() {
         let decision = mapping.decide(&events[index].1);
         event_row(Progress::Ended(end), Some(&decision))
     };
-    let made = ended(1, End::Observed);
+    let made = ended(1, OutcomeKind::Observed);
     assert_eq!((made.kind, &*made.rest), (Kind::Made, "high, po_1"));
     assert_eq!(made.event, "payout");
-    let filtered = ended(2, End::Filtered);
+    let filtered = ended(2, OutcomeKind::Filtered);
     assert_eq!((filtered.kind, &*filtered.rest), (Kind::None, "by live"));
-    let dead = ended(0, End::DeadLettered);
+    let dead = ended(0, OutcomeKind::DeadLettered);
     assert_eq!((dead.kind, dead.word), (Kind::Bad, "Not processed"));
     assert!(dead.rest.contains("category"), "{}", dead.rest);
     // Without a decision nobody knows the end.
@@ -238,23 +238,23 @@ fn most_urgent_need_comes_first() {
         ..Tally::default()
     };
     let endpoints = [
-        Endpoint {
+        IngestorHealth {
             name: "demo/new".to_owned(),
             refused: vec![refused.clone()],
-            ..Endpoint::default()
+            ..IngestorHealth::default()
         },
-        Endpoint {
+        IngestorHealth {
             name: "demo/slow".to_owned(),
             tally: tally(None),
             backlog_since: Some(Millis(NOON.0 - 20_000)),
             blocked_reason: Some("the cluster has 500 Observations".to_owned()),
-            ..Endpoint::default()
+            ..IngestorHealth::default()
         },
-        Endpoint {
+        IngestorHealth {
             name: "security/falco".to_owned(),
             tally: tally(Some(Millis(NOON.0 - 60_000))),
             refused: vec![refused],
-            ..Endpoint::default()
+            ..IngestorHealth::default()
         },
     ];
     let (headline, lines) = headline_and_problems(&endpoints, NOON, Duration::from_hours(24));

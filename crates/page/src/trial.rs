@@ -130,7 +130,7 @@ pub fn dry_run(
 
 /// Compiles an Ingestor's active spec with its mapping (`explode`, `normalize`, `filters`, `dedup`) replaced by the
 /// YAML in `text`. Omitted keys get their defaults. Also returns the parsed YAML, which knows each field's line.
-fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), Vec<Mistake>> {
+fn compile(text: &str, active_spec: &DecisionSpec) -> Result<(Document, Compiled), Vec<Mistake>> {
     let mistake = |line, message| vec![Mistake { line, message }];
     let input = Input {
         name: "the mapping".to_owned(),
@@ -152,7 +152,7 @@ fn compile(text: &str, in_force: &DecisionSpec) -> Result<(Document, Compiled), 
         );
         return Err(mistake(document.line(&format!(".{name}")), why));
     }
-    let spec = serde_json::to_value(in_force).unwrap_or_default();
+    let spec = serde_json::to_value(active_spec).unwrap_or_default();
     let mut spec = spec.as_object().cloned().unwrap_or_default();
     spec.retain(|name, _| !MAPPING_KEYS.contains(&name.as_str()));
     // An empty `dedup` applies unless the text has one.

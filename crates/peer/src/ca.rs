@@ -54,12 +54,12 @@ pub enum Error {
 
 /// A certificate and its private key in PEM format.
 #[derive(Debug)]
-pub struct Pair {
+pub struct CertificateAndKey {
     pub certificate: String,
     pub key: Zeroizing<String>,
 }
 
-impl Pair {
+impl CertificateAndKey {
     /// Saves a CA's certificate and key as files in `dir`, where [`Authority::read`] finds them.
     pub fn keep(&self, dir: &Path) -> Result<(), Error> {
         make_dir(dir).map_err(write_error(dir))?;
@@ -109,13 +109,13 @@ fn authority_params() -> CertificateParams {
 
 impl Authority {
     /// Creates a CA, and also returns its certificate and key to be stored. Without `now`, the CA never expires.
-    pub fn create(now: Option<Millis>) -> Result<(Self, Pair), Error> {
+    pub fn create(now: Option<Millis>) -> Result<(Self, CertificateAndKey), Error> {
         let mut params = authority_params();
         if let Some(now) = now {
             set_expiry(&mut params, now, AUTHORITY_DAYS);
         }
         let key = KeyPair::generate()?;
-        let pair = Pair {
+        let pair = CertificateAndKey {
             certificate: params.self_signed(&key)?.pem(),
             key: Zeroizing::new(key.serialize_pem()),
         };
@@ -168,16 +168,16 @@ impl Authority {
     }
 
     /// Signs a new certificate for the core or gateway with this identity. The certificate has a new private key.
-    pub fn sign(&self, identity: &PeerIdentity, now: Millis) -> Result<Pair, Error> {
+    pub fn sign(&self, identity: &PeerIdentity, now: Millis) -> Result<CertificateAndKey, Error> {
         let mut params = leaf_params(identity)?;
         set_expiry(&mut params, now, LEAF_DAYS);
-        self.sign_params(&params)
+        self.issue_certificate(&params)
     }
 
     /// Generates a private key, and issues a certificate with these `params` for it.
-    fn sign_params(&self, params: &CertificateParams) -> Result<Pair, Error> {
+    fn issue_certificate(&self, params: &CertificateParams) -> Result<CertificateAndKey, Error> {
         let key = KeyPair::generate()?;
-        Ok(Pair {
+        Ok(CertificateAndKey {
             certificate: params.signed_by(&key, &self.issuer)?.pem(),
             key: Zeroizing::new(key.serialize_pem()),
         })
@@ -185,7 +185,7 @@ impl Authority {
 
     /// Writes the three files that a core or gateway needs for connections to its peers into `dir`: trusted
     /// authority, certificate and key. The key is written before the certificate that needs it.
-    pub fn write(&self, dir: &Path, pair: &Pair) -> Result<Files, Error> {
+    pub fn write(&self, dir: &Path, pair: &CertificateAndKey) -> Result<Files, Error> {
         make_dir(dir).map_err(write_error(dir))?;
         let files = Files {
             ca: dir.join("ca.crt"),
@@ -251,7 +251,7 @@ impl Dev {
 
     /// Issues a certificate for the core or gateway with this identity. It replaces, and so rotates, an existing one.
     pub fn issue(&self, identity: &PeerIdentity) -> Result<Files, Error> {
-        self.sign_and_write(identity, &leaf_params(identity)?)
+        self.issue_and_write(identity, &leaf_params(identity)?)
     }
 
     /// Issues a certificate that has already expired, for tests.
@@ -259,17 +259,17 @@ impl Dev {
     pub fn issue_expired(&self, identity: &PeerIdentity) -> Result<Files, Error> {
         let mut params = leaf_params(identity)?;
         params.not_after = rcgen::date_time_ymd(2020, 1, 1);
-        self.sign_and_write(identity, &params)
+        self.issue_and_write(identity, &params)
     }
 
     /// Issues a certificate from this development CA, and writes it with its key and the CA's certificate to
     /// `<dir>/<fleet>/<role>[-<pod>]/`. Returns the paths of the three files.
-    fn sign_and_write(
+    fn issue_and_write(
         &self,
         identity: &PeerIdentity,
         params: &CertificateParams,
     ) -> Result<Files, Error> {
-        let pair = self.authority.sign_params(params)?;
+        let pair = self.authority.issue_certificate(params)?;
         let dir = self.dir.join(&*identity.fleet).join(match &identity.pod {
             Some(pod) => format!("{}-{pod}", identity.role.as_str()),
             None => identity.role.as_str().to_owned(),
@@ -286,6 +286,10 @@ fn write_error(path: &Path) -> impl FnOnce(io::Error) -> Error {
     let path = path.to_owned();
     move |source| Error::Write { path, source }
 }
+
+/// Name of [`CertificateAndKey`] in earlier releases.
+#[doc(hidden)]
+pub use CertificateAndKey as Pair;
 
 #[cfg(test)]
 mod tests {

@@ -19,7 +19,7 @@ use tonic::transport::{Channel, Endpoint};
 use tower::service_fn;
 use tracing::{debug, warn};
 
-use super::{identity::Expected, refusal::Reason, tls::Credentials};
+use super::{identity::ExpectedPeer, refusal::Reason, tls::Credentials};
 
 /// Maximum time for connecting to another core or gateway, TCP and TLS together.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ const SERVER_NAME: &str = "peer.zen-fabric.invalid";
 #[derive(Debug, thiserror::Error)]
 #[error("connect to {peer} at {address}: {}", reason.label())]
 pub struct ConnectError {
-    pub peer: Expected,
+    pub peer: ExpectedPeer,
     pub address: Arc<str>,
     pub reason: Reason,
     #[source]
@@ -49,7 +49,7 @@ pub struct ConnectError {
 pub async fn open(
     address: &str,
     credentials: &Credentials,
-    expected: &Expected,
+    expected: &ExpectedPeer,
 ) -> Result<TlsStream<TcpStream>, ConnectError> {
     let attempt = tokio::time::timeout(TIMEOUT, handshake(address, credentials, expected));
     let (reason, source) = match attempt.await {
@@ -76,7 +76,7 @@ pub async fn open(
 async fn handshake(
     address: &str,
     credentials: &Credentials,
-    expected: &Expected,
+    expected: &ExpectedPeer,
 ) -> io::Result<TlsStream<TcpStream>> {
     let config = credentials
         .client_config(expected)
@@ -104,7 +104,7 @@ fn endpoint() -> Endpoint {
 pub async fn dial(
     address: &str,
     credentials: &Credentials,
-    expected: &Expected,
+    expected: &ExpectedPeer,
 ) -> Result<Channel, ConnectError> {
     let stream = open(address, credentials, expected).await?;
     let stream = Mutex::new(Some(TokioIo::new(stream)));
@@ -123,7 +123,7 @@ pub async fn dial(
 
 /// Creates a gRPC channel to another core or gateway. It connects at its first use, and reconnects when needed.
 #[must_use]
-pub fn connect(address: &str, credentials: &Arc<Credentials>, expected: &Expected) -> Channel {
+pub fn connect(address: &str, credentials: &Arc<Credentials>, expected: &ExpectedPeer) -> Channel {
     let target = Arc::new((
         Arc::<str>::from(address),
         Arc::clone(credentials),

@@ -37,7 +37,7 @@ pub struct NotAnIdentity(pub String);
 
 /// Rule for the peers (cores and gateways) that are accepted at the other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Expected {
+pub struct ExpectedPeer {
     pub roles: Vec<Role>,
     /// Name of the only Pod that may be at the other end of the connection. `None`: it may be any Pod.
     pub pod: Option<Arc<str>>,
@@ -155,7 +155,7 @@ fn shortened(text: &str) -> String {
     text.chars().take(300).collect()
 }
 
-impl Expected {
+impl ExpectedPeer {
     /// Creates a rule that accepts any peer of this role.
     #[must_use]
     pub fn role(role: Role) -> Self {
@@ -211,7 +211,7 @@ impl Expected {
     }
 }
 
-impl fmt::Display for Expected {
+impl fmt::Display for ExpectedPeer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let roles: Vec<_> = self.roles.iter().map(|role| role.as_str()).collect();
         f.write_str(&roles.join(" or "))?;
@@ -227,6 +227,10 @@ impl fmt::Display for Expected {
         }
     }
 }
+
+/// Name of [`ExpectedPeer`] in earlier releases.
+#[doc(hidden)]
+pub use ExpectedPeer as Expected;
 
 #[cfg(test)]
 mod tests {
@@ -289,14 +293,15 @@ mod tests {
 
     #[test]
     fn only_expected_peer_passes() {
-        let check = |expected: &Expected, text: &str| expected.check("f", &identity(text).unwrap());
-        let pod = Expected::pod(Role::Core, "a");
+        let check =
+            |expected: &ExpectedPeer, text: &str| expected.check("f", &identity(text).unwrap());
+        let pod = ExpectedPeer::pod(Role::Core, "a");
         assert_eq!(check(&pod, "spiffe://zen-fabric/f/core/a"), Ok(()));
         assert_eq!(check(&pod, "spiffe://zen-fabric/f/core"), Ok(()));
         let b = "spiffe://zen-fabric/f/core/b";
         assert_eq!(check(&pod, b), Err(Mismatch::Pod));
-        assert_eq!(check(&Expected::role(Role::Core), b), Ok(()));
-        let gateway = Expected::role(Role::Gateway);
+        assert_eq!(check(&ExpectedPeer::role(Role::Core), b), Ok(()));
+        let gateway = ExpectedPeer::role(Role::Gateway);
         assert_eq!(check(&gateway, b), Err(Mismatch::Role));
         let other = "spiffe://zen-fabric/g/core/a";
         assert_eq!(check(&pod, other), Err(Mismatch::Fleet));

@@ -32,7 +32,7 @@ pub mod tls;
 mod verify;
 
 pub use connect::{ConnectError, connect, dial, open};
-pub use identity::{Expected, PeerIdentity, Role};
+pub use identity::{ExpectedPeer, PeerIdentity, Role};
 pub use region::{Region, pairs_sharing_ca};
 pub use serve::{Allowed, Bounds, serve, serve_changing};
 pub use tls::{Credentials, Files};
@@ -43,6 +43,6 @@ pub mod told {
     pub use crate::log_once::LogOnce as Told;
 }
 
-/// Name of [`pairs_sharing_ca`] in earlier releases.
+/// Names of earlier releases.
 #[doc(hidden)]
-pub use pairs_sharing_ca as alike;
+pub use self::{ExpectedPeer as Expected, pairs_sharing_ca as alike};

@@ -28,7 +28,7 @@ use tonic::{
 use tracing::{debug, error, warn};
 
 use super::{
-    identity::{Expected, PeerIdentity},
+    identity::{ExpectedPeer, PeerIdentity},
     pending::PendingHandshakes,
     refusal::Reason,
     tls::Credentials,
@@ -62,39 +62,42 @@ with_defaults! {
 
 /// Rule for the peers that may connect. It can be changed while the port is open.
 #[derive(Clone, Debug)]
-pub struct Allowed(Arc<ArcSwap<Admission>>);
+pub struct Allowed(Arc<ArcSwap<PeerPolicy>>);
 
 /// Rule for the peers that may connect, and a token that ends the connections that were accepted under it.
 #[derive(Clone, Debug)]
-struct Admission {
-    expected: Expected,
+struct PeerPolicy {
+    expected: ExpectedPeer,
     /// Cancelled when a certificate authority isn't trusted any more, so that all peers must prove anew who they are.
-    revoked: CancellationToken,
+    close_connections: CancellationToken,
 }
 
 impl Allowed {
     /// Creates a replaceable rule for which peers may connect. Its token closes their connections if a CA is revoked.
     #[must_use]
-    pub fn new(expected: Expected) -> Self {
-        Self(Arc::new(ArcSwap::from_pointee(Admission {
+    pub fn new(expected: ExpectedPeer) -> Self {
+        Self(Arc::new(ArcSwap::from_pointee(PeerPolicy {
             expected,
-            revoked: CancellationToken::new(),
+            close_connections: CancellationToken::new(),
         })))
     }
 
     /// Replaces the rule for which peers may connect. If the new rule drops a CA, all open connections are closed,
     /// because the CA's key may have been stolen. Honest peers reconnect at once.
-    pub fn change(&self, expected: Expected) {
+    pub fn change(&self, expected: ExpectedPeer) {
         let previous = self.0.load_full();
         let keeps_trust = expected.trusts_all_of(&previous.expected);
-        let revoked = if keeps_trust {
-            previous.revoked.clone()
+        let close_connections = if keeps_trust {
+            previous.close_connections.clone()
         } else {
             CancellationToken::new()
         };
-        self.0.store(Arc::new(Admission { expected, revoked }));
+        self.0.store(Arc::new(PeerPolicy {
+            expected,
+            close_connections,
+        }));
         if !keeps_trust {
-            previous.revoked.cancel();
+            previous.close_connections.cancel();
         }
     }
 }
@@ -103,7 +106,7 @@ impl Allowed {
 pub fn serve(
     listener: TcpListener,
     credentials: Arc<Credentials>,
-    allowed: Expected,
+    allowed: ExpectedPeer,
     routes: Routes,
     tasks: &Tasks,
     bounds: Bounds,
@@ -263,8 +266,8 @@ impl Acceptor {
         if let Err(error) = socket.set_nodelay(true) {
             debug!(%error, "TCP_NODELAY not set");
         }
-        let admission = self.allowed.0.load_full();
-        let tls = self.credentials.server_config(&admission.expected);
+        let policy = self.allowed.0.load_full();
+        let tls = self.credentials.server_config(&policy.expected);
         let (config, issuer_region) = tls
             .inspect_err(|error| self.refuse(peer, Reason::BadCertificate, Some(error)))
             .ok()?;
@@ -292,7 +295,7 @@ impl Acceptor {
         Some(PeerConnection {
             stream,
             identity,
-            abort_signals: [self.abort.clone(), admission.revoked.clone()]
+            abort_signals: [self.abort.clone(), policy.close_connections.clone()]
                 .map(|token| Box::pin(token.cancelled_owned())),
             _slot: ConnectionSlot {
                 gauge: metrics.connections.clone(),

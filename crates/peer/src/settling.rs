@@ -2,14 +2,14 @@
 //! certificate and key don't match for a moment, so only files that stay unusable are refused.
 
 /// Failed checks in a row, a second apart, before unusable files are logged. Replacing three files takes far less.
-const CHECKS_BEFORE_REFUSAL: u32 = 3;
+const FAILURES_BEFORE_LOGGING: u32 = 3;
 
 /// Digest of the content of certificate files.
 pub type Digest = [u8; 32];
 
 /// Unusable certificate files that were logged last, so that the same ones are logged only once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum RefusedFiles {
+enum UnusableFiles {
     #[default]
     Nothing,
     Unreadable,
@@ -21,7 +21,7 @@ enum RefusedFiles {
 pub struct Settling {
     /// Number of checks in a row that found unusable certificate files.
     failed_checks: u32,
-    last_logged: RefusedFiles,
+    last_logged: UnusableFiles,
 }
 
 impl Settling {
@@ -34,9 +34,9 @@ impl Settling {
     /// it: only from the third failure in a row, since files mismatch briefly during a rotation, and once per content.
     pub fn record_unusable(&mut self, digest: Option<Digest>) -> bool {
         self.failed_checks = self.failed_checks.saturating_add(1);
-        let digest = digest.map_or(RefusedFiles::Unreadable, RefusedFiles::Content);
-        self.failed_checks >= CHECKS_BEFORE_REFUSAL
-            && std::mem::replace(&mut self.last_logged, digest) != digest
+        let files = digest.map_or(UnusableFiles::Unreadable, UnusableFiles::Content);
+        self.failed_checks >= FAILURES_BEFORE_LOGGING
+            && std::mem::replace(&mut self.last_logged, files) != files
     }
 }
 

@@ -23,13 +23,13 @@ use zeroize::Zeroizing;
 
 use super::{
     expiry,
-    identity::{Expected, NotAnIdentity, PeerIdentity},
+    identity::{ExpectedPeer, NotAnIdentity, PeerIdentity},
     log_once::LogOnce,
     metrics::Metrics,
     refusal::Reason,
     region::{self, Region},
     settling::Settling,
-    verify::{self, ClientVerifier, IdentityCheck, Issuer, ServerVerifier},
+    verify::{self, ClientVerifier, IdentityCheck, RegionCell, ServerVerifier},
 };
 use base::tasks::Tasks;
 
@@ -321,7 +321,7 @@ impl Credentials {
 
     /// Checks that TLS connections can be accepted and opened with the certificates in `material`.
     fn check_usable(&self, material: &KeyMaterial) -> Result<(), Error> {
-        let placeholder = Expected {
+        let placeholder = ExpectedPeer {
             roles: Vec::new(),
             pod: None,
             regions: None,
@@ -331,28 +331,34 @@ impl Credentials {
     }
 
     /// Returns the TLS configuration for accepting one connection from an `expected` peer. After the handshake, the
-    /// [`Issuer`] says which region's CA issued the peer's certificate.
+    /// [`RegionCell`] says which region's CA issued the peer's certificate.
     pub(super) fn server_config(
         &self,
-        expected: &Expected,
-    ) -> Result<(Arc<ServerConfig>, Issuer), Error> {
+        expected: &ExpectedPeer,
+    ) -> Result<(Arc<ServerConfig>, RegionCell), Error> {
         self.build_server_config(&self.current.load(), expected)
     }
 
     /// Returns the TLS configuration for connecting to a peer that is `expected`, with the certificates in use.
-    pub(super) fn client_config(&self, expected: &Expected) -> Result<Arc<ClientConfig>, Error> {
+    pub(super) fn client_config(
+        &self,
+        expected: &ExpectedPeer,
+    ) -> Result<Arc<ClientConfig>, Error> {
         self.build_client_config(&self.current.load(), expected)
     }
 
     fn build_server_config(
         &self,
         material: &KeyMaterial,
-        expected: &Expected,
-    ) -> Result<(Arc<ServerConfig>, Issuer), Error> {
-        let (issuer, check) = (Issuer::default(), identity_check(material, expected));
+        expected: &ExpectedPeer,
+    ) -> Result<(Arc<ServerConfig>, RegionCell), Error> {
+        let (issuer, check) = (
+            RegionCell::default(),
+            new_identity_check(material, expected),
+        );
         let verifier =
             ClientVerifier::new(&material.roots, &self.provider, check, Arc::clone(&issuer));
-        let verifier = verifier.map_err(|source| self.unusable_error(source.into()))?;
+        let verifier = verifier.map_err(|source| self.invalid_files_error(source.into()))?;
         let mut config = ServerConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])
             .and_then(|builder| {
@@ -360,7 +366,7 @@ impl Credentials {
                     .with_client_cert_verifier(Arc::new(verifier))
                     .with_single_cert(material.chain.clone(), material.key.clone_key())
             })
-            .map_err(|source| self.unusable_error(source.into()))?;
+            .map_err(|source| self.invalid_files_error(source.into()))?;
         // A resumed session would not verify the peer's certificate again, which may have expired since.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.send_tls13_tickets = 0;
@@ -371,7 +377,7 @@ impl Credentials {
     fn build_client_config(
         &self,
         material: &KeyMaterial,
-        expected: &Expected,
+        expected: &ExpectedPeer,
     ) -> Result<Arc<ClientConfig>, Error> {
         let verifier = ServerVerifier {
             roots: match &expected.regions {
@@ -379,7 +385,7 @@ impl Credentials {
                 None => Arc::clone(&material.roots),
             },
             provider: Arc::clone(&self.provider),
-            identities: identity_check(material, expected),
+            identities: new_identity_check(material, expected),
         };
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])
@@ -389,7 +395,7 @@ impl Credentials {
                     .with_custom_certificate_verifier(Arc::new(verifier))
                     .with_client_auth_cert(material.chain.clone(), material.key.clone_key())
             })
-            .map_err(|source| self.unusable_error(source.into()))?;
+            .map_err(|source| self.invalid_files_error(source.into()))?;
         config.resumption = Resumption::disabled();
         config.enable_sni = false;
         config.alpn_protocols = vec![b"h2".to_vec()];
@@ -397,7 +403,7 @@ impl Credentials {
     }
 
     /// Builds the error for files that rustls refuses, such as a key that doesn't match its certificate.
-    fn unusable_error(&self, source: Box<dyn std::error::Error + Send + Sync>) -> Error {
+    fn invalid_files_error(&self, source: Box<dyn std::error::Error + Send + Sync>) -> Error {
         Error::Refused {
             certificate: self.files.certificate.clone(),
             key: self.files.key.clone(),
@@ -412,7 +418,7 @@ impl Credentials {
 }
 
 /// Builds the check that TLS handshakes apply to a peer's identity, from this process's fleet and `expected`.
-fn identity_check(material: &KeyMaterial, expected: &Expected) -> IdentityCheck {
+fn new_identity_check(material: &KeyMaterial, expected: &ExpectedPeer) -> IdentityCheck {
     IdentityCheck {
         fleet: Arc::clone(&material.identity.fleet),
         expected: expected.clone(),

@@ -16,12 +16,12 @@ use rustls::{
 
 use super::{
     checks_proof,
-    identity::{Expected, NotAnIdentity, PeerIdentity},
+    identity::{ExpectedPeer, NotAnIdentity, PeerIdentity},
     refusal::{Reason, UnexpectedPeer},
 };
 
 /// Cell that a handshake fills with the region whose CA issued the peer's certificate. Empty for this fleet's peers.
-pub(super) type Issuer = Arc<OnceLock<Arc<str>>>;
+pub(super) type RegionCell = Arc<OnceLock<Arc<str>>>;
 
 /// Returns the identity of the core or gateway to which a certificate belongs.
 pub(super) fn identity(certificate: &CertificateDer<'_>) -> Result<PeerIdentity, NotAnIdentity> {
@@ -34,7 +34,7 @@ pub(super) fn identity(certificate: &CertificateDer<'_>) -> Result<PeerIdentity,
 #[derive(Clone, Debug)]
 pub(super) struct IdentityCheck {
     pub(super) fleet: Arc<str>,
-    pub(super) expected: Expected,
+    pub(super) expected: ExpectedPeer,
 }
 
 impl IdentityCheck {
@@ -65,7 +65,7 @@ pub(super) struct ClientVerifier {
     trusted: Vec<Authorities>,
     provider: Arc<CryptoProvider>,
     identities: IdentityCheck,
-    issuer_region: Issuer,
+    issuer_region: RegionCell,
 }
 
 impl ClientVerifier {
@@ -75,7 +75,7 @@ impl ClientVerifier {
         roots: &Arc<RootCertStore>,
         provider: &Arc<CryptoProvider>,
         identities: IdentityCheck,
-        issuer: Issuer,
+        region_out: RegionCell,
     ) -> Result<Self, VerifierBuilderError> {
         let authorities = |region: Option<&Arc<str>>, roots| -> Result<_, VerifierBuilderError> {
             let builder = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(provider));
@@ -95,7 +95,7 @@ impl ClientVerifier {
             trusted,
             provider: Arc::clone(provider),
             identities,
-            issuer_region: issuer,
+            issuer_region: region_out,
         })
     }
 }

@@ -24,7 +24,7 @@ const MAX_REASON: usize = 300;
 /// Event that a gateway forwards to another region. The gateway there adds its own Ingestor's UID and spec, the
 /// idempotency keys, and the time of acceptance.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Handed {
+pub struct ForwardedEvent {
     /// Namespace and name of the Ingestor.
     pub namespace: String,
     pub name: String,
@@ -64,7 +64,7 @@ pub(super) struct Malformed(pub(super) &'static str);
 /// Splits an event into gRPC messages: a head, then chunks of the body. The receiver's last reported uptime is echoed
 /// back in `served`, so that the receiver can detect an event that was delayed too long.
 pub(super) fn split_event(
-    event: &Handed,
+    event: &ForwardedEvent,
     receiver_uptime: u64,
 ) -> impl Iterator<Item = pb::Piece> + Send + use<> {
     let header = |(name, value): &(Box<str>, Box<str>)| pb::Header {
@@ -106,7 +106,7 @@ pub(super) fn body_length(head: &pb::Head) -> Result<usize, Malformed> {
 }
 
 /// Decodes an event of another region from its first message (its head) and its body.
-pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<Handed, Malformed> {
+pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<ForwardedEvent, Malformed> {
     let id = head.event_id;
     if id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(Malformed("an event's id is visible ASCII"));
@@ -114,7 +114,7 @@ pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<Handed, Malfor
     let traceparent = head.traceparent;
     let traceparent = traceparent.filter(|text| parse_traceparent(text).is_some());
     let header = |header: pb::Header| (header.name.into(), header.value.into());
-    Ok(Handed {
+    Ok(ForwardedEvent {
         namespace: head.namespace,
         name: head.name,
         event_id: id.into(),
@@ -179,7 +179,7 @@ mod tests {
 
     use super::*;
 
-    fn round_trip(event: &Handed) -> Handed {
+    fn round_trip(event: &ForwardedEvent) -> ForwardedEvent {
         let mut pieces = split_event(event, 7);
         let first = pieces.next().unwrap();
         let head = first.head.unwrap();
@@ -206,7 +206,7 @@ mod tests {
             length in prop::sample::select(vec![0, 1, PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES]),
         ) {
             let [namespace, name, header, query] = texts;
-            let event = Handed {
+            let event = ForwardedEvent {
                 namespace,
                 name,
                 event_id: id.into(),
@@ -242,7 +242,7 @@ mod tests {
     /// talks to the one before.
     #[test]
     fn wire_format_is_stable() {
-        let event = Handed {
+        let event = ForwardedEvent {
             namespace: "t".to_owned(),
             name: "g".to_owned(),
             event_id: "a/1".into(),

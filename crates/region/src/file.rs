@@ -15,7 +15,7 @@ use coordination::{
 };
 
 /// Content of the regions file: all regions by name, this process's own among them.
-pub(super) type File = BTreeMap<Arc<str>, RegionEntry>;
+pub(super) type RegionsByName = BTreeMap<Arc<str>, RegionEntry>;
 
 /// One region, as the regions file lists it.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -36,22 +36,22 @@ const fn default_weight() -> u32 {
 
 /// Parses and validates the YAML file that lists all regions. `REGIONS` is their maximum number, `LABEL` the maximum
 /// length of a name, and `WEIGHT` the range of weights. The error says what is wrong, and what to do.
-pub(super) fn parse(text: &str, own_region: &str) -> Result<File, String> {
-    let file: File = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
-    if file.len() > REGIONS {
-        let count = file.len();
+pub(super) fn parse(text: &str, own_region: &str) -> Result<RegionsByName, String> {
+    let regions: RegionsByName = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+    if regions.len() > REGIONS {
+        let count = regions.len();
         return Err(format!(
             "{count} regions, and at most {REGIONS} are possible"
         ));
     }
-    if !file.contains_key(own_region) {
-        let names: Vec<_> = file.keys().map(|name| &**name).collect();
+    if !regions.contains_key(own_region) {
+        let names: Vec<_> = regions.keys().map(|name| &**name).collect();
         return Err(format!(
             "this process is in region `{own_region}` (--region), and the file names {}",
             names.join(", ")
         ));
     }
-    for (name, entry) in &file {
+    for (name, entry) in &regions {
         if name.len() > LABEL || !is_subdomain(name) {
             return Err(format!(
                 "region `{name}`: a name has lower-case letters, digits, `-` and `.`, {LABEL} characters at most"
@@ -72,13 +72,13 @@ pub(super) fn parse(text: &str, own_region: &str) -> Result<File, String> {
             ));
         }
     }
-    Ok(file)
+    Ok(regions)
 }
 
 /// Builds the weighted hash ring that ranks the regions for each Ingestor whose `placement` names none. Regions take
 /// the place of Pods in it. Gateways with the same regions file get the same ranking.
 #[must_use]
-pub(super) fn ring(file: &File) -> Ring {
+pub(super) fn ring(file: &RegionsByName) -> Ring {
     let seats = file.iter().map(|(name, entry)| Seat {
         pod: PodName(Arc::clone(name)),
         weight: entry.weight,

@@ -9,7 +9,7 @@ use super::health::RegionHealth;
 
 /// A region that is to store an event: this one or another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step<'o> {
+pub(super) enum Candidate<'o> {
     /// Another region, to which the event is handed over.
     Remote(&'o str),
     /// This region stores the event itself.
@@ -19,33 +19,33 @@ pub(super) enum Step<'o> {
 /// Sorts the regions of `preference_order` by health, into the order in which they are asked to store an event:
 /// accepting, then recovering, then refusing. Unresponsive remote regions are left out.
 #[must_use]
-pub(super) fn steps<'o>(
-    order: &[&'o str],
+pub(super) fn regions_to_try<'o>(
+    preference_order: &[&'o str],
     own_region: &str,
     health: impl Fn(&str) -> RegionHealth,
-) -> Vec<Step<'o>> {
+) -> Vec<Candidate<'o>> {
     let with_health = |wanted: RegionHealth| {
-        let all = order.iter().copied();
+        let all = preference_order.iter().copied();
         all.filter(|region| health(region) == wanted)
             .map(|region| {
                 if region == own_region {
-                    Step::Local
+                    Candidate::Local
                 } else {
-                    Step::Remote(region)
+                    Candidate::Remote(region)
                 }
             })
             .collect::<Vec<_>>()
     };
-    let mut steps = with_health(RegionHealth::Accepting);
-    steps.extend(with_health(RegionHealth::Recovering));
+    let mut candidates = with_health(RegionHealth::Accepting);
+    candidates.extend(with_health(RegionHealth::Recovering));
     // Regions that refuse events come last, this one before the others. They still store an event while they have room,
     // which is better than a missing copy.
-    if order.contains(&own_region) && !steps.contains(&Step::Local) {
-        steps.push(Step::Local);
+    if preference_order.contains(&own_region) && !candidates.contains(&Candidate::Local) {
+        candidates.push(Candidate::Local);
     }
     let refusing = with_health(RegionHealth::Refusing).into_iter();
-    steps.extend(refusing.filter(|step| *step != Step::Local));
-    steps
+    candidates.extend(refusing.filter(|candidate| *candidate != Candidate::Local));
+    candidates
 }
 
 /// Returns for how long too few regions have taken events to store the wanted `copies`. `None`: there are enough.

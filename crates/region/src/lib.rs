@@ -37,20 +37,22 @@ use tokio::net::TcpListener;
 use tracing::{info, warn};
 
 pub use self::{
-    codec::{Handed, Outcome},
+    codec::{ForwardedEvent, Outcome},
     own::{OutageTracker, RegionState},
     placement::{Placed, PlacementPlan},
 };
-use self::{file::File, health::RegionHealth, home::Step, link::Link, metrics::Metrics};
+use self::{
+    file::RegionsByName, health::RegionHealth, home::Candidate, link::RegionLink, metrics::Metrics,
+};
 use api::ingestor::Placement;
 use base::{Bucket, IngestorUid, tasks::Tasks, time::Clock};
 use coordination::ring::Ring;
 use ops::admin::regions as admin;
-use peer::{Allowed, Credentials, Expected};
+use peer::{Allowed, Credentials, ExpectedPeer};
 
-/// Name of [`Availability`] in earlier releases.
+/// Names of earlier releases.
 #[doc(hidden)]
-pub use Availability as Standing;
+pub use self::{Availability as Standing, Dependencies as Ports, ForwardedEvent as Handed};
 
 /// Name of [`RegionState`] in earlier releases.
 #[doc(hidden)]
@@ -100,12 +102,12 @@ pub trait Taker: Send + Sync + fmt::Debug + 'static {
     fn standing(&self) -> Availability;
 
     /// Stores an event of another region, even if the future is dropped meanwhile.
-    fn take(&self, event: Handed) -> BoxFuture<'_, Outcome>;
+    fn take(&self, event: ForwardedEvent) -> BoxFuture<'_, Outcome>;
 }
 
 /// Parts of this process that the connections to other regions use.
 #[derive(Clone, Debug)]
-pub struct Ports {
+pub struct Dependencies {
     pub credentials: Arc<Credentials>,
     pub clock: Arc<dyn Clock>,
     pub tasks: Tasks,
@@ -117,7 +119,7 @@ pub struct Ports {
 pub struct Regions {
     own_region: Arc<str>,
     path: PathBuf,
-    ports: Ports,
+    deps: Dependencies,
     metrics: Metrics,
     topology: ArcSwap<Topology>,
     allowed_peers: Allowed,
@@ -128,8 +130,8 @@ pub struct Regions {
 /// Content of the regions file, and for each other region its CA, or why that can't be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct RegionsConfig {
-    file: File,
-    authorities: BTreeMap<Arc<str>, Result<peer::Region, String>>,
+    file: RegionsByName,
+    cas: BTreeMap<Arc<str>, Result<peer::Region, String>>,
 }
 
 /// Regions that the regions file names, with their order of preference and the connections to them.
@@ -142,7 +144,7 @@ struct Topology {
 }
 
 /// Connections to the other regions whose CAs are known, by the regions' names.
-type Links = BTreeMap<Arc<str>, Arc<Link>>;
+type Links = BTreeMap<Arc<str>, Arc<RegionLink>>;
 
 impl RegionsConfig {
     fn read(path: &Path, own_region: &str) -> Result<Self, Error> {
@@ -156,12 +158,12 @@ impl RegionsConfig {
         })?;
         let folder = path.parent().unwrap_or_else(|| Path::new(""));
         let others = file.iter().filter(|(name, _)| ***name != *own_region);
-        let authorities = others.map(|(name, entry)| {
+        let cas = others.map(|(name, entry)| {
             let read = peer::Region::read(name, &folder.join(&entry.ca));
             (Arc::clone(name), read.map_err(|error| error_chain(&error)))
         });
         Ok(Self {
-            authorities: authorities.collect(),
+            cas: cas.collect(),
             file,
         })
     }
@@ -180,7 +182,7 @@ impl Regions {
     pub async fn open(
         own_region: &str,
         path: PathBuf,
-        ports: Ports,
+        deps: Dependencies,
         registry: &Registry,
     ) -> Result<Arc<Self>, Error> {
         let config = read_config(&path, own_region).await?;
@@ -189,13 +191,13 @@ impl Regions {
             path,
             metrics: Metrics::register(registry)?,
             topology: ArcSwap::default(),
-            allowed_peers: Allowed::new(Expected::gateways_of([])),
+            allowed_peers: Allowed::new(ExpectedPeer::gateways_of([])),
             availability: ArcSwap::default(),
-            ports,
+            deps,
         });
         regions.apply_config(config).await;
-        let (stop, reloader) = (regions.ports.tasks.token(), Arc::clone(&regions));
-        regions.ports.tasks.spawn("regions", async move {
+        let (stop, reloader) = (regions.deps.tasks.token(), Arc::clone(&regions));
+        regions.deps.tasks.spawn("regions", async move {
             let mut last_error = None;
             let reloading = async {
                 loop {
@@ -252,11 +254,11 @@ impl Regions {
         } else {
             placement.regions.iter().map(String::as_str).collect()
         };
-        let steps = home::steps(&order, &self.own_region, health).into_iter();
+        let candidates = home::regions_to_try(&order, &self.own_region, health).into_iter();
         // In the plan, `None` stands for this region. A remote region without a link is left out.
-        let steps = steps.filter_map(|step| match step {
-            Step::Remote(region) => topology.links.get(region).cloned().map(Some),
-            Step::Local => Some(None),
+        let candidates = candidates.filter_map(|candidate| match candidate {
+            Candidate::Remote(region) => topology.links.get(region).cloned().map(Some),
+            Candidate::Local => Some(None),
         });
         let copies = usize::try_from(placement.copies).unwrap_or(1).max(1);
         let outage = |region: &&str| match topology.links.get(*region) {
@@ -269,7 +271,7 @@ impl Regions {
             home::too_few_regions_for(order.len(), copies, outage)
         });
         PlacementPlan {
-            steps: steps.collect(),
+            steps: candidates.collect(),
             copies,
             lacking: lacking.flatten().unwrap_or_default(),
         }
@@ -277,14 +279,14 @@ impl Regions {
 
     /// Accepts connections from gateways of other regions, and passes the events that they hand over to `taker`.
     /// This goes on in the background until the process stops its tasks.
-    pub fn serve(self: &Arc<Self>, listener: TcpListener, taker: Arc<dyn Taker>) {
-        let ports = &self.ports;
+    pub fn serve(self: &Arc<Self>, listener: TcpListener, event_sink: Arc<dyn Taker>) {
+        let deps = &self.deps;
         peer::serve_changing(
             listener,
-            Arc::clone(&ports.credentials),
+            Arc::clone(&deps.credentials),
             self.allowed_peers.clone(),
-            server::routes(Arc::clone(self), taker),
-            &ports.tasks,
+            server::routes(Arc::clone(self), event_sink),
+            &deps.tasks,
             peer::Bounds::default(),
         );
     }
@@ -314,17 +316,17 @@ impl Regions {
     async fn apply_config(self: &Arc<Self>, config: RegionsConfig) {
         let previous = self.topology.load_full();
         let (links, new_links) = self.build_links(&config, &previous);
-        let mut regions: Vec<_> = links.values().map(|link| link.region.clone()).collect();
+        let mut region_cas: Vec<_> = links.values().map(|link| link.region.clone()).collect();
         self.allowed_peers
-            .change(Expected::gateways_of(regions.clone()));
-        regions.push(self.ports.credentials.region(&self.own_region));
-        for [first, second] in peer::pairs_sharing_ca(&regions) {
+            .change(ExpectedPeer::gateways_of(region_cas.clone()));
+        region_cas.push(self.deps.credentials.region(&self.own_region));
+        for [first, second] in peer::pairs_sharing_ca(&region_cas) {
             warn!(one = %first, other = %second, "two regions have the same authority, so that a gateway of one can pose as the other's: give each region a CA of its own");
         }
         let reconnect = true;
         join_all(new_links.iter().map(|link| link.probe(reconnect))).await;
-        let names = previous.config.authorities.keys();
-        let names: Vec<_> = names.chain(config.authorities.keys()).cloned().collect();
+        let names = previous.config.cas.keys();
+        let names: Vec<_> = names.chain(config.cas.keys()).cloned().collect();
         let topology = Arc::new(Topology {
             ring: Some(file::ring(&config.file)),
             config,
@@ -341,18 +343,22 @@ impl Regions {
             self.spawn_probes(link);
         }
         for name in names {
-            self.update_unlinked_metric(&name);
+            self.update_unconnected_health(&name);
         }
     }
 
     /// Returns the connections (links) to all other regions whose CAs are known, and the new ones among them. If a CA
     /// file can't be read, the region keeps its previous CA. Without one it gets no link, and counts as unreachable.
-    fn build_links(&self, config: &RegionsConfig, before: &Topology) -> (Links, Vec<Arc<Link>>) {
+    fn build_links(
+        &self,
+        config: &RegionsConfig,
+        previous: &Topology,
+    ) -> (Links, Vec<Arc<RegionLink>>) {
         let (mut links, mut new_links) = (Links::new(), Vec::new());
-        for (name, authorities) in &config.authorities {
-            let existing = before.links.get(name);
-            if let Err(why) = authorities
-                && before.config.authorities.get(name) != Some(authorities)
+        for (name, ca_result) in &config.cas {
+            let existing = previous.links.get(name);
+            if let Err(why) = ca_result
+                && previous.config.cas.get(name) != Some(ca_result)
             {
                 let consequence = if existing.is_some() {
                     "the one of before stays in force"
@@ -361,18 +367,23 @@ impl Regions {
                 };
                 warn!(region = %name, why, "the authority of a region can't be read: {consequence}");
             }
-            let region = authorities.as_ref().ok();
-            let region = region.or_else(|| existing.map(|link| &link.region));
-            let (Some(region), Some(listed)) = (region, config.file.get(name)) else {
+            let region_ca = ca_result.as_ref().ok();
+            let region_ca = region_ca.or_else(|| existing.map(|link| &link.region));
+            let (Some(region_ca), Some(entry)) = (region_ca, config.file.get(name)) else {
                 continue;
             };
-            let address = &listed.address;
+            let address = &entry.address;
             let link = match existing {
-                Some(link) if link.region == *region && link.address == *address => {
+                Some(link) if link.region == *region_ca && link.address == *address => {
                     Arc::clone(link)
                 }
                 Some(_) | None => {
-                    let link = Arc::new(Link::new(region, address, &self.ports, &self.metrics));
+                    let link = Arc::new(RegionLink::new(
+                        region_ca,
+                        address,
+                        &self.deps,
+                        &self.metrics,
+                    ));
                     new_links.push(Arc::clone(&link));
                     link
                 }
@@ -382,19 +393,19 @@ impl Regions {
         (links, new_links)
     }
 
-    fn spawn_probes(self: &Arc<Self>, link: Arc<Link>) {
+    fn spawn_probes(self: &Arc<Self>, link: Arc<RegionLink>) {
         let regions = Arc::clone(self);
-        self.ports.tasks.spawn("region", async move {
+        self.deps.tasks.spawn("region", async move {
             let name = Arc::clone(&link.region.name);
             link.probe_regularly().await;
             // The link's last answer may have set the metric again after the region was taken out of the file.
-            regions.update_unlinked_metric(&name);
+            regions.update_unconnected_health(&name);
         });
     }
 
     /// Sets the health metric of a region without a connection (link) to unresponsive, or removes it if the region is
     /// no longer configured. Regions with a connection are skipped, because their probes set the metric.
-    fn update_unlinked_metric(&self, name: &str) {
+    fn update_unconnected_health(&self, name: &str) {
         let topology = self.topology.load();
         if topology.links.contains_key(name) {
             return;
@@ -419,7 +430,7 @@ impl admin::Regions for Regions {
         let topology = self.topology.load();
         let describe = |name: &Arc<str>| {
             let own = **name == *self.own_region;
-            let authority = topology.config.authorities.get(name);
+            let ca_result = topology.config.cas.get(name);
             let (takes, why) = match topology.links.get(name) {
                 Some(link) => (
                     link.health() == RegionHealth::Accepting,
@@ -429,7 +440,7 @@ impl admin::Regions for Regions {
                     let why = self.availability.load().refuses.clone();
                     (why.is_none(), why)
                 }
-                None => (false, authority.and_then(|read| read.clone().err())),
+                None => (false, ca_result.and_then(|result| result.clone().err())),
             };
             admin::Region {
                 name: name.as_ref().to_owned(),

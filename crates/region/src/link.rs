@@ -13,14 +13,14 @@ use tonic::{Code, Status, transport::Channel};
 use tracing::{debug, info};
 
 use super::{
-    Ports,
-    codec::{self, Handed, Outcome},
+    Dependencies,
+    codec::{self, ForwardedEvent, Outcome},
     health::{HealthTracker, PROBE_INTERVAL, PROBE_TIMEOUT, RegionHealth, hand_over_timeout},
     metrics::Metrics,
     pb,
 };
 use base::time::Clock;
-use peer::{Credentials, Expected, Region};
+use peer::{Credentials, ExpectedPeer, Region};
 
 /// Maximum bytes of events that await one region's answers. Further events count as unanswered.
 const MAX_PENDING_BYTES: usize = 64 * 1_024 * 1_024;
@@ -37,7 +37,7 @@ const RECONNECT_WAIT: Duration = Duration::from_millis(500);
 const ATTEMPTS: usize = 2;
 
 #[derive(Debug)]
-pub(super) struct Link {
+pub(super) struct RegionLink {
     pub(super) region: Region,
     /// Address (`host:port`) at which the other region's gateways are.
     pub(super) address: String,
@@ -48,7 +48,7 @@ pub(super) struct Link {
     connection: watch::Sender<Option<Connection>>,
     connection_lost: Notify,
     pending_bytes: Semaphore,
-    /// Ends the task [`Link::probe_regularly`].
+    /// Ends the task [`RegionLink::probe_regularly`].
     pub(super) stop: CancellationToken,
 }
 
@@ -74,20 +74,25 @@ pub(super) enum HandOverResult {
 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
-impl Link {
+impl RegionLink {
     /// Creates the client that probes one remote region and forwards events to it. The first probe connects it.
-    pub(super) fn new(region: &Region, address: &str, ports: &Ports, metrics: &Metrics) -> Self {
+    pub(super) fn new(
+        region: &Region,
+        address: &str,
+        deps: &Dependencies,
+        metrics: &Metrics,
+    ) -> Self {
         Self {
             region: region.clone(),
             address: address.to_owned(),
-            credentials: Arc::clone(&ports.credentials),
-            clock: Arc::clone(&ports.clock),
+            credentials: Arc::clone(&deps.credentials),
+            clock: Arc::clone(&deps.clock),
             metrics: metrics.clone(),
             health: Mutex::default(),
             connection: watch::Sender::new(None),
             connection_lost: Notify::new(),
             pending_bytes: Semaphore::new(MAX_PENDING_BYTES),
-            stop: ports.tasks.token().child_token(),
+            stop: deps.tasks.token().child_token(),
         }
     }
 
@@ -178,7 +183,7 @@ impl Link {
     }
 
     async fn connect(&self) -> Result<Connection, AnyError> {
-        let expected = Expected::gateways_of([self.region.clone()]);
+        let expected = ExpectedPeer::gateways_of([self.region.clone()]);
         let channel = peer::dial(&self.address, &self.credentials, &expected).await?;
         let client = pb::region_client::RegionClient::new(channel);
         Ok(Connection {
@@ -192,7 +197,7 @@ impl Link {
 
     /// Forwards an event to the region, waits until it is on disk there, and records metrics. `NoAnswer` means a
     /// timeout, or that the event wasn't sent because too many bytes are in flight.
-    pub(super) async fn hand_over(&self, event: &Handed) -> HandOverResult {
+    pub(super) async fn hand_over(&self, event: &ForwardedEvent) -> HandOverResult {
         let size = event.body.len().saturating_add(EVENT_OVERHEAD);
         let started_at = self.clock.instant();
         let permits = u32::try_from(size).unwrap_or(u32::MAX);
@@ -217,24 +222,26 @@ impl Link {
                 debug!(region = %self.region.name, event = %event.event_id, "no answer in time");
             }
         }
-        self.metrics.count_handed_over(&self.region.name, outcome);
+        self.metrics.count_forwarded(&self.region.name, outcome);
         let duration = self.clock.instant().saturating_duration_since(started_at);
-        self.metrics.seconds.observe(duration.as_secs_f64());
+        self.metrics
+            .forward_duration
+            .observe(duration.as_secs_f64());
         answer
     }
 
     /// Sends an event to the region. If the connection breaks, the event is sent once more over a new connection.
-    async fn send(&self, event: &Handed) -> HandOverResult {
-        let mut lost_id = None;
+    async fn send(&self, event: &ForwardedEvent) -> HandOverResult {
+        let mut broken_connection_id = None;
         let mut why = "it can't be reached".to_owned();
         for _ in 0..ATTEMPTS {
-            let Some(connection) = self.wait_for_connection(lost_id).await else {
+            let Some(connection) = self.wait_for_connection(broken_connection_id).await else {
                 break;
             };
             // The receiver's last reported uptime is echoed back, so that it can detect an event that was held up.
-            let pieces = codec::split_event(event, connection.uptime_millis);
+            let chunks = codec::split_event(event, connection.uptime_millis);
             let mut client = connection.client;
-            match client.hand_over(stream::iter(pieces)).await {
+            match client.hand_over(stream::iter(chunks)).await {
                 Ok(response) => {
                     return match codec::decode_outcome(response.into_inner()) {
                         Ok(outcome) => HandOverResult::Answered(outcome),
@@ -246,7 +253,7 @@ impl Link {
                 }
                 Err(status) => {
                     why = codec::printable(status.message());
-                    lost_id = Some(connection.id);
+                    broken_connection_id = Some(connection.id);
                     self.mark_lost(connection.id);
                 }
             }

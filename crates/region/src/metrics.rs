@@ -8,14 +8,14 @@ use ops::metrics::{Registrar, STEP_BUCKETS};
 #[derive(Clone, Debug)]
 pub(super) struct Metrics {
     up: IntGaugeVec,
-    handed_over: IntCounterVec,
+    forwarded: IntCounterVec,
     /// Time from the first attempt to hand an event over to another region until its answer.
-    pub(super) seconds: Histogram,
-    taken: IntCounterVec,
+    pub(super) forward_duration: Histogram,
+    received: IntCounterVec,
 }
 
 /// Returns the metric label `outcome` for a forwarded event. `again` is a duplicate that was stored before.
-fn label(outcome: &Outcome) -> &'static str {
+fn outcome_label(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Stored { again: false, .. } => "stored",
         Outcome::Stored { again: true, .. } => "again",
@@ -32,23 +32,23 @@ impl Metrics {
             "region_up",
             "Whether another region accepts events, as far as this gateway knows",
         );
-        let handed_over = Opts::new(
+        let forwarded = Opts::new(
             "region_handed_over_total",
             "Events forwarded to another region, by what became of them there",
         );
-        let taken = Opts::new(
+        let received = Opts::new(
             "region_taken_total",
             "Events that another region has forwarded, by what became of them here",
         );
         Ok(Self {
             up: add.put(IntGaugeVec::new(up, &["region"])?)?,
-            handed_over: add.put(IntCounterVec::new(handed_over, &["region", "outcome"])?)?,
-            seconds: add.seconds(
+            forwarded: add.put(IntCounterVec::new(forwarded, &["region", "outcome"])?)?,
+            forward_duration: add.seconds(
                 "region_hand_over_seconds",
                 "Waiting for another region to store an event",
                 STEP_BUCKETS,
             )?,
-            taken: add.put(IntCounterVec::new(taken, &["region", "outcome"])?)?,
+            received: add.put(IntCounterVec::new(received, &["region", "outcome"])?)?,
         })
     }
 
@@ -64,15 +64,15 @@ impl Metrics {
     }
 
     /// Counts an event that was handed over to another region; `outcome` is `None` if no answer came.
-    pub(super) fn count_handed_over(&self, region: &str, outcome: Option<&Outcome>) {
-        let outcome = outcome.map_or("no_answer", label);
-        self.handed_over.with_label_values(&[region, outcome]).inc();
+    pub(super) fn count_forwarded(&self, region: &str, outcome: Option<&Outcome>) {
+        let outcome = outcome.map_or("no_answer", outcome_label);
+        self.forwarded.with_label_values(&[region, outcome]).inc();
     }
 
     /// Counts an event that `sending_region` has forwarded to this gateway, by what became of it here.
-    pub(super) fn count_taken(&self, region: &str, outcome: &Outcome) {
-        self.taken
-            .with_label_values(&[region, label(outcome)])
+    pub(super) fn count_received(&self, sending_region: &str, outcome: &Outcome) {
+        self.received
+            .with_label_values(&[sending_region, outcome_label(outcome)])
             .inc();
     }
 }

@@ -24,8 +24,8 @@ pub struct RegionState {
 /// Start of the current outages of the cores and of the API server. A long one sends new events to other regions.
 #[derive(Debug, Default)]
 pub struct OutageTracker {
-    cores_away_since: Option<Instant>,
-    api_away_since: Option<Instant>,
+    cores_down_since: Option<Instant>,
+    api_down_since: Option<Instant>,
 }
 
 impl OutageTracker {
@@ -33,8 +33,8 @@ impl OutageTracker {
     /// or of the API server counts only after a grace period.
     pub fn standing(&mut self, now: Instant, state: RegionState) -> Availability {
         let (cores_up, api_up, journal_full_reason) = (state.cores, state.api, state.full);
-        let cores_gone = is_away_too_long(&mut self.cores_away_since, now, cores_up);
-        let api_gone = is_away_too_long(&mut self.api_away_since, now, api_up);
+        let cores_gone = is_down_too_long(&mut self.cores_down_since, now, cores_up);
+        let api_gone = is_down_too_long(&mut self.api_down_since, now, api_up);
         let outage = |what: &str| format!("{what} for {} s", OUTAGE_GRACE.as_secs());
         let refuses = if state.drained {
             Some("it is drained".to_owned())
@@ -55,13 +55,13 @@ impl OutageTracker {
 }
 
 /// Returns whether the cores or the API server have been down for the grace period, and updates `down_since`.
-fn is_away_too_long(away_since: &mut Option<Instant>, now: Instant, is_present: bool) -> bool {
-    if is_present {
-        *away_since = None;
+fn is_down_too_long(down_since: &mut Option<Instant>, now: Instant, is_up: bool) -> bool {
+    if is_up {
+        *down_since = None;
         return false;
     }
-    let away_since = *away_since.get_or_insert(now);
-    now.saturating_duration_since(away_since) >= OUTAGE_GRACE
+    let down_since = *down_since.get_or_insert(now);
+    now.saturating_duration_since(down_since) >= OUTAGE_GRACE
 }
 
 #[cfg(test)]

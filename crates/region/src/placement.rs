@@ -5,15 +5,15 @@ use std::{sync::Arc, time::Duration};
 use futures::future::join_all;
 
 use super::{
-    codec::{Handed, Outcome},
-    link::{HandOverResult, Link},
+    codec::{ForwardedEvent, Outcome},
+    link::{HandOverResult, RegionLink},
 };
 
 /// Regions in which an event is to be stored.
 #[derive(Debug)]
 pub struct PlacementPlan {
     /// Regions that are asked to store the event, in their order; `None` stands for this region.
-    pub(super) steps: Vec<Option<Arc<Link>>>,
+    pub(super) steps: Vec<Option<Arc<RegionLink>>>,
     /// Number of regions that are to store the event.
     pub(super) copies: usize,
     /// For how long too few regions have taken events to store the wanted copies. Zero: there are enough.
@@ -47,7 +47,7 @@ impl PlacementPlan {
 
     /// Forwards the event to regions in the planned order until enough copies exist. A step of `None` is this region,
     /// whose copy the caller stores after [`Placed::Here`]. `whole`: no copy is missing. `again`: it was a duplicate.
-    pub async fn hand_over(&self, event: &Handed) -> Placed {
+    pub async fn hand_over(&self, event: &ForwardedEvent) -> Placed {
         let may_store_here = self.steps.iter().any(Option::is_none);
         let (mut missing_copies, mut store_here, mut first_remote) = (self.copies, false, None);
         let mut steps = self.steps.iter();

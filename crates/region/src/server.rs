@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status, Streaming, service::Routes};
 
 use super::{
     Regions, Taker,
-    codec::{self, Handed, Malformed, Outcome},
+    codec::{self, ForwardedEvent, Malformed, Outcome},
     health::is_too_late,
     pb,
 };
@@ -26,14 +26,14 @@ const RECEIVE_TIMEOUT: Duration = Duration::from_secs(40);
 #[derive(Debug)]
 struct RegionService {
     regions: Arc<Regions>,
-    taker: Arc<dyn Taker>,
+    event_sink: Arc<dyn Taker>,
     started_at: Instant,
     incoming_bytes: Arc<Semaphore>,
 }
 
 /// Event that another region has handed over.
 struct ReceivedEvent {
-    event: Handed,
+    event: ForwardedEvent,
     /// True if the other region's gateway that sent the event has given up waiting for an answer.
     is_too_late: bool,
     /// Reservation of memory for the event, which ends when this is dropped.
@@ -41,11 +41,11 @@ struct ReceivedEvent {
 }
 
 /// Returns the gRPC service that answers other regions' probes, and passes their forwarded events to `event_sink`.
-pub(super) fn routes(regions: Arc<Regions>, taker: Arc<dyn Taker>) -> Routes {
+pub(super) fn routes(regions: Arc<Regions>, event_sink: Arc<dyn Taker>) -> Routes {
     let handler = RegionService {
-        started_at: regions.ports.clock.instant(),
+        started_at: regions.deps.clock.instant(),
         regions,
-        taker,
+        event_sink,
         incoming_bytes: Arc::new(Semaphore::new(MAX_INCOMING_BYTES)),
     };
     let service = pb::region_server::RegionServer::new(handler)
@@ -66,16 +66,16 @@ impl RegionService {
 
     /// Returns how long this gateway's port for other regions has been open.
     fn uptime(&self) -> Duration {
-        let now = self.regions.ports.clock.instant();
+        let now = self.regions.deps.clock.instant();
         now.saturating_duration_since(self.started_at)
     }
 
     /// Reassembles a forwarded event from its chunks (`Piece`s), and reserves memory for it.
     async fn receive_event(
         &self,
-        mut pieces: Streaming<pb::Piece>,
+        mut chunks: Streaming<pb::Piece>,
     ) -> Result<ReceivedEvent, Status> {
-        let first = pieces.message().await?.unwrap_or_default();
+        let first = chunks.message().await?.unwrap_or_default();
         let Some(head) = first.head else {
             return Err(malformed(Malformed("an event begins with its head")));
         };
@@ -84,7 +84,7 @@ impl RegionService {
         let reservation = Arc::clone(&self.incoming_bytes).try_acquire_many_owned(permits);
         let reservation = reservation
             .map_err(|_full| Status::resource_exhausted("too many events come at once"))?;
-        let body = receive_body(first.body, length, &mut pieces).await?;
+        let body = receive_body(first.body, length, &mut chunks).await?;
         // uptime| | `served` echoes this gateway's uptime from the sender's last probe. If more time has passed since
         // than a probe interval plus the sender's timeout, the sender has given up on this event.
         let age = |uptime| self.uptime().saturating_sub(Duration::from_millis(uptime));
@@ -136,7 +136,7 @@ impl pb::region_server::Region for RegionService {
     ) -> Result<Response<pb::StandResponse>, Status> {
         self.authorize_region(&request)?;
         // This gateway's own shutdown takes precedence over the region's state, since another may accept events.
-        let mut availability = self.taker.standing();
+        let mut availability = self.event_sink.standing();
         if availability.refuses.is_none() {
             let region = self.regions.availability.load_full();
             if region.refuses.is_some() {
@@ -163,9 +163,9 @@ impl pb::region_server::Region for RegionService {
         let outcome = if received.is_too_late {
             Outcome::Refused("it came after it was given up".to_owned())
         } else {
-            self.taker.take(received.event).await
+            self.event_sink.take(received.event).await
         };
-        self.regions.metrics.count_taken(&region, &outcome);
+        self.regions.metrics.count_received(&region, &outcome);
         Ok(Response::new(codec::encode_outcome(outcome)))
     }
 }

@@ -94,7 +94,7 @@ fn redact_value(value: &Value, (parent, name): (&str, &str)) -> String {
 
 /// Returns the target's annotation with the remediation `uid`'s changes, for an undo. `None`: nothing is redacted.
 #[must_use]
-pub fn annotation(uid: &str, changes: &[FieldChange]) -> Option<String> {
+pub fn unredacted_annotation(uid: &str, changes: &[FieldChange]) -> Option<String> {
     let is_unredacted = redact(changes) == changes;
     (!is_unredacted).then(|| json!({ uid: changes }).to_string())
 }
@@ -102,7 +102,11 @@ pub fn annotation(uid: &str, changes: &[FieldChange]) -> Option<String> {
 /// Returns the unredacted changes of the remediation `uid`. If those in its status (`stored`) are redacted, they are
 /// read from the changed object's annotation. `None`: that annotation is gone, or is of another remediation.
 #[must_use]
-pub fn restore(uid: &str, stored: Vec<FieldChange>, object: &Value) -> Option<Vec<FieldChange>> {
+pub fn unredacted_changes(
+    uid: &str,
+    stored: Vec<FieldChange>,
+    object: &Value,
+) -> Option<Vec<FieldChange>> {
     let has_redacted = |change: &FieldChange| {
         is_redacted(change.before.as_ref()) || is_redacted(change.after.as_ref())
     };
@@ -158,15 +162,24 @@ mod tests {
     #[test]
     fn an_undo_finds_the_real_values_in_the_object() {
         let open = vec![change("/spec/replicas", json!(3), json!(5))];
-        assert_eq!(annotation("u", &open), None);
-        assert_eq!(restore("u", open.clone(), &json!({})), Some(open));
+        assert_eq!(unredacted_annotation("u", &open), None);
+        assert_eq!(
+            unredacted_changes("u", open.clone(), &json!({})),
+            Some(open)
+        );
         let secret = vec![change("/data/a", json!("hunter2"), json!("b"))];
-        let former_values = annotation("u", &secret).unwrap();
+        let former_values = unredacted_annotation("u", &secret).unwrap();
         let object = json!({ "metadata": { "annotations": { FORMER_VALUES: former_values } } });
-        assert_eq!(restore("u", redact(&secret), &object), Some(secret.clone()));
-        assert_eq!(restore("other", redact(&secret), &object), None);
-        assert_eq!(restore("u", redact(&secret), &json!({})), None);
+        assert_eq!(
+            unredacted_changes("u", redact(&secret), &object),
+            Some(secret.clone())
+        );
+        assert_eq!(unredacted_changes("other", redact(&secret), &object), None);
+        assert_eq!(unredacted_changes("u", redact(&secret), &json!({})), None);
         // Statuses of earlier releases have the real values themselves.
-        assert_eq!(restore("u", secret.clone(), &json!({})), Some(secret));
+        assert_eq!(
+            unredacted_changes("u", secret.clone(), &json!({})),
+            Some(secret)
+        );
     }
 }

@@ -14,7 +14,7 @@ use base::Millis;
 const EXPIRES_AFTER: Duration = Duration::from_hours(24);
 
 /// How long after its proposal an approved change may begin. So an approval in the last moment leaves it 24 hours.
-const BEGIN_WITHIN: Duration = Duration::from_hours(48);
+const APPROVED_BEGIN_WITHIN: Duration = Duration::from_hours(48);
 
 /// How long a remediation is kept after its end.
 const RETENTION: Duration = Duration::from_hours(7 * 24);
@@ -26,9 +26,9 @@ pub enum Step {
     /// Begin the remediation that somebody has approved, if its planned changes are still the approved ones.
     Begin,
     /// Begin the remediation if its rule has approved it in advance, and the rule's limits allow it now.
-    AskRule,
+    CheckAutoApproval,
     /// Change the target, unless that is done already.
-    Change,
+    ApplyChange,
     Verify,
     Undo,
     /// End the remediation without a change of the target, with this phase as the result, such as `Denied`.
@@ -70,18 +70,20 @@ pub fn next_step(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         (None, _) if is_expired(created_at) => Step::End(Phase::Expired),
         (None, _) => Step::Propose,
         (Some(Phase::Proposed), Some(Decision::Approve)) => {
-            if parse_time(proposed_at).is_some_and(|at| at.plus(BEGIN_WITHIN) <= now) {
+            if parse_time(proposed_at).is_some_and(|at| at.plus(APPROVED_BEGIN_WITHIN) <= now) {
                 Step::End(Phase::Failed)
             } else {
                 Step::Begin
             }
         }
         (Some(Phase::Proposed), Some(Decision::Deny)) => Step::End(Phase::Denied),
-        (Some(Phase::Proposed), None) if awaits_rule(status) && !has_expired(proposed_at) => {
-            Step::AskRule
+        (Some(Phase::Proposed), None)
+            if awaits_rule_decision(status) && !has_expired(proposed_at) =>
+        {
+            Step::CheckAutoApproval
         }
         // No person was asked while the rule had yet to decide, so a timeout is `Failed` and not `Expired`.
-        (Some(Phase::Proposed), Some(Decision::Undo) | None) if awaits_rule(status) => {
+        (Some(Phase::Proposed), Some(Decision::Undo) | None) if awaits_rule_decision(status) => {
             step_after(proposed_at, EXPIRES_AFTER, Step::End(Phase::Failed))
         }
         (Some(Phase::Proposed), Some(Decision::Undo) | None) => {
@@ -91,7 +93,7 @@ pub fn next_step(remediation: &ZenAgentRemediation, now: Millis) -> Step {
             if has_expired(status.began_at.as_ref()) {
                 Step::End(Phase::Failed)
             } else {
-                Step::Change
+                Step::ApplyChange
             }
         }
         (Some(Phase::Running), _) => Step::Verify,
@@ -101,20 +103,23 @@ pub fn next_step(remediation: &ZenAgentRemediation, now: Millis) -> Step {
 }
 
 /// Reason of the condition `Ready` while the rule has yet to say whether a person must approve the remediation.
-pub const BY_RULE: &str = "ByRule";
+pub const AWAITING_RULE: &str = "ByRule";
 
 /// Returns whether the remediation still waits for its rule to decide if a person must approve it.
-fn awaits_rule(status: &RemediationStatus) -> bool {
+fn awaits_rule_decision(status: &RemediationStatus) -> bool {
     let mut conditions = status.conditions.iter();
-    conditions.any(|ready| ready.reason == BY_RULE)
+    conditions.any(|ready| ready.reason == AWAITING_RULE)
 }
 
 /// Returns the reason for the condition `Ready` of a blocked remediation. That is `reason`, unless its rule has yet
 /// to decide on the approval: then `ByRule` stays, because only this reason makes the controller ask the rule again.
 #[must_use]
 pub fn waiting_reason(remediation: &ZenAgentRemediation, reason: &'static str) -> &'static str {
-    let awaits_rule = remediation.status.as_ref().is_some_and(awaits_rule);
-    if awaits_rule { BY_RULE } else { reason }
+    let awaits_rule = remediation
+        .status
+        .as_ref()
+        .is_some_and(awaits_rule_decision);
+    if awaits_rule { AWAITING_RULE } else { reason }
 }
 
 /// Returns the message for a remediation that ends in `phase` without having changed its target. After a timeout, it
@@ -122,7 +127,7 @@ pub fn waiting_reason(remediation: &ZenAgentRemediation, reason: &'static str) -
 #[must_use]
 pub fn end_message(remediation: &ZenAgentRemediation, phase: Phase) -> String {
     let status = remediation.status.as_ref();
-    let was_person_asked = status.is_some_and(|it| it.phase.is_some() && !awaits_rule(it));
+    let was_person_asked = status.is_some_and(|it| it.phase.is_some() && !awaits_rule_decision(it));
     match (phase, &remediation.spec.approval) {
         (Phase::Denied, Some(approval)) => return format!("{} has denied it", approval.by),
         (Phase::Expired, _) if was_person_asked => {
@@ -131,13 +136,17 @@ pub fn end_message(remediation: &ZenAgentRemediation, phase: Phase) -> String {
         _ => {}
     }
     let why = "the change could not be made within 24 hours";
-    let last = status.and_then(|status| status.conditions.first());
-    let Some(last) = last.map(|ready| &ready.message) else {
+    let ready_condition = status.and_then(|status| status.conditions.first());
+    let Some(last_message) = ready_condition.map(|ready| &ready.message) else {
         return why.to_owned();
     };
     // If the last message is YAML, the new first line is a comment, so that the whole text can still be applied.
-    let comment = if last.starts_with('#') { "# " } else { "" };
-    format!("{comment}{why}. The last message:\n{last}")
+    let comment = if last_message.starts_with('#') {
+        "# "
+    } else {
+        ""
+    };
+    format!("{comment}{why}. The last message:\n{last_message}")
 }
 
 /// Returns whether one of the `others`, which are remediations, is changing the object with this UID.
@@ -199,7 +208,7 @@ mod tests {
         refused["observedGeneration"] = 2.into();
         assert_eq!(step(&refused, Some("Approve")), waits);
         let running = json!({ "phase": "Running" });
-        assert_eq!(step(&running, Some("Deny")), Step::Change);
+        assert_eq!(step(&running, Some("Deny")), Step::ApplyChange);
         let changed = json!({ "phase": "Running", "changedAt": "2026-01-01T00:00:00Z" });
         assert_eq!(step(&changed, None), Step::Verify);
         let ended = json!({ "phase": "Failed", "endedAt": "2025-12-31T00:00:00Z" });
@@ -220,10 +229,10 @@ mod tests {
             "phase": "Proposed", "proposedAt": "2026-01-01T00:00:00Z",
             "conditions": [ready("ByRule", "")],
         });
-        assert_eq!(step(&proposed, None), Step::AskRule);
+        assert_eq!(step(&proposed, None), Step::CheckAutoApproval);
         // It is asked again after a failure.
         let one = remediation(proposed.clone(), None);
-        assert_eq!(waiting_reason(&one, "Unavailable"), BY_RULE);
+        assert_eq!(waiting_reason(&one, "Unavailable"), AWAITING_RULE);
         let one = remediation(json!({ "phase": "Running" }), None);
         assert_eq!(waiting_reason(&one, "Unavailable"), "Unavailable");
         assert_eq!(step(&proposed, Some("Deny")), Step::End(Phase::Denied));

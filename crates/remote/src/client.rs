@@ -23,9 +23,9 @@ use super::{MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, codec, pb};
 use base::{Epoch, Holder, IngestorUid, LogId, SpecDigest, tasks::Tasks};
 use journal::{
     News, NewsCursor, SpecText, Subscription, SubscriptionError, Tally,
-    batch::{Batch, BatchCounts, NotTaken, Sourced},
-    facts::Facts,
-    outgoing::{Answer, NotSent, Sending, StoredObservations},
+    batch::{Batch, BatchCounts, BatchError, SourceEvent},
+    facts::IngestorState,
+    outgoing::{Answer, NotSent, SendRequest, StoredObservations},
     port::{IngestorStates, Intake, Queues},
 };
 
@@ -52,11 +52,11 @@ pub struct Remote {
 #[derive(Debug)]
 struct Shared {
     client: Client,
-    log: LogId,
+    journal_id: LogId,
     /// Name of the gateway's Pod; `None` if the gateway runs an earlier release, which does not send it.
     gateway: Option<Arc<str>>,
     states: Mutex<StateTable>,
-    fact_changes: watch::Sender<u64>,
+    state_changes: watch::Sender<u64>,
     is_reachable: watch::Sender<bool>,
     /// Ends the connection when this client and its subscriptions are dropped, or the gateway has another journal.
     stop: CancellationToken,
@@ -79,29 +79,29 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
         let mut updates = watch_client.watch(pb::WatchRequest {}).await?.into_inner();
         let mut states = StateTable::default();
         let mut gateway = None;
-        let log = loop {
+        let journal_id = loop {
             let update = updates.message().await?;
             let update = update.ok_or_else(|| Status::unavailable("nothing was told"))?;
-            let log = LogId(update.log);
+            let journal_id = LogId(update.log);
             gateway = gateway.or_else(|| codec::pod(&update.gateway));
             // The snapshot may take several messages. `apply` returns true for the last one.
             if states.apply(update).map_err(malformed_status)? {
-                break log;
+                break journal_id;
             }
         };
-        Ok((log, gateway, states, updates))
+        Ok((journal_id, gateway, states, updates))
     };
     let snapshot = tokio::time::timeout(CALL_TIMEOUT, snapshot).await;
-    let (log, gateway, states, updates) = snapshot
+    let (journal_id, gateway, states, updates) = snapshot
         .map_err(|_elapsed| ConnectError::Silent)?
         .map_err(ConnectError::Refused)?;
     let stop = tasks.token().child_token();
     let shared = Arc::new(Shared {
         client,
-        log,
+        journal_id,
         gateway,
         states: Mutex::new(states),
-        fact_changes: watch::Sender::new(0),
+        state_changes: watch::Sender::new(0),
         is_reachable: watch::Sender::new(true),
         stop: stop.clone(),
         new_log_id: OnceLock::new(),
@@ -170,7 +170,7 @@ impl Shared {
                 return;
             }
             if self.is_reachable.send_replace(false) {
-                warn!(log = %self.log, status = %reason, "a gateway can't be reached; it is tried again");
+                warn!(log = %self.journal_id, status = %reason, "a gateway can't be reached; it is tried again");
             }
             retry_delay.await;
         }
@@ -190,7 +190,7 @@ impl Shared {
     async fn receive_states(
         &self,
         mut updates: tonic::Streaming<pb::Standing>,
-        mut snapshot: Option<StateTable>,
+        mut new_table: Option<StateTable>,
     ) -> Status {
         loop {
             let update = match updates.message().await {
@@ -198,12 +198,12 @@ impl Shared {
                 Ok(None) => return stream_ended(),
                 Err(status) => return status,
             };
-            if LogId(update.log) != self.log {
+            if LogId(update.log) != self.journal_id {
                 self.on_journal_replaced(LogId(update.log));
                 return Status::unavailable("the gateway has another log");
             }
-            let changes_facts = snapshot.is_some() || StateTable::changes_facts(&update);
-            let is_complete = match &mut snapshot {
+            let changes_states = new_table.is_some() || StateTable::changes_states(&update);
+            let is_complete = match &mut new_table {
                 Some(states) => states.apply(update),
                 None => self.states.lock().apply(update),
             };
@@ -211,13 +211,13 @@ impl Shared {
                 Err(error) => return malformed_status(error),
                 Ok(false) => {}
                 Ok(true) => {
-                    if let Some(states) = snapshot.take() {
+                    if let Some(states) = new_table.take() {
                         self.states.lock().replace(states);
                         self.is_reachable.send_replace(true);
-                        info!(log = %self.log, "a gateway can be reached again");
+                        info!(log = %self.journal_id, "a gateway can be reached again");
                     }
-                    if changes_facts {
-                        self.fact_changes.send_modify(|count| *count += 1);
+                    if changes_states {
+                        self.state_changes.send_modify(|count| *count += 1);
                     }
                 }
             }
@@ -226,8 +226,8 @@ impl Shared {
 
     /// Records that the gateway has restarted with the new journal `log`, and stops this client.
     fn on_journal_replaced(&self, log: LogId) {
-        if log != self.log && self.new_log_id.set(log).is_ok() {
-            warn!(log = %self.log, now = %log, "a gateway came back with another log");
+        if log != self.journal_id && self.new_log_id.set(log).is_ok() {
+            warn!(log = %self.journal_id, now = %log, "a gateway came back with another log");
             self.stop.cancel();
         }
     }
@@ -261,7 +261,7 @@ impl Remote {
 
 impl Queues for Remote {
     fn log(&self) -> LogId {
-        self.shared.log
+        self.shared.journal_id
     }
 
     fn open(
@@ -312,11 +312,11 @@ impl IngestorStates for Remote {
         states.tallies.get(ingestor).copied().unwrap_or_default()
     }
 
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
         self.shared.states.lock().facts.get(ingestor).cloned()
     }
 
-    fn all_facts(&self) -> Vec<(IngestorUid, Facts)> {
+    fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)> {
         let facts = self.shared.states.lock().facts.clone();
         facts.into_iter().collect()
     }
@@ -345,7 +345,7 @@ impl IngestorStates for Remote {
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
-        self.shared.fact_changes.subscribe()
+        self.shared.state_changes.subscribe()
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
@@ -366,21 +366,21 @@ impl IngestorStates for Remote {
 
 impl Intake for Remote {
     /// Sends events from a source inside the cluster to the gateway's journal. Oversized ones are dropped and counted.
-    fn append_all(&self, mut batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
+    fn append_all(&self, mut batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         let mut client = self.shared.client.clone();
         async move {
             let count_before = batch.events.len();
-            let fits = |event: &Sourced| event.body.len() <= codec::MAX_SOURCE_BODY;
+            let fits = |event: &SourceEvent| event.body.len() <= codec::MAX_SOURCE_BODY;
             batch.events.retain(fits);
             let too_large = u64::try_from(count_before - batch.events.len()).unwrap_or(u64::MAX);
             let running = self.shared.ensure_running();
-            running.map_err(|error| NotTaken::Unreachable(error.to_string()))?;
+            running.map_err(|error| BatchError::Unreachable(error.to_string()))?;
             let messages = futures::stream::iter(codec::from_batch(batch));
             let answer = with_timeout(client.append(messages)).await;
-            let mut counts = match answer.map_err(NotTaken::Unreachable)? {
+            let mut counts = match answer.map_err(BatchError::Unreachable)? {
                 Ok(response) => codec::parse_append_response(response.into_inner()),
-                Err(status) if status.code() == Code::Unimplemented => Err(NotTaken::Unsupported),
-                Err(status) => Err(NotTaken::Unreachable(describe(&status))),
+                Err(status) if status.code() == Code::Unimplemented => Err(BatchError::Unsupported),
+                Err(status) => Err(BatchError::Unreachable(describe(&status))),
             }?;
             counts.too_large = counts.too_large.saturating_add(too_large);
             Ok(counts)
@@ -389,9 +389,9 @@ impl Intake for Remote {
     }
 
     /// Tells the remote gateway how many Observations the cluster has, and their limit, for its admin page.
-    fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
+    fn report_stored(&self, usage: StoredObservations) -> BoxFuture<'_, ()> {
         let mut client = self.shared.client.clone();
-        let StoredObservations { count, limit } = stored;
+        let StoredObservations { count, limit } = usage;
         async move {
             let reporting = client.report_stored(pb::ReportStoredRequest { count, limit });
             // The next report comes soon, and a gateway that can't be reached is logged elsewhere.
@@ -401,12 +401,12 @@ impl Intake for Remote {
     }
 
     /// Asks the remote gateway to send Observations to a Destination, and returns the receiver's HTTP answer.
-    fn send(&self, sending: Sending) -> BoxFuture<'_, Result<Answer, NotSent>> {
+    fn send(&self, request: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
         let mut client = self.shared.client.clone();
         async move {
             let running = self.shared.ensure_running();
             running.map_err(|error| NotSent::Unreachable(error.to_string()))?;
-            let answer = with_timeout(client.send(codec::from_sending(sending))).await;
+            let answer = with_timeout(client.send(codec::from_sending(request))).await;
             match answer.map_err(NotSent::Unreachable)? {
                 Ok(response) => codec::parse_send_response(response.into_inner()),
                 Err(status) if status.code() == Code::Unimplemented => Err(NotSent::Unsupported),

@@ -10,10 +10,12 @@ use std::{num::NonZeroU32, sync::Arc};
 
 use base::{BUCKETS, Bucket, Epoch, Holder, IngestorUid, Letter, Position, SpecDigest};
 use coordination::names::{self, MOST};
-use journal::{Claim, End, Ended, Fenced, FetchLimit, Items, SubscriptionError};
+use journal::{
+    Claim, EventOutcome, Fenced, FetchLimit, ItemCounts, OutcomeKind, SubscriptionError,
+};
 
 use super::{
-    FETCH_BYTES, FETCH_RECORDS, PIECE_BYTES,
+    CHUNK_BYTES, FETCH_BYTES, FETCH_RECORDS,
     pb::{self, failed::Why},
 };
 
@@ -165,31 +167,31 @@ pub fn parse_after(after: Option<u64>) -> Result<Option<Position>, Malformed> {
 }
 
 /// Parses the protobuf code (`pb::End`) of an event's outcome.
-fn parse_outcome(end: i32) -> Result<End, Malformed> {
-    match pb::End::try_from(end) {
-        Ok(pb::End::Filtered) => Ok(End::Filtered),
-        Ok(pb::End::Deduplicated) => Ok(End::Deduplicated),
-        Ok(pb::End::Observed) => Ok(End::Observed),
-        Ok(pb::End::DeadLettered) => Ok(End::DeadLettered),
+fn parse_outcome(code: i32) -> Result<OutcomeKind, Malformed> {
+    match pb::End::try_from(code) {
+        Ok(pb::End::Filtered) => Ok(OutcomeKind::Filtered),
+        Ok(pb::End::Deduplicated) => Ok(OutcomeKind::Deduplicated),
+        Ok(pb::End::Observed) => Ok(OutcomeKind::Observed),
+        Ok(pb::End::DeadLettered) => Ok(OutcomeKind::DeadLettered),
         Ok(pb::End::Unspecified) | Err(_) => Err(Malformed("an end that isn't known")),
     }
 }
 
-const fn encode_outcome(end: End) -> pb::End {
+const fn encode_outcome(end: OutcomeKind) -> pb::End {
     match end {
-        End::Filtered => pb::End::Filtered,
-        End::Deduplicated => pb::End::Deduplicated,
-        End::Observed => pb::End::Observed,
-        End::DeadLettered => pb::End::DeadLettered,
+        OutcomeKind::Filtered => pb::End::Filtered,
+        OutcomeKind::Deduplicated => pb::End::Deduplicated,
+        OutcomeKind::Observed => pb::End::Observed,
+        OutcomeKind::DeadLettered => pb::End::DeadLettered,
     }
 }
 
 /// Parses how many items of one event had each outcome. Items are the parts into which an event is split.
-fn parse_items(counts: Option<pb::Counts>) -> Result<Items, Malformed> {
+fn parse_items(counts: Option<pb::Counts>) -> Result<ItemCounts, Malformed> {
     let counts = counts.unwrap_or_default();
     let count =
         |count: u64| u32::try_from(count).map_err(|_large| Malformed("items are below 2^32"));
-    Ok(Items {
+    Ok(ItemCounts {
         observed: count(counts.observed)?,
         filtered: count(counts.filtered)?,
         deduplicated: count(counts.deduplicated)?,
@@ -197,7 +199,7 @@ fn parse_items(counts: Option<pb::Counts>) -> Result<Items, Malformed> {
     })
 }
 
-fn encode_items(items: &Items) -> pb::Counts {
+fn encode_items(items: &ItemCounts) -> pb::Counts {
     pb::Counts {
         observed: u64::from(items.observed),
         filtered: u64::from(items.filtered),
@@ -208,37 +210,37 @@ fn encode_items(items: &Items) -> pb::Counts {
 
 /// Parses an event's outcome from protobuf: its kind (`end`), the outcome counts of the items into which the event was
 /// split, and its dead letters.
-pub fn ended(ended: pb::Ended) -> Result<Ended, Malformed> {
+pub fn ended(outcome: pb::Ended) -> Result<EventOutcome, Malformed> {
     let parse_letter = |letter: pb::Letter| Letter {
         index: letter.index,
         reason: letter.reason.into(),
         message: letter.message,
     };
-    Ok(Ended {
-        position: parse_position(ended.position)?,
-        end: parse_outcome(ended.end)?,
-        items: parse_items(ended.items)?,
-        letters: ended.letters.into_iter().map(parse_letter).collect(),
-        observation: ended.observation.map(Into::into),
+    Ok(EventOutcome {
+        position: parse_position(outcome.position)?,
+        end: parse_outcome(outcome.end)?,
+        items: parse_items(outcome.items)?,
+        letters: outcome.letters.into_iter().map(parse_letter).collect(),
+        observation: outcome.observation.map(Into::into),
     })
 }
 
 /// Encodes an event's outcome as protobuf, with its kind (`end`) and its dead letters. Their error texts are cut to
 /// equal shares of one chunk, so that all fit. Their reasons stay complete.
 #[must_use]
-pub fn from_ended(ended: Ended) -> pb::Ended {
-    let max_message = PIECE_BYTES / ended.letters.len().max(1);
+pub fn from_ended(outcome: EventOutcome) -> pb::Ended {
+    let max_text_bytes = CHUNK_BYTES / outcome.letters.len().max(1);
     let encode_letter = |letter: Letter| pb::Letter {
         index: letter.index,
         reason: letter.reason.as_ref().to_owned(),
-        message: truncated(letter.message, max_message),
+        message: truncated(letter.message, max_text_bytes),
     };
     pb::Ended {
-        position: ended.position.0,
-        end: encode_outcome(ended.end).into(),
-        items: Some(encode_items(&ended.items)),
-        letters: ended.letters.into_iter().map(encode_letter).collect(),
-        observation: ended.observation.map(Into::into),
+        position: outcome.position.0,
+        end: encode_outcome(outcome.end).into(),
+        items: Some(encode_items(&outcome.items)),
+        letters: outcome.letters.into_iter().map(encode_letter).collect(),
+        observation: outcome.observation.map(Into::into),
     }
 }
 
@@ -255,8 +257,8 @@ fn truncated(mut text: String, max_bytes: usize) -> String {
 pub fn from_error(error: SubscriptionError) -> Option<Why> {
     match error {
         SubscriptionError::Fenced(fenced) => Some(Why::Fenced(from_fenced(&fenced))),
-        SubscriptionError::Disk(why) => Some(Why::Disk(truncated(why, PIECE_BYTES))),
-        SubscriptionError::Unreachable(why) => Some(Why::Unreachable(truncated(why, PIECE_BYTES))),
+        SubscriptionError::Disk(why) => Some(Why::Disk(truncated(why, CHUNK_BYTES))),
+        SubscriptionError::Unreachable(why) => Some(Why::Unreachable(truncated(why, CHUNK_BYTES))),
         SubscriptionError::Closing => None,
     }
 }

@@ -41,7 +41,7 @@ pub const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
 const MAX_SPEC: usize = 1792 * 1024;
 
 /// Chunk size of large answers, in bytes: large beside a message's overhead, yet other answers needn't wait long.
-const PIECE_BYTES: usize = 256 * 1024;
+const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Maximum number of one core's fetches in progress at a gateway. It keeps the connection busy, and limits memory: each
 /// answer holds 4 MiB of events, or 32 MiB if a single event is that large.

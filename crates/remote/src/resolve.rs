@@ -25,7 +25,7 @@ use self::roster::{JournalRoutes, ResolvedAddresses, RouteChange};
 use super::client::{self, Remote};
 use base::{LogId, tasks::Tasks};
 use journal::Source;
-use peer::{Credentials, Expected, Role};
+use peer::{Credentials, ExpectedPeer, Role};
 
 /// Name of [`JournalChange`] in earlier releases.
 #[doc(hidden)]
@@ -80,7 +80,7 @@ impl Network for Peers {
     }
 
     fn channel(&self, address: SocketAddr) -> Channel {
-        let gateway = Expected::role(Role::Gateway);
+        let gateway = ExpectedPeer::role(Role::Gateway);
         peer::connect(&address.to_string(), &self.credentials, &gateway)
     }
 }
@@ -184,8 +184,8 @@ impl Resolver {
             if let Some(gateway) = self.gateways.remove(&address) {
                 gateway.removed.cancel();
             }
-            let steps = self.journals.remove_address(address);
-            self.publish(steps).await;
+            let route_changes = self.journals.remove_address(address);
+            self.publish(route_changes).await;
         }
         for address in diff.added {
             info!(%address, "a gateway's address appeared");
@@ -195,12 +195,12 @@ impl Resolver {
             self.start_connecting(address);
         }
         let gateways = &self.gateways;
-        let steps = self.journals.prefer_reachable(|address| {
+        let route_changes = self.journals.prefer_reachable(|address| {
             let gateway = gateways.get(&address);
-            let source = gateway.and_then(|gateway| gateway.client.as_ref());
-            source.is_some_and(|source| *source.reachability().borrow())
+            let client = gateway.and_then(|gateway| gateway.client.as_ref());
+            client.is_some_and(|client| *client.reachability().borrow())
         });
-        self.publish(steps).await;
+        self.publish(route_changes).await;
     }
 
     /// Tries to connect to an address until a gateway answers there, or the lookups don't return it any more.
@@ -243,34 +243,34 @@ impl Resolver {
         match event {
             // The address was removed and added again, and a newer attempt is running.
             ConnectionEvent::AddressRemoved => {}
-            ConnectionEvent::Connected(source) => {
-                let log = source.log();
+            ConnectionEvent::Connected(client) => {
+                let log = client.log();
                 info!(%address, %log, "a gateway is reached");
-                gateway.client = Some(Arc::clone(&source));
+                gateway.client = Some(Arc::clone(&client));
                 let removed = gateway.removed.clone();
                 let watching = async move {
                     tokio::select! {
                         () = removed.cancelled() => (address, ConnectionEvent::AddressRemoved),
-                        _ = source.wait_for_new_journal() => (address, ConnectionEvent::JournalReplaced),
+                        _ = client.wait_for_new_journal() => (address, ConnectionEvent::JournalReplaced),
                     }
                 };
                 self.connection_events.push(watching.boxed());
-                let step = self.journals.add_address(address, log);
-                self.publish(step.into_iter().collect()).await;
+                let route_change = self.journals.add_address(address, log);
+                self.publish(route_change.into_iter().collect()).await;
             }
             ConnectionEvent::JournalReplaced => {
                 gateway.client = None;
-                let steps = self.journals.remove_address(address);
-                self.publish(steps).await;
+                let route_changes = self.journals.remove_address(address);
+                self.publish(route_changes).await;
                 self.start_connecting(address);
             }
         }
     }
 
     /// Tells the core which journals to begin and to stop reading.
-    async fn publish(&mut self, steps: Vec<RouteChange>) {
-        for step in steps {
-            let change = match step {
+    async fn publish(&mut self, route_changes: Vec<RouteChange>) {
+        for route_change in route_changes {
+            let change = match route_change {
                 RouteChange::Detach(log) => JournalChange::Detached(log),
                 RouteChange::Attach(_, address) => {
                     let gateway = self.gateways.get(&address);

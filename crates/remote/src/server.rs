@@ -64,12 +64,12 @@ struct Shared {
 /// # Errors
 /// The metrics are registered already.
 pub fn service(
-    source: Arc<dyn Source>,
-    map: Arc<dyn MapView>,
+    journal: Arc<dyn Source>,
+    shard_map: Arc<dyn MapView>,
     registry: &Registry,
     tasks: &Tasks,
 ) -> Result<Service, prometheus::Error> {
-    service_within(Arc::new(Unlimited), source, map, registry, tasks)
+    service_within(Arc::new(Unlimited), journal, shard_map, registry, tasks)
 }
 
 /// Creates the gRPC service through which cores read a gateway's `journal`, and append events from sources inside the
@@ -78,19 +78,19 @@ pub fn service(
 /// # Errors
 /// The metrics are registered already.
 pub fn service_within(
-    limit: Arc<dyn SourceLimit>,
-    source: Arc<dyn Source>,
-    map: Arc<dyn MapView>,
+    source_limit: Arc<dyn SourceLimit>,
+    journal: Arc<dyn Source>,
+    shard_map: Arc<dyn MapView>,
     registry: &Registry,
     tasks: &Tasks,
 ) -> Result<Service, prometheus::Error> {
     let metrics = Metrics::register(registry)?;
     let served = Served {
         shared: Arc::new(Shared {
-            state_feed: StateFeed::new(Arc::clone(&source)),
-            journal: source,
-            shard_map: map,
-            source_limit: limit,
+            state_feed: StateFeed::new(Arc::clone(&journal)),
+            journal,
+            shard_map,
+            source_limit,
             sessions: Sessions::default(),
             watcher_permits: Arc::new(Semaphore::new(MAX_WATCHERS)),
             batch_permits: Semaphore::new(append::MAX_BATCHES),

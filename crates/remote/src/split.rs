@@ -2,9 +2,9 @@
 
 use prost::Message as _;
 
-use super::{PIECE_BYTES, codec, pb};
+use super::{CHUNK_BYTES, codec, pb};
 use base::IngestorUid;
-use journal::{Ended, Fetched};
+use journal::{EventOutcome, Fetched};
 
 /// Splits the response to the fetch request with the id `call` into gateway messages (`pb::tell::What`). A large body
 /// continues in `Part` chunks. The final message has `last` set, and its `end` says that the queue has no more events.
@@ -12,15 +12,15 @@ pub(super) fn split_records(call: u64, fetched: Fetched) -> Vec<pb::tell::What> 
     let mut messages = Vec::new();
     let (mut batch, mut size) = (Vec::new(), 0);
     for record in fetched.records {
-        let (head, mut body_rest) = codec::from_record(record, PIECE_BYTES);
+        let (head, mut body_rest) = codec::from_record(record, CHUNK_BYTES);
         size += head.encoded_len();
         batch.push(head);
-        if size >= PIECE_BYTES {
+        if size >= CHUNK_BYTES {
             messages.push(records_message(call, std::mem::take(&mut batch)));
             size = 0;
         }
         while !body_rest.is_empty() {
-            let body = body_rest.split_to(body_rest.len().min(PIECE_BYTES));
+            let body = body_rest.split_to(body_rest.len().min(CHUNK_BYTES));
             messages.push(pb::tell::What::Part(pb::Part {
                 call,
                 body,
@@ -54,7 +54,7 @@ const fn records_message(call: u64, records: Vec<pb::Record>) -> pb::tell::What 
 }
 
 /// Cuts outcomes of events into lists that each fit into a message.
-pub(super) fn split_outcomes(outcomes: Vec<Ended>) -> Vec<Vec<pb::Ended>> {
+pub(super) fn split_outcomes(outcomes: Vec<EventOutcome>) -> Vec<Vec<pb::Ended>> {
     let outcomes = outcomes.into_iter().map(codec::from_ended);
     split_by_size(outcomes, pb::Ended::encoded_len)
 }
@@ -65,7 +65,7 @@ pub(super) fn split_uids(uids: Vec<IngestorUid>) -> Vec<Vec<String>> {
     split_by_size(uids, String::len)
 }
 
-/// Cuts elements into lists of at most [`PIECE_BYTES`] bytes; a larger element gets a list of its own.
+/// Cuts elements into lists of at most [`CHUNK_BYTES`] bytes; a larger element gets a list of its own.
 pub(super) fn split_by_size<T>(
     elements: impl Iterator<Item = T>,
     size: impl Fn(&T) -> usize,
@@ -76,7 +76,7 @@ pub(super) fn split_by_size<T>(
     let (mut list, mut total) = (Vec::new(), 0);
     for element in elements {
         let size = size(&element) + OVERHEAD;
-        if total + size > PIECE_BYTES && !list.is_empty() {
+        if total + size > CHUNK_BYTES && !list.is_empty() {
             lists.push(std::mem::take(&mut list));
             total = 0;
         }

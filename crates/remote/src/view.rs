@@ -50,12 +50,12 @@ impl MapView for NoMap {
 #[must_use]
 pub fn fenced_by_shard_map(
     owner: Option<BucketOwner>,
-    holder: &Holder,
+    claimant: &Holder,
     bucket: Bucket,
-    epoch: Epoch,
+    claimed_epoch: Epoch,
 ) -> Option<Fenced> {
     let owner = owner?;
-    (owner.version >= epoch.0 && owner.holder != *holder).then_some(Fenced {
+    (owner.version >= claimed_epoch.0 && owner.holder != *claimant).then_some(Fenced {
         bucket,
         epoch: owner.epoch,
         holder: owner.holder,

@@ -24,14 +24,14 @@ const MAX_LINE_BYTES: usize = 256 * 1024;
 pub struct Logs {
     client: Client,
     namespace: String,
-    users: Vec<String>,
+    impersonated_users: Vec<String>,
 }
 
 impl std::fmt::Debug for Logs {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Logs")
             .field("namespace", &self.namespace)
-            .field("users", &self.users)
+            .field("users", &self.impersonated_users)
             .finish_non_exhaustive()
     }
 }
@@ -39,11 +39,11 @@ impl std::fmt::Debug for Logs {
 impl Logs {
     /// Creates a reader of container logs. `client` impersonates the first of the users who may read them.
     #[must_use]
-    pub const fn new(client: Client, namespace: String, users: Vec<String>) -> Self {
+    pub const fn new(client: Client, namespace: String, impersonated_users: Vec<String>) -> Self {
         Self {
             client,
             namespace,
-            users,
+            impersonated_users,
         }
     }
 
@@ -73,7 +73,7 @@ impl Logs {
     /// right (`Denied`), no such log (`Nothing`), or a failed request (`Lost`).
     async fn request_log(&self, uri: String) -> Result<http::Response<Body>, LogError> {
         let call = Call::new(Verb::Get, "pods/log", uri);
-        let answer = call::begin(&self.client, &call, &self.users);
+        let answer = call::begin(&self.client, &call, &self.impersonated_users);
         let answer = tokio::time::timeout(FIRST_LINE_TIMEOUT, answer).await;
         let answer = answer.map_err(|_elapsed| LogError::Quiet)?;
         let answer = answer.map_err(|_no_answer: Cause| LogError::Lost)?;

@@ -1,7 +1,9 @@
 //! Lists and watches objects of any kind, with the rights of another user, for sources that follow them.
 
 use bytes::Bytes;
-use feed::{Ask, Failure, Found, MAX_PAGE_BYTES, Page, Version, WATCH_TIMEOUT, object};
+use feed::{
+    ApiRequest, Failure, KindDiscovery, MAX_PAGE_BYTES, Page, Version, WATCH_TIMEOUT, object,
+};
 use http::{HeaderMap, Response, StatusCode};
 use kube::{Client, client::Body, core::Status};
 
@@ -14,7 +16,7 @@ use ops::kube::{
 
 /// The objects to read: their kind, namespace and selectors.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Which {
+pub struct ObjectSelector {
     /// The API group; empty for the core group.
     pub group: String,
     pub version: String,
@@ -27,13 +29,13 @@ pub struct Which {
 
 /// Reads the objects of a kind, with the rights of the first of its users who may, if it has any.
 #[derive(Clone)]
-pub struct Objects {
+pub struct ObjectReader {
     client: Client,
-    which: Which,
-    users: Vec<String>,
+    selector: ObjectSelector,
+    impersonated_users: Vec<String>,
 }
 
-/// Answer of an API server to an [`Ask`].
+/// Answer of an API server to an [`ApiRequest`].
 #[derive(Debug)]
 pub enum Answer {
     /// Answer to `Ask::Look`: the current `resourceVersion` of the objects that are read.
@@ -44,20 +46,20 @@ pub enum Answer {
     ListedBefore(Page, usize),
     /// A watch that has begun. [`object::parse_watch_event`] reads its lines.
     Watches(Lines<Body>),
-    Found(Found),
+    Found(KindDiscovery),
     Failed(Failure),
 }
 
-impl std::fmt::Debug for Objects {
+impl std::fmt::Debug for ObjectReader {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Objects")
-            .field("which", &self.which)
-            .field("users", &self.users)
+            .field("which", &self.selector)
+            .field("users", &self.impersonated_users)
             .finish_non_exhaustive()
     }
 }
 
-impl Which {
+impl ObjectSelector {
     fn group_version_path(&self) -> String {
         if self.group.is_empty() {
             format!("/api/{}", self.version)
@@ -67,7 +69,7 @@ impl Which {
     }
 
     /// Returns the API path of the collection, such as `/api/v1/namespaces/demo/pods`.
-    fn path(&self) -> String {
+    fn collection_path(&self) -> String {
         let (prefix, resource) = (self.group_version_path(), &self.resource);
         match &self.namespace {
             Some(namespace) => format!("{prefix}/namespaces/{namespace}/{resource}"),
@@ -77,28 +79,28 @@ impl Which {
 
     /// Returns the percent-encoded path and query for a request: the current version (`Look`), discovery (`Find`), a
     /// page of a list, a page of a list at an earlier version (`Past`), or a watch.
-    fn uri(&self, ask: &Ask) -> String {
-        let mut uri = self.path();
+    fn uri(&self, request: &ApiRequest) -> String {
+        let mut uri = self.collection_path();
         let mut add = |name: &str, value: &str| {
             uri.push(if uri.contains('?') { '&' } else { '?' });
             uri.push_str(name);
             uri.push('=');
             uri.extend(value.bytes().map(percent));
         };
-        match ask {
+        match request {
             // Only the current `resourceVersion` is wanted. A selector could make the server scan all objects.
-            Ask::Look => {
+            ApiRequest::Look => {
                 add("limit", "1");
                 return uri;
             }
-            Ask::Find => return self.group_version_path(),
-            Ask::Page { limit, token } => {
+            ApiRequest::Find => return self.group_version_path(),
+            ApiRequest::Page { limit, token } => {
                 add("limit", &limit.to_string());
                 if let Some(token) = token {
                     add("continue", token);
                 }
             }
-            Ask::Past {
+            ApiRequest::Past {
                 version,
                 limit,
                 token,
@@ -111,7 +113,7 @@ impl Which {
                     add("resourceVersionMatch", "Exact");
                 }
             }
-            Ask::Watch(from) => {
+            ApiRequest::Watch(from) => {
                 add("watch", "true");
                 add("allowWatchBookmarks", "true");
                 add("resourceVersion", &from.to_string());
@@ -128,52 +130,64 @@ impl Which {
     }
 }
 
-impl Objects {
+impl ObjectReader {
     /// Creates a reader of the selected objects. `client` impersonates the first of the users who may read them.
     #[must_use]
-    pub const fn new(client: Client, which: Which, users: Vec<String>) -> Self {
+    pub const fn new(
+        client: Client,
+        selector: ObjectSelector,
+        impersonated_users: Vec<String>,
+    ) -> Self {
         Self {
             client,
-            which,
-            users,
+            selector,
+            impersonated_users,
         }
     }
 
     /// Creates a reader of the selected objects, with the rights of this process itself.
     #[must_use]
-    pub const fn own(client: Client, which: Which) -> Self {
-        Self::new(client, which, Vec::new())
+    pub const fn own(client: Client, selector: ObjectSelector) -> Self {
+        Self::new(client, selector, Vec::new())
     }
 
     /// Returns whether this reader sees every object that `other` sees: the same users, kind, namespace and labels, and
     /// only field selectors that `other` has too.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
-        let without_fields = |which: &Which| Which {
+        let without_fields = |selector: &ObjectSelector| ObjectSelector {
             fields: String::new(),
-            ..which.clone()
+            ..selector.clone()
         };
-        let mut fields = self.which.fields.split(',');
-        let other_fields: Vec<_> = other.which.fields.split(',').collect();
-        self.users == other.users
-            && without_fields(&self.which) == without_fields(&other.which)
+        let mut fields = self.selector.fields.split(',');
+        let other_fields: Vec<_> = other.selector.fields.split(',').collect();
+        self.impersonated_users == other.impersonated_users
+            && without_fields(&self.selector) == without_fields(&other.selector)
             && fields.all(|field| field.is_empty() || other_fields.contains(&field))
     }
 
     /// Sends a request and waits for the answer. For a watch, it waits for the beginning of the answer.
-    pub async fn ask(self, ask: Ask) -> Answer {
+    pub async fn ask(self, ask: ApiRequest) -> Answer {
         self.send_request(&ask).await.unwrap_or_else(Answer::Failed)
     }
 
     /// Sends a request within [`TIME_LIMIT`], and parses the response. `Look` gets the current version, `Page` and
     /// `Past` a page of the current or an earlier list, and `Find` discovery. A watch's body is returned unread.
-    async fn send_request(&self, ask: &Ask) -> Result<Answer, Failure> {
-        let call = Call::new(Verb::List, self.which.resource.clone(), self.which.uri(ask));
+    async fn send_request(&self, request: &ApiRequest) -> Result<Answer, Failure> {
+        let call = Call::new(
+            Verb::List,
+            self.selector.resource.clone(),
+            self.selector.uri(request),
+        );
         // Discovery isn't impersonated: it reveals no secret, and the user may lack the right to it.
-        let users: &[String] = if *ask == Ask::Find { &[] } else { &self.users };
+        let users: &[String] = if *request == ApiRequest::Find {
+            &[]
+        } else {
+            &self.impersonated_users
+        };
         let answer = tokio::time::timeout(TIME_LIMIT, async {
             let response = call::begin(&self.client, &call, users).await?;
-            if matches!(ask, Ask::Watch(_)) && response.status().is_success() {
+            if matches!(request, ApiRequest::Watch(_)) && response.status().is_success() {
                 return Ok((response, Some(Bytes::new())));
             }
             let (head, body) = response.into_parts();
@@ -184,16 +198,16 @@ impl Objects {
         let (response, body) = answer.map_err(|cause| transient_failure(&cause))?;
         let body = body.ok_or(Failure::TooLong)?;
         if !response.status().is_success() {
-            return interpret_error(ask, response.status(), response.headers(), &body);
+            return interpret_error(request, response.status(), response.headers(), &body);
         }
         let page =
             || object::parse_page(&body).map_err(|error| Failure::Refused(error.to_string()));
-        Ok(match ask {
-            Ask::Look => Answer::Looked(page()?.version),
-            Ask::Page { .. } => Answer::Listed(page()?, body.len()),
-            Ask::Past { .. } => Answer::ListedBefore(page()?, body.len()),
-            Ask::Watch(_) => Answer::Watches(Lines::new(response.into_body())),
-            Ask::Find => Answer::Found(find_resource(&body, &self.which.resource)),
+        Ok(match request {
+            ApiRequest::Look => Answer::Looked(page()?.version),
+            ApiRequest::Page { .. } => Answer::Listed(page()?, body.len()),
+            ApiRequest::Past { .. } => Answer::ListedBefore(page()?, body.len()),
+            ApiRequest::Watch(_) => Answer::Watches(Lines::new(response.into_body())),
+            ApiRequest::Find => Answer::Found(find_resource(&body, &self.selector.resource)),
         })
     }
 }
@@ -209,18 +223,20 @@ fn transient_failure(cause: &Cause) -> Failure {
 /// Maps an error status to a failure: an expired version (`Forgotten`), a missing right (`Denied`), a bad request
 /// (`Refused`), or a transient one. A 404 to discovery (`Find`) is a valid answer: the kind doesn't exist.
 fn interpret_error(
-    ask: &Ask,
+    request: &ApiRequest,
     status: StatusCode,
     headers: &HeaderMap,
     body: &[u8],
 ) -> Result<Answer, Failure> {
     let cause = Cause::from_answer(status.as_u16(), call::retry_after(headers), body);
-    let verb = match ask {
-        Ask::Watch(_) => "watch",
-        Ask::Look | Ask::Page { .. } | Ask::Past { .. } | Ask::Find => "list",
+    let verb = match request {
+        ApiRequest::Watch(_) => "watch",
+        ApiRequest::Look | ApiRequest::Page { .. } | ApiRequest::Past { .. } | ApiRequest::Find => {
+            "list"
+        }
     };
     Err(match status.as_u16() {
-        404 if *ask == Ask::Find => return Ok(Answer::Found(Found::Nothing)),
+        404 if *request == ApiRequest::Find => return Ok(Answer::Found(KindDiscovery::Nothing)),
         410 => {
             let status: Option<Status> = serde_json::from_slice(body).ok();
             let token = status.and_then(|status| status.metadata?.continue_);
@@ -231,40 +247,44 @@ fn interpret_error(
         403 if cause.to_string().contains("cannot impersonate") => Failure::Denied {
             missing: "impersonate",
         },
-        403..=405 if *ask != Ask::Find => Failure::Denied { missing: verb },
+        403..=405 if *request != ApiRequest::Find => Failure::Denied { missing: verb },
         400 | 406 | 422 => Failure::Refused(cause.to_string()),
         _ => transient_failure(&cause),
     })
 }
 
 /// Looks up `resource` in a discovery document, and returns whether it exists and can be listed and watched.
-fn find_resource(body: &[u8], resource: &str) -> Found {
+fn find_resource(body: &[u8], resource: &str) -> KindDiscovery {
     let list: ApiResourceList = serde_json::from_slice(body).unwrap_or_default();
     let found = list.resources.iter().find(|entry| entry.name == *resource);
     let Some(found) = found else {
-        return Found::Nothing;
+        return KindDiscovery::Nothing;
     };
     let has_verb = |verb: &str| found.verbs.iter().flatten().any(|entry| entry == verb);
     if has_verb("list") && has_verb("watch") {
-        Found::Kind {
+        KindDiscovery::Kind {
             namespaced: found.namespaced,
         }
     } else {
-        Found::Unwatchable
+        KindDiscovery::Unwatchable
     }
 }
+
+/// Names of earlier releases.
+#[doc(hidden)]
+pub use self::{ObjectReader as Objects, ObjectSelector as Which};
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const FIRST_PAGE: Ask = Ask::Page {
+    const FIRST_PAGE: ApiRequest = ApiRequest::Page {
         limit: 16,
         token: None,
     };
 
-    fn which(namespace: Option<&str>) -> Which {
-        Which {
+    fn which(namespace: Option<&str>) -> ObjectSelector {
+        ObjectSelector {
             group: "apps".into(),
             version: "v1".into(),
             resource: "deployments".into(),
@@ -276,7 +296,7 @@ mod tests {
 
     #[test]
     fn requests_have_the_right_uris() {
-        let page = Ask::Page {
+        let page = ApiRequest::Page {
             limit: 16,
             token: Some("a=".into()),
         };
@@ -284,21 +304,21 @@ mod tests {
             which(None).uri(&page),
             "/apis/apps/v1/deployments?limit=16&continue=a%3D&labelSelector=app%20in%20%28a%2Cb%29"
         );
-        let core = Which {
+        let core = ObjectSelector {
             group: String::new(),
             labels: String::new(),
             fields: "type=Warning".into(),
             ..which(Some("team"))
         };
-        let watch = core.uri(&Ask::Watch(7));
+        let watch = core.uri(&ApiRequest::Watch(7));
         assert!(watch.starts_with("/api/v1/namespaces/team/deployments?watch=true&"));
         assert!(
             watch.ends_with("&resourceVersion=7&timeoutSeconds=55&fieldSelector=type%3DWarning")
         );
-        let look = core.uri(&Ask::Look);
+        let look = core.uri(&ApiRequest::Look);
         assert_eq!(look, "/api/v1/namespaces/team/deployments?limit=1");
-        assert_eq!(core.uri(&Ask::Find), "/api/v1");
-        let past = core.uri(&Ask::Past {
+        assert_eq!(core.uri(&ApiRequest::Find), "/api/v1");
+        let past = core.uri(&ApiRequest::Past {
             version: 7,
             limit: 16,
             token: None,
@@ -313,14 +333,14 @@ mod tests {
             Ok::<_, std::convert::Infallible>(Response::new(body))
         });
         let client = Client::new(service, "default");
-        let objects = Objects::new(client, which(None), vec!["someone".to_owned()]);
+        let objects = ObjectReader::new(client, which(None), vec!["someone".to_owned()]);
         let answer = objects.ask(FIRST_PAGE).await;
         assert!(matches!(answer, Answer::Failed(Failure::TooLong)));
     }
 
     #[test]
     fn error_statuses_are_classified() {
-        let interpret = |ask: &Ask, code: u16, body: &str| {
+        let interpret = |ask: &ApiRequest, code: u16, body: &str| {
             let status = StatusCode::from_u16(code).unwrap();
             interpret_error(ask, status, &HeaderMap::new(), body.as_bytes())
         };
@@ -331,17 +351,20 @@ mod tests {
         for (ask, code, body, expected) in [
             (FIRST_PAGE, 410, token, forgotten(Some("next".into()))),
             (FIRST_PAGE, 410, "{}", forgotten(None)),
-            (Ask::Watch(1), 403, "{}", denied("watch")),
-            (Ask::Look, 404, "{}", denied("list")),
-            (Ask::Look, 403, own, denied("impersonate")),
+            (ApiRequest::Watch(1), 403, "{}", denied("watch")),
+            (ApiRequest::Look, 404, "{}", denied("list")),
+            (ApiRequest::Look, 403, own, denied("impersonate")),
         ] {
             assert_eq!(interpret(&ask, code, body).unwrap_err(), expected);
         }
         let failure = |code| interpret(&FIRST_PAGE, code, "{}").unwrap_err();
         assert!(matches!(failure(400), Failure::Refused(_)));
         assert!(matches!(failure(503), Failure::Lost { .. }));
-        let no_group = interpret(&Ask::Find, 404, "{}");
-        assert!(matches!(no_group, Ok(Answer::Found(Found::Nothing))));
+        let no_group = interpret(&ApiRequest::Find, 404, "{}");
+        assert!(matches!(
+            no_group,
+            Ok(Answer::Found(KindDiscovery::Nothing))
+        ));
     }
 
     #[test]
@@ -351,11 +374,11 @@ mod tests {
             {"name":"nodes","namespaced":false,"verbs":["list","watch"]},
             {"name":"pods/proxy","namespaced":true,"verbs":null},
             {"name":"bindings","namespaced":true,"verbs":["create"]}]}"#;
-        let kind = |namespaced| Found::Kind { namespaced };
+        let kind = |namespaced| KindDiscovery::Kind { namespaced };
         assert_eq!(find_resource(body, "pods"), kind(true));
         assert_eq!(find_resource(body, "nodes"), kind(false));
-        assert_eq!(find_resource(body, "bindings"), Found::Unwatchable);
-        assert_eq!(find_resource(body, "pod"), Found::Nothing);
-        assert_eq!(find_resource(b"nonsense", "pods"), Found::Nothing);
+        assert_eq!(find_resource(body, "bindings"), KindDiscovery::Unwatchable);
+        assert_eq!(find_resource(body, "pod"), KindDiscovery::Nothing);
+        assert_eq!(find_resource(b"nonsense", "pods"), KindDiscovery::Nothing);
     }
 }

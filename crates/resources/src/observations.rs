@@ -170,13 +170,13 @@ impl Observations {
         namespace: Option<&str>,
         query: &str,
         limit: u32,
-        token: Option<&str>,
+        continue_token: Option<&str>,
     ) -> Result<Page, Failure> {
         let path = Observation::url_path(&(), namespace);
         let mut uri = format!("{path}?limit={limit}{query}");
-        if let Some(token) = token {
+        if let Some(continue_token) = continue_token {
             uri.push_str("&continue=");
-            uri.extend(token.bytes().map(percent));
+            uri.extend(continue_token.bytes().map(percent));
         }
         let call = Call::new(Verb::List, "observations", uri);
         let (page, date): (Page, _) = call::send_for_dated(&self.client, call).await?;

@@ -66,10 +66,10 @@ pub async fn write(
 pub async fn abandon(
     client: &Client,
     target: &Target,
-    waiting: &[Waiting],
+    remaining_gateways: &[Waiting],
     backlog: i64,
 ) -> Result<Ingestor, Failure> {
-    let status = json!({ "waiting": non_empty(waiting), "backlog": backlog });
+    let status = json!({ "waiting": non_empty(remaining_gateways), "backlog": backlog });
     send(client, target, &versioned_patch(target, status)).await
 }
 
@@ -148,25 +148,25 @@ fn non_empty<T>(items: &[T]) -> Option<&[T]> {
 
 /// Returns `status.source`, the progress in objects or logs, for a merge patch. Absent fields are `null`, so that the
 /// patch removes them. `of` is the settings' digest, `log` the journal's id, and `seen` counts versions or lines.
-fn source_patch(source: &Followed) -> Value {
+fn source_patch(progress: &Followed) -> Value {
     json!({
-        "of": source.of,
-        "version": source.version,
-        "time": source.time,
-        "list": source.list.as_ref().map(|list| json!({
+        "of": progress.of,
+        "version": progress.version,
+        "time": progress.time,
+        "list": progress.list.as_ref().map(|list| json!({
             "version": list.version,
             "token": list.token,
         })),
-        "lines": source.lines.as_ref().map(|lines| json!({
+        "lines": progress.lines.as_ref().map(|lines| json!({
             "since": lines.since,
             "last": non_empty(&lines.last),
             "ended": non_empty(&lines.ended),
         })),
-        "log": source.log,
-        "seen": source.seen,
-        "gaps": source.gaps,
-        "lastGap": source.last_gap,
-        "behindSince": source.behind_since,
+        "log": progress.log,
+        "seen": progress.seen,
+        "gaps": progress.gaps,
+        "lastGap": progress.last_gap,
+        "behindSince": progress.behind_since,
     })
 }
 

@@ -22,7 +22,7 @@ const PAGE_SIZE: usize = 500;
 pub struct Remediator {
     client: Client,
     namespace: String,
-    core: Option<CoreAccount>,
+    core_account: Option<CoreAccount>,
 }
 
 /// The object that a remediation changes, with its API path.
@@ -49,11 +49,11 @@ impl Remediator {
     /// Creates a client that changes objects as the remediator of `namespace`. `core_account` is this core's service
     /// account. Without it, only the account in `namespace` is impersonated, also for objects elsewhere.
     #[must_use]
-    pub const fn new(client: Client, namespace: String, core: Option<CoreAccount>) -> Self {
+    pub const fn new(client: Client, namespace: String, core_account: Option<CoreAccount>) -> Self {
         Self {
             client,
             namespace,
-            core,
+            core_account,
         }
     }
 
@@ -112,25 +112,25 @@ impl Remediator {
 
     /// Starts a Job by creating it in the remediator's namespace. Fails with 409 if there is one of this name.
     pub async fn start(&self, name: &str, job: &Value) -> Result<(), Failure> {
-        let title = self.batch("jobs", name).title;
-        let jobs = self.batch("jobs", "");
-        let uri = format!("{}?fieldManager={FIELD_MANAGER}", jobs.uri);
-        let call = json_call(Verb::Create, &title, uri, job);
-        self.send(&jobs, call).await.map(drop)
+        let display_name = self.batch("jobs", name).title;
+        let collection = self.batch("jobs", "");
+        let uri = format!("{}?fieldManager={FIELD_MANAGER}", collection.uri);
+        let call = json_call(Verb::Create, &display_name, uri, job);
+        self.send(&collection, call).await.map(drop)
     }
 
     /// Counts a `RemediationRule`'s unfinished Jobs. The selector excludes those with `completions` successful Pods.
     pub async fn unfinished(&self, rule: &str, completions: u64) -> Result<usize, Failure> {
-        let jobs = self.batch("jobs", "");
+        let collection = self.batch("jobs", "");
         let label = RULE_LABEL.replace('/', "%2F");
         let query = format!(
             "labelSelector={label}%3D{rule}&fieldSelector=status.successful%21%3D{completions}&limit={PAGE_SIZE}"
         );
         let (mut count, mut token) = (0, String::new());
         loop {
-            let uri = format!("{}?{query}&continue={token}", jobs.uri);
+            let uri = format!("{}?{query}&continue={token}", collection.uri);
             let page = json_call(Verb::List, "jobs.batch", uri, &Value::Null);
-            let page = self.send(&jobs, page).await?;
+            let page = self.send(&collection, page).await?;
             let items = page.pointer("/items").and_then(Value::as_array);
             let items = items.into_iter().flatten();
             count += items.filter(|job| !has_ended(job)).count();
@@ -143,9 +143,9 @@ impl Remediator {
     }
 
     /// Reads the object that a remediation is to change, with a quorum read.
-    pub async fn read(&self, found: &Found) -> Result<Value, Failure> {
-        let call = json_call(Verb::Get, &found.title, found.uri.clone(), &Value::Null);
-        self.send(found, call).await
+    pub async fn read(&self, target: &Found) -> Result<Value, Failure> {
+        let call = json_call(Verb::Get, &target.title, target.uri.clone(), &Value::Null);
+        self.send(target, call).await
     }
 
     /// Applies a merge patch to a remediation's target, and returns the result. A dry run stores nothing.
@@ -154,40 +154,40 @@ impl Remediator {
     /// The API server refuses the patch, with 409 if the object has changed since it was read.
     pub async fn patch(
         &self,
-        found: &Found,
+        target: &Found,
         patch: &Value,
         is_dry_run: bool,
     ) -> Result<Value, Failure> {
         let dry_run = if is_dry_run { "&dryRun=All" } else { "" };
         let uri = format!(
             "{}?fieldManager={FIELD_MANAGER}&fieldValidation=Strict{dry_run}",
-            found.uri
+            target.uri
         );
-        let call = json_call(Verb::Patch, &found.title, uri, patch);
-        self.send(found, call).await
+        let call = json_call(Verb::Patch, &target.title, uri, patch);
+        self.send(target, call).await
     }
 
     /// Deletes a remediation's target if it still has this UID. A dry run only checks whether that is allowed.
     ///
     /// # Errors
     /// The API server refuses the deletion, with 404 if the object is gone, and 409 if another one has its name.
-    pub async fn delete(&self, found: &Found, uid: &str, is_dry_run: bool) -> Result<(), Failure> {
+    pub async fn delete(&self, target: &Found, uid: &str, is_dry_run: bool) -> Result<(), Failure> {
         // `dryRun` goes into the body: the API server ignores it in the URL when a delete has a body.
         let dry_run: &[&str] = if is_dry_run { &["All"] } else { &[] };
         let options = json!({
             "apiVersion": "v1", "kind": "DeleteOptions", "dryRun": dry_run,
             "preconditions": { "uid": uid }, "propagationPolicy": "Background",
         });
-        let call = json_call(Verb::Delete, &found.title, found.uri.clone(), &options);
-        self.send(found, call).await.map(drop)
+        let call = json_call(Verb::Delete, &target.title, target.uri.clone(), &options);
+        self.send(target, call).await.map(drop)
     }
 
     /// Sends a call as the service account `zen-remediator` of this namespace, and parses the JSON response. For a
     /// target elsewhere, first impersonates the account `zen-remediator.NAMESPACE` in the core's namespace.
-    async fn send(&self, found: &Found, call: Call) -> Result<Value, Failure> {
+    async fn send(&self, target: &Found, call: Call) -> Result<Value, Failure> {
         let (verb, object) = (call.verb, call.object.clone());
-        let is_own_namespace = found.namespace.as_ref() == Some(&self.namespace);
-        let core_account = self.core.as_ref().filter(|_| !is_own_namespace);
+        let is_own_namespace = target.namespace.as_ref() == Some(&self.namespace);
+        let core_account = self.core_account.as_ref().filter(|_| !is_own_namespace);
         let users = accounts::users(core_account, ACCOUNT, &self.namespace);
         let body = call::send_as(&self.client, call, &users).await?;
         serde_json::from_slice(&body).map_err(|error| Failure {

@@ -21,11 +21,11 @@ pub(crate) type CacheKey = [u8; 32];
 /// Returns the SHA-256 under which a verified token or certificate chain is cached. `parts` are hashed without
 /// separators: they are a single token, or DER certificates, which encode their own lengths.
 pub(crate) fn cache_key<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> CacheKey {
-    let mut context = Context::new(&SHA256);
+    let mut hasher = Context::new(&SHA256);
     for part in parts {
-        context.update(part);
+        hasher.update(part);
     }
-    context.finish().as_ref().try_into().unwrap_or_default()
+    hasher.finish().as_ref().try_into().unwrap_or_default()
 }
 
 impl<T> Default for VerifiedCache<T> {

@@ -38,11 +38,11 @@ with_names! {
         Missing = "missing_certificate",
         Malformed = "malformed",
         /// None of the trusted certificate authorities has issued the client's certificate.
-        Foreign = "foreign_certificate",
+        Untrusted = "foreign_certificate",
         /// The client's certificate is not for clients: for example, it is for servers only.
         NotForClients = "not_for_clients",
         /// The client's certificate has expired, or isn't valid yet.
-        Stale = "stale",
+        OutsideValidity = "stale",
         /// The client's certificate has none of the expected names.
         OtherName = "other_name",
     }
@@ -51,7 +51,7 @@ with_names! {
 /// Verifies client certificates by trusted certificate authorities and expected names.
 pub struct CertificateVerifier {
     authorities: Vec<TrustAnchor<'static>>,
-    names: Names,
+    allowed_names: Names,
     cache: VerifiedCache<Validity>,
 }
 
@@ -68,7 +68,7 @@ impl fmt::Debug for CertificateVerifier {
             f,
             "Judge({} authorities, {:?})",
             self.authorities.len(),
-            self.names
+            self.allowed_names
         )
     }
 }
@@ -109,7 +109,7 @@ impl CertificateVerifier {
     pub fn new(authorities: Vec<TrustAnchor<'static>>, names: Names) -> Self {
         Self {
             authorities,
-            names,
+            allowed_names: names,
             cache: VerifiedCache::default(),
         }
     }
@@ -137,7 +137,7 @@ impl CertificateVerifier {
         if (validity.from..=validity.to).contains(&now) {
             Ok(())
         } else {
-            Err(CertificateError::Stale)
+            Err(CertificateError::OutsideValidity)
         }
     }
 
@@ -167,7 +167,7 @@ impl CertificateVerifier {
             .map_err(|error| to_rejection(&error))?;
         let (_, certificate) =
             X509Certificate::from_der(leaf).map_err(|_broken| CertificateError::Malformed)?;
-        if !self.names.matches(&certificate) {
+        if !self.allowed_names.matches(&certificate) {
             return Err(CertificateError::OtherName);
         }
         // An intermediate certificate may expire before the client's own.
@@ -218,11 +218,11 @@ const fn to_rejection(error: &webpki::Error) -> CertificateError {
         error,
         Error::CertExpired { .. } | Error::CertNotValidYet { .. }
     ) {
-        CertificateError::Stale
+        CertificateError::OutsideValidity
     } else if matches!(error, Error::RequiredEkuNotFoundContext(_)) {
         CertificateError::NotForClients
     } else {
-        CertificateError::Foreign
+        CertificateError::Untrusted
     }
 }
 
@@ -330,12 +330,12 @@ mod tests {
         }
         assert_eq!(
             judged(&other_pem, Names::default(), &good, NOW),
-            Err(CertificateError::Foreign)
+            Err(CertificateError::Untrusted)
         );
         let forged = certificate(&theirs, |_| {});
         assert_eq!(
             judged(&pem, Names::default(), &forged, NOW),
-            Err(CertificateError::Foreign)
+            Err(CertificateError::Untrusted)
         );
         let for_servers = certificate(&ours, |params| {
             params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -348,7 +348,7 @@ mod tests {
             let at = NOW + days * 86_400;
             assert_eq!(
                 judged(&pem, Names::default(), &good, at),
-                Err(CertificateError::Stale)
+                Err(CertificateError::OutsideValidity)
             );
         }
         let judge =
@@ -356,7 +356,7 @@ mod tests {
         assert_eq!(judge.verify(std::slice::from_ref(&good), NOW), Ok(()));
         assert_eq!(
             judge.verify(std::slice::from_ref(&good), NOW + 20 * 86_400),
-            Err(CertificateError::Stale)
+            Err(CertificateError::OutsideValidity)
         );
         assert_eq!(judge.verify(&[], NOW), Err(CertificateError::Missing));
     }

@@ -63,7 +63,7 @@ pub(crate) fn parse_dictionary(text: &str) -> Option<Vec<(String, Member)>> {
             return None;
         }
         members.push((key, member));
-        reader.skip_comma()?;
+        reader.skip_comma_or_end()?;
     }
     Some(members)
 }
@@ -77,7 +77,7 @@ pub(crate) fn parse_list(text: &str) -> Option<Vec<Member>> {
             return None;
         }
         members.push(reader.parse_member()?);
-        reader.skip_comma()?;
+        reader.skip_comma_or_end()?;
     }
     Some(members)
 }
@@ -108,7 +108,7 @@ impl Reader<'_> {
     }
 
     /// Consumes the comma after an entry, or accepts the header's end. `None`: other text follows, or a trailing comma.
-    fn skip_comma(&mut self) -> Option<()> {
+    fn skip_comma_or_end(&mut self) -> Option<()> {
         let blank = |byte| byte == b' ' || byte == b'\t';
         self.take_while(blank);
         if self.0.is_empty() {

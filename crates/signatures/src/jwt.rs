@@ -1,9 +1,8 @@
 //! Verifies JSON Web Tokens (RFC 7519) by the rules of RFC 8725.
 //!
-//! The key is one of the configured ones: what a token says about keys in its own header (`jwk`,
-//! `jku`, `x5c`) is not read. The key's algorithm decides, and a token that names another is refused.
-//! Senders use a token many times: one whose signature was found valid is known by its digest, and
-//! only its times are looked at again.
+//! The key is one of the configured ones: what a token says about keys in its own header (`jwk`, `jku`, `x5c`) is not
+//! read. The key's algorithm decides, and a token that names another is refused. Senders use a token many times: one
+//! whose signature was found valid is known by its digest, and only its times are looked at again.
 
 use std::sync::Arc;
 
@@ -33,15 +32,15 @@ pub struct Rules {
     /// Signature algorithms that are allowed for a token, the preferred first.
     pub algorithms: Vec<Algorithm>,
     /// Required `typ` of the token's header, such as `at+jwt`. `None`: any.
-    pub kind: Option<String>,
+    pub token_type: Option<String>,
     /// Claims that the token must have, each with the values that are accepted.
     pub claims: Vec<(String, Vec<String>)>,
     /// Name of the claim that holds the tenant. The token must have this claim.
-    pub tenant: Option<String>,
+    pub tenant_claim: Option<String>,
     /// True if the token must have an id, in the claim `jti`.
-    pub id: bool,
+    pub requires_jti: bool,
     /// Accepted difference, in seconds, between the clocks of the token's issuer and of the gateway.
-    pub skew: u32,
+    pub skew_seconds: u32,
 }
 
 /// Content of a valid JSON Web Token.
@@ -135,7 +134,7 @@ impl TokenVerifier {
             self.cache.put(digest, &verified);
             verified
         };
-        let skew = i64::from(self.rules.skew);
+        let skew = i64::from(self.rules.skew_seconds);
         if now > token.expires.saturating_add(skew) {
             return Err(TokenError::Expired);
         }
@@ -176,7 +175,7 @@ impl TokenVerifier {
             let short = text.strip_prefix("application/").map(str::to_owned);
             short.unwrap_or(text)
         };
-        match (&self.rules.kind, &header.typ) {
+        match (&self.rules.token_type, &header.typ) {
             (Some(expected), Some(actual)) if subtype(expected) == subtype(actual) => Ok(()),
             (Some(_), _) => Err(TokenError::BadHeader),
             (None, _) => Ok(()),
@@ -227,12 +226,12 @@ impl TokenVerifier {
                 return Err(TokenError::BadClaim);
             }
         }
-        let tenant = match &self.rules.tenant {
+        let tenant = match &self.rules.tenant_claim {
             None => None,
             Some(name) => Some(string_claim(name).ok_or(TokenError::BadClaim)?.into()),
         };
         let id = string_claim("jti").filter(|id| is_id(id)).map(Arc::from);
-        if self.rules.id && id.is_none() {
+        if self.rules.requires_jti && id.is_none() {
             return Err(TokenError::BadClaim);
         }
         Ok(Token {

@@ -80,7 +80,7 @@ impl Signer {
 
     /// Returns the algorithm with which this key signs tokens.
     #[must_use]
-    pub const fn for_tokens(&self) -> Algorithm {
+    pub const fn jwt_algorithm(&self) -> Algorithm {
         match self {
             Self::Shared(_) => Algorithm::Hs256,
             Self::Rsa(_) => Algorithm::Rs256,
@@ -92,10 +92,12 @@ impl Signer {
 
     /// Returns the algorithm with which this key signs requests.
     #[must_use]
-    pub const fn for_requests(&self) -> Algorithm {
+    pub const fn http_signature_algorithm(&self) -> Algorithm {
         match self {
             Self::Rsa(_) => Algorithm::Ps512,
-            Self::Shared(_) | Self::P256(_) | Self::P384(_) | Self::Ed25519(_) => self.for_tokens(),
+            Self::Shared(_) | Self::P256(_) | Self::P384(_) | Self::Ed25519(_) => {
+                self.jwt_algorithm()
+            }
         }
     }
 
@@ -129,7 +131,7 @@ impl Signer {
     /// Returns a signed JSON Web Token with these claims. `key` is the key id in its header (`kid`).
     #[must_use]
     pub fn token(&self, key: Option<&str>, claims: &Value) -> Option<String> {
-        let algorithm = self.for_tokens();
+        let algorithm = self.jwt_algorithm();
         let mut header = json!({ "alg": algorithm.jose(), "typ": "JWT" });
         if let (Some(key), Some(header)) = (key, header.as_object_mut()) {
             header.insert("kid".to_owned(), key.into());
@@ -165,7 +167,7 @@ mod tests {
         let secret = "a shared secret of 32 bytes at least".to_owned();
         for (private, public) in pairs.into_iter().chain([(secret.clone(), secret)]) {
             let signer = Signer::read(private.as_bytes()).unwrap();
-            for algorithm in [signer.for_tokens(), signer.for_requests()] {
+            for algorithm in [signer.jwt_algorithm(), signer.http_signature_algorithm()] {
                 let key = read(public.as_bytes(), None, Source::Secret)
                     .unwrap()
                     .remove(0);

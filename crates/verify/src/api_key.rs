@@ -1,11 +1,13 @@
 //! Verifies requests by a shared key in a header. The Secret has the key itself, or its hash as `sha256:<hex>`.
 
 use super::{
-    Accepted, MIN_SECRET, Rejected, Rejection, Unusable,
+    Accepted, AuthError, MIN_SECRET, Rejected, Rejection,
     hashed::{self, Hashes},
     header_name, optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, to_headers},
+    scheme::{
+        Bad, Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers,
+    },
     secret_text,
 };
 use api::ingestor::{ApiKeyAuth, Auth, SecretRef};
@@ -20,7 +22,7 @@ pub struct ApiKey {
 impl Scheme for ApiKey {
     type Config = ApiKeyAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "apiKey",
         flag: "api-key",
         summary: "a key in a header of your choice",
@@ -46,7 +48,7 @@ impl Scheme for ApiKey {
         vec![Header::configured(&config.header, false)]
     }
 
-    fn new(config: &ApiKeyAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(config: &ApiKeyAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         Ok(Self {
             header: header_name("apiKey.header", &config.header)?,
             hashes: Hashes::new(material.secrets),
@@ -72,7 +74,7 @@ impl Scheme for ApiKey {
         Ok(Accepted::new(Self::ABOUT.name))
     }
 
-    fn sign(config: &ApiKeyAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(config: &ApiKeyAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let key = secret_text(secret)?;
         // In `Authorization`, a key without a scheme such as `Bearer` is sent as a bearer token.
         let is_bare = config.header.eq_ignore_ascii_case("authorization") && !key.contains(' ');

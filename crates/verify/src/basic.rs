@@ -11,11 +11,13 @@ use subtle::{Choice, ConstantTimeEq as _};
 use zeroize::Zeroizing;
 
 use super::{
-    Accepted, BASE64, Rejected, Rejection, SecretBytes, Unusable,
+    Accepted, AuthError, BASE64, Rejected, Rejection, SecretBytes,
     hashed::{self, Hash},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, to_headers},
+    scheme::{
+        Bad, Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers,
+    },
     trimmed_secret,
 };
 
@@ -34,7 +36,7 @@ impl fmt::Debug for Basic {
 impl Scheme for Basic {
     type Config = SecretAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "basic",
         flag: "basic",
         summary: "user and password in Authorization",
@@ -56,7 +58,7 @@ impl Scheme for Basic {
         Some(&config.secret_ref)
     }
 
-    fn new(_: &SecretAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(_: &SecretAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         let users = material.secrets.iter().filter_map(|secret| {
             let (user, password) = split_credentials(secret)?;
             let password = Hash::from_secret_value(password).filter(|_| !password.is_empty())?;
@@ -99,7 +101,7 @@ impl Scheme for Basic {
     }
 
     /// Returns the headers that a sender with the credentials `secret` sends. Basic authentication signs nothing.
-    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         split_credentials(secret).ok_or("the secret of basic is `user:password`")?;
         let credentials = Zeroizing::new(BASE64_STANDARD.encode(secret));
         to_headers(&[

@@ -8,7 +8,7 @@ use http::HeaderMap;
 
 use super::{
     body_mac::{SignsBody, describe_scheme},
-    scheme::{About, Header, JSON, Provider},
+    scheme::{Header, JSON, Provider, SchemeInfo},
     written::SignatureFormat,
 };
 
@@ -16,7 +16,7 @@ use super::{
 pub struct Bitbucket;
 
 impl SignsBody for Bitbucket {
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         headers: &[Header::hidden(Self::SIGNATURE)],
         event: Some("x-event-key"),
         provider: Some(Provider::new("Bitbucket", &[JSON])),

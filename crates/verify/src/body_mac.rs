@@ -7,18 +7,18 @@ use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
 use http::HeaderMap;
 
 use super::{
-    Accepted, MIN_SECRET, Rejected, Rejection, Unusable,
+    Accepted, AuthError, MIN_SECRET, Rejected, Rejection,
     mac::{Keys, mac},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Material, Scheme, SecretFormat, Signed, to_headers},
+    scheme::{Bad, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers},
     written::SignatureFormat,
 };
 
 /// Properties of a webhook provider whose signatures cover only the body of a request.
 pub trait SignsBody: fmt::Debug + Send + Sync + 'static {
     /// Description of the provider's way to sign requests, and of the Secret for it.
-    const ABOUT: About;
+    const ABOUT: SchemeInfo;
     /// Name of the header with the request's signature.
     const SIGNATURE: &'static str;
     const WRITTEN: SignatureFormat;
@@ -39,8 +39,8 @@ pub(super) const fn describe_scheme(
     name: &'static str,
     summary: &'static str,
     secret_hint: &'static str,
-) -> About {
-    About {
+) -> SchemeInfo {
+    SchemeInfo {
         name,
         flag: name,
         summary,
@@ -65,7 +65,7 @@ pub struct BodyMac<P> {
 impl<P: SignsBody> Scheme for BodyMac<P> {
     type Config = SecretAuth;
 
-    const ABOUT: About = P::ABOUT;
+    const ABOUT: SchemeInfo = P::ABOUT;
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {
         P::config(auth)
@@ -76,7 +76,7 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
     }
 
     /// Creates a verifier of the body's HMAC-SHA256, with one key for each value of the Secret.
-    fn new(_: &SecretAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(_: &SecretAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         let secrets = material.secrets.iter().copied();
         Ok(Self {
             keys: Keys::new(HmacAlgorithm::Sha256, secrets),
@@ -91,19 +91,19 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
     /// Verifies the body's HMAC in the header `P::SIGNATURE`, whose format is `P::WRITTEN`. `P` is the provider.
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
-        let signatures = P::WRITTEN.read(P::SIGNATURE, header)?;
+        let signatures = P::WRITTEN.parse(P::SIGNATURE, header)?;
         if !self.keys.verifies(&[request.body], &signatures) {
             return Err(Rejected::BadSignature.into());
         }
-        let delivery = P::delivery(request.headers);
-        Ok(Accepted::new(P::ABOUT.name).with_id_header(delivery))
+        let id_header = P::delivery(request.headers);
+        Ok(Accepted::new(P::ABOUT.name).with_id_header(id_header))
     }
 
     /// Returns the provider's headers for a request: the body's HMAC in the format `P::WRITTEN`, and the delivery's id.
-    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let signature = mac(HmacAlgorithm::Sha256, secret, &[outgoing.body]);
         to_headers(&[
-            (P::SIGNATURE, &P::WRITTEN.write(&signature)),
+            (P::SIGNATURE, &P::WRITTEN.encode(&signature)),
             (P::DELIVERY, outgoing.id),
         ])
     }

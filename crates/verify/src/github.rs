@@ -6,7 +6,7 @@ use api::ingestor::{Auth, SecretAuth};
 
 use super::{
     body_mac::{SignsBody, describe_scheme},
-    scheme::{About, FORM, Header, JSON, Provider},
+    scheme::{FORM, Header, JSON, Provider, SchemeInfo},
     written::SignatureFormat,
 };
 
@@ -14,7 +14,7 @@ use super::{
 pub struct Github;
 
 impl SignsBody for Github {
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         headers: &[Header::hidden(Self::SIGNATURE)],
         event: Some("x-github-event"),
         provider: Some(Provider {

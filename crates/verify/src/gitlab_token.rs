@@ -6,18 +6,19 @@
 use api::ingestor::{Auth, SecretAuth, SecretRef};
 
 use super::{
-    Accepted, Rejected, Rejection, Unusable,
+    Accepted, AuthError, Rejected, Rejection,
     hashed::{self, Hashes},
     optional_header,
     request::{Outgoing, Request},
     scheme::{
-        About, Bad, Header, JSON, Material, Provider, Scheme, SecretFormat, Signed, to_headers,
+        Bad, Header, HeadersResult, JSON, KeyMaterial, Provider, Scheme, SchemeInfo, SecretFormat,
+        to_headers,
     },
     secret_text,
 };
 
-const TOKEN: &str = "x-gitlab-token";
-const DELIVERY: &str = "idempotency-key";
+const TOKEN_HEADER: &str = "x-gitlab-token";
+const DELIVERY_ID_HEADER: &str = "idempotency-key";
 
 /// Verifies requests by GitLab's secret token, for the `auth` entry `gitlabToken`. Contains the tokens' hashes.
 #[derive(Debug)]
@@ -26,7 +27,7 @@ pub struct GitlabToken(Hashes);
 impl Scheme for GitlabToken {
     type Config = SecretAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "gitlabToken",
         flag: "gitlab-token",
         summary: "the secret token in X-Gitlab-Token",
@@ -35,7 +36,7 @@ impl Scheme for GitlabToken {
             // GitLab takes any token, and one that is too weak must be valid while it is replaced.
             shortest: 1,
         }),
-        headers: &[Header::hidden(TOKEN)],
+        headers: &[Header::hidden(TOKEN_HEADER)],
         event: Some("x-gitlab-event"),
         provider: Some(Provider::new("GitLab", &[JSON])),
         blind: &[Bad::Stale, Bad::Replayed, Bad::Tampered],
@@ -49,7 +50,7 @@ impl Scheme for GitlabToken {
         Some(&config.secret_ref)
     }
 
-    fn new(_: &SecretAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(_: &SecretAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         Ok(Self(Hashes::new(material.secrets)))
     }
 
@@ -65,17 +66,20 @@ impl Scheme for GitlabToken {
 
     /// Accepts a request whose token matches one of the hashed valid tokens (`self.0`).
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
-        let token = optional_header(request, TOKEN).ok_or(Rejected::MissingSignature)?;
+        let token = optional_header(request, TOKEN_HEADER).ok_or(Rejected::MissingSignature)?;
         if token.is_empty() || !self.0.contains(token) {
             return Err(Rejected::BadSignature.into());
         }
         // A redelivery's body may differ: GitLab's "Resend Request" sends its logged copy, without e-mail addresses.
         Ok(Accepted::new(Self::ABOUT.name)
-            .with_id_header(DELIVERY)
-            .with_changing_body())
+            .with_id_header(DELIVERY_ID_HEADER)
+            .with_dedup_by_id_only())
     }
 
-    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
-        to_headers(&[(TOKEN, secret_text(secret)?), (DELIVERY, outgoing.id)])
+    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
+        to_headers(&[
+            (TOKEN_HEADER, secret_text(secret)?),
+            (DELIVERY_ID_HEADER, outgoing.id),
+        ])
     }
 }

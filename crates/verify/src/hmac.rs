@@ -1,8 +1,7 @@
 //! Verifies an HMAC that the user configures: header, algorithm, encoding, prefix, signed text, maximum age and id.
 //!
-//! Many providers sign like one of the others, under names of their own. So the signature's header
-//! may be a list with several signatures, and the time may stand in it too, as in
-//! `t=1700000000,v1=5257a8…`.
+//! Many providers sign like one of the others, under names of their own. So the signature's header may be a list with
+//! several signatures, and the time may stand in it too, as in `t=1700000000,v1=5257a8…`.
 
 use api::ingestor::{Auth, HmacAlgorithm, HmacAuth, HmacEncoding, SecretRef};
 use base64::{
@@ -11,13 +10,13 @@ use base64::{
 };
 
 use super::{
-    Accepted, MIN_SECRET, Misconfigured, Rejected, Rejection, TOLERANCE, Unusable, check_fresh,
+    Accepted, AuthError, MIN_SECRET, Misconfigured, Rejected, Rejection, TOLERANCE, check_fresh,
     decode_lower_hex, delivery_id, header_name, list,
     mac::{Keys, mac},
     optional_header, parse_time,
     request::{Outgoing, Request},
     required_header,
-    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, to_headers},
+    scheme::{Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers},
     sign::hex,
 };
 
@@ -77,7 +76,7 @@ struct PlaceholderValues<'a> {
 impl Scheme for Hmac {
     type Config = HmacAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "hmac",
         flag: "hmac",
         summary: "an HMAC in a header of your choice",
@@ -119,10 +118,10 @@ impl Scheme for Hmac {
     }
 
     /// Creates the verifier. `template` defines the signed text, and `material.place` describes the endpoint.
-    fn new(config: &HmacAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(config: &HmacAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         let template = checked_template(config)?;
         let header = header_name("hmac.header", &config.header)?;
-        let base = config.public_url.as_deref();
+        let configured_url = config.public_url.as_deref();
         let id = config.id_header.as_deref();
         Ok(Self {
             time_header: time_header(config, &header)?,
@@ -133,7 +132,7 @@ impl Scheme for Hmac {
             id_header: id
                 .map(|name| header_name("hmac.idHeader", name))
                 .transpose()?,
-            base_url: base
+            base_url: configured_url
                 .unwrap_or(material.place.public_url)
                 .trim_end_matches('/')
                 .to_owned(),
@@ -159,11 +158,11 @@ impl Scheme for Hmac {
     /// request. `None`: the request has no valid signature.
     fn respond(&self, request: &Request<'_>, challenge: &str) -> Option<String> {
         let (key_index, _) = self.find_signer(request).ok()?;
-        let tag = self.keys.tag_by_key(key_index, challenge.as_bytes())?;
+        let tag = self.keys.hmac_with_key(key_index, challenge.as_bytes())?;
         Some(hex(tag.as_ref()))
     }
 
-    fn sign(config: &HmacAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(config: &HmacAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let template = checked_template(config).map_err(|error| error.to_string())?;
         let timestamp_header = time_header(config, &config.header.to_ascii_lowercase());
         let timestamp_header = timestamp_header.map_err(|error| error.to_string())?;
@@ -253,7 +252,7 @@ impl TimeHeader {
         if self.prefix.is_empty() {
             return Ok(header);
         }
-        list::single_value(header, self.prefix.as_bytes())
+        list::single_timestamp(header, self.prefix.as_bytes())
     }
 }
 
@@ -300,7 +299,7 @@ fn decode_signature(encoding: HmacEncoding, text: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Returns the header and prefix of the signed time, or `None` if no time is signed.
-fn time_header(config: &HmacAuth, signature_header: &str) -> Result<Option<TimeHeader>, Unusable> {
+fn time_header(config: &HmacAuth, signature_header: &str) -> Result<Option<TimeHeader>, AuthError> {
     let Some(name) = config.timestamp_header.as_deref() else {
         return Ok(None);
     };
@@ -318,8 +317,8 @@ fn time_header(config: &HmacAuth, signature_header: &str) -> Result<Option<TimeH
 }
 
 /// Returns the template of the signed text, or an error if the fields of the `auth` entry contradict each other.
-fn checked_template(config: &HmacAuth) -> Result<Vec<TemplatePart>, Unusable> {
-    let invalid = |field, why: &str| Err(Unusable::configuration(field, why));
+fn checked_template(config: &HmacAuth) -> Result<Vec<TemplatePart>, AuthError> {
+    let invalid = |field, why: &str| Err(AuthError::configuration(field, why));
     if config.algorithm == HmacAlgorithm::Sha1 && !config.allow_sha1 {
         return invalid("hmac.algorithm", "sha1 needs allowSha1: true");
     }

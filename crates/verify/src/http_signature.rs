@@ -10,11 +10,13 @@ use signatures::{
 };
 
 use super::{
-    Accepted, Rejected, Rejection, Unusable,
-    keys::{self, Refreshable},
+    Accepted, AuthError, Rejected, Rejection,
+    keys::{self, RefreshableVerifier},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, Source, to_headers},
+    scheme::{
+        Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, Source, to_headers,
+    },
 };
 
 const SIGNATURE: &str = "signature";
@@ -35,7 +37,7 @@ const DEFAULT_ALGORITHMS: [HttpAlgorithm; 6] = [
 #[derive(Debug)]
 pub struct HttpSignature {
     rules: Rules,
-    verifier: Refreshable<RequestVerifier>,
+    verifier: RefreshableVerifier<RequestVerifier>,
     /// Scheme and host of the URL that senders use.
     public_origin: (String, String),
     /// True if a signature for the host in the request's own `Host` header is accepted, too. If not, it must be for
@@ -46,7 +48,7 @@ pub struct HttpSignature {
 impl Scheme for HttpSignature {
     type Config = HttpSignatureAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "httpSignature",
         flag: "http-signature",
         summary: "an HTTP Message Signature (RFC 9421) of method, URL and Content-Digest",
@@ -82,7 +84,7 @@ impl Scheme for HttpSignature {
     }
 
     /// Creates the verifier of signatures for the endpoint's public URL. `material.place` describes the endpoint.
-    fn new(config: &HttpSignatureAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(config: &HttpSignatureAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         keys::check_source("httpSignature.keys", &config.keys)?;
         let url = material.place.public_url;
         let (scheme, authority) = url.split_once("://").unwrap_or(("https", url));
@@ -90,7 +92,7 @@ impl Scheme for HttpSignature {
         let rules = rules_from_config(config);
         let verifier = RequestVerifier::new(rules.clone(), &keys::read_keys(material));
         Ok(Self {
-            verifier: Refreshable::new(&config.keys, material, verifier),
+            verifier: RefreshableVerifier::new(&config.keys, material, verifier),
             rules,
             accepts_any_host: material.place.any_host || authority.is_empty(),
             public_origin: (scheme.to_owned(), authority.to_owned()),
@@ -146,9 +148,9 @@ impl Scheme for HttpSignature {
             .replace_keys(text, |keys| RequestVerifier::new(self.rules.clone(), keys))
     }
 
-    fn sign(config: &HttpSignatureAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(config: &HttpSignatureAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let signer = Signer::read(secret).map_err(|error| error.to_string())?;
-        let algorithm = signer.for_requests();
+        let algorithm = signer.http_signature_algorithm();
         let digest = request::content_digest(outgoing.body);
         let value = HeaderValue::from_str(&digest).map_err(|error| error.to_string())?;
         let headers = HeaderMap::from_iter([(CONTENT_DIGEST, value)]);

@@ -12,11 +12,14 @@ use signatures::{
 };
 
 use super::{
-    Accepted, Rejected, Rejection, Unusable, header_name,
-    keys::{self, Refreshable},
+    Accepted, AuthError, Rejected, Rejection, header_name,
+    keys::{self, RefreshableVerifier},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Header, Material, Scheme, SecretFormat, Signed, Source, to_headers},
+    scheme::{
+        Bad, Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, Source,
+        to_headers,
+    },
 };
 
 const AUTHORIZATION: &str = "authorization";
@@ -36,13 +39,13 @@ pub struct Jwt {
     /// Number of seconds for which the gateway recognizes a repeated delivery. `None`: unknown.
     replay_window: Option<u64>,
     rules: Rules,
-    verifier: Refreshable<TokenVerifier>,
+    verifier: RefreshableVerifier<TokenVerifier>,
 }
 
 impl Scheme for Jwt {
     type Config = JwtAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "jwt",
         flag: "jwt",
         summary: "a JSON Web Token in Authorization, or in a header of your choice",
@@ -85,18 +88,18 @@ impl Scheme for Jwt {
     }
 
     /// Creates the verifier. `material.place` describes the endpoint, which remembers deliveries `remembered` seconds.
-    fn new(config: &JwtAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(config: &JwtAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         let header = config.header.as_deref();
         let header = header.map(|name| header_name("jwt.header", name));
         keys::check_source("jwt.keys", &config.keys)?;
         let is_symmetric = config.algorithms.contains(&JwtAlgorithm::Hs256);
         if is_symmetric && (config.algorithms.len() > 1 || config.keys.secret_ref.is_none()) {
             let why = "HS256 needs keys.secretRef, and no other algorithm beside it: whoever verifies with a shared secret could sign with it, too";
-            return Err(Unusable::configuration("jwt.algorithms", why));
+            return Err(AuthError::configuration("jwt.algorithms", why));
         }
         if config.audiences.is_empty() {
             let why = "at least one: a token for somebody else must not pass";
-            return Err(Unusable::configuration("jwt.audiences", why));
+            return Err(AuthError::configuration("jwt.audiences", why));
         }
         let rules = rules_from_config(config);
         let verifier = TokenVerifier::new(rules.clone(), &keys::read_keys(material));
@@ -104,7 +107,7 @@ impl Scheme for Jwt {
             header: header.transpose()?,
             namespace: material.place.namespace.to_owned(),
             replay_window: material.place.remembered,
-            verifier: Refreshable::new(&config.keys, material, verifier),
+            verifier: RefreshableVerifier::new(&config.keys, material, verifier),
             rules,
         })
     }
@@ -123,7 +126,7 @@ impl Scheme for Jwt {
         let token = std::str::from_utf8(token);
         let token = token.map_err(|_binary| to_rejection(jwt::TokenError::Malformed))?;
         let verdict = self.verifier.get().verify(token, request.now);
-        let token = verdict.map_err(|why| {
+        let claims = verdict.map_err(|why| {
             if matches!(why, jwt::TokenError::Expired | jwt::TokenError::NotYetValid) {
                 expiry_rejection(why, token, request.now)
             } else {
@@ -131,7 +134,7 @@ impl Scheme for Jwt {
             }
         })?;
         // The tenant is checked after the signature, so a stranger can't probe for tenants.
-        if token
+        if claims
             .tenant
             .as_deref()
             .is_some_and(|tenant| tenant != self.namespace)
@@ -139,11 +142,11 @@ impl Scheme for Jwt {
             return Err(Rejected::OtherTenant.into());
         }
         // Only `singleUse` requires a token id (`jti`), which then identifies the delivery.
-        if self.rules.id {
-            self.check_lifetime(token.expires().saturating_sub(request.now))?;
+        if self.rules.requires_jti {
+            self.check_lifetime(claims.expires().saturating_sub(request.now))?;
         }
         let accepted = Accepted::new(Self::ABOUT.name);
-        let id = token.id.as_deref().filter(|_| self.rules.id);
+        let id = claims.id.as_deref().filter(|_| self.rules.requires_jti);
         Ok(match id {
             Some(id) => accepted.with_signed_id(id.to_owned()),
             None => accepted,
@@ -161,7 +164,7 @@ impl Scheme for Jwt {
             .replace_keys(text, |keys| TokenVerifier::new(self.rules.clone(), keys))
     }
 
-    fn sign(config: &JwtAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(config: &JwtAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let signer = Signer::read(secret).map_err(|error| error.to_string())?;
         let token = signer.token(None, &new_claims(config, outgoing));
         let token = token.ok_or("the key can't sign")?;
@@ -176,7 +179,7 @@ impl Jwt {
     /// Refuses a token that may be used only once (`singleUse`) if it stays valid for longer than the gateway
     /// remembers the event that came with it. After that time, the same request would count as a new event.
     fn check_lifetime(&self, expires_in: i64) -> Result<(), Rejection> {
-        let lifetime = expires_in.saturating_add(self.rules.skew.into());
+        let lifetime = expires_in.saturating_add(self.rules.skew_seconds.into());
         let lifetime = u64::try_from(lifetime).unwrap_or_default();
         match self.replay_window {
             Some(window) if lifetime >= window => Err(Rejected::BadSignature.because(format!(
@@ -209,13 +212,13 @@ fn rules_from_config(config: &JwtAuth) -> Rules {
             .copied()
             .map(to_algorithm)
             .collect(),
-        kind: config.kind.clone(),
+        token_type: config.kind.clone(),
         claims: claims
             .map(|claim| (claim.name.clone(), claim.values.clone()))
             .collect(),
-        tenant: config.tenant_claim.clone(),
-        id: config.single_use,
-        skew: config.skew_seconds,
+        tenant_claim: config.tenant_claim.clone(),
+        requires_jti: config.single_use,
+        skew_seconds: config.skew_seconds,
     }
 }
 

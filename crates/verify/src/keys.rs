@@ -12,8 +12,8 @@ use signatures::{
 };
 
 use super::{
-    Unusable,
-    scheme::{Material, Source},
+    AuthError,
+    scheme::{KeyMaterial, Source},
 };
 
 /// Returns the `ConfigMap` or the URL that holds the keys of an `auth` entry. `None`: a Secret holds them.
@@ -23,7 +23,7 @@ pub(super) fn external_source(source: &KeySource) -> Option<Source<'_>> {
 }
 
 /// Checks that an `auth` entry names exactly one source of keys: an `https://` URL, a `ConfigMap` or a Secret.
-pub(super) fn check_source(field: &'static str, source: &KeySource) -> Result<(), Unusable> {
+pub(super) fn check_source(field: &'static str, source: &KeySource) -> Result<(), AuthError> {
     let set = [
         source.url.is_some(),
         source.config_map_ref.is_some(),
@@ -31,14 +31,14 @@ pub(super) fn check_source(field: &'static str, source: &KeySource) -> Result<()
     ];
     if set.iter().filter(|set| **set).count() != 1 {
         let why = "exactly one must be set: url, configMapRef or secretRef";
-        return Err(Unusable::configuration(field, why));
+        return Err(AuthError::configuration(field, why));
     }
     if source
         .url
         .as_ref()
         .is_some_and(|url| !url.starts_with("https://"))
     {
-        return Err(Unusable::configuration(
+        return Err(AuthError::configuration(
             field,
             "url must begin with https://",
         ));
@@ -68,9 +68,9 @@ pub(super) fn why_unusable(
 
 /// Returns the cryptographic keys in the values of a Secret or `ConfigMap`, or in the response of a URL. Values
 /// without a readable key are left out. A key without an id gets the name of its value as id.
-pub(super) fn read_keys(material: &Material<'_>) -> Vec<Key> {
+pub(super) fn read_keys(material: &KeyMaterial<'_>) -> Vec<Key> {
     // `material.secrets` has the values even of a public source, from which shared secrets are not accepted.
-    let source = if material.public {
+    let trust = if material.public {
         Trust::Public
     } else {
         Trust::Secret
@@ -78,13 +78,13 @@ pub(super) fn read_keys(material: &Material<'_>) -> Vec<Key> {
     let values = material.secrets.iter().zip(material.names);
     let parsed = values.filter_map(|(value, name)| {
         let name = (!name.is_empty()).then_some(*name);
-        keys::read(value, name, source).ok()
+        keys::read(value, name, trust).ok()
     });
     parsed.flatten().collect()
 }
 
 /// Verifier whose keys may come from a URL. It gets the URL's present keys if a request is signed with a newer one.
-pub(super) struct Refreshable<J> {
+pub(super) struct RefreshableVerifier<J> {
     url: Option<String>,
     current: RwLock<CurrentKeys<J>>,
 }
@@ -95,16 +95,16 @@ struct CurrentKeys<J> {
     response: Vec<u8>,
 }
 
-impl<J: fmt::Debug> fmt::Debug for Refreshable<J> {
+impl<J: fmt::Debug> fmt::Debug for RefreshableVerifier<J> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}", self.get())
     }
 }
 
-impl<J> Refreshable<J> {
+impl<J> RefreshableVerifier<J> {
     /// Wraps a verifier. If its keys come from a URL, the only value in `material.secrets` is the URL's response. The
     /// response is kept, so that an unchanged one is recognized.
-    pub(super) fn new(source: &KeySource, material: &Material<'_>, verifier: J) -> Self {
+    pub(super) fn new(source: &KeySource, material: &KeyMaterial<'_>, verifier: J) -> Self {
         let response = material.secrets.first().filter(|_| source.url.is_some());
         Self {
             url: source.url.clone(),

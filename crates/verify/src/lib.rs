@@ -56,17 +56,20 @@ pub use self::{
     rejection::{Rejected, Rejection},
     request::{Message, Outgoing, Request},
     scheme::{
-        About, Bad, Descriptor, EndpointInfo, GITHUB, Header, Material, Provider, SCHEMES, Scheme,
-        SecretFormat, Signed, Source, Wish,
+        Bad, ControlAction, Descriptor, EndpointInfo, GITHUB, Header, HeadersResult, KeyMaterial,
+        Provider, SCHEMES, Scheme, SchemeInfo, SecretFormat, Source,
     },
-    several::{Held, Several},
-    unusable::{Misconfigured, Unfit, Unusable},
+    several::{GuessedKeys, Held},
+    unusable::{AuthError, Misconfigured, Unfit},
 };
 use api::ingestor::Auth;
 
-/// Name of [`Rejection`] in earlier releases.
+/// Names of earlier releases.
 #[doc(hidden)]
-pub use Rejection as Refused;
+pub use self::{
+    AuthError as Unusable, ControlAction as Wish, GuessedKeys as Several, HeadersResult as Signed,
+    KeyMaterial as Material, Rejection as Refused, SchemeInfo as About,
+};
 
 /// Name of [`EndpointInfo`] in earlier releases.
 #[doc(hidden)]
@@ -137,7 +140,7 @@ impl<'a> Accepted<'a> {
     }
 
     /// Recognizes redeliveries by the id alone, because the provider may rewrite the body when it sends again.
-    fn with_changing_body(self) -> Self {
+    fn with_dedup_by_id_only(self) -> Self {
         Self {
             is_rewritten: true,
             ..self
@@ -157,7 +160,7 @@ impl<'a> Accepted<'a> {
 #[derive(Debug)]
 pub struct Verifier {
     scheme: Box<dyn scheme::Verify>,
-    about: &'static About,
+    info: &'static SchemeInfo,
     /// Headers of a request on which the verification depends.
     headers: Vec<Header>,
     /// Explanation for refusing a request without signature or key. Made in advance, since floods consist of these.
@@ -173,7 +176,7 @@ impl Verifier {
     ///
     /// # Errors
     /// The entry's configuration or its Secret is wrong. The entry must then accept no request.
-    pub fn new(auth: &Auth, secrets: &[SecretBytes]) -> Result<Self, Unusable> {
+    pub fn new(auth: &Auth, secrets: &[SecretBytes]) -> Result<Self, AuthError> {
         Self::at(EndpointInfo::default(), auth, secrets)
     }
 
@@ -186,7 +189,7 @@ impl Verifier {
         endpoint: EndpointInfo<'_>,
         auth: &Auth,
         secrets: &[SecretBytes],
-    ) -> Result<Self, Unusable> {
+    ) -> Result<Self, AuthError> {
         let values: Vec<_> = secrets.iter().map(|secret| ("", secret)).collect();
         Self::of(endpoint, auth, &values)
     }
@@ -200,11 +203,12 @@ impl Verifier {
         endpoint: EndpointInfo<'_>,
         auth: &Auth,
         values: &[(&str, &SecretBytes)],
-    ) -> Result<Self, Unusable> {
-        let ambiguous = || Unusable::configuration("", "an entry of auth names exactly one scheme");
+    ) -> Result<Self, AuthError> {
+        let ambiguous =
+            || AuthError::configuration("", "an entry of auth names exactly one scheme");
         let descriptor = Descriptor::find(auth).ok_or_else(ambiguous)?;
-        let about = &descriptor.about;
-        let min_length = about.secret.map_or(0, |secret| secret.shortest);
+        let info = &descriptor.about;
+        let min_length = info.secret.map_or(0, |secret| secret.shortest);
         let trimmed = || {
             values
                 .iter()
@@ -218,9 +222,9 @@ impl Verifier {
         let source = descriptor.source(auth);
         if source.and_then(Source::key).is_some_and(<[_]>::is_empty) {
             let why = "`secretRef.key` must be a name or a list of names";
-            return Err(Unusable::configuration("", why));
+            return Err(AuthError::configuration("", why));
         }
-        let material = Material {
+        let material = KeyMaterial {
             secrets: &usable,
             names: &names,
             public: !matches!(source, None | Some(Source::Secret(_))),
@@ -230,7 +234,7 @@ impl Verifier {
             .create_verifier(auth, &material)
             .ok_or_else(ambiguous)??;
         // This check covers all schemes that need a Secret: without a usable key, the entry is an error.
-        if let Some(format) = about.secret.filter(|_| scheme.keys() == 0) {
+        if let Some(format) = info.secret.filter(|_| scheme.key_count() == 0) {
             let unfit = if values.is_empty() {
                 Unfit::Absent
             } else if trimmed().all(|(_, secret)| is_placeholder(secret)) {
@@ -244,17 +248,17 @@ impl Verifier {
                     why: unusable.find_map(|value| descriptor.why_unusable(auth, value)),
                 }
             };
-            let scheme = about.name;
-            return Err(Unusable::Secret { scheme, unfit });
+            let scheme = info.name;
+            return Err(AuthError::Secret { scheme, unfit });
         }
         let headers: Vec<_> = descriptor.headers(auth).collect();
         let unsigned = Rejection::from(Rejected::MissingSignature);
-        let unsigned = unsigned.or_explained(about, &headers).detail;
+        let unsigned = unsigned.with_default_detail(info, &headers).detail;
         let secrets: &[&[u8]] = if material.public { &[] } else { &usable };
         let is_binary = |secret: &&[u8]| std::str::from_utf8(secret).is_err();
         Ok(Self {
             scheme,
-            about,
+            info,
             headers,
             unsigned_detail: unsigned.into_owned(),
             secret_finder: SecretFinder::new(secrets),
@@ -272,14 +276,14 @@ impl Verifier {
         endpoint: EndpointInfo<'_>,
         auth: &Auth,
         data: &BTreeMap<String, SecretBytes>,
-    ) -> Result<(Self, Held), Unusable> {
+    ) -> Result<(Self, Held), AuthError> {
         let source = Descriptor::find(auth).and_then(|scheme| scheme.source(auth));
         let named_keys = source.and_then(Source::key);
         let credentials = auth
             .basic
             .as_ref()
             .and_then(|_| basic::credentials_from_secret(data));
-        let mut several = Several::of(auth, data);
+        let mut several = GuessedKeys::of(auth, data);
         let key_names = named_keys.or_else(|| several.as_ref().map(|several| &*several.keys));
         let values: Vec<(&str, &SecretBytes)> = match (key_names, &credentials) {
             (None, Some(credentials)) => vec![("", credentials)],
@@ -290,15 +294,15 @@ impl Verifier {
                 .collect(),
         };
         let verifier = Self::of(endpoint, auth, &values).map_err(|error| match error {
-            Unusable::Secret { scheme, unfit } => {
+            AuthError::Secret { scheme, unfit } => {
                 let unfit = match (unfit, named_keys, &several) {
                     (Unfit::Absent, Some(names), _) => Unfit::NoKey(names.join(", ")),
                     (Unfit::Absent, None, Some(several)) => Unfit::Unnamed(several.left_out),
                     (unfit, ..) => unfit,
                 };
-                Unusable::Secret { scheme, unfit }
+                AuthError::Secret { scheme, unfit }
             }
-            error @ Unusable::Configuration(_) => error,
+            error @ AuthError::Configuration(_) => error,
         })?;
         if let Some(several) = &mut several {
             let is_used = |name: &String| {
@@ -308,8 +312,8 @@ impl Verifier {
             several.keys.retain(is_used);
             several.keys.truncate(MAX_SECRETS);
         }
-        let wanted = named_keys.map_or(values.len(), <[_]>::len);
-        let unused = wanted.saturating_sub(verifier.keys());
+        let selected_count = named_keys.map_or(values.len(), <[_]>::len);
+        let unused = selected_count.saturating_sub(verifier.keys());
         Ok((verifier, Held { unused, several }))
     }
 
@@ -320,15 +324,15 @@ impl Verifier {
     pub fn check(auth: &Auth) -> Result<(), Misconfigured> {
         // Every scheme checks its configuration before its keys, so an error about the Secret means that it passed.
         match Self::new(auth, &[]) {
-            Ok(_) | Err(Unusable::Secret { .. }) => Ok(()),
-            Err(Unusable::Configuration(error)) => Err(error),
+            Ok(_) | Err(AuthError::Secret { .. }) => Ok(()),
+            Err(AuthError::Configuration(error)) => Err(error),
         }
     }
 
     /// Returns the number of values in the Secret that this `auth` entry uses as keys.
     #[must_use]
     pub fn keys(&self) -> usize {
-        self.scheme.keys()
+        self.scheme.key_count()
     }
 
     /// Returns whether the request has a signature or credential header of this `auth` entry (those that are never
@@ -344,8 +348,8 @@ impl Verifier {
     ///
     /// # Errors
     /// The request is refused. The error is the reason.
-    pub fn verify<'a>(&self, message: impl Into<Request<'a>>) -> Result<Accepted<'a>, Rejected> {
-        let verdict = self.scheme.verify(&message.into());
+    pub fn verify<'a>(&self, request: impl Into<Request<'a>>) -> Result<Accepted<'a>, Rejected> {
+        let verdict = self.scheme.verify(&request.into());
         verdict.map_err(|rejection| rejection.why)
     }
 
@@ -363,7 +367,7 @@ impl Verifier {
         if rejection == Rejection::from(Rejected::MissingSignature) {
             return rejection.why.because(self.unsigned_detail.clone());
         }
-        let mut explained = rejection.or_explained(self.about, &self.headers);
+        let mut explained = rejection.with_default_detail(self.info, &self.headers);
         if self.is_binary && explained.why == Rejected::BadSignature {
             let why = "the Secret holds no text: plain text belongs under `stringData`, and `data` takes base64";
             explained.detail = format!("{}; {why}", explained.detail).into();
@@ -379,15 +383,15 @@ impl Verifier {
 
     /// Returns the description of the scheme that this `auth` entry uses.
     #[must_use]
-    pub const fn about(&self) -> &'static About {
-        self.about
+    pub const fn about(&self) -> &'static SchemeInfo {
+        self.info
     }
 
     /// Returns the HMAC of a provider's challenge in hexadecimal, by the key that signed the request. `None`: the
     /// `auth` entry doesn't accept the request, or its scheme has no challenges.
     #[must_use]
     pub fn respond<'a>(&self, message: impl Into<Request<'a>>, challenge: &str) -> Option<String> {
-        self.scheme.respond(&message.into(), challenge)
+        self.scheme.answer_challenge(&message.into(), challenge)
     }
 
     /// Returns the URL from which to fetch the key that the request needs. `None`: no fetchable key is missing.
@@ -407,7 +411,7 @@ impl Verifier {
 
     /// Returns the action that a signed control message (no event) asks for, such as to confirm a subscription.
     #[must_use]
-    pub fn wish(&self, request: &Request<'_>) -> Option<Wish> {
+    pub fn wish(&self, request: &Request<'_>) -> Option<ControlAction> {
         self.scheme.requested_action(request)
     }
 
@@ -426,9 +430,9 @@ impl Verifier {
 pub fn verify<'a>(
     verifiers: &[Verifier],
     unique_headers: &[HeaderName],
-    message: impl Into<Request<'a>>,
+    request: impl Into<Request<'a>>,
 ) -> Result<Accepted<'a>, Rejected> {
-    judge(verifiers, unique_headers, message).map_err(|rejection| rejection.why)
+    judge(verifiers, unique_headers, request).map_err(|rejection| rejection.why)
 }
 
 /// Verifies a request like [`verify`], but adds an explanation for the operator to the reason of a refusal.
@@ -447,21 +451,25 @@ pub fn judge<'a>(
         let detail = format!("{} came twice", title_case(name.as_str()));
         return Err(Rejected::Malformed.because(detail));
     }
-    let mut first: Option<(&Verifier, Rejection)> = None;
+    let mut reported: Option<(&Verifier, Rejection)> = None;
     for verifier in verifiers {
         match verifier.scheme.verify(&request) {
             Ok(accepted) => return Ok(accepted),
             Err(rejection) => {
                 let is_unsigned =
                     |rejection: &Rejection| rejection.why == Rejected::MissingSignature;
-                let replaces = |first: &Rejection| is_unsigned(first) && !is_unsigned(&rejection);
-                if first.as_ref().is_none_or(|(_, first)| replaces(first)) {
-                    first = Some((verifier, rejection));
+                let replaces =
+                    |reported: &Rejection| is_unsigned(reported) && !is_unsigned(&rejection);
+                if reported
+                    .as_ref()
+                    .is_none_or(|(_, reported)| replaces(reported))
+                {
+                    reported = Some((verifier, rejection));
                 }
             }
         }
     }
-    Err(first.map_or_else(
+    Err(reported.map_or_else(
         || Rejected::MissingSignature.because("the endpoint has nothing to verify it by"),
         |(verifier, rejection)| verifier.explain_rejection(rejection),
     ))

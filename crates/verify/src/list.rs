@@ -29,7 +29,7 @@ pub(super) fn signatures<'h>(header: &'h [u8], prefix: &[u8]) -> Result<Vec<&'h 
 }
 
 /// Returns the timestamp after `prefix` (such as `t=`) in a signature header, which must have exactly one.
-pub(super) fn single_value<'h>(header: &'h [u8], prefix: &[u8]) -> Result<&'h [u8], Rejection> {
+pub(super) fn single_timestamp<'h>(header: &'h [u8], prefix: &[u8]) -> Result<&'h [u8], Rejection> {
     let mut values = values_after(header, prefix);
     if let (Some(value), None) = (values.next(), values.next()) {
         return Ok(value);

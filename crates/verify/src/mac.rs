@@ -56,7 +56,7 @@ impl Keys {
     }
 
     /// Returns the HMAC of a provider's challenge by the key with this index.
-    pub(super) fn tag_by_key(&self, key_index: usize, challenge: &[u8]) -> Option<Tag> {
+    pub(super) fn hmac_with_key(&self, key_index: usize, challenge: &[u8]) -> Option<Tag> {
         self.0.get(key_index).map(|key| tag(key, &[challenge]))
     }
 

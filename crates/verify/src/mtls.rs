@@ -7,9 +7,9 @@ use api::ingestor::{Auth, MtlsAuth, SecretRef};
 use signatures::certificate::{self, CertificateVerifier, Names, authorities};
 
 use super::{
-    Accepted, Rejected, Rejection, Unusable,
+    Accepted, AuthError, Rejected, Rejection,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Material, Scheme, SecretFormat, Signed, Source},
+    scheme::{Bad, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, Source},
 };
 
 /// Verifies requests by the client's TLS certificate, for the `auth` entry `mtls`. Contains the trusted CAs.
@@ -23,7 +23,7 @@ pub struct Mtls {
 impl Scheme for Mtls {
     type Config = MtlsAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "mtls",
         flag: "mtls",
         summary: "a client certificate of your authority",
@@ -51,10 +51,10 @@ impl Scheme for Mtls {
         config.ca.config_map_ref.as_ref().map(Source::ConfigMap)
     }
 
-    fn new(config: &MtlsAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(config: &MtlsAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         if config.ca.secret_ref.is_some() == config.ca.config_map_ref.is_some() {
             let why = "exactly one must be set: configMapRef or secretRef";
-            return Err(Unusable::configuration("mtls.ca", why));
+            return Err(AuthError::configuration("mtls.ca", why));
         }
         let bundles = material.secrets.iter();
         let bundles: Vec<_> = bundles.filter_map(|pem| authorities(pem).ok()).collect();
@@ -85,7 +85,7 @@ impl Scheme for Mtls {
         Ok(Accepted::new(Self::ABOUT.name))
     }
 
-    fn sign(_config: &MtlsAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(_config: &MtlsAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> HeadersResult {
         // No header is needed: the client presents its certificate in the TLS handshake.
         Ok(Vec::new())
     }
@@ -96,10 +96,10 @@ fn to_rejection(why: certificate::CertificateError) -> Rejection {
     match why {
         Why::Missing => Rejected::MissingSignature.because("the client showed no certificate"),
         Why::Malformed => Rejected::Malformed.because("the client's certificate can't be read"),
-        Why::Stale => {
+        Why::OutsideValidity => {
             Rejected::Stale.because("the client's certificate has expired, or isn't valid yet")
         }
-        Why::Foreign => Rejected::BadSignature
+        Why::Untrusted => Rejected::BadSignature
             .because("no authority of the endpoint has issued the client's certificate"),
         Why::NotForClients => Rejected::BadSignature.because(
             "the client's certificate was issued for other uses, such as servers only: its extended key usage lacks clientAuth",

@@ -1,9 +1,9 @@
 //! Accepts every request unverified. Users must opt in, and the Ingestor gets the condition `Unauthenticated`.
 
 use super::{
-    Accepted, Rejection, Unusable,
+    Accepted, AuthError, Rejection,
     request::{Outgoing, Request},
-    scheme::{About, Bad, Material, Scheme, Signed, to_headers},
+    scheme::{Bad, HeadersResult, KeyMaterial, Scheme, SchemeInfo, to_headers},
 };
 use api::ingestor::{Auth, NoAuth, SecretRef};
 
@@ -14,7 +14,7 @@ pub struct Nothing;
 impl Scheme for Nothing {
     type Config = NoAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "none",
         flag: "none",
         summary: "nothing",
@@ -33,7 +33,7 @@ impl Scheme for Nothing {
         None
     }
 
-    fn new(_: &NoAuth, _: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(_: &NoAuth, _: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         Ok(Self)
     }
 
@@ -47,7 +47,7 @@ impl Scheme for Nothing {
     }
 
     /// Returns only the header with the delivery's id, since this scheme has no signature.
-    fn sign(_: &NoAuth, _: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(_: &NoAuth, _: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         to_headers(&[("idempotency-key", outgoing.id)])
     }
 }

@@ -6,7 +6,7 @@ use api::ingestor::{Auth, SecretAuth};
 
 use super::{
     body_mac::{SignsBody, describe_scheme},
-    scheme::{About, Header, JSON, Provider},
+    scheme::{Header, JSON, Provider, SchemeInfo},
     written::SignatureFormat,
 };
 
@@ -14,7 +14,7 @@ use super::{
 pub struct PagerDuty;
 
 impl SignsBody for PagerDuty {
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         headers: &[Header::hidden(Self::SIGNATURE)],
         provider: Some(Provider::new("PagerDuty", &[JSON])),
         ..describe_scheme(

@@ -7,17 +7,17 @@ use jiff::Timestamp;
 use serde::de::{Deserializer as _, IgnoredAny, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
-use super::{Rejected, Rejection, Request, Unusable, rejection::title_case};
+use super::{AuthError, Rejected, Rejection, Request, rejection::title_case};
 
 /// Maximum length, in characters, of a delivery's id, which becomes part of the event's id.
 const MAX_ID: usize = 255;
 
 /// Returns `name` in lower case if it is a valid header name. `field` is the configuration field that has it.
-pub(super) fn header_name(field: &'static str, name: &str) -> Result<String, Unusable> {
+pub(super) fn header_name(field: &'static str, name: &str) -> Result<String, AuthError> {
     HeaderName::from_bytes(name.as_bytes())
         .map(|name| name.as_str().to_owned())
         .map_err(|error| {
-            Unusable::configuration(field, format!("{name:?} is no header name: {error}"))
+            AuthError::configuration(field, format!("{name:?} is no header name: {error}"))
         })
 }
 

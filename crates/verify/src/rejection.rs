@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::scheme::{About, Bad, Header};
+use super::scheme::{Bad, Header, SchemeInfo};
 
 /// Reason why a request can't be verified. It is for metrics, and never for the sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -102,7 +102,7 @@ impl Rejection {
     }
 
     /// Adds a default explanation if the scheme gave none. `headers` are those on which its verification depends.
-    pub(super) fn or_explained(self, about: &About, headers: &[Header]) -> Self {
+    pub(super) fn with_default_detail(self, about: &SchemeInfo, headers: &[Header]) -> Self {
         if !self.detail.is_empty() {
             return self;
         }

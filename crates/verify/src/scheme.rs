@@ -12,7 +12,7 @@
 //!
 //! A scheme is pure. What it verifies with comes in through two doors:
 //!
-//! - [`Material`] has what is known before a request comes: the Secret's values today. Keys that are
+//! - [`KeyMaterial`] has what is known before a request comes: the Secret's values today. Keys that are
 //!   fetched or lie in another object belong there too: the catalog learns them as it learns Secrets,
 //!   and makes the verifier anew when they change.
 //! - [`Request`] has what only the request brings: several headers, the method, the URL, and
@@ -23,7 +23,7 @@ use std::{borrow::Cow, fmt, slice};
 use http::{HeaderName, HeaderValue};
 
 use super::{
-    Accepted, Rejection, Unusable,
+    Accepted, AuthError, Rejection,
     api_key::ApiKey,
     basic::Basic,
     bitbucket::Bitbucket,
@@ -50,24 +50,24 @@ use api::ingestor::{Auth, ConfigMapRef, SecretKey, SecretRef};
 
 /// All schemes (ways to verify who sent a request), in the order of the documentation.
 pub static SCHEMES: &[Descriptor] = &[
-    Descriptor::of::<Zen>(),
-    Descriptor::of::<BodyMac<Github>>(),
-    Descriptor::of::<BodyMac<Bitbucket>>(),
-    Descriptor::of::<StandardWebhooks>(),
-    Descriptor::of::<TimedMac<Stripe>>(),
-    Descriptor::of::<TimedMac<Slack>>(),
-    Descriptor::of::<BodyMac<Shopify>>(),
-    Descriptor::of::<BodyMac<PagerDuty>>(),
-    Descriptor::of::<Twilio>(),
-    Descriptor::of::<GitlabToken>(),
-    Descriptor::of::<Sns>(),
-    Descriptor::of::<Hmac>(),
-    Descriptor::of::<HttpSignature>(),
-    Descriptor::of::<Jwt>(),
-    Descriptor::of::<Mtls>(),
-    Descriptor::of::<ApiKey>(),
-    Descriptor::of::<Basic>(),
-    Descriptor::of::<Nothing>(),
+    Descriptor::for_scheme::<Zen>(),
+    Descriptor::for_scheme::<BodyMac<Github>>(),
+    Descriptor::for_scheme::<BodyMac<Bitbucket>>(),
+    Descriptor::for_scheme::<StandardWebhooks>(),
+    Descriptor::for_scheme::<TimedMac<Stripe>>(),
+    Descriptor::for_scheme::<TimedMac<Slack>>(),
+    Descriptor::for_scheme::<BodyMac<Shopify>>(),
+    Descriptor::for_scheme::<BodyMac<PagerDuty>>(),
+    Descriptor::for_scheme::<Twilio>(),
+    Descriptor::for_scheme::<GitlabToken>(),
+    Descriptor::for_scheme::<Sns>(),
+    Descriptor::for_scheme::<Hmac>(),
+    Descriptor::for_scheme::<HttpSignature>(),
+    Descriptor::for_scheme::<Jwt>(),
+    Descriptor::for_scheme::<Mtls>(),
+    Descriptor::for_scheme::<ApiKey>(),
+    Descriptor::for_scheme::<Basic>(),
+    Descriptor::for_scheme::<Nothing>(),
 ];
 
 /// Media type of JSON, which most providers send.
@@ -75,7 +75,7 @@ pub(super) const JSON: &str = "application/json";
 pub(super) const FORM: &str = "application/x-www-form-urlencoded";
 
 /// The way in which GitHub signs requests. The test events of Zen Fabric itself are signed in the same way.
-pub static GITHUB: Descriptor = Descriptor::of::<BodyMac<Github>>();
+pub static GITHUB: Descriptor = Descriptor::for_scheme::<BodyMac<Github>>();
 
 /// A way to verify who sent a request. A value of this type has the keys of one entry of `auth`.
 ///
@@ -84,7 +84,7 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     /// Configuration of the scheme in an entry of `auth`.
     type Config;
 
-    const ABOUT: About;
+    const ABOUT: SchemeInfo;
 
     /// Returns the configuration of this scheme if the `auth` entry uses it.
     fn config(auth: &Auth) -> Option<&Self::Config>;
@@ -98,7 +98,7 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     }
 
     /// Returns the headers for verification that this `auth` entry configures; the fixed ones are in
-    /// [`About::headers`]. An invalid name is left out here, and refused by [`Scheme::new`].
+    /// [`SchemeInfo::headers`]. An invalid name is left out here, and refused by [`Scheme::new`].
     fn headers(_config: &Self::Config) -> Vec<Header> {
         Vec::new()
     }
@@ -114,7 +114,7 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     ///
     /// # Errors
     /// The configuration contradicts itself, whatever the Secret holds.
-    fn new(config: &Self::Config, material: &Material<'_>) -> Result<Self, Unusable>;
+    fn new(config: &Self::Config, material: &KeyMaterial<'_>) -> Result<Self, AuthError>;
 
     /// Returns the number of values in the Secret that are used as keys.
     fn keys(&self) -> usize;
@@ -124,7 +124,7 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// Verifies that the sender of the request has a key. The headers in [`About::headers`] and [`Scheme::headers`]
+    /// Verifies that the sender of the request has a key. The headers in [`SchemeInfo::headers`] and [`Scheme::headers`]
     /// occur at most once: other requests were refused before.
     ///
     /// # Errors
@@ -148,7 +148,7 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     }
 
     /// Returns the action that a signed control message asks for. [`Scheme::verify`] refuses it, as it is no event.
-    fn wish(&self, _request: &Request<'_>) -> Option<Wish> {
+    fn wish(&self, _request: &Request<'_>) -> Option<ControlAction> {
         None
     }
 
@@ -156,7 +156,7 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     ///
     /// # Errors
     /// The secret or the configuration can't be used to sign. The error explains it to the person who gave them.
-    fn sign(config: &Self::Config, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed;
+    fn sign(config: &Self::Config, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult;
 }
 
 /// Source of the keys by which an entry of `auth` verifies requests.
@@ -183,7 +183,7 @@ impl<'a> Source<'a> {
 
 /// Action that a provider asks of the gateway with a signed request, such as to confirm a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wish {
+pub enum ControlAction {
     /// Visit this URL, which confirms a subscription.
     Visit(String),
     /// Write to the gateway's log that the subscription to this topic has ended: no more events come.
@@ -191,13 +191,13 @@ pub enum Wish {
 }
 
 /// Headers of a signed request, or the reason why it can't be signed.
-pub type Signed = Result<Vec<(HeaderName, HeaderValue)>, String>;
+pub type HeadersResult = Result<Vec<(HeaderName, HeaderValue)>, String>;
 
 /// Converts `(name, value)` pairs to the list of HTTP headers that [`Scheme::sign`] returns.
 ///
 /// # Errors
 /// A name or a value can't be that of an HTTP header.
-pub(super) fn to_headers(fields: &[(&str, &str)]) -> Signed {
+pub(super) fn to_headers(fields: &[(&str, &str)]) -> HeadersResult {
     let field = |(name, value): &(&str, &str)| {
         let invalid = |why: &dyn fmt::Display| format!("the header {name} can't be sent: {why}");
         let value = HeaderValue::from_str(value).map_err(|error| invalid(&error))?;
@@ -209,7 +209,7 @@ pub(super) fn to_headers(fields: &[(&str, &str)]) -> Signed {
 
 /// Description of a scheme, which is the same for all endpoints.
 #[derive(Clone, Copy, Debug)]
-pub struct About {
+pub struct SchemeInfo {
     /// Name of the scheme's field in `auth`, such as `standardWebhooks`.
     pub name: &'static str,
     /// Name of the scheme as a value of a command-line flag, such as `standard-webhooks`.
@@ -274,7 +274,7 @@ pub enum Bad {
 
 /// Keys from which the verifier of an `auth` entry is created, and properties of its endpoint.
 #[derive(Clone, Copy, Debug)]
-pub struct Material<'a> {
+pub struct KeyMaterial<'a> {
     /// Usable values of the Secret, `ConfigMap` or URL. Those shorter than [`SecretFormat::shortest`] are left out.
     pub secrets: &'a [&'a [u8]],
     /// Name of each value in `secrets`, as in the `data` of its Secret or `ConfigMap`. The order is the same.
@@ -298,33 +298,33 @@ pub struct EndpointInfo<'a> {
 }
 
 /// Function that creates the verifier of an `auth` entry. It returns `None` if the entry is of another scheme.
-type Constructor = fn(&Auth, &Material<'_>) -> Option<Result<Box<dyn Verify>, Unusable>>;
+type Constructor = fn(&Auth, &KeyMaterial<'_>) -> Option<Result<Box<dyn Verify>, AuthError>>;
 
 /// Description and type-erased functions of a scheme, so that other code can use all schemes in the same way.
 pub struct Descriptor {
-    pub about: About,
-    is_named_by: fn(&Auth) -> bool,
+    pub about: SchemeInfo,
+    is_used_by: fn(&Auth) -> bool,
     secret: fn(&Auth) -> Option<&SecretRef>,
     external_source: fn(&Auth) -> Option<Source<'_>>,
     headers: fn(&Auth) -> Vec<Header>,
     tolerance: fn(&Auth) -> u32,
     why_unusable: fn(&Auth, &[u8]) -> Option<String>,
     new: Constructor,
-    sign: fn(&Auth, &[u8], &Outgoing<'_>) -> Option<Signed>,
+    sign: fn(&Auth, &[u8], &Outgoing<'_>) -> Option<HeadersResult>,
 }
 
 /// Methods of [`Scheme`] that verify requests, for use as a trait object.
 pub(super) trait Verify: fmt::Debug + Send + Sync {
-    fn keys(&self) -> usize;
+    fn key_count(&self) -> usize;
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection>;
-    fn respond(&self, request: &Request<'_>, challenge: &str) -> Option<String>;
+    fn answer_challenge(&self, request: &Request<'_>, challenge: &str) -> Option<String>;
     fn missing_key_url(&self, request: &Request<'_>) -> Option<String>;
     fn add_keys(&self, url: &str, text: &[u8]) -> bool;
-    fn requested_action(&self, request: &Request<'_>) -> Option<Wish>;
+    fn requested_action(&self, request: &Request<'_>) -> Option<ControlAction>;
 }
 
 impl<S: Scheme> Verify for S {
-    fn keys(&self) -> usize {
+    fn key_count(&self) -> usize {
         Scheme::keys(self)
     }
 
@@ -332,7 +332,7 @@ impl<S: Scheme> Verify for S {
         Scheme::verify(self, request)
     }
 
-    fn respond(&self, request: &Request<'_>, challenge: &str) -> Option<String> {
+    fn answer_challenge(&self, request: &Request<'_>, challenge: &str) -> Option<String> {
         Scheme::respond(self, request, challenge)
     }
 
@@ -344,7 +344,7 @@ impl<S: Scheme> Verify for S {
         Scheme::learn(self, url, text)
     }
 
-    fn requested_action(&self, request: &Request<'_>) -> Option<Wish> {
+    fn requested_action(&self, request: &Request<'_>) -> Option<ControlAction> {
         Scheme::wish(self, request)
     }
 }
@@ -407,10 +407,10 @@ impl Descriptor {
     /// Builds the type-erased function table of the scheme `S`. Each function extracts the scheme's configuration from
     /// an `auth` entry, and calls the method of `S`: `elsewhere` names a `ConfigMap` or URL with the keys, and `unfit`
     /// explains why a value is no usable key.
-    const fn of<S: Scheme>() -> Self {
+    const fn for_scheme<S: Scheme>() -> Self {
         Self {
             about: S::ABOUT,
-            is_named_by: |auth| S::config(auth).is_some(),
+            is_used_by: |auth| S::config(auth).is_some(),
             secret: |auth| S::config(auth).and_then(S::secret),
             external_source: |auth| S::config(auth).and_then(S::elsewhere),
             headers: |auth| S::config(auth).map(S::headers).unwrap_or_default(),
@@ -427,7 +427,7 @@ impl Descriptor {
     /// Returns the scheme of an entry of `auth`. `None`: the entry names no scheme, or several.
     #[must_use]
     pub fn find(auth: &Auth) -> Option<&'static Self> {
-        let mut matching = SCHEMES.iter().filter(|scheme| (scheme.is_named_by)(auth));
+        let mut matching = SCHEMES.iter().filter(|scheme| (scheme.is_used_by)(auth));
         let first = matching.next()?;
         matching.next().is_none().then_some(first)
     }
@@ -467,8 +467,8 @@ impl Descriptor {
     pub(super) fn create_verifier(
         &self,
         auth: &Auth,
-        material: &Material<'_>,
-    ) -> Option<Result<Box<dyn Verify>, Unusable>> {
+        material: &KeyMaterial<'_>,
+    ) -> Option<Result<Box<dyn Verify>, AuthError>> {
         (self.new)(auth, material)
     }
 
@@ -477,7 +477,7 @@ impl Descriptor {
     ///
     /// # Errors
     /// The secret or the `auth` entry can't be used to sign. The error explains it to the person who gave them.
-    pub fn sign(&self, auth: &Auth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    pub fn sign(&self, auth: &Auth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let signed = (self.sign)(auth, secret, outgoing);
         let mut headers =
             signed.unwrap_or_else(|| Err(format!("the entry has no {}", self.about.name)))?;

@@ -33,19 +33,19 @@ pub struct Held {
     /// Number of values in the Secret that the scheme can't use as keys.
     pub unused: usize,
     /// The guess which values are keys, if the `auth` entry selects none by name. `None`: there was no choice.
-    pub several: Option<Several>,
+    pub several: Option<GuessedKeys>,
 }
 
 /// Guess which values of a Secret are keys, if it has several and the `auth` entry names none of them in `key`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Several {
+pub struct GuessedKeys {
     /// Names of the values in the Secret that are keys.
     pub keys: Vec<String>,
     /// Number of values in the Secret that are not used, because they may be public, such as an id or a URL.
     pub left_out: usize,
 }
 
-impl fmt::Display for Several {
+impl fmt::Display for GuessedKeys {
     /// Writes, for a message about the Secret, which of its values are used as credentials and how many are not.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.keys.as_slice() {
@@ -64,7 +64,7 @@ impl fmt::Display for Several {
     }
 }
 
-impl Several {
+impl GuessedKeys {
     /// Guesses which values of a Secret are credentials, and counts the others (`left_out`), which may be public ids.
     /// `None`: there is no choice, as `secretRef.key` is set, or the Secret has one value or is a `basic` login.
     #[must_use]
@@ -85,20 +85,20 @@ impl Several {
 /// Guesses which entries of a Secret are credentials (`KeyGuess::Key`), and returns their names. An entry's name may
 /// suggest a secret (`Some(true)`), a public value (`Some(false)`), or neither; its content decides the rest.
 fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String> {
-    let has_secret_name = data
+    let any_name_says_secret = data
         .keys()
         .any(|name| name_suggests_secret(name) == Some(true));
     let guesses = data.iter().map(|(name, value)| {
         let value = trimmed_secret(value);
         // A placeholder counts, so that the verifier can report that it wasn't replaced.
-        if is_placeholder(value) || is_key_file(auth, name, value) {
+        if is_placeholder(value) || is_key_or_ca_file(auth, name, value) {
             return (name, KeyGuess::Key);
         }
         let guess = match name_suggests_secret(name) {
-            _ if auth.mtls.is_some() || is_file(value) => KeyGuess::Other,
+            _ if auth.mtls.is_some() || looks_like_file(value) => KeyGuess::Other,
             Some(false) => KeyGuess::Other,
             // Beside a name such as `api_secret`, a name such as `api_key` is the public half of the pair.
-            None if has_secret_name
+            None if any_name_says_secret
                 && name_words(name).len() > 1
                 && name.to_ascii_lowercase().ends_with("key") =>
             {
@@ -150,19 +150,21 @@ fn name_words(name: &str) -> Vec<String> {
 /// Returns whether a Secret's entry `name` is a CA bundle (for `mtls`) or a key file (for `jwt` and `httpSignature`). A
 /// file that begins with a server's certificate doesn't count, even if its CA follows: that CA may be a public one,
 /// which must not be trusted here. `Trust::Secret` lets the parser accept shared secrets, too.
-fn is_key_file(auth: &Auth, name: &str, value: &[u8]) -> bool {
+fn is_key_or_ca_file(auth: &Auth, name: &str, value: &[u8]) -> bool {
     if name == "tls.crt" {
         return false;
     }
     if auth.mtls.is_some() {
         return certificate::begins_with_authority(value);
     }
-    let reads_files = auth.jwt.is_some() || auth.http_signature.is_some();
-    reads_files && is_file(value) && signatures::keys::read(value, None, Trust::Secret).is_ok()
+    let uses_key_files = auth.jwt.is_some() || auth.http_signature.is_some();
+    uses_key_files
+        && looks_like_file(value)
+        && signatures::keys::read(value, None, Trust::Secret).is_ok()
 }
 
 /// Returns whether a value of a Secret is the content of a file, such as PEM, JSON or a certificate.
-fn is_file(value: &[u8]) -> bool {
+fn looks_like_file(value: &[u8]) -> bool {
     let begins = |start: &[u8]| value.trim_ascii_start().starts_with(start);
     // A certificate in DER begins with 0x30 0x82, which is `MII` in base64.
     let certificate = begins(&[0x30, 0x82]) || (begins(b"MII") && value.len() > 256);

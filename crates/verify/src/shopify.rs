@@ -8,7 +8,7 @@ use http::HeaderMap;
 
 use super::{
     body_mac::{SignsBody, describe_scheme},
-    scheme::{About, Header, JSON, Provider},
+    scheme::{Header, JSON, Provider, SchemeInfo},
     written::SignatureFormat,
 };
 
@@ -16,7 +16,7 @@ use super::{
 pub struct Shopify;
 
 impl SignsBody for Shopify {
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         headers: &[Header::hidden(Self::SIGNATURE)],
         event: Some("x-shopify-topic"),
         provider: Some(Provider::new("Shopify", &[JSON, "application/xml"])),

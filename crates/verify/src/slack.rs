@@ -9,7 +9,7 @@ use super::{
     Rejection,
     request::Request,
     required_header,
-    scheme::{About, FORM, Header, JSON, Provider, Signed, to_headers},
+    scheme::{FORM, Header, HeadersResult, JSON, Provider, SchemeInfo, to_headers},
     timed_mac::{SignsTime, describe_timed_scheme},
     written::SignatureFormat,
 };
@@ -20,7 +20,7 @@ const TIME: &str = "x-slack-request-timestamp";
 pub struct Slack;
 
 impl SignsTime for Slack {
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         headers: &[Header::hidden(Self::SIGNATURE), Header::stored(TIME)],
         provider: Some(Provider::new("Slack", &[JSON, FORM])),
         ..describe_timed_scheme(
@@ -42,7 +42,7 @@ impl SignsTime for Slack {
         required_header(request, TIME)
     }
 
-    fn headers(time: &str, signature: &str) -> Signed {
+    fn headers(time: &str, signature: &str) -> HeadersResult {
         to_headers(&[(Self::SIGNATURE, signature), (TIME, time)])
     }
 }

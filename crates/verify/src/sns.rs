@@ -1,8 +1,7 @@
 //! Verifies notifications of Amazon SNS for the topics that the user names. Their signature is in the body.
 //!
-//! <https://docs.aws.amazon.com/sns/latest/dg/sns-verify-signature-of-message.html>. A message names the
-//! certificate that it is verified with. It is fetched only from SNS itself, for a topic of the entry, and
-//! kept.
+//! <https://docs.aws.amazon.com/sns/latest/dg/sns-verify-signature-of-message.html>. A message names the certificate
+//! that it is verified with. It is fetched only from SNS itself, for a topic of the entry, and kept.
 
 use std::{
     collections::BTreeMap,
@@ -15,9 +14,9 @@ use jiff::Timestamp;
 use signatures::sns::{self, Certificate, Kind, Message, Topic};
 
 use super::{
-    Accepted, Rejected, Rejection, Unusable,
+    Accepted, AuthError, Rejected, Rejection,
     request::{Outgoing, Request},
-    scheme::{About, Material, Provider, Scheme, Signed, Wish},
+    scheme::{ControlAction, HeadersResult, KeyMaterial, Provider, Scheme, SchemeInfo},
 };
 
 /// Maximum number of cached certificates of Amazon SNS. SNS has one per region and year, and two during a change.
@@ -39,7 +38,7 @@ impl fmt::Debug for Sns {
 impl Scheme for Sns {
     type Config = SnsAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "sns",
         flag: "sns",
         summary: "Amazon SNS: the signature in the body, for topics that you name",
@@ -63,10 +62,10 @@ impl Scheme for Sns {
         config.max_age_seconds
     }
 
-    fn new(config: &SnsAuth, _material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(config: &SnsAuth, _material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         let topic = |arn: &String| {
             let topic = arn.parse::<Topic>();
-            let invalid = |why| Unusable::configuration("sns.topicArns", format!("{arn}: {why}"));
+            let invalid = |why| AuthError::configuration("sns.topicArns", format!("{arn}: {why}"));
             topic.map_err(invalid)
         };
         Ok(Self {
@@ -95,15 +94,15 @@ impl Scheme for Sns {
 
     /// Returns what a verified SNS control message asks for: to confirm a subscription by fetching a URL (`Visit`), or
     /// to log that a topic's subscription has `Ended`. `None`: it is a notification, or can't be verified.
-    fn wish(&self, request: &Request<'_>) -> Option<Wish> {
+    fn wish(&self, request: &Request<'_>) -> Option<ControlAction> {
         let message = self.verified_message(request).ok()?;
         match message.kind {
             Kind::Notification => None,
             Kind::SubscriptionConfirmation => {
                 let url = message.confirmation(&self.topics)?;
-                Some(Wish::Visit(url.to_owned()))
+                Some(ControlAction::Visit(url.to_owned()))
             }
-            Kind::UnsubscribeConfirmation => Some(Wish::Ended(message.topic_arn)),
+            Kind::UnsubscribeConfirmation => Some(ControlAction::Ended(message.topic_arn)),
         }
     }
 
@@ -133,7 +132,7 @@ impl Scheme for Sns {
             .is_none()
     }
 
-    fn sign(_config: &SnsAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(_config: &SnsAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> HeadersResult {
         Err("only Amazon SNS has the key: publish to the topic".to_owned())
     }
 }

@@ -12,14 +12,14 @@ use base64::Engine as _;
 use zeroize::Zeroizing;
 
 use super::{
-    Accepted, BASE64, MIN_SECRET, Rejected, Rejection, TOLERANCE, Unusable, check_fresh,
+    Accepted, AuthError, BASE64, MIN_SECRET, Rejected, Rejection, TOLERANCE, check_fresh,
     delivery_id,
     list::MAX_SIGNATURES,
     mac::{Keys, mac},
     optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
     required_header,
-    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, to_headers},
+    scheme::{Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers},
 };
 use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
 
@@ -56,7 +56,7 @@ struct Envelope<'a> {
 impl Scheme for StandardWebhooks {
     type Config = SecretAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "standardWebhooks",
         flag: "standard-webhooks",
         summary: "v1 and v1a signatures over id, timestamp and body",
@@ -89,7 +89,7 @@ impl Scheme for StandardWebhooks {
         TOLERANCE
     }
 
-    fn new(_: &SecretAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(_: &SecretAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         let (public, shared): (Vec<&[u8]>, Vec<&[u8]>) = material
             .secrets
             .iter()
@@ -156,13 +156,13 @@ impl Scheme for StandardWebhooks {
         let accepted = Accepted::new(Self::ABOUT.name).with_signed_id(envelope.id);
         // GitLab may repeat a delivery with another body, so the id alone identifies it.
         Ok(if request.headers.contains_key("x-gitlab-event") {
-            accepted.with_changing_body()
+            accepted.with_dedup_by_id_only()
         } else {
             accepted
         })
     }
 
-    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let time = outgoing.now.to_string();
         let envelope = Envelope {
             id: outgoing.id,

@@ -9,7 +9,7 @@ use api::ingestor::{Auth, SecretAuth};
 use super::{
     Rejection, list,
     request::Request,
-    scheme::{About, Header, JSON, Provider, Signed, to_headers},
+    scheme::{Header, HeadersResult, JSON, Provider, SchemeInfo, to_headers},
     timed_mac::{SignsTime, describe_timed_scheme},
     written::SignatureFormat,
 };
@@ -18,7 +18,7 @@ use super::{
 pub struct Stripe;
 
 impl SignsTime for Stripe {
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         headers: &[Header::hidden(Self::SIGNATURE)],
         provider: Some(Provider::new("Stripe", &[JSON])),
         ..describe_timed_scheme(
@@ -38,10 +38,10 @@ impl SignsTime for Stripe {
 
     /// Returns the signed timestamp, which follows `t=` in the signature's header.
     fn time<'a>(_: &Request<'a>, signature: &'a [u8]) -> Result<&'a [u8], Rejection> {
-        list::single_value(signature, b"t=")
+        list::single_timestamp(signature, b"t=")
     }
 
-    fn headers(time: &str, signature: &str) -> Signed {
+    fn headers(time: &str, signature: &str) -> HeadersResult {
         to_headers(&[(Self::SIGNATURE, &format!("t={time},{signature}"))])
     }
 }

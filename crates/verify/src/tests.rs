@@ -112,8 +112,8 @@ fn case_verdict(
     let own = || Verifier::new(&auth(scheme, &case.config), &secrets);
     let verifier = match verifier.unwrap_or_else(own) {
         Ok(verifier) => verifier,
-        Err(Unusable::Configuration(_)) => return "refused_configuration",
-        Err(Unusable::Secret { .. }) => return "closed",
+        Err(AuthError::Configuration(_)) => return "refused_configuration",
+        Err(AuthError::Secret { .. }) => return "closed",
     };
     if verifier.wish(&request).is_some() {
         return "accept";
@@ -179,12 +179,12 @@ fn sdk_vectors_get_the_same_verdict() {
     assert!(signed.all(|scheme| tried.contains(scheme.about.name) || scheme.about.name == "mtls"));
 }
 
-fn github(secrets: &[&str]) -> Result<Verifier, Unusable> {
+fn github(secrets: &[&str]) -> Result<Verifier, AuthError> {
     let secrets: Vec<_> = secrets.iter().map(|text| secret(text)).collect();
     Verifier::new(&auth("github", &serde_json::Map::new()), &secrets)
 }
 
-fn hmac(config: &Value) -> Result<Verifier, Unusable> {
+fn hmac(config: &Value) -> Result<Verifier, AuthError> {
     let config = config.as_object().unwrap();
     Verifier::new(&auth("hmac", config), &[secret("long enough")])
 }
@@ -197,7 +197,7 @@ fn short_secret_is_invalid() {
         (&["short"], Unfit::Short(8)),
         (&["\n\n\n\n\n\n\n\n\n"], Unfit::Short(8)),
     ] {
-        let Err(Unusable::Secret { scheme, unfit }) = github(secrets) else {
+        let Err(AuthError::Secret { scheme, unfit }) = github(secrets) else {
             panic!("{secrets:?}");
         };
         assert_eq!((scheme, unfit), ("github", why), "{secrets:?}");
@@ -259,7 +259,7 @@ fn wrong_secret_format_is_explained() {
         });
         let entry = auth(scheme, config.as_object().unwrap());
         let refused = Verifier::new(&entry, &[secret(text)]).unwrap_err();
-        let Unusable::Secret { unfit, .. } = &refused else {
+        let AuthError::Secret { unfit, .. } = &refused else {
             panic!("{refused}");
         };
         assert!(matches!(unfit, Unfit::Format { .. }), "{scheme}: {refused}");
@@ -348,7 +348,7 @@ fn contradictory_configuration_is_refused() {
         json!({ "header": "X-Sig", "template": "{nonce}{body}" }),
         json!({ "header": "X Sig" }),
     ] {
-        let refused = matches!(hmac(&config), Err(Unusable::Configuration(_)));
+        let refused = matches!(hmac(&config), Err(AuthError::Configuration(_)));
         assert!(refused, "{config}");
     }
     assert!(hmac(&json!({ "header": "X-Sig" })).is_ok());

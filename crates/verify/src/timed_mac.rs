@@ -7,11 +7,11 @@ use std::{fmt, marker::PhantomData};
 use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
 
 use super::{
-    Accepted, Rejected, Rejection, TOLERANCE, Unusable, check_fresh, id_from_json,
+    Accepted, AuthError, Rejected, Rejection, TOLERANCE, check_fresh, id_from_json,
     mac::{Keys, mac},
     optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
-    scheme::{About, Material, Scheme, SecretFormat, Signed},
+    scheme::{HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat},
     time_text,
     written::SignatureFormat,
 };
@@ -19,7 +19,7 @@ use super::{
 /// Properties of a webhook provider whose signatures cover a time and the body of a request.
 pub trait SignsTime: fmt::Debug + Send + Sync + 'static {
     /// Description of the provider's way to sign requests, and of the Secret for it.
-    const ABOUT: About;
+    const ABOUT: SchemeInfo;
     /// Name of the header with the request's signature.
     const SIGNATURE: &'static str;
     const WRITTEN: SignatureFormat;
@@ -37,7 +37,7 @@ pub trait SignsTime: fmt::Debug + Send + Sync + 'static {
     fn time<'a>(request: &Request<'a>, signature: &'a [u8]) -> Result<&'a [u8], Rejection>;
 
     /// Returns the headers with the time and the signature of a new request.
-    fn headers(time: &str, signature: &str) -> Signed;
+    fn headers(time: &str, signature: &str) -> HeadersResult;
 }
 
 /// Returns the description shared by schemes that sign a timestamp and the body; each provider adds its headers.
@@ -46,8 +46,8 @@ pub(super) const fn describe_timed_scheme(
     name: &'static str,
     summary: &'static str,
     holds: &'static str,
-) -> About {
-    About {
+) -> SchemeInfo {
+    SchemeInfo {
         name,
         flag: name,
         summary,
@@ -69,7 +69,7 @@ pub struct TimedMac<P> {
 impl<P: SignsTime> Scheme for TimedMac<P> {
     type Config = SecretAuth;
 
-    const ABOUT: About = P::ABOUT;
+    const ABOUT: SchemeInfo = P::ABOUT;
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {
         P::config(auth)
@@ -84,7 +84,7 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
     }
 
     /// Creates a verifier of an HMAC over timestamp and body. The Secret's values are the keys, without decoding.
-    fn new(_: &SecretAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(_: &SecretAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         let secrets = material.secrets.iter().copied();
         Ok(Self {
             keys: Keys::new(HmacAlgorithm::Sha256, secrets),
@@ -102,7 +102,7 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
         let header = optional_header(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
         let time = P::time(request, header)?;
         check_fresh(parse_unix_seconds(time)?, request.now, TOLERANCE)?;
-        let signatures = P::WRITTEN.read(P::SIGNATURE, header)?;
+        let signatures = P::WRITTEN.parse(P::SIGNATURE, header)?;
         if !self
             .keys
             .verifies(&signed_parts::<P>(time, request.body), &signatures)
@@ -112,17 +112,17 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
         let accepted = Accepted::new(P::ABOUT.name);
         Ok(match id_from_json(request.body, P::ID) {
             // The body may change between attempts, as Stripe's `pending_webhooks` does, so only the id counts.
-            Some(id) => accepted.with_signed_id(id).with_changing_body(),
+            Some(id) => accepted.with_signed_id(id).with_dedup_by_id_only(),
             None => accepted.with_signed_time(time_text(time)),
         })
     }
 
     /// Returns the provider's headers for a request: the timestamp, and the HMAC in the format `P::WRITTEN`.
-    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(_: &SecretAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let time = outgoing.now.to_string();
         let pieces = signed_parts::<P>(time.as_bytes(), outgoing.body);
         let signature = mac(HmacAlgorithm::Sha256, secret, &pieces);
-        P::headers(&time, &P::WRITTEN.write(&signature))
+        P::headers(&time, &P::WRITTEN.encode(&signature))
     }
 }
 

@@ -1,10 +1,9 @@
 //! Verifies requests of Twilio, whose header `X-Twilio-Signature: <base64>` has an HMAC of the called URL and the
 //! form's fields. For a body that is no form, the URL has the body's SHA-256 as `bodySHA256`.
 //!
-//! <https://www.twilio.com/docs/usage/webhooks/webhooks-security>. It is an HMAC-SHA1 under the account's auth
-//! token, unless a webhook rule names a shared key. `X-Twilio-Webhooks-Signature-Settings` then says which key
-//! and algorithm it is: <https://www.twilio.com/docs/usage/webhooks/webhook-shared-keys>. As an HMAC, SHA-1 isn't
-//! known to be broken.
+//! <https://www.twilio.com/docs/usage/webhooks/webhooks-security>. It is an HMAC-SHA1 under the account's auth token,
+//! unless a webhook rule names a shared key. `X-Twilio-Webhooks-Signature-Settings` then says which key and algorithm
+//! it is: <https://www.twilio.com/docs/usage/webhooks/webhook-shared-keys>. As an HMAC, SHA-1 isn't known to be broken.
 
 use std::collections::BTreeSet;
 
@@ -15,13 +14,14 @@ use http::header::CONTENT_TYPE;
 use subtle::ConstantTimeEq as _;
 
 use super::{
-    Accepted, MIN_SECRET, Rejected, Rejection, Unusable,
+    Accepted, AuthError, MIN_SECRET, Rejected, Rejection,
     hashed::Hash,
     mac::{Keys, mac},
     optional_header,
     request::{Outgoing, Request},
     scheme::{
-        About, Bad, FORM, Header, Material, Provider, Scheme, SecretFormat, Signed, to_headers,
+        Bad, FORM, Header, HeadersResult, KeyMaterial, Provider, Scheme, SchemeInfo, SecretFormat,
+        to_headers,
     },
 };
 
@@ -42,7 +42,7 @@ pub struct Twilio {
 impl Scheme for Twilio {
     type Config = TwilioAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: "twilio",
         flag: "twilio",
         summary: "HMAC-SHA1 of URL and form in X-Twilio-Signature",
@@ -69,7 +69,7 @@ impl Scheme for Twilio {
     }
 
     /// Creates the verifier. Twilio signs the URL: the entry's `publicUrl`, or else the endpoint's (`material.place`).
-    fn new(config: &TwilioAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(config: &TwilioAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         let base = config.public_url.as_deref();
         let keys = |algorithm| Keys::new(algorithm, material.secrets.iter().copied());
         Ok(Self {
@@ -116,7 +116,7 @@ impl Scheme for Twilio {
         Ok(Accepted::new(Self::ABOUT.name).with_id_header(DELIVERY))
     }
 
-    fn sign(config: &TwilioAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(config: &TwilioAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let request_base = outgoing.origin();
         let base = config.public_url.as_deref().unwrap_or(&request_base);
         let target = outgoing.target();

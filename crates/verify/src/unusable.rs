@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::several::Several;
+use super::several::GuessedKeys;
 
 /// Error for an entry of an Ingestor's `auth` that contradicts itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ impl fmt::Display for Misconfigured {
 
 /// Reason why an entry of `auth` can't be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unusable {
+pub enum AuthError {
     /// The configuration of the Ingestor's `auth` entry contradicts itself, so the Ingestor is not accepted.
     #[error("{0}")]
     Configuration(Misconfigured),
@@ -61,7 +61,7 @@ impl fmt::Display for Unfit {
         match self {
             Self::Absent => f.write_str("it has no value"),
             Self::NoKey(names) => write!(f, "it has no key {names}"),
-            &Self::Unnamed(left_out) => Several {
+            &Self::Unnamed(left_out) => GuessedKeys {
                 keys: Vec::new(),
                 left_out,
             }
@@ -81,13 +81,13 @@ impl fmt::Display for Unfit {
     }
 }
 
-impl From<Misconfigured> for Unusable {
+impl From<Misconfigured> for AuthError {
     fn from(error: Misconfigured) -> Self {
         Self::Configuration(error)
     }
 }
 
-impl Unusable {
+impl AuthError {
     pub(super) fn configuration(field: &'static str, why: impl Into<String>) -> Self {
         let why = why.into();
         Self::Configuration(Misconfigured { field, why })

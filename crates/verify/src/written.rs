@@ -18,7 +18,7 @@ pub enum SignatureFormat {
 impl SignatureFormat {
     /// Reads the signatures from the value of the header `name`, which must have the format that `self` describes,
     /// such as hexadecimal digits after `sha256=`. There must be at least one.
-    pub(super) fn read(self, name: &str, value: &[u8]) -> Result<Vec<[u8; 32]>, Rejection> {
+    pub(super) fn parse(self, name: &str, value: &[u8]) -> Result<Vec<[u8; 32]>, Rejection> {
         let from_hex = |text: &[u8]| {
             let mut signature = [0; 32];
             decode_lower_hex(text, &mut signature).map(|()| signature)
@@ -46,7 +46,7 @@ impl SignatureFormat {
     }
 
     /// Formats one signature as the value of a header. In a list format, the list has this one entry.
-    pub(super) fn write(self, signature: &[u8]) -> String {
+    pub(super) fn encode(self, signature: &[u8]) -> String {
         match self {
             Self::Hex(prefix) | Self::ListOfHex(prefix) => format!("{prefix}{}", hex(signature)),
             Self::Base64 => BASE64_STANDARD.encode(signature),

@@ -9,12 +9,12 @@ use api::ingestor::{Auth, HmacAlgorithm, SecretRef, ZenAuth};
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    Accepted, MIN_SECRET, Rejected, Rejection, TOLERANCE, Unusable, check_fresh, decode_lower_hex,
+    Accepted, AuthError, MIN_SECRET, Rejected, Rejection, TOLERANCE, check_fresh, decode_lower_hex,
     mac::{Keys, mac},
     optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
     required_header,
-    scheme::{About, Header, Material, Scheme, SecretFormat, Signed, to_headers},
+    scheme::{Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers},
     sign::hex,
 };
 
@@ -53,7 +53,7 @@ struct Envelope<'a> {
 impl Scheme for Zen {
     type Config = ZenAuth;
 
-    const ABOUT: About = About {
+    const ABOUT: SchemeInfo = SchemeInfo {
         name: NAME,
         flag: NAME,
         summary: "HMAC-SHA256 of method, URL, tenant, time, nonce and body in X-Signature",
@@ -86,7 +86,7 @@ impl Scheme for Zen {
     }
 
     /// Creates a verifier of Zen Fabric's own HMAC scheme. The tenant defaults to the endpoint's (`place`) namespace.
-    fn new(config: &ZenAuth, material: &Material<'_>) -> Result<Self, Unusable> {
+    fn new(config: &ZenAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
         let tenant = config.tenant.as_deref();
         let secrets = material.secrets.iter().copied();
         Ok(Self {
@@ -137,7 +137,7 @@ impl Scheme for Zen {
     }
 
     /// Returns the headers that sign a request by Zen Fabric's own scheme: an HMAC of the envelope and the body.
-    fn sign(config: &ZenAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> Signed {
+    fn sign(config: &ZenAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         // The tenant defaults to the namespace in the path `/hooks/<namespace>/…`, as it does at the endpoint.
         let namespace = outgoing.uri.path().split('/').nth(2);
         let tenant = config.tenant.as_deref().or(namespace).unwrap_or_default();

@@ -156,7 +156,7 @@ pub(super) fn decode_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
     let transitions = lease.spec("leaseTransitions").and_then(Value::as_u64);
     let holder = lease.spec("holderIdentity").and_then(Value::as_str);
     let term = match lease.annotation(key::TERM) {
-        Some(_) => lease.number(key::TERM)?,
+        Some(_) => lease.number_annotation(key::TERM)?,
         None => transitions.ok_or(Malformed::Missing("spec.leaseTransitions"))?,
     };
     Ok(LeaderRecord {
@@ -166,7 +166,7 @@ pub(super) fn decode_leader(value: &Value) -> Result<LeaderRecord, Malformed> {
             .transpose()?,
         pod_uid: lease.text(key::POD_UID)?,
         term,
-        renewals: lease.number(key::RENEWALS)?,
+        renewals: lease.number_annotation(key::RENEWALS)?,
         renewed: lease.renew_time()?,
         heir: lease
             .annotation(key::HEIR)
@@ -215,11 +215,11 @@ pub(super) fn decode_member(value: &Value, pod: &PodName) -> Result<MemberRecord
         protocol: lease.parsed(key::PROTOCOL, "must be a number of at most 32 bits")?,
         ready: lease.parsed(key::READY, "must be true or false")?,
         draining: lease.parsed(key::DRAINING, "must be true or false")?,
-        seen: lease.number(key::SEEN)?,
+        seen: lease.number_annotation(key::SEEN)?,
         // Older builds don't write this annotation.
         term: lease.number_or_0(key::TERM)?,
         released: lease.number_or_0(key::RELEASED)?,
-        renewals: lease.number(key::RENEWALS)?,
+        renewals: lease.number_annotation(key::RENEWALS)?,
         renewed: lease.renew_time()?,
         life,
         challenge: challenge
@@ -267,7 +267,7 @@ impl<'v> Lease<'v> {
     }
 
     /// Parses a required annotation as a number up to `MOST` (2^52 − 1), which JSON numbers hold exactly.
-    fn number(self, key: &'static str) -> Result<u64, Malformed> {
+    fn number_annotation(self, key: &'static str) -> Result<u64, Malformed> {
         let expected = "must be a number below 2^52";
         let number = self.parsed(key, expected)?;
         if number > MOST {
@@ -277,7 +277,8 @@ impl<'v> Lease<'v> {
     }
 
     fn number_or_0(self, key: &'static str) -> Result<u64, Malformed> {
-        self.annotation(key).map_or(Ok(0), |_| self.number(key))
+        self.annotation(key)
+            .map_or(Ok(0), |_| self.number_annotation(key))
     }
 
     fn renew_time(self) -> Result<Moment, Malformed> {

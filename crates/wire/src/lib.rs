@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use coordination::port::{Object, Record, Stored};
 
 /// Part of a member Lease's name, between the name of the fleet and that of the Pod.
-pub const MEMBER: &str = "-member-";
+pub const MEMBER_LEASE_INFIX: &str = "-member-";
 
 /// Namespace and name prefix of a fleet's Leases and its ShardMap.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl FleetNames {
     pub fn name(&self, object: &Object) -> String {
         match object {
             Object::Leader => format!("{}-leader", self.release),
-            Object::Member(pod) => format!("{}{MEMBER}{pod}", self.release),
+            Object::Member(pod) => format!("{}{MEMBER_LEASE_INFIX}{pod}", self.release),
             Object::Map => self.release.to_string(),
         }
     }
@@ -88,22 +88,24 @@ impl FleetNames {
         if suffix == "-leader" {
             return Some(Object::Leader);
         }
-        let pod = suffix.strip_prefix(MEMBER).filter(|pod| !pod.is_empty())?;
+        let pod = suffix
+            .strip_prefix(MEMBER_LEASE_INFIX)
+            .filter(|pod| !pod.is_empty())?;
         Some(Object::Member(coordination::names::PodName(pod.into())))
     }
 
     /// Encodes `record` as the JSON of the Lease or ShardMap that `key` names. For a replace, the caller adds the
     /// resourceVersion. With `self.owned`, a member Lease is owned by its Pod. `None`: the record is malformed.
     #[must_use]
-    pub fn encode(&self, object: &Object, record: &Record, duration: Seconds) -> Option<Value> {
+    pub fn encode(&self, key: &Object, record: &Record, lease_duration: Seconds) -> Option<Value> {
         let mut value = match record {
-            Record::Leader(record) => lease::encode_leader(record, duration),
-            Record::Member(record) => lease::encode_member(record, duration, self.owned),
+            Record::Leader(record) => lease::encode_leader(record, lease_duration),
+            Record::Member(record) => lease::encode_member(record, lease_duration, self.owned),
             Record::Map(map) => map::encode(map)?,
             Record::Malformed(_) => return None,
         };
         let metadata = value.get_mut("metadata")?.as_object_mut()?;
-        metadata.insert("name".to_owned(), json!(self.name(object)));
+        metadata.insert("name".to_owned(), json!(self.name(key)));
         metadata.insert("namespace".to_owned(), json!(self.namespace));
         Some(value)
     }
@@ -136,6 +138,10 @@ pub fn decode(object: &Object, value: &Value) -> Stored {
         uid: metadata_text("uid"),
     }
 }
+
+/// Name of [`MEMBER_LEASE_INFIX`] in earlier releases.
+#[doc(hidden)]
+pub use MEMBER_LEASE_INFIX as MEMBER;
 
 #[cfg(test)]
 mod tests;

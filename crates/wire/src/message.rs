@@ -16,7 +16,7 @@ use coordination::{
 };
 
 /// Maximum size of a frame between replicas, in bytes: a ShardMap takes half, all buckets with epochs a quarter.
-pub const MOST_FRAME: usize = 64 * 1024;
+pub const MAX_FRAME_BYTES: usize = 64 * 1024;
 
 /// Maximum size of a ShardMap in a message, in bytes: twice what one in the API may have.
 const MAX_MAP_BYTES: usize = 32 * 1024;
@@ -123,11 +123,11 @@ pub fn encode(message: &Message) -> proto::Message {
         Body::Fenced {
             bucket,
             epoch,
-            holder: stored,
+            holder: writer,
         } => Wire::Fenced(proto::Fenced {
             bucket: bucket.0.into(),
             epoch: epoch.0,
-            holder: Some(encode_holder(stored)),
+            holder: Some(encode_holder(writer)),
         }),
         Body::Load(loads) => Wire::Load(proto::Load {
             buckets: loads.iter().map(|(bucket, _)| bucket.0.into()).collect(),
@@ -263,6 +263,10 @@ fn decode_map(bytes: &[u8]) -> Result<Option<Arc<ShardMapSpec>>, Malformed> {
     let map = text::read(&value).map_err(|_map| Malformed("a map says what can't be"))?;
     Ok(Some(Arc::new(map)))
 }
+
+/// Name of [`MAX_FRAME_BYTES`] in earlier releases.
+#[doc(hidden)]
+pub use MAX_FRAME_BYTES as MOST_FRAME;
 
 #[cfg(test)]
 mod tests;

@@ -149,7 +149,7 @@ impl foca::Codec<Identity> for Codec {
         let wire: proto::Header = read_part(buffer)?;
         let kind = wire.kind();
         let probe = u8::try_from(wire.probe).map_err(|_big| Malformed("a probe's number"))?;
-        let message = join_message(kind, probe, wire.about)?;
+        let message = message_from_fields(kind, probe, wire.about)?;
         Ok(Header {
             src: Identity::decode(wire.from.into())?,
             src_incarnation: decode_refutations(wire.refutations)?,
@@ -257,7 +257,7 @@ fn split_message(message: &Message<Identity>) -> (Kind, u8, Option<&Identity>) {
 }
 
 /// Builds a gossip message from its wire fields. `subject` encodes the third replica of an indirect probe.
-fn join_message(
+fn message_from_fields(
     kind: Kind,
     probe_number: u8,
     subject: Vec<u8>,

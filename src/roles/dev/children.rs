@@ -93,7 +93,7 @@ struct Shared {
 }
 
 /// A simulated Pod: `dev` starts its child process again whenever it ends, with the same name and data directory.
-struct Pod {
+struct SimulatedPod {
     name: PodName,
     index: u16,
     dir: PathBuf,
@@ -141,7 +141,7 @@ impl Children {
             // Empties the log that an earlier `dev` has left.
             let log = dir.join("log");
             File::create(&log).map_err(write_failed(&log))?;
-            pods.push(Pod {
+            pods.push(SimulatedPod {
                 name,
                 index,
                 dir,
@@ -203,13 +203,13 @@ impl Children {
     }
 }
 
-impl Pod {
+impl SimulatedPod {
     /// Starts the Pod's process, and again after each end, until `dev` stops.
     async fn run(self) {
         let stop = self.shared.tasks.token();
         loop {
             match self.spawn() {
-                Ok(child) => self.run_once(child).await,
+                Ok(child) => self.track_until_exit(child).await,
                 Err(error) => warn!(pod = %self.name, %error, "can't start a core; will retry"),
             }
             tokio::select! {
@@ -220,7 +220,7 @@ impl Pod {
     }
 
     /// Registers a child process in `running` until it exits. Reports the exit unless `dev` itself has stopped it.
-    async fn run_once(&self, mut child: Child) {
+    async fn track_until_exit(&self, mut child: Child) {
         let Shared { running, clock, .. } = &*self.shared;
         let pid = child.id().unwrap_or_default();
         let (role, name) = ("core", self.name.to_string());

@@ -10,15 +10,15 @@ use super::{
     takeover::Takeovers,
 };
 use crate::roles::{
-    base::Base,
+    base::ProcessContext,
     error::{Error, peer_failed, write_failed},
-    ingress::{self, Ingress},
+    ingress::{self, GatewayStack},
     map::MapWatch,
     remove_if_exists,
     replica::{self, Replica},
 };
 use base::time::Clock;
-use config::{Loaded, Roles};
+use config::{LoadedConfig, Roles};
 use ops::{
     admin::token::{Token, URL_FILE},
     ready::Gate,
@@ -26,7 +26,7 @@ use ops::{
 use peer::{PeerIdentity, Role};
 
 /// Name of the readiness gate by which `dev` counts as not ready until each of its cores has been ready once.
-const GATE: &str = "cores";
+const CHILD_CORES_CHECK: &str = "cores";
 
 /// The cores that `dev` runs, in its own process or as child processes.
 pub(super) enum Cores {
@@ -52,21 +52,21 @@ struct TakeoverMessages {
 
 /// Returns the names of the readiness checks that `dev` has for its cores. A single core runs in this process and
 /// brings its own checks. Several run as child processes, and share one check.
-pub(super) fn gates(fleet: &config::Fleet) -> Vec<&'static str> {
+pub(super) fn readiness_checks(fleet: &config::Fleet) -> Vec<&'static str> {
     if fleet.replicas == 1 {
-        replica::GATES.to_vec()
+        replica::READINESS_CHECKS.to_vec()
     } else {
-        vec![GATE]
+        vec![CHILD_CORES_CHECK]
     }
 }
 
 impl Cores {
     /// Starts the cores, each with a certificate of a new CA: a single one in this process, several as child processes.
     pub(super) async fn start(
-        loaded: &Loaded,
-        base: &Base,
+        loaded: &LoadedConfig,
+        base: &ProcessContext,
         api: &ApiServer,
-        ingress: &Ingress,
+        ingress: &GatewayStack,
     ) -> Result<Self, Error> {
         // Port 0 picks a free port. Only this process and its cores use these ports.
         let mut config = loaded.config.clone();
@@ -89,16 +89,16 @@ impl Cores {
                 Replica::start_in_process(config, base, client, pod, files, ingress).await?;
             return Ok(Self::InProcess(Box::new(replica)));
         }
-        let gate = base.readiness.gate(GATE);
+        let gate = base.readiness.gate(CHILD_CORES_CHECK);
         gate.shut("waiting for each core to become a member of the fleet");
         let credentials = ingress::load_credentials(issue(Role::Gateway, None)?, base).await?;
-        let (journal, map) = ingress
+        let (journal_address, map) = ingress
             .serve_journal(config, credentials, api.client.clone(), base)
             .await?;
         let mut flags = loaded.flags(Roles::CORE);
         flags.extend([
             format!("--kubeconfig={}", api.kubeconfig.display()),
-            format!("--gateways={journal}"),
+            format!("--gateways={journal_address}"),
             "--peer-port=0".to_owned(),
             "--admin-port=0".to_owned(),
         ]);

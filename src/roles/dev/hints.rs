@@ -5,7 +5,7 @@ use std::{fmt, path::Path};
 use super::{
     api::ApiServer,
     children::ChildInfo,
-    sample::{NAME, NAMESPACE},
+    sample::{INGESTOR_NAME, NAMESPACE},
 };
 use verify::sign;
 
@@ -53,7 +53,7 @@ impl fmt::Display for Hints<'_> {
         writeln!(out)?;
         if let Some(secret) = self.secret {
             let public_url = self.public_url.trim_end_matches('/');
-            let url = format!("{public_url}/hooks/{NAMESPACE}/{NAME}");
+            let url = format!("{public_url}/hooks/{NAMESPACE}/{INGESTOR_NAME}");
             let signature = sign::github(secret.as_bytes(), BODY.as_bytes());
             writeln!(out, "Send a signed event:\n")?;
             writeln!(
@@ -94,7 +94,7 @@ impl fmt::Display for Hints<'_> {
             writeln!(out, "  {program} status --data-dir {data_dir}")?;
             writeln!(
                 out,
-                "  {program} ring --kubeconfig {kubeconfig} explain {NAMESPACE}/{NAME}"
+                "  {program} ring --kubeconfig {kubeconfig} explain {NAMESPACE}/{INGESTOR_NAME}"
             )?;
             writeln!(out, "  kill -9 {}\n", last.pid)?;
         }

@@ -23,14 +23,14 @@ use verify::sign::hex;
 /// Namespace of the sample Ingestor that `dev` creates.
 pub(super) const NAMESPACE: &str = "demo";
 /// Name of the sample Ingestor, which is the last part of its endpoint's URL.
-pub(super) const NAME: &str = "github";
+pub(super) const INGESTOR_NAME: &str = "github";
 /// Name of the Secret with which events to the sample Ingestor are signed.
-const SECRET: &str = "github-webhook";
+const SECRET_NAME: &str = "github-webhook";
 const SECRET_KEY: &str = "secret";
 /// YAML manifest of the sample Ingestor, as users would apply it.
 const INGESTOR: &str = include_str!("../../../examples/quickstart.yaml");
 /// Name of the sample Destination, which sends Observations to the terminal of `dev`, and of its Secret.
-const CHAT: &str = "terminal";
+const DESTINATION: &str = "terminal";
 
 /// Annotation in which `kubectl apply` stores the applied file, to learn which fields a newer one drops. Without it,
 /// applying another Ingestor of the sample's name would give a mix of both, which the API server refuses.
@@ -115,7 +115,7 @@ const IN_PROGRESS: &str = "begun";
 const COMPLETE: &str = "made";
 
 /// Annotation with the digest of the generated value of the sample's Secret. A mismatch shows that a user replaced it.
-const DIGEST: &str = "zen.io/dev-sample-sha256";
+const DIGEST_ANNOTATION: &str = "zen.io/dev-sample-sha256";
 
 /// Creates the sample objects if the namespace `demo` does not exist yet, or was left half-made. A sample that was
 /// changed or deleted stays as it is. Returns the value of the sample's Secret, if it exists and `dev` has
@@ -147,9 +147,9 @@ async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>
     match namespace.annotations().get(PROGRESS).map(String::as_str) {
         Some(COMPLETE) => {}
         Some(IN_PROGRESS) => {
-            create_if_missing(&secrets, SECRET, new_secret()).await?;
-            create_if_missing(&ingestors, NAME, new_ingestor()?).await?;
-            create_if_missing(&destinations, CHAT, new_destination()?).await?;
+            create_if_missing(&secrets, SECRET_NAME, new_secret()).await?;
+            create_if_missing(&ingestors, INGESTOR_NAME, new_ingestor()?).await?;
+            create_if_missing(&destinations, DESTINATION, new_destination()?).await?;
             let patch = json!({ "metadata": { "annotations": { PROGRESS: COMPLETE } } });
             namespaces
                 .patch(NAMESPACE, &PatchParams::default(), &Patch::Merge(patch))
@@ -160,8 +160,8 @@ async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>
         Some(_) | None => return Ok(None),
     }
     point_destination_at(&destinations, &secrets, chat_url).await?;
-    let stored = ingestors.get_opt(NAME).await;
-    let Some(stored) = stored.map_err(sample_error("read the Ingestor", NAME))? else {
+    let stored = ingestors.get_opt(INGESTOR_NAME).await;
+    let Some(stored) = stored.map_err(sample_error("read the Ingestor", INGESTOR_NAME))? else {
         return Ok(None);
     };
     let sample = new_ingestor()?;
@@ -169,12 +169,12 @@ async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>
         let annotations = json!({ LAST_APPLIED: last_applied()? });
         let patch = json!({ "metadata": { "annotations": annotations }, "spec": { "source": sample.spec.source } });
         ingestors
-            .patch(NAME, &PatchParams::default(), &Patch::Merge(patch))
+            .patch(INGESTOR_NAME, &PatchParams::default(), &Patch::Merge(patch))
             .await
-            .map_err(sample_error("bring up to date the Ingestor", NAME))?;
+            .map_err(sample_error("bring up to date the Ingestor", INGESTOR_NAME))?;
     }
-    let secret = secrets.get_opt(SECRET).await;
-    let secret = secret.map_err(sample_error("read the Secret", SECRET))?;
+    let secret = secrets.get_opt(SECRET_NAME).await;
+    let secret = secret.map_err(sample_error("read the Secret", SECRET_NAME))?;
     Ok(secret.and_then(generated_secret_value))
 }
 
@@ -185,24 +185,26 @@ async fn point_destination_at(
     secrets: &Api<Secret>,
     chat_url: &str,
 ) -> Result<(), Error> {
-    let destination = destinations.get_opt(CHAT).await;
-    let destination = destination.map_err(sample_error("read the Destination", CHAT))?;
+    let destination = destinations.get_opt(DESTINATION).await;
+    let destination = destination.map_err(sample_error("read the Destination", DESTINATION))?;
     if destination.is_some() {
-        create_if_missing(secrets, CHAT, named(CHAT)).await?;
+        create_if_missing(secrets, DESTINATION, empty_object(DESTINATION)).await?;
         let url = Patch::Merge(json!({ "stringData": { "url": chat_url } }));
-        let written = secrets.patch(CHAT, &PatchParams::default(), &url).await;
-        written.map_err(sample_error("write the Secret", CHAT))?;
+        let written = secrets
+            .patch(DESTINATION, &PatchParams::default(), &url)
+            .await;
+        written.map_err(sample_error("write the Secret", DESTINATION))?;
     }
     Ok(())
 }
 
 /// Creates the namespace `name`, unless it exists. The objects of the fleet, such as its Leases, are in it.
 pub(in crate::roles) async fn ensure_namespace(client: &Client, name: &str) -> Result<(), Error> {
-    create_if_missing::<Namespace>(&Api::all(client.clone()), name, named(name)).await
+    create_if_missing::<Namespace>(&Api::all(client.clone()), name, empty_object(name)).await
 }
 
 /// Returns an object that has only a name.
-fn named<K: Resource + Default>(name: &str) -> K {
+fn empty_object<K: Resource + Default>(name: &str) -> K {
     let mut object = K::default();
     object.meta_mut().name = Some(name.to_owned());
     object
@@ -231,7 +233,7 @@ fn sample_error(attempt: &'static str, object: &str) -> impl FnOnce(kube::Error)
 
 /// Returns the sample's namespace, marked as half-made.
 fn new_namespace() -> Namespace {
-    let mut namespace: Namespace = named(NAMESPACE);
+    let mut namespace: Namespace = empty_object(NAMESPACE);
     let annotations = namespace.annotations_mut();
     annotations.insert(PROGRESS.to_owned(), IN_PROGRESS.to_owned());
     // Users apply example files that contain this Namespace too. With an empty last-applied configuration,
@@ -242,7 +244,7 @@ fn new_namespace() -> Namespace {
 
 /// Returns the value of the sample's Secret, unless a user has replaced the generated one.
 fn generated_secret_value(secret: Secret) -> Option<String> {
-    let digest = secret.annotations().get(DIGEST).cloned()?;
+    let digest = secret.annotations().get(DIGEST_ANNOTATION).cloned()?;
     let value = secret.data?.remove(SECRET_KEY)?;
     let text = String::from_utf8(value.0).ok()?;
     (digest_of(&text) == digest).then_some(text)
@@ -262,8 +264,8 @@ fn new_ingestor() -> Result<Ingestor, Error> {
 
 fn new_destination() -> Result<Destination, Error> {
     let destination = json!({
-        "apiVersion": "zen.watcher.io/v1", "kind": "Destination", "metadata": { "name": CHAT },
-        "spec": { "slack": { "secretRef": { "name": CHAT } }, "every": "1s" },
+        "apiVersion": "zen.watcher.io/v1", "kind": "Destination", "metadata": { "name": DESTINATION },
+        "spec": { "slack": { "secretRef": { "name": DESTINATION } }, "every": "1s" },
     });
     serde_json::from_value(destination).map_err(|error| Error::Malformed(error.to_string()))
 }
@@ -293,8 +295,8 @@ fn is_unchanged_older_sample(stored: &Ingestor, sample: &Ingestor) -> bool {
 fn new_secret() -> Secret {
     let bytes: [u8; 20] = rand::rng().random();
     let value = hex(&bytes);
-    let mut secret: Secret = named(SECRET);
-    secret.metadata.annotations = Some([(DIGEST.to_owned(), digest_of(&value))].into());
+    let mut secret: Secret = empty_object(SECRET_NAME);
+    secret.metadata.annotations = Some([(DIGEST_ANNOTATION.to_owned(), digest_of(&value))].into());
     secret.string_data = Some([(SECRET_KEY.to_owned(), value)].into());
     secret
 }

@@ -12,9 +12,9 @@ async fn running(data: &Path) -> Running {
         .with("gateway-port", "0")
         .with("admin-port", "0")
         .with("api-port", "0");
-    let loaded = Loaded::of([], &flags).unwrap();
+    let loaded = LoadedConfig::of([], &flags).unwrap();
     let gateway = gateway::Options::from_config(&loaded.config.gateway);
-    let gateway = gateway::Prepared::of(gateway).await.unwrap();
+    let gateway = gateway::PreparedGateway::of(gateway).await.unwrap();
     Box::pin(start(&loaded, gateway)).await.unwrap()
 }
 
@@ -58,7 +58,7 @@ async fn failed_api_log_ends_process() {
         running.wait_for_failure().await,
         Error::ApiFailed(_)
     ));
-    let waiting = running.base.readiness.waiting();
+    let waiting = running.base.readiness.failing_checks();
     assert!(waiting.iter().any(|(gate, _)| *gate == "api"));
     cancel_tasks(&running);
     running.cores.stop(Duration::from_secs(60)).await;

@@ -1,10 +1,9 @@
 //! Decides which versions of the `ShardMap` a gateway accepts from its watch. This code does no I/O.
 //!
-//! Of one object only newer versions are followed, since an API server that lags shows older ones.
-//! Another object has a history of its own, whose versions can't be compared with those before.
-//! Where a map was deleted and made anew while no core lived, only this process remembers the old
-//! one, and must follow the new one all the same: what keeps replaced cores out is the epochs that
-//! the log stores, not this memory.
+//! Of one object only newer versions are followed, since an API server that lags shows older ones. Another object has a
+//! history of its own, whose versions can't be compared with those before. Where a map was deleted and made anew while
+//! no core lived, only this process remembers the old one, and must follow the new one all the same: what keeps
+//! replaced cores out is the epochs that the log stores, not this memory.
 
 use std::{collections::VecDeque, sync::Arc};
 

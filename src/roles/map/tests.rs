@@ -34,7 +34,7 @@ async fn follows_recreated_map_and_counts_rejections() {
     ensure_namespace(&client, "zen-system").await.unwrap();
     let registry = Registry::new();
     let fleet = config::Fleet::default();
-    let mut newest = follow(client.clone(), &fleet, &registry, &tasks).unwrap();
+    let mut newest = start_watch(client.clone(), &fleet, &registry, &tasks).unwrap();
     let kind = ApiResource::erase::<ShardMap>(&());
     let maps: Api<DynamicObject> = Api::namespaced_with(client, "zen-system", &kind);
     let is_counted = || {

@@ -34,7 +34,7 @@ pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate)
             let other = namesake.borrow_and_update().clone();
             if let Some(other) = other {
                 gate.shut(other.to_string());
-            } else if is_prepared.load(Ordering::Relaxed) && is_member(&fleet) {
+            } else if is_prepared.load(Ordering::Relaxed) && is_in_shard_map(&fleet) {
                 gate.open();
                 if namesake.changed().await.is_err() {
                     return;
@@ -50,7 +50,7 @@ pub(super) async fn run(fleet: edge::Handle, engine: engine::Handle, gate: Gate)
 }
 
 /// Returns whether the `ShardMap` lists this process (`pod#incarnation`). Only members in the map have a `state`.
-fn is_member(fleet: &edge::Handle) -> bool {
+fn is_in_shard_map(fleet: &edge::Handle) -> bool {
     let snapshot = fleet.snapshot();
     let me = snapshot.holder.as_deref();
     let mut members = snapshot.members.iter();

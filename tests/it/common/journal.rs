@@ -12,11 +12,11 @@ use tokio::sync::watch;
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        AppendError, Appended, End, Ended, Epoch, Event, FetchLimit, Holder, IngestorUid, Items,
-        Journal, Key, KeyHash, Letter, Millis, Origin, PayloadDigest, Record, RecordId,
-        Subscription, Tally,
-        batch::{Batch, Sourced},
-        facts::{FactSource, Facts},
+        AppendError, Appended, Epoch, Event, EventOutcome, FetchLimit, Holder, IngestorUid,
+        ItemCounts, Journal, Key, KeyHash, Letter, Millis, Origin, OutcomeKind, PayloadDigest,
+        Record, RecordId, Subscription, Tally,
+        batch::{Batch, SourceEvent},
+        facts::{FactSource, IngestorState},
     },
     testing::subscriber,
 };
@@ -53,7 +53,7 @@ pub(crate) fn delivery_key(name: impl AsRef<[u8]>) -> Key {
 
 /// Returns `count` events of 4,000 bytes from a source inside the cluster, as `core-0#1` sends them at epoch 1.
 pub(crate) fn batch(ingestor: &IngestorUid, count: u8) -> Batch {
-    let event = |n: u8| Sourced {
+    let event = |n: u8| SourceEvent {
         id: format!("object/{n}").into(),
         key: delivery_key([n]),
         headers: Vec::new(),
@@ -97,13 +97,13 @@ pub(crate) async fn fetch_all(core: &Arc<dyn Subscription>, uid: &IngestorUid) -
 }
 
 /// Returns the end of an event that became one Observation.
-pub(crate) fn observed(record: RecordId) -> Ended {
-    Ended {
+pub(crate) fn observed(record: RecordId) -> EventOutcome {
+    EventOutcome {
         position: record.position,
-        end: End::Observed,
-        items: Items {
+        end: OutcomeKind::Observed,
+        items: ItemCounts {
             observed: 1,
-            ..Items::default()
+            ..ItemCounts::default()
         },
         letters: Vec::new(),
         observation: None,
@@ -111,12 +111,12 @@ pub(crate) fn observed(record: RecordId) -> Ended {
 }
 
 /// Returns the end of an event that became a dead letter.
-pub(crate) fn dead_letter(record: RecordId, reason: &str, message: &str) -> Ended {
-    Ended {
-        end: End::DeadLettered,
-        items: Items {
+pub(crate) fn dead_letter(record: RecordId, reason: &str, message: &str) -> EventOutcome {
+    EventOutcome {
+        end: OutcomeKind::DeadLettered,
+        items: ItemCounts {
             dead_lettered: 1,
-            ..Items::default()
+            ..ItemCounts::default()
         },
         letters: vec![Letter {
             index: 0,
@@ -136,20 +136,20 @@ pub(crate) fn assert_tally_adds_up(tally: &Tally) {
 }
 
 /// Returns the facts of a gateway that serves this generation of an Ingestor.
-pub(crate) fn serving(generation: i64) -> Facts {
-    Facts {
+pub(crate) fn serving(generation: i64) -> IngestorState {
+    IngestorState {
         generation: Some(generation),
         serving: true,
-        ..Facts::default()
+        ..IngestorState::default()
     }
 }
 
 /// A simulated gateway's facts about Ingestors.
 #[derive(Debug, Default)]
 pub(crate) struct FakeFacts {
-    facts: Mutex<BTreeMap<IngestorUid, Facts>>,
+    facts: Mutex<BTreeMap<IngestorUid, IngestorState>>,
     /// Facts about each Ingestor that has none of its own.
-    fallback: Option<Facts>,
+    fallback: Option<IngestorState>,
     changes: watch::Sender<u64>,
 }
 
@@ -161,7 +161,7 @@ impl FakeFacts {
         }
     }
 
-    pub(crate) fn set(&self, ingestor: &IngestorUid, facts: Option<Facts>) {
+    pub(crate) fn set(&self, ingestor: &IngestorUid, facts: Option<IngestorState>) {
         let mut all = self.facts.lock().unwrap();
         match facts {
             Some(facts) => all.insert(ingestor.clone(), facts),
@@ -173,12 +173,12 @@ impl FakeFacts {
 }
 
 impl FactSource for FakeFacts {
-    fn facts(&self, ingestor: &IngestorUid) -> Option<Facts> {
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
         let own = self.facts.lock().unwrap().get(ingestor).cloned();
         own.or_else(|| self.fallback.clone())
     }
 
-    fn all(&self) -> Vec<(IngestorUid, Facts)> {
+    fn all(&self) -> Vec<(IngestorUid, IngestorState)> {
         let all = self.facts.lock().unwrap().clone();
         all.into_iter().collect()
     }

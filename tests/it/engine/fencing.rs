@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 use zen_fabric::{
     api::{Ingestor, IngestorStatus, Owner, SpecDigest, annotations},
-    embedded::faults::{Fault, On, Verb},
+    embedded::faults::{Fault, RequestMatcher, Verb},
     journal::{Bucket, Epoch, IngestorUid, Journal as _},
 };
 
@@ -251,13 +251,15 @@ async fn refusal_fences_blind_owner() {
         let mut rig = Rig::new().await;
         let mut traffic = Traffic::new(&rig, "one", json!({})).await;
         // The engine lists the Ingestors once, and its watch never works.
-        let watch = On::verb(Verb::Watch).resource("ingestors");
+        let watch = RequestMatcher::verb(Verb::Watch).resource("ingestors");
         rig.fail(watch, Fault::InternalError);
         let mut owner = replica(&mut rig, "a#1");
         owner.engine.listed().await;
-        let list = On::verb(Verb::List).resource("ingestors");
+        let list = RequestMatcher::verb(Verb::List).resource("ingestors");
         rig.fail(list, Fault::InternalError);
-        let patch = On::verb(Verb::Patch).resource("ingestors").name("one");
+        let patch = RequestMatcher::verb(Verb::Patch)
+            .resource("ingestors")
+            .name("one");
         claim_status(&rig, "one", "other#3", 9).await;
         rig.faults().plan(1, patch, refusal);
         owner.own_all(5);

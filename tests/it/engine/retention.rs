@@ -1,5 +1,4 @@
-//! Tests that the engine removes Observations when their lifetime is over, and keeps those that may still count
-//! events.
+//! Tests that the engine removes Observations when their lifetime is over, and keeps those that may still count events.
 
 use std::{sync::Arc, time::Duration};
 

@@ -22,7 +22,7 @@ use zen_fabric::{
     api::{DecisionSpec, Ingestor, IngestorStatus, Observation, SpecDigest},
     embedded::{
         Faults, Handle as Server, Server as Embedded,
-        faults::{Fault, On, Verb},
+        faults::{Fault, RequestMatcher, Verb},
     },
     engine::start::{Engine, Handle, Options, Ports},
     journal::{
@@ -191,7 +191,7 @@ impl Rig {
     }
 
     /// Lets these requests to the API server fail until the test clears the faults.
-    pub(super) fn fail(&self, on: On, fault: Fault) {
+    pub(super) fn fail(&self, on: RequestMatcher, fault: Fault) {
         self.faults().plan(1_000_000, on, fault);
     }
 
@@ -394,8 +394,8 @@ pub(super) fn ends(tally: Tally) -> (u64, u64, u64) {
 }
 
 /// Returns requests of this kind for Observations, on which a test plans faults.
-pub(super) fn observations(verb: Verb) -> On {
-    On::verb(verb).resource("observations")
+pub(super) fn observations(verb: Verb) -> RequestMatcher {
+    RequestMatcher::verb(verb).resource("observations")
 }
 
 pub(super) fn event(

@@ -1,5 +1,4 @@
-//! Tests Ingestors that watch objects, while the objects change and cores, gateways and the API server fail and
-//! return.
+//! Tests Ingestors that watch objects, while the objects change and cores, gateways and the API server fail and return.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 use zen_fabric::{
     api::{IngestorStatus, Observation, ingestor::Followed},
-    embedded::faults::{Fault, On, Verb},
+    embedded::faults::{Fault, RequestMatcher, Verb},
     engine::start::Handle,
     journal::IngestorUid,
 };
@@ -220,7 +219,7 @@ async fn outage_loses_no_newest_version() {
     until_observed(&rig, &newest).await;
     let away = rig.faults();
     for verb in [Verb::List, Verb::Watch] {
-        let asking = On::verb(verb).resource("configmaps");
+        let asking = RequestMatcher::verb(verb).resource("configmaps");
         away.plan(usize::MAX, asking, Fault::InternalError);
     }
     sleep(Duration::from_secs(90)).await;
@@ -243,7 +242,7 @@ async fn outage_loses_no_newest_version() {
 #[tokio::test(start_paused = true)]
 async fn missing_right_is_reported() {
     let mut rig = Rig::new().await;
-    let refused = On::verb(Verb::List).resource("configmaps");
+    let refused = RequestMatcher::verb(Verb::List).resource("configmaps");
     rig.faults().plan(usize::MAX, refused, Fault::Forbidden);
     let _running = follow(&mut rig, json!({})).await;
     let text = "may not list configmaps in namespace team";

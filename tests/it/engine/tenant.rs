@@ -2,14 +2,14 @@
 
 use serde_json::json;
 use zen_fabric::{
-    embedded::faults::{Fault, On, Verb},
+    embedded::faults::{Fault, RequestMatcher, Verb},
     journal::{IngestorUid, Journal as _},
 };
 
 use super::rig::{Rig, observations};
 
-fn namespaces(verb: Verb) -> On {
-    On::verb(verb).resource("namespaces")
+fn namespaces(verb: Verb) -> RequestMatcher {
+    RequestMatcher::verb(verb).resource("namespaces")
 }
 
 async fn assert_dead_lettered(rig: &Rig, uid: &IngestorUid) {

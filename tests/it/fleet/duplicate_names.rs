@@ -1,5 +1,4 @@
-//! Tests two processes with the same Pod name: the replicas work with one of them, and the other reports why it
-//! waits.
+//! Tests two processes with the same Pod name: the replicas work with one of them, and the other reports why it waits.
 
 use std::time::Duration;
 

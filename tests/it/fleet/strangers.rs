@@ -5,10 +5,10 @@ use futures::{StreamExt as _, stream};
 use tonic::Code;
 use zen_fabric::{
     coordination::wire::{
-        message::{Hello, MOST_FRAME},
+        message::{Hello, MAX_FRAME_BYTES},
         proto::{self, Frame, frame::Kind, peer_client::PeerClient},
     },
-    peer::{self, Expected, Role},
+    peer::{self, ExpectedPeer, Role},
 };
 
 use super::world::Fleet;
@@ -48,7 +48,7 @@ fn hello(fleet: &str, pod: &str, protocol: u32) -> Kind {
 async fn send_as(fleet: &Fleet, as_pod: &str, frames: Vec<Kind>) -> Result<(), tonic::Status> {
     let credentials = fleet.ca.core(fleet.name, Some(as_pod)).await;
     let address = fleet.replicas["core-9"].address.to_string();
-    let expected = Expected::role(Role::Core);
+    let expected = ExpectedPeer::role(Role::Core);
     let channel = peer::dial(&address, &credentials, &expected);
     let mut client = PeerClient::new(channel.await.unwrap());
     let frames = stream::iter(frames).map(|kind| Frame { kind: Some(kind) });
@@ -83,7 +83,10 @@ async fn bad_messages_are_refused() {
         ("malformed", vec![Kind::Gossip(vec![1, 2, 3])]),
         ("malformed", greeted(unknown_bucket)),
         ("malformed", greeted(Kind::Gossip(vec![0xff; 100]))),
-        ("too_large", greeted(Kind::Gossip(vec![0; MOST_FRAME + 1]))),
+        (
+            "too_large",
+            greeted(Kind::Gossip(vec![0; MAX_FRAME_BYTES + 1])),
+        ),
     ];
     for (n, (why, frames)) in cases.into_iter().enumerate() {
         let refused = || core.counter("fleet_messages_refused_total", why);

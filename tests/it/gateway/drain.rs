@@ -1,5 +1,4 @@
-//! Tests the shutdown of a gateway: it finishes the requests that it has begun, and tells new ones to come back
-//! later.
+//! Tests the shutdown of a gateway: it finishes the requests that it has begun, and tells new ones to come back later.
 
 use std::time::Duration;
 

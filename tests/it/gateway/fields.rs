@@ -1,7 +1,7 @@
 //! Tests that each field of an Ingestor's `webhook` changes the gateway's behavior as documented.
 
 use serde_json::json;
-use zen_fabric::journal::facts::Facts;
+use zen_fabric::journal::facts::IngestorState;
 
 use super::world::{BODY, World, request};
 
@@ -55,7 +55,7 @@ async fn secret_key_selects_one_value() {
     world.serve("github", named).await;
     assert_eq!((status(ours).await, status(other).await), (202, 401));
     let all = with(json!({ "name": "two" }));
-    let is_served = |facts: &Facts| facts.generation == Some(2);
+    let is_served = |facts: &IngestorState| facts.generation == Some(2);
     world.ingestor("github", all, is_served).await;
     assert_eq!((status(ours).await, status(other).await), (202, 202));
 }

@@ -1,5 +1,4 @@
-//! TLS server on the loopback interface that publishes keys for the gateway. Its host names exist only in these
-//! tests.
+//! TLS server on the loopback interface that publishes keys for the gateway. Its host names exist only in these tests.
 
 use std::{
     collections::HashMap,

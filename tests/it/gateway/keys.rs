@@ -8,7 +8,7 @@ use rcgen::{KeyPair, PKCS_ED25519};
 use serde_json::{Value, json};
 use signatures::Signer;
 use zen_fabric::{
-    journal::facts::{Facts, SecretState},
+    journal::facts::{IngestorState, SecretState},
     ops::time::{Clock as _, SystemClock},
     testing::clock::ManualClock,
 };
@@ -136,14 +136,14 @@ async fn missing_keys_close_endpoint() {
     world.post(PATH, &[], BODY).await.is_problem(401);
     issuer.publish("/other", Some(jwks(&[&key])));
     let other = webhook(&json!({ "keys": { "url": format!("https://{HOST}/other") } }));
-    let is_served = |facts: &Facts| facts.serving && facts.generation == Some(3);
+    let is_served = |facts: &IngestorState| facts.serving && facts.generation == Some(3);
     world.ingestor("token", other, is_served).await;
     assert_eq!(send(&world, &token).await.status, 202);
     assert_eq!(world.tally(&uid).requests, 2);
 }
 
 /// Returns whether a gateway reports that it has no keys, for a reason with this text.
-fn lacks_keys(text: &str) -> impl Fn(&Facts) -> bool {
+fn lacks_keys(text: &str) -> impl Fn(&IngestorState) -> bool {
     move |facts| matches!(&facts.secret, SecretState::NoKeys { why } if why.contains(text))
 }
 

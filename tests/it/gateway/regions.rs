@@ -7,15 +7,15 @@ use serde_json::json;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
 use zen_fabric::{
-    gateway::{Gateway, Handle, Prepared, Surroundings},
-    journal::{IngestorUid, facts::Facts},
+    gateway::{Gateway, Handle, PreparedGateway, Surroundings},
+    journal::{IngestorUid, facts::IngestorState},
     ops::{
         ready::Readiness,
         tasks::Tasks,
         time::{Clock as _, SystemClock},
     },
     peer::{Credentials, PeerIdentity, Role, ca::Dev},
-    region::{Availability, Handed, Outcome, Ports, Regions},
+    region::{Availability, Dependencies, ForwardedEvent, Outcome, Regions},
     testing::clock::ManualClock,
 };
 
@@ -96,14 +96,14 @@ impl Topology {
         let authority = Dev::kept(&self.dir.path().join(name)).unwrap();
         let identity = PeerIdentity::new("f", Role::Gateway, None).unwrap();
         let files = authority.issue(&identity).unwrap();
-        let ports = Ports {
+        let ports = Dependencies {
             credentials: Credentials::load(files, &world.registry).await.unwrap(),
             clock: Arc::new(self.clock.clone()),
             tasks: tasks.clone(),
         };
         let regions = Regions::open(name, self.file(), ports, &world.registry);
         let regions = regions.await.unwrap();
-        let prepared = Prepared::of(loopback()).await.unwrap();
+        let prepared = PreparedGateway::of(loopback()).await.unwrap();
         let readiness = Readiness::new();
         let with = Surroundings {
             client: world.client.clone(),
@@ -116,7 +116,10 @@ impl Topology {
         let prepared = prepared.among(name, Some(Arc::clone(&regions)));
         let gateway = Gateway::serve(prepared, with).await.unwrap();
         regions.serve(listener, gateway.taker());
-        until("the gateway is ready", || readiness.waiting().is_empty()).await;
+        until("the gateway is ready", || {
+            readiness.failing_checks().is_empty()
+        })
+        .await;
         Region {
             world,
             gateway,
@@ -210,7 +213,7 @@ async fn handover_keeps_body_limit() {
     let [eu] = topology.all(["eu"]).await;
     eu.place(&["eu"], 1).await;
     let take = async |id: &str, bytes: usize| {
-        let handed = Handed {
+        let handed = ForwardedEvent {
             namespace: "team".to_owned(),
             name: "github".to_owned(),
             event_id: format!("github/{id}").into(),
@@ -373,7 +376,7 @@ async fn lone_gateway_keeps_placement() {
     };
     send(&elsewhere, "elsewhere").await.is_problem(503);
     assert_eq!(world.tally(&elsewhere).requests, 0);
-    let names_the_flag = |facts: &Facts| {
+    let names_the_flag = |facts: &IngestorState| {
         let refused = facts.refused_requests.first();
         refused.is_some_and(|one| one.detail.contains("--regions"))
     };

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
-use zen_fabric::journal::facts::{Facts, SecretState::Missing};
+use zen_fabric::journal::facts::{IngestorState, SecretState::Missing};
 
 use super::world::{BODY, SECRET, World, loopback};
 use crate::common::{api::ApiExt as _, eventually, found, until};
@@ -32,7 +32,8 @@ async fn secret_rotates_without_restart() {
 async fn missing_secret_closes_endpoint() {
     let world = World::new().await;
     let webhook = json!({ "auth": [{ "github": { "secretRef": { "name": "later" } } }] });
-    let is_missing = |facts: &Facts| matches!(&facts.secret, Missing { name } if name == "later");
+    let is_missing =
+        |facts: &IngestorState| matches!(&facts.secret, Missing { name } if name == "later");
     let uid = world.ingestor("github", webhook, is_missing).await;
     world.deliver("d", BODY).await.is_problem(503);
     world.secret("later", &[("key", "")]).await;

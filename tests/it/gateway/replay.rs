@@ -2,7 +2,7 @@
 //! `Prefer: wait`.
 
 use serde_json::json;
-use zen_fabric::journal::{Ended, Record};
+use zen_fabric::journal::{EventOutcome, Record};
 
 use super::world::{GITHUB, World, loopback};
 use crate::common::{
@@ -54,7 +54,7 @@ async fn waiter_gets_the_observation() {
         let ready = subscription.ready().await.unwrap();
         assert_eq!(ready, [uid.clone()]);
         let records = fetch_all(&subscription, &uid).await;
-        let end = |record: &Record| Ended {
+        let end = |record: &Record| EventOutcome {
             observation: Some("github-xyz".into()),
             ..observed(record.id)
         };

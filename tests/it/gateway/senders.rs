@@ -7,7 +7,7 @@ use flate2::{Compression, write::GzEncoder};
 use serde_json::json;
 use zen_fabric::{
     api::Observation,
-    journal::{IngestorUid, Tally, facts::Facts},
+    journal::{IngestorUid, Tally, facts::IngestorState},
 };
 
 use super::world::{ABSENT, GITHUB, SECRET, World, github_with, loopback, sign, text_body};
@@ -145,7 +145,7 @@ async fn map_by(world: &World, name: &str, uid: &IngestorUid, expression: &str) 
     let field = json!({ "value": null, "expression": expression });
     let edited = world.edit(name, json!({ "normalize": { "eventType": field } }));
     let generation = edited.await.metadata.generation;
-    let is_in_force = |facts: &Facts| facts.generation == generation;
+    let is_in_force = |facts: &IngestorState| facts.generation == generation;
     world.facts(uid, is_in_force).await;
 }
 

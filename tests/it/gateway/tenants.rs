@@ -1,5 +1,4 @@
-//! Tests the limits that an operator sets for a namespace (tenant), and that its events don't impair other
-//! namespaces.
+//! Tests the limits that an operator sets for a namespace (tenant), and that its events don't impair other namespaces.
 
 use std::time::Duration;
 

@@ -1,5 +1,4 @@
-//! Tests webhooks over TLS, with HTTP/1.1 and HTTP/2, and the replacement of the gateway's certificate while it
-//! runs.
+//! Tests webhooks over TLS, with HTTP/1.1 and HTTP/2, and the replacement of the gateway's certificate while it runs.
 
 use std::{fs, path::PathBuf, sync::Arc, time::Duration};
 

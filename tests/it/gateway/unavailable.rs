@@ -1,5 +1,4 @@
-//! Tests the status 503, with which the gateway reports a problem of its own and says when the sender should try
-//! again.
+//! Tests the status 503, with which the gateway reports a problem of its own and says when the sender should try again.
 
 use std::time::Duration;
 
@@ -28,7 +27,7 @@ async fn starting_gateway_is_503() {
     let answer = world.deliver_to(gateway.address(), "d", BODY).await;
     answer.is_problem(503);
     assert_eq!(answer.json()["title"], "Starting");
-    assert!(!readiness.waiting().is_empty());
+    assert!(!readiness.failing_checks().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -40,7 +39,7 @@ async fn health_follows_the_journal() {
     let probe = request("GET", "/healthz", &[], b"");
     let health = async || send_to(gateway.address(), &probe).await;
     journal.open();
-    until("it is ready", || readiness.waiting().is_empty()).await;
+    until("it is ready", || readiness.failing_checks().is_empty()).await;
     assert_eq!(health().await.status, 200);
     journal.shut("it is full");
     let ill = health().await;
@@ -84,7 +83,7 @@ async fn unseen_endpoint_is_503() {
     let client = switched(world.client.clone(), &switch, Some(refusal));
     let readiness = Readiness::new();
     let gateway = world.gateway_of(client, &readiness).await;
-    let ready = || readiness.waiting().is_empty();
+    let ready = || readiness.failing_checks().is_empty();
     until("the gateway is ready", ready).await;
     let unknown = async |status| {
         let waiting = async {

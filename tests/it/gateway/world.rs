@@ -1,5 +1,4 @@
-//! Test environment with an embedded API, a journal and a gateway on a free port, and a client that sends raw
-//! requests.
+//! Test environment with an embedded API, a journal and a gateway on a free port, and a client that sends raw requests.
 
 use std::{net::SocketAddr, sync::Arc};
 
@@ -18,7 +17,7 @@ use zen_fabric::{
     gateway::{Gateway, Handle, Options, Surroundings, sign},
     journal::{
         IngestorUid, Journal, Local, Millis, Record, Tally,
-        facts::Facts,
+        facts::IngestorState,
         wal::{self, Wal, disk::Disk},
     },
     ops::{
@@ -162,7 +161,10 @@ impl World {
             _dir: dir,
         };
         world.secret("hook", &[("current", SECRET)]).await;
-        until("the gateway is ready", || readiness.waiting().is_empty()).await;
+        until("the gateway is ready", || {
+            readiness.failing_checks().is_empty()
+        })
+        .await;
         world
     }
 
@@ -170,7 +172,7 @@ impl World {
     pub(super) async fn another_gateway(&self) -> Handle {
         let readiness = Readiness::new();
         let gateway = self.gateway_of(self.client.clone(), &readiness).await;
-        until("it is ready", || readiness.waiting().is_empty()).await;
+        until("it is ready", || readiness.failing_checks().is_empty()).await;
         gateway
     }
 
@@ -226,7 +228,7 @@ impl World {
         &self,
         name: &str,
         webhook: Value,
-        done: impl Fn(&Facts) -> bool,
+        done: impl Fn(&IngestorState) -> bool,
     ) -> IngestorUid {
         let manifest = json!(ingestor(name, webhook));
         let uid = uid_of(&self.ingestors().upsert(name, manifest).await);
@@ -250,7 +252,7 @@ impl World {
         self.serve("github", github()).await
     }
 
-    pub(super) async fn facts(&self, uid: &IngestorUid, done: impl Fn(&Facts) -> bool) {
+    pub(super) async fn facts(&self, uid: &IngestorUid, done: impl Fn(&IngestorState) -> bool) {
         until_facts(&self.gateway, uid, done).await;
     }
 
@@ -358,7 +360,7 @@ pub(super) fn ingestor(name: &str, webhook: Value) -> Ingestor {
 pub(super) async fn until_facts(
     gateway: &Handle,
     uid: &IngestorUid,
-    done: impl Fn(&Facts) -> bool,
+    done: impl Fn(&IngestorState) -> bool,
 ) {
     let source = gateway.facts();
     let holds = || source.facts(uid).is_some_and(|facts| done(&facts));

@@ -17,9 +17,9 @@ use futures::{FutureExt as _, future::BoxFuture};
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        AppendError, Appended, Bucket, End, Ended, Event, FetchLimit, IngestorUid, Items, Journal,
-        Letter, LetterId, Millis, Origin, PayloadDigest, Position, Record, RecordId, Subscription,
-        SubscriptionError, Tally,
+        AppendError, Appended, Bucket, Event, EventOutcome, FetchLimit, IngestorUid, ItemCounts,
+        Journal, Letter, LetterId, Millis, Origin, OutcomeKind, PayloadDigest, Position, Record,
+        RecordId, Subscription, SubscriptionError, Tally,
         wal::{Mutant, Options, Wal},
     },
     testing::{
@@ -298,7 +298,7 @@ impl History {
             let Fate::Stored(id) = sent.fate else {
                 continue;
             };
-            let expected = sent.is_committed && end_of(n) == End::DeadLettered;
+            let expected = sent.is_committed && end_of(n) == OutcomeKind::DeadLettered;
             let letter = letters.get(&id);
             assert_eq!(letter.is_some(), expected, "the dead letter of event {n}");
             if let Some(letter) = letter {
@@ -510,18 +510,18 @@ impl History {
     }
 }
 
-fn ended(n: usize, position: Position) -> Ended {
+fn ended(n: usize, position: Position) -> EventOutcome {
     let end = end_of(n);
-    let letters = (end == End::DeadLettered).then(|| Letter {
+    let letters = (end == OutcomeKind::DeadLettered).then(|| Letter {
         index: 0,
         reason: "KeyReused".into(),
         message: format!("of event {n}"),
     });
-    let items = Items {
+    let items = ItemCounts {
         observed: u32::try_from(n % 3).unwrap(),
-        ..Items::default()
+        ..ItemCounts::default()
     };
-    Ended {
+    EventOutcome {
         position,
         end,
         items,

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use zen_fabric::journal::{End, Event, LetterId, Origin, Position, Record, RecordId, Tally};
+use zen_fabric::journal::{
+    Event, LetterId, Origin, OutcomeKind, Position, Record, RecordId, Tally,
+};
 
 /// Number of Ingestors to which a history sends its events in turn.
 pub(crate) const INGESTORS: usize = 3;
@@ -36,12 +38,12 @@ pub(crate) struct Sent {
 
 /// Returns the result, such as "filtered", with which the tests mark event number `n` as processed. It depends only
 /// on `n`, so that the expected counters can be calculated.
-pub(crate) fn end_of(n: usize) -> End {
+pub(crate) fn end_of(n: usize) -> OutcomeKind {
     match n % 5 {
-        0 => End::Filtered,
-        1 => End::Deduplicated,
-        2 if n % 3 == 0 => End::DeadLettered,
-        _ => End::Observed,
+        0 => OutcomeKind::Filtered,
+        1 => OutcomeKind::Deduplicated,
+        2 if n % 3 == 0 => OutcomeKind::DeadLettered,
+        _ => OutcomeKind::Observed,
     }
 }
 
@@ -154,10 +156,10 @@ impl Model {
                 continue;
             }
             match end_of(n) {
-                End::Filtered => tally.filtered += 1,
-                End::Deduplicated => tally.deduplicated += 1,
-                End::Observed => tally.observed += 1,
-                End::DeadLettered => tally.dead_lettered += 1,
+                OutcomeKind::Filtered => tally.filtered += 1,
+                OutcomeKind::Deduplicated => tally.deduplicated += 1,
+                OutcomeKind::Observed => tally.observed += 1,
+                OutcomeKind::DeadLettered => tally.dead_lettered += 1,
             }
         }
         tally

@@ -10,7 +10,7 @@ use zen_fabric::{
     api::SpecDigest,
     journal::{
         AppendError, Event, IngestorUid, Journal as _, SubscriptionError,
-        batch::NotTaken,
+        batch::BatchError,
         wal::{Options, Wal},
     },
     testing::{clock::ManualClock, disk::SimDisk},
@@ -108,7 +108,7 @@ async fn partial_batch_is_refused_after_sync() {
     assert_eq!(early, None, "two events aren't in the log yet");
     drop(syncs);
     let refused = soon(append).await;
-    assert_matches!(refused, Err(NotTaken::Full(_)));
+    assert_matches!(refused, Err(BatchError::Full(_)));
     assert_eq!(journal.tally(&uid()).requests, 2);
     journal.close().await;
 }

@@ -7,10 +7,10 @@ use futures::future::BoxFuture;
 use zen_fabric::{
     api::SpecDigest,
     journal::{
-        AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, Journal,
-        LetterId, LetterSummary, Local, LogId, RecordId, Share, Source, SpecText, Stats,
+        AppendError, Appended, DeadLetter, Epoch, Event, EventOutcome, Holder, IngestorUid,
+        Journal, LetterId, LetterSummary, Local, LogId, RecordId, Share, Source, SpecText, Stats,
         Subscription, SubscriptionError, Tally,
-        batch::NotTaken,
+        batch::BatchError,
         cases::{CASES, INTAKE, Limits, Nothing, Storage},
         wal::Wal,
     },
@@ -31,7 +31,7 @@ impl Journal for FirstRelease {
         fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
         fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>>;
         fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
-        fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>>;
+        fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<EventOutcome>>;
         fn tally(&self, ingestor: &IngestorUid) -> Tally;
         fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
         fn share(&self, ingestor: &IngestorUid) -> Share;
@@ -94,5 +94,5 @@ async fn first_release_calls_compile() {
     assert_eq!(source.tallies(), journal.tallies());
     // It can't say who owns a bucket, so it takes no events of sources.
     let batch = batch(&uid, 0);
-    assert_eq!(source.append(batch).await, Err(NotTaken::Unsupported));
+    assert_eq!(source.append(batch).await, Err(BatchError::Unsupported));
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use ::delivery::Batching;
-use ::feed::{FeedState, Now, Trouble};
+use ::feed::{FeedState, Now, SourceError};
 use futures::{FutureExt as _, future::BoxFuture};
 use tracing::warn;
 
@@ -32,17 +32,19 @@ impl DestinationLoop {
         }
         let mut state = self.state.clone();
         // `Stands`: the watch of Observations is stalled by an error.
-        if let FeedState::Stands(trouble) = self.informer.feed.state() {
+        if let FeedState::Stands(error) = self.informer.feed.state() {
             state.behind_since.get_or_insert(now.wall);
-            state.ready =
-                ConditionState::not_ok("SourceUnavailable", source_trouble_message(&trouble));
+            state.ready = ConditionState::not_ok("SourceUnavailable", source_error_message(&error));
         }
-        let metrics = &self.common.metrics;
+        let metrics = &self.shared.metrics;
         metrics.set_behind(&self.name, state.behind_since);
-        let status = state.status(&self.stored, now.wall);
-        let is_chat = matches!(Batching::for_spec(&self.stored.spec), Batching::Digest(_));
+        let status = state.status(&self.destination, now.wall);
+        let is_chat = matches!(
+            Batching::for_spec(&self.destination.spec),
+            Batching::Summary(_)
+        );
         self.next_status_check = now.instant + POLL_EVERY;
-        let delay = write_delay(self.stored.status.as_ref(), &status, is_chat)?;
+        let delay = write_delay(self.destination.status.as_ref(), &status, is_chat)?;
         let write_at = self.written_at + delay;
         if write_at > now.instant {
             return Some(write_at);
@@ -58,7 +60,7 @@ impl DestinationLoop {
         let now = self.context.now().instant;
         self.written_at = now;
         match result {
-            Ok(stored) => self.stored = stored,
+            Ok(stored) => self.destination = stored,
             Err(failure) => {
                 warn!(%failure, "a Destination's status can't be written; it is tried again");
                 self.next_status_check = now + RETRY_AFTER;
@@ -68,9 +70,11 @@ impl DestinationLoop {
 
     /// Writes a last time how far Observations have been sent. The bucket's next owner continues from there.
     pub(super) async fn write_final_status(self) {
-        self.common.metrics.set_behind(&self.name, None);
-        let status = self.state.status(&self.stored, self.context.now().wall);
-        let has_changed = self.stored.status.as_ref() != Some(&status);
+        self.shared.metrics.set_behind(&self.name, None);
+        let status = self
+            .state
+            .status(&self.destination, self.context.now().wall);
+        let has_changed = self.destination.status.as_ref() != Some(&status);
         if has_changed && let Some(writing) = self.begin_write(status) {
             // If the write fails, the next owner sends some Observations again.
             drop(tokio::time::timeout(FINAL_WRITE_TIMEOUT, writing).await);
@@ -80,8 +84,8 @@ impl DestinationLoop {
     /// Returns a future that writes the status, or rereads a changed Destination. `None`: this core may not write now.
     fn begin_write(&self, status: DestinationStatus) -> Option<StatusWrite> {
         let owner = self.context.status_owner(&self.uid)?;
-        let (client, before) = (self.context.client.clone(), self.stored.status.clone());
-        let target = Target::of(&self.stored.metadata);
+        let (client, before) = (self.context.client.clone(), self.destination.status.clone());
+        let target = Target::of(&self.destination.metadata);
         let writing = async move {
             replace_or_get(&client, &target, &owner, (before.as_ref(), &status)).await
         };
@@ -90,22 +94,24 @@ impl DestinationLoop {
 }
 
 /// Returns the message for the Destination's status when the API server delivers no Observations.
-fn source_trouble_message(trouble: &Trouble) -> String {
+fn source_error_message(trouble: &SourceError) -> String {
     match trouble {
-        Trouble::Forbidden(verb) => {
+        SourceError::Forbidden(verb) => {
             format!(
                 "the right to {verb} Observations is missing: with allNamespaces to the service account zen-source.NAMESPACE in the cores' namespace, else to the cores (deploy/rbac/core.yaml)"
             )
         }
-        Trouble::Lost(why) | Trouble::Refused(why) => {
+        SourceError::Lost(why) | SourceError::Refused(why) => {
             format!("the API server returns no Observations: {why}")
         }
-        Trouble::NoKind
-        | Trouble::Unwatchable
-        | Trouble::NoNamespace
-        | Trouble::Full(_)
-        | Trouble::NoGateway(_)
-        | Trouble::NoMapping(_)
-        | Trouble::OldGateway(_) => format!("the API server returns no Observations: {trouble:?}"),
+        SourceError::NoKind
+        | SourceError::Unwatchable
+        | SourceError::NoNamespace
+        | SourceError::Full(_)
+        | SourceError::NoGateway(_)
+        | SourceError::NoMapping(_)
+        | SourceError::OldGateway(_) => {
+            format!("the API server returns no Observations: {trouble:?}")
+        }
     }
 }

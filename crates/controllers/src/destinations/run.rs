@@ -9,7 +9,7 @@ use ::delivery::{
     Batching, Choice, Item, Outbox, Rejection, Rules,
     answer::{Verdict, requested_delay, retry_delay, verdict},
 };
-use ::feed::{Progress, Scope, Trouble, WatchPosition};
+use ::feed::{Progress, Scope, SourceError, WatchPosition};
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
 use kube::ResourceExt as _;
@@ -24,7 +24,7 @@ use super::{
     status::{SendingState, SentUpTo},
 };
 use crate::{
-    Context, conditions::ConditionState, gateway_choice::GatewayChoice, observations,
+    Context, conditions::ConditionState, gateway_choice::GatewaySelector, observations,
     sources::ACCOUNT,
 };
 use api::{
@@ -34,18 +34,18 @@ use api::{
 };
 use base::{
     Bucket, IngestorUid, LogId, Millis,
-    wait::{optional, sleep_until},
+    wait::{await_and_clear, sleep_until},
 };
 use informer::{Informer, InformerEvent};
 use journal::{
-    batch::NotTaken,
-    outgoing::{Answer, NotSent, Sending},
+    batch::BatchError,
+    outgoing::{Answer, NotSent, SendRequest},
 };
 use ops::kube::{accounts, call};
-use resources::objects::{self, Objects};
+use resources::objects::{self, ObjectReader};
 
 /// Longest time from an Observation's creation timestamp until lists show it. Validating webhooks take 30 s at most.
-const VISIBLE_WITHIN: Duration = Duration::from_mins(1);
+const MAX_VISIBILITY_DELAY: Duration = Duration::from_mins(1);
 
 /// How often to look for a gateway that can send, and to check whether the Destination's status must be written.
 pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);
@@ -61,24 +61,24 @@ type SendResult = (LogId, u64, Result<Answer, NotSent>);
 
 pub(super) struct DestinationLoop {
     pub(super) context: Arc<Context>,
-    pub(super) common: SharedState,
+    pub(super) shared: SharedState,
     pub(super) uid: IngestorUid,
     pub(super) name: Name,
     /// The Destination as it was last read or written.
-    pub(super) stored: Destination,
+    pub(super) destination: Destination,
     /// Rules for what to send. `None` if the Destination is disabled or its spec invalid; then nothing is sent.
     rules: Option<Rules>,
     pub(super) state: SendingState,
     pub(super) informer: Informer,
     outbox: Outbox<SentUpTo>,
-    queue_share: QueueShare,
-    gateway_choice: GatewayChoice,
+    memory_share: QueueShare,
+    gateways: GatewaySelector,
     /// Creation time of the newest Observation up to which all were read.
-    newest_read: Millis,
+    created_watermark: Millis,
     /// Value of `created_watermark` before the list that is being read.
-    newest_before_list: Option<Millis>,
+    watermark_before_list: Option<Millis>,
     /// When to ask a gateway again whether it can send to the Destination.
-    probe_at: Option<Instant>,
+    next_probe_at: Option<Instant>,
     probe_failures: u32,
     pending_send: Option<BoxFuture<'static, SendResult>>,
     pub(super) pending_write: Option<StatusWrite>,
@@ -90,21 +90,21 @@ pub(super) struct DestinationLoop {
 /// `IngestorUid` because both kinds are sharded alike.
 pub(super) async fn run(
     context: Arc<Context>,
-    common: SharedState,
+    shared: SharedState,
     uid: IngestorUid,
     cached: Destination,
     stop: CancellationToken,
 ) {
     let name = [cached.namespace().unwrap_or_default(), cached.name_any()];
     // The cached Destination may lack the last status of the core that ran it before, so it is read afresh.
-    let stored = loop {
+    let destination = loop {
         match call::get::<Destination>(&context.client, Some(&name[0]), &name[1]).await {
-            Ok(stored) => break stored,
+            Ok(destination) => break destination,
             Err(_) if stop.is_cancelled() => return,
             Err(_) => tokio::time::sleep(RETRY_AFTER).await,
         }
     };
-    let mut run = DestinationLoop::new(context, common, uid, name, stored);
+    let mut run = DestinationLoop::new(context, shared, uid, name, destination);
     stop.run_until_cancelled(run.run_forever()).await;
     Box::pin(run.write_final_status()).await;
 }
@@ -130,11 +130,15 @@ fn new_informer(context: &Context, destination: &Destination, progress: Progress
         .collect();
     let (client, fields) = (context.client.clone(), exclusions.join(","));
     if spec.all_namespaces {
-        let users = accounts::users(context.core_account(), ACCOUNT, &namespace);
-        let objects = Objects::new(client, observations::selector(None, fields), users);
+        let users_to_impersonate = accounts::users(context.core_account(), ACCOUNT, &namespace);
+        let objects = ObjectReader::new(
+            client,
+            observations::selector(None, fields),
+            users_to_impersonate,
+        );
         Informer::new(observations::feed(Scope::Everywhere, progress), objects)
     } else {
-        let objects = Objects::own(client, observations::selector(Some(namespace), fields));
+        let objects = ObjectReader::own(client, observations::selector(Some(namespace), fields));
         Informer::new(observations::feed(Scope::Namespace, progress), objects)
     }
 }
@@ -144,14 +148,14 @@ impl DestinationLoop {
     /// its status. A disabled or invalid Destination gets no `rules`, and sends nothing.
     fn new(
         context: Arc<Context>,
-        common: SharedState,
+        shared: SharedState,
         uid: IngestorUid,
         name: Name,
-        stored: Destination,
+        destination: Destination,
     ) -> Self {
-        let mut state = SendingState::from_status(&stored);
-        let rules = match Rules::new(&stored.spec) {
-            Ok(rules) if stored.spec.enabled => Some(rules),
+        let mut state = SendingState::from_status(&destination);
+        let rules = match Rules::new(&destination.spec) {
+            Ok(rules) if destination.spec.enabled => Some(rules),
             Ok(_) => {
                 state.ready = ConditionState::not_ok("Disabled", "spec.enabled is false");
                 None
@@ -165,25 +169,25 @@ impl DestinationLoop {
             }
         };
         let now = context.clock.instant();
-        let informer = new_informer(&context, &stored, state.sent_up_to.progress.clone());
+        let informer = new_informer(&context, &destination, state.sent_up_to.progress.clone());
         Self {
-            informer: informer.sharing(common.watches.clone()),
-            outbox: Outbox::new(Batching::for_spec(&stored.spec)),
-            queue_share: QueueShare::new(Arc::clone(&common.queued_bytes)),
-            gateway_choice: GatewayChoice::new(uid.clone(), state.journal_id),
-            newest_read: state.sent_up_to.newest_created_at,
-            newest_before_list: None,
-            probe_at: Some(now),
+            informer: informer.sharing(shared.watches.clone()),
+            outbox: Outbox::new(Batching::for_spec(&destination.spec)),
+            memory_share: QueueShare::new(Arc::clone(&shared.queued_bytes)),
+            gateways: GatewaySelector::new(uid.clone(), state.journal_id),
+            created_watermark: state.sent_up_to.newest_created_at,
+            watermark_before_list: None,
+            next_probe_at: Some(now),
             probe_failures: 0,
             pending_send: None,
             pending_write: None,
             written_at: now,
             next_status_check: now,
             context,
-            common,
+            shared,
             uid,
             name,
-            stored,
+            destination,
             rules,
             state,
         }
@@ -195,7 +199,7 @@ impl DestinationLoop {
         loop {
             let now = self.context.now();
             let is_enabled = self.rules.is_some();
-            let free_bytes = self.queue_share.update(self.outbox.bytes());
+            let free_bytes = self.memory_share.update(self.outbox.bytes());
             let has_room = is_enabled && self.outbox.has_room(free_bytes);
             let send_at = is_enabled.then(|| self.send_if_due(now.instant)).flatten();
             if has_room {
@@ -212,8 +216,8 @@ impl DestinationLoop {
             let wakeups = wakeups.into_iter().flatten().min();
             tokio::select! {
                 event = self.informer.next(has_room) => self.on_informer_event(event),
-                result = optional(&mut self.pending_send) => self.on_answer(result),
-                written = optional(&mut self.pending_write) => self.on_status_written(written),
+                result = await_and_clear(&mut self.pending_send) => self.on_send_result(result),
+                written = await_and_clear(&mut self.pending_write) => self.on_status_written(written),
                 () = sleep_until(&*clock, wakeups) => {}
             }
         }
@@ -225,30 +229,32 @@ impl DestinationLoop {
         let now = self.context.now();
         let is_from_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
         if is_from_list {
-            self.newest_before_list.get_or_insert(self.newest_read);
+            self.watermark_before_list
+                .get_or_insert(self.created_watermark);
         }
         let event = observations::ignore_updates(event);
         self.informer.take(event, now, rand::random());
-        let list_version = match &self.informer.feed.progress().place {
+        let first_page_version = match &self.informer.feed.progress().place {
             Some(WatchPosition::Within(list)) => list.first,
             Some(WatchPosition::After(_)) | None => None,
         };
         if let Some(objects) = self.informer.feed.take_batch() {
             for object in objects {
                 // A later page may have objects newer than the first page. Others of that age come only with the watch.
-                let is_ahead_of_list = list_version.is_some_and(|version| object.version > version);
+                let is_ahead_of_list =
+                    first_page_version.is_some_and(|version| object.version > version);
                 self.enqueue(object.body, is_from_list, is_ahead_of_list);
             }
             let oversized_count = 0;
-            self.informer.feed.on_appended(now, oversized_count);
+            self.informer.feed.acknowledge_batch(now, oversized_count);
         }
         let progress = self.informer.feed.progress().clone();
         if !matches!(progress.place, Some(WatchPosition::Within(_))) {
-            self.newest_before_list = None;
+            self.watermark_before_list = None;
         }
-        self.outbox.mark_position(SentUpTo {
+        self.outbox.push_checkpoint(SentUpTo {
             progress,
-            newest_created_at: self.newest_before_list.unwrap_or(self.newest_read),
+            newest_created_at: self.watermark_before_list.unwrap_or(self.created_watermark),
         });
         self.update_progress();
     }
@@ -266,13 +272,13 @@ impl DestinationLoop {
         };
         let created_at = Millis(item.created_millis());
         // Unlike the watch, a list also has old Observations that were only updated. They were handled before.
-        let cutoff = self.newest_before_list.map_or(0, |newest| newest.0);
-        let cutoff = cutoff - i64::try_from(VISIBLE_WITHIN.as_millis()).unwrap_or(i64::MAX);
+        let cutoff = self.watermark_before_list.map_or(0, |newest| newest.0);
+        let cutoff = cutoff - i64::try_from(MAX_VISIBILITY_DELAY.as_millis()).unwrap_or(i64::MAX);
         if is_from_list && created_at.0 <= cutoff {
             return;
         }
         if !is_ahead_of_list {
-            self.newest_read = self.newest_read.max(created_at);
+            self.created_watermark = self.created_watermark.max(created_at);
         }
         let Some(rules) = &self.rules else { return };
         let (choice, cel_error) = rules.choose(&item);
@@ -283,7 +289,7 @@ impl DestinationLoop {
         match choice {
             Choice::Send => self.outbox.push(item),
             Choice::Skip => {}
-            Choice::Refuse(answer) => self.record_skipped(Rejection {
+            Choice::Refuse(answer) => self.record_refused(Rejection {
                 observation: item.namespaced_name(),
                 answer,
             }),
@@ -300,7 +306,7 @@ impl DestinationLoop {
     /// Asks a gateway to send the next message, or a probe: an empty message that only checks that it could send.
     /// Returns when to try again; `None` if no timer is needed. `holder` and `epoch` prove that this core is the owner.
     fn send_if_due(&mut self, now: Instant) -> Option<Instant> {
-        let probe_at = self.probe_at.filter(|_| !self.outbox.has_pending());
+        let probe_at = self.next_probe_at.filter(|_| !self.outbox.has_pending());
         let is_due = self.outbox.is_due(now) || probe_at.is_some_and(|at| at <= now);
         if self.pending_send.is_some() || !is_due {
             return probe_at.filter(|at| *at > now);
@@ -311,61 +317,61 @@ impl DestinationLoop {
             return Some(now + POLL_EVERY);
         };
         let may_fail_over = || true;
-        let gateway = match self.gateway_choice.choose(&self.context, may_fail_over) {
+        let gateway = match self.gateways.choose(&self.context, may_fail_over) {
             Ok(gateway) => gateway,
-            Err(trouble) => {
-                self.report_no_gateway(trouble);
+            Err(error) => {
+                self.report_no_gateway(error);
                 return Some(now + POLL_EVERY);
             }
         };
-        let digest = self.outbox.next(now).unwrap_or_default();
+        let content = self.outbox.next(now).unwrap_or_default();
         let [namespace, name] = &self.name;
-        let sending = Sending {
+        let request = SendRequest {
             destination: self.uid.clone(),
             namespace: namespace.as_str().into(),
             name: name.as_str().into(),
-            generation: self.stored.metadata.generation.unwrap_or_default(),
+            generation: self.destination.metadata.generation.unwrap_or_default(),
             holder,
             epoch,
-            others: digest.omitted_counts,
-            observations: digest.shown.iter().map(|item| item.body.clone()).collect(),
+            others: content.omitted_counts,
+            observations: content.items.iter().map(|item| item.body.clone()).collect(),
         };
         self.state.journal_id = Some(gateway.log());
         let sending = async move {
-            let sent = gateway.send(sending).await;
+            let sent = gateway.send(request).await;
             let journal_id = gateway.log();
-            (journal_id, digest.len(), sent)
+            (journal_id, content.len(), sent)
         };
         self.pending_send = Some(sending.boxed());
         None
     }
 
     /// Sets `Ready` to false because no gateway can send. Choosing a gateway fails only in the first two ways below.
-    fn report_no_gateway(&mut self, trouble: Trouble) {
+    fn report_no_gateway(&mut self, trouble: SourceError) {
         let message = match trouble {
-            Trouble::OldGateway(_) => NotSent::Unsupported.to_string(),
-            Trouble::NoGateway(why) => why,
-            Trouble::Forbidden(_)
-            | Trouble::NoKind
-            | Trouble::Unwatchable
-            | Trouble::NoNamespace
-            | Trouble::Refused(_)
-            | Trouble::Lost(_)
-            | Trouble::Full(_)
-            | Trouble::NoMapping(_) => format!("{trouble:?}"),
+            SourceError::OldGateway(_) => NotSent::Unsupported.to_string(),
+            SourceError::NoGateway(why) => why,
+            SourceError::Forbidden(_)
+            | SourceError::NoKind
+            | SourceError::Unwatchable
+            | SourceError::NoNamespace
+            | SourceError::Refused(_)
+            | SourceError::Lost(_)
+            | SourceError::Full(_)
+            | SourceError::NoMapping(_) => format!("{trouble:?}"),
         };
         self.set_ready(ConditionState::not_ok("GatewayUnavailable", message));
-        self.mark_behind();
+        self.mark_lagging();
     }
 
-    fn mark_behind(&mut self) {
+    fn mark_lagging(&mut self) {
         let now = self.context.now().wall;
         self.state.behind_since.get_or_insert(now);
     }
 
     /// Processes a gateway's result: updates the queue, the counts and the condition `Ready`. A message without
     /// Observations is a probe, which checks the Destination's settings and doesn't contact the receiver.
-    fn on_answer(&mut self, (journal_id, observation_count, result): SendResult) {
+    fn on_send_result(&mut self, (journal_id, observation_count, result): SendResult) {
         let now = self.context.now().instant;
         let is_probe = observation_count == 0;
         let (verdict, retry_after, condition) = match result {
@@ -383,15 +389,15 @@ impl DestinationLoop {
             }
             Err(error) => {
                 let rejection = match &error {
-                    NotSent::Unsupported => NotTaken::Unsupported,
-                    NotSent::Closing => NotTaken::Closing,
+                    NotSent::Unsupported => BatchError::Unsupported,
+                    NotSent::Closing => BatchError::Closing,
                     NotSent::Held { .. } | NotSent::Fenced(_) | NotSent::Unreachable(_) => {
-                        NotTaken::Unreachable(error.to_string())
+                        BatchError::Unreachable(error.to_string())
                     }
                 };
                 // A closing or outdated gateway is avoided for a while. The returned error is of use only to sources.
-                let choice = &mut self.gateway_choice;
-                drop(choice.on_rejection(&self.context, journal_id, &rejection));
+                let selector = &mut self.gateways;
+                drop(selector.on_rejection(&self.context, journal_id, &rejection));
                 let condition = ConditionState::not_ok("GatewayUnavailable", error.to_string());
                 (Verdict::Failed, None, condition)
             }
@@ -401,9 +407,12 @@ impl DestinationLoop {
         } else {
             let reason = &condition.reason;
             self.state.record_receiver_result(verdict, reason);
-            let answer = &condition.message;
-            if let Some(refused) = self.outbox.on_answer(now, verdict, answer, retry_after) {
-                self.record_skipped(refused);
+            let answer_text = &condition.message;
+            if let Some(refused) = self
+                .outbox
+                .on_answer(now, verdict, answer_text, retry_after)
+            {
+                self.record_refused(refused);
             }
             self.update_progress();
         }
@@ -412,12 +421,12 @@ impl DestinationLoop {
             return;
         }
         if verdict == Verdict::Accepted {
-            self.probe_at = None;
+            self.next_probe_at = None;
             self.state.behind_since = None;
             self.state.sent += i64::try_from(observation_count).unwrap_or_default();
-            self.common.metrics.sent.inc_by(observation_count);
+            self.shared.metrics.sent.inc_by(observation_count);
         } else {
-            self.mark_behind();
+            self.mark_lagging();
         }
         // Failures that may pass by themselves are reported only if they repeat. All else is reported at once.
         let is_transient =
@@ -455,15 +464,15 @@ impl DestinationLoop {
     /// Records whether a gateway is able to send to the Destination. After a failure it schedules the next probe.
     fn on_probe_result(&mut self, now: Instant, verdict: Verdict) {
         if verdict == Verdict::Accepted {
-            (self.probe_at, self.probe_failures) = (None, 0);
+            (self.next_probe_at, self.probe_failures) = (None, 0);
         } else {
             self.probe_failures = self.probe_failures.saturating_add(1);
-            self.probe_at = Some(now + retry_delay(self.probe_failures, None));
+            self.next_probe_at = Some(now + retry_delay(self.probe_failures, None));
         }
     }
 
     /// Logs an Observation that was refused for good, and counts it in `status.refused`.
-    fn record_skipped(&mut self, rejection: Rejection) {
+    fn record_refused(&mut self, rejection: Rejection) {
         let count = self.state.refused.as_ref().map_or(0, |it| it.count);
         warn!(destination = %self.name.join("/"), observation = rejection.observation, answer = rejection.answer, "a receiver refuses an Observation, which is skipped");
         self.state.refused = Some(Refusals {

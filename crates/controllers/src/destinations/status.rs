@@ -62,7 +62,7 @@ impl SendingState {
         let source = status.source.as_ref();
         // `of` is the scope for which the position was stored: one namespace, or all.
         let scope = source.map_or("", |source| &source.of);
-        let mut progress = cursor::progress(source, scope);
+        let mut progress = cursor::parse_object_cursor(source, scope);
         // A new scope voids a list's continue token, so reading resumes from the version before the list (`above`).
         if scope != scope_name(destination)
             && let Some(WatchPosition::Within(list)) = &progress.place
@@ -126,7 +126,10 @@ impl SendingState {
                 // A relist counts as a gap (missed changes), but a Destination gets all Observations from that list.
                 gaps: 0,
                 last_gap: None,
-                ..cursor::followed(&self.sent_up_to.progress, scope_name(destination))
+                ..cursor::object_cursor_to_status(
+                    &self.sent_up_to.progress,
+                    scope_name(destination),
+                )
             }),
             newest: Some(to_timestamp(self.sent_up_to.newest_created_at).to_string()),
             owner: stored.and_then(|status| status.owner.clone()),

@@ -90,7 +90,7 @@ mod tests {
 
     use super::*;
     use api::paths::{Owner, owners};
-    use journal::changes::{Cursor, Since};
+    use journal::changes::{ChangeSet, Cursor};
 
     fn ingestor(uid: u32, name: u32, path: Option<u32>) -> Arc<Ingestor> {
         let created = format!("2026-01-01T00:00:{:02}Z", uid % 3);
@@ -156,8 +156,8 @@ mod tests {
                 let (now, since) = index.changes.since(cursor);
                 cursor = now;
                 let changed = match since {
-                    Since::All => index.by_uid.keys().cloned().collect(),
-                    Since::These(uids) => uids,
+                    ChangeSet::All => index.by_uid.keys().cloned().collect(),
+                    ChangeSet::These(uids) => uids,
                 };
                 let with_owner = |it: &Arc<Ingestor>| (Arc::clone(it), all.conflict(it).cloned());
                 for uid in changed {

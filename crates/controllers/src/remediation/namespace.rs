@@ -41,7 +41,7 @@ pub(super) struct NamespaceRemediations {
     /// Remediations of the namespace as they were last read or written, by name.
     remediations: BTreeMap<String, ZenAgentRemediation>,
     /// Blocked remediations by name. Each is retried when its `resourceVersion` differs from this one, or at this time.
-    blocked: BTreeMap<String, (Option<String>, Millis)>,
+    blocked_until: BTreeMap<String, (Option<String>, Millis)>,
 }
 
 pub(super) struct StepRunner<'a> {
@@ -78,7 +78,7 @@ impl NamespaceRemediations {
             namespace,
             namespace_uid,
             remediations: BTreeMap::new(),
-            blocked: BTreeMap::new(),
+            blocked_until: BTreeMap::new(),
         }
     }
 
@@ -101,10 +101,10 @@ impl NamespaceRemediations {
 
     /// Runs the due steps of every remediation in the namespace. Returns the time until the next step is due.
     async fn advance_all(&mut self, remediations: Vec<ZenAgentRemediation>) -> Duration {
-        let named = remediations.into_iter().map(|it| (it.name_any(), it));
-        self.remediations = named.collect();
+        let by_name = remediations.into_iter().map(|it| (it.name_any(), it));
+        self.remediations = by_name.collect();
         let names: Vec<String> = self.remediations.keys().cloned().collect();
-        self.blocked
+        self.blocked_until
             .retain(|name, _| self.remediations.contains_key(name));
         let mut wait = IDLE_RESYNC;
         for name in names {
@@ -127,7 +127,7 @@ impl NamespaceRemediations {
             };
             let now = self.context.clock.now();
             let version = remediation.metadata.resource_version.clone();
-            if let Some((blocked_version, until)) = self.blocked.get(name)
+            if let Some((blocked_version, until)) = self.blocked_until.get(name)
                 && *blocked_version == version
                 && *until > now
             {
@@ -158,7 +158,7 @@ impl NamespaceRemediations {
                 }
                 StepOutcome::RetryAfter(wait) => {
                     let until = self.context.clock.now().plus(wait);
-                    self.blocked.insert(name.to_owned(), (version, until));
+                    self.blocked_until.insert(name.to_owned(), (version, until));
                     return Ok(wait);
                 }
                 StepOutcome::RelistAfter(wait) => return Err(wait),
@@ -190,8 +190,8 @@ impl StepRunner<'_> {
                 let approver = approval.map(|it| &*it.by);
                 self.begin(digest, approver).await
             }
-            Step::AskRule => self.consult_rule().await,
-            Step::Change => self.apply_change().await,
+            Step::CheckAutoApproval => self.consult_rule().await,
+            Step::ApplyChange => self.apply_change().await,
             Step::Verify => self.verify().await,
             Step::Undo => match self.undo().await {
                 // An undo that fails leaves the change in place, and the remediation in its phase.

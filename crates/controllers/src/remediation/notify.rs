@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{namespace::StepRunner, target::StepError};
 use crate::notification;
 use api::{RemediationStatus, remediation::Phase};
-use remedy::steps::BY_RULE;
+use remedy::steps::AWAITING_RULE;
 
 /// Returns event type and severity of the Observation that announces a phase; `None` if it isn't announced.
 const fn event_type_and_severity(phase: Phase) -> Option<(&'static str, &'static str)> {
@@ -27,11 +27,12 @@ impl StepRunner<'_> {
     /// newly needs a person's approval. Nobody is notified while the rule may still approve the remediation by itself.
     pub(super) async fn notify(&self, new: &RemediationStatus) -> Result<(), StepError> {
         let old = self.stored_status();
-        let is_new_proposal = new.plan != old.plan || ready_reason(&old) == BY_RULE;
+        let is_new_proposal = new.plan != old.plan || ready_reason(&old) == AWAITING_RULE;
         let is_proposed = new.phase == Some(Phase::Proposed);
         let has_changed = new.phase != old.phase || (is_proposed && is_new_proposal);
         let event = new.phase.and_then(event_type_and_severity);
-        let Some((event, severity)) = event.filter(|_| has_changed && ready_reason(new) != BY_RULE)
+        let Some((event, severity)) =
+            event.filter(|_| has_changed && ready_reason(new) != AWAITING_RULE)
         else {
             return Ok(());
         };

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::feed::{FeedState, Object, Scope, Trouble};
+use ::feed::{FeedState, Object, Scope, SourceError};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Resource as _, ResourceExt as _};
 use tracing::{debug, warn};
@@ -33,7 +33,7 @@ use ops::kube::{
 };
 use remedy::rules::{self, Rule};
 use resources::{
-    objects::Objects,
+    objects::ObjectReader,
     status::{Target, replace_or_get},
 };
 
@@ -47,7 +47,7 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 const MAX_AGE: Duration = Duration::from_hours(24);
 
 /// Stands in for the digest of settings in `status.source.of`: a rule's position is valid for all settings.
-const CURSOR_DIGEST: &str = "rule";
+const ANY_SETTINGS_DIGEST: &str = "rule";
 
 struct RuleLoop {
     context: Arc<Context>,
@@ -64,7 +64,7 @@ struct RuleLoop {
     /// `None`: they have to be counted.
     unfinished_jobs: Option<usize>,
     /// Reason why the next Job waits; `None` if it can start.
-    job_blocker: Option<ConditionState>,
+    job_wait_reason: Option<ConditionState>,
     /// Counts of the status before the Observations that are being looked at. Another core would count these again.
     status_before_batch: Option<RemediationRuleStatus>,
     /// Last reason why the rule couldn't be applied to an Observation.
@@ -99,7 +99,7 @@ pub(super) async fn run(
         compiled,
         is_cluster_wide: None,
         unfinished_jobs: None,
-        job_blocker: None,
+        job_wait_reason: None,
         status_before_batch: None,
         last_failure: None,
         written_at: now,
@@ -130,12 +130,12 @@ fn new_informer(context: &Context, rule: &RemediationRule) -> Informer {
     let fields = event_type.map_or_else(String::new, |it| format!("spec.eventType={it}"));
     let selector = observations::selector(rule.metadata.namespace.clone(), fields);
     let source = rule.status.as_ref().and_then(|it| it.source.as_ref());
-    let mut progress = cursor::progress(source, CURSOR_DIGEST);
+    let mut progress = cursor::parse_object_cursor(source, ANY_SETTINGS_DIGEST);
     if progress.place.is_none() {
         progress.place = observations::position_of(&rule.metadata);
     }
     let feed = observations::feed(Scope::Namespace, progress);
-    Informer::new(feed, Objects::own(context.client.clone(), selector))
+    Informer::new(feed, ObjectReader::own(context.client.clone(), selector))
 }
 
 impl RuleLoop {
@@ -150,8 +150,8 @@ impl RuleLoop {
             self.apply_to(objects).await;
             self.status_before_batch = None;
             let now = self.context.now();
-            let too_large = 0;
-            self.informer.feed.on_appended(now, too_large);
+            let oversized_count = 0;
+            self.informer.feed.acknowledge_batch(now, oversized_count);
         }
     }
 
@@ -159,19 +159,19 @@ impl RuleLoop {
     /// skipped (`passed_over`). The name follows from the Observation, so that no other core creates it again.
     async fn apply_to(&mut self, objects: Vec<Object>) {
         let mut cached_remediations = None;
-        let run = self.rule.spec.action.run.clone();
+        let job_spec = self.rule.spec.action.run.clone();
         // The event's namespace is irrelevant for a cluster-scoped target, and for a Job, which runs in the rule's.
-        let is_cluster_wide = run.is_some() || self.is_cluster_wide().await;
+        let ignores_namespace = job_spec.is_some() || self.is_cluster_wide().await;
         for object in objects {
             let Ok(observation) = serde_json::from_slice::<Observation>(&object.body) else {
                 warn!("an Observation can't be read, and makes no remediation");
                 continue;
             };
-            let Some(target) = self.target_for(&observation, is_cluster_wide) else {
+            let Some(target) = self.target_for(&observation, ignores_namespace) else {
                 continue;
             };
-            if let Some(run) = &run {
-                self.start_job_when_possible(&observation, &target.name, run)
+            if let Some(job_spec) = &job_spec {
+                self.start_job_when_possible(&observation, &target.name, job_spec)
                     .await;
                 continue;
             }
@@ -329,8 +329,8 @@ impl RuleLoop {
     /// During a batch, the counts from before it are written, since a core that takes over would repeat the batch.
     async fn write_status_if_due(&mut self) {
         let now = self.context.now();
-        let counts = self.status_before_batch.as_ref().unwrap_or(&self.status);
-        let mut status = counts.clone();
+        let base_status = self.status_before_batch.as_ref().unwrap_or(&self.status);
+        let mut status = base_status.clone();
         let generation = self.rule.metadata.generation;
         let (accepted, ready) = self.conditions();
         let old = self.rule.status.as_ref();
@@ -338,7 +338,10 @@ impl RuleLoop {
         status.conditions = accepted_and_ready(&accepted, &ready, conditions, generation, now.wall);
         status.observed_generation = generation;
         let progress = self.informer.feed.progress();
-        status.source = Some(cursor::followed(progress, CURSOR_DIGEST));
+        status.source = Some(cursor::object_cursor_to_status(
+            progress,
+            ANY_SETTINGS_DIGEST,
+        ));
         status.owner = old.and_then(|status| status.owner.clone());
         let count = |it: &RemediationRuleStatus| (it.made, it.passed_over, it.failed);
         let wait = match old {
@@ -374,13 +377,13 @@ impl RuleLoop {
             Ok(_) => ConditionState::ok("AsExpected", "the spec is in force"),
         };
         let feed_state = self.informer.feed.state();
-        let ready = match (feed_state, &self.job_blocker, &self.last_failure) {
+        let ready = match (feed_state, &self.job_wait_reason, &self.last_failure) {
             _ if accepted.is_true == Some(false) => accepted.clone(),
-            (FeedState::Stands(Trouble::Forbidden(verb)), ..) => {
+            (FeedState::Stands(SourceError::Forbidden(verb)), ..) => {
                 let why = format!("cores may not {verb} Observations: apply deploy/rbac/core.yaml");
                 ConditionState::not_ok("Forbidden", why)
             }
-            (FeedState::Stands(Trouble::Lost(why) | Trouble::Refused(why)), ..) => {
+            (FeedState::Stands(SourceError::Lost(why) | SourceError::Refused(why)), ..) => {
                 let why = format!("the API server returns no Observations: {why}");
                 ConditionState::not_ok("SourceUnavailable", why)
             }

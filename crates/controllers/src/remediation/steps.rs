@@ -18,7 +18,7 @@ use ops::kube::call;
 use remedy::{
     hidden, plan,
     rules::check_automatic_approval,
-    steps::{BY_RULE, is_target_busy},
+    steps::{AWAITING_RULE, is_target_busy},
     verify,
 };
 
@@ -34,7 +34,7 @@ const DEFAULT_VERIFY_TIMEOUT: Duration = Duration::from_mins(10);
 impl StepRunner<'_> {
     /// Writes the planned change into the status for approval; `reason` and `message` tell a person why that is needed.
     /// A patch that changes nothing succeeds at once. A rule's remediation first waits for the rule to decide.
-    pub(super) async fn propose(&self, plan: &Plan, reason: &str, why: &str) -> StepResult {
+    pub(super) async fn propose(&self, plan: &Plan, reason: &str, message: &str) -> StepResult {
         let spec = &self.remediation.spec;
         let is_noop = plan.patch.is_some() && plan.changes.is_empty();
         let (phase, ready) = if is_noop {
@@ -42,9 +42,9 @@ impl StepRunner<'_> {
             (Phase::Succeeded, ConditionState::ok("NothingToDo", why))
         } else if spec.rule.is_some() && spec.approval.is_none() {
             let why = "its rule says next whether somebody has to approve it";
-            (Phase::Proposed, ConditionState::not_ok(BY_RULE, why))
+            (Phase::Proposed, ConditionState::not_ok(AWAITING_RULE, why))
         } else {
-            (Phase::Proposed, self.approval_required(reason, why))
+            (Phase::Proposed, self.approval_required(reason, message))
         };
         let mut status = self.stored_status();
         // The first proposal leaves the generation unobserved, so that an approval in the initial spec still counts.
@@ -147,10 +147,13 @@ impl StepRunner<'_> {
             let result = if let Some(patch) = &plan.patch {
                 // The patch annotates the target with the remediation's UID, so that it isn't applied twice, and with
                 // the values that the status redacts, for an undo.
-                let mark = self.remediation.metadata.uid.as_deref().unwrap_or_default();
-                let mut patch = plan::with_precondition_and_mark(patch.clone(), &plan.object, mark);
-                if let Some(text) = hidden::annotation(mark, &plan.changes) {
-                    plan::annotate(&mut patch, FORMER_VALUES, text);
+                let applied_marker = self.remediation.metadata.uid.as_deref().unwrap_or_default();
+                let mut patch =
+                    plan::with_precondition_and_mark(patch.clone(), &plan.object, applied_marker);
+                if let Some(unredacted_changes) =
+                    hidden::unredacted_annotation(applied_marker, &plan.changes)
+                {
+                    plan::annotate(&mut patch, FORMER_VALUES, unredacted_changes);
                 }
                 let patched = self.remediator.patch(&target, &patch, dry_run).await;
                 patched.map(drop)
@@ -215,7 +218,7 @@ impl StepRunner<'_> {
             return Err(StepError::permanent("CannotUndo", why));
         };
         let uid = meta.uid.as_deref().unwrap_or_default();
-        let Some(changes) = hidden::restore(uid, status.changes, &object) else {
+        let Some(changes) = hidden::unredacted_changes(uid, status.changes, &object) else {
             let why = format!(
                 "the annotation {FORMER_VALUES} of {} has the former values of another remediation, or is gone",
                 target.title
@@ -224,9 +227,9 @@ impl StepRunner<'_> {
         };
         let undo = plan::plan_undo(&changes, &object);
         // The undo annotates the target with this marker, so that it isn't applied twice.
-        let mark = format!("{uid}/undone");
-        if plan::applied_mark(&object) != Some(&mark) {
-            let patch = plan::with_precondition_and_mark(undo.patch, &object, &mark);
+        let undone_marker = format!("{uid}/undone");
+        if plan::applied_mark(&object) != Some(&undone_marker) {
+            let patch = plan::with_precondition_and_mark(undo.patch, &object, &undone_marker);
             let dry_run = false;
             let patched = self.remediator.patch(&target, &patch, dry_run).await;
             patched.map_err(|failure| self.classify_failure(failure, &target))?;

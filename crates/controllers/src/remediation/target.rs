@@ -67,12 +67,19 @@ impl StepRunner<'_> {
         let changes = self.dry_run(&target_ref, &object, patch.as_ref()).await?;
         // The digest's secret key is the UID of the admission policy. Without that policy, nobody can approve.
         let approvals = fence::approvals(&self.context.client).await;
-        let key = match approvals.map_err(StepError::Transient)? {
-            Approvals::CheckedSince { policy, .. } => Some(policy),
+        let digest_key = match approvals.map_err(StepError::Transient)? {
+            Approvals::CheckedSince {
+                policy: policy_uid, ..
+            } => Some(policy_uid),
             Approvals::Unchecked => None,
         };
         Ok(Plan {
-            digest: plan::digest(key.as_deref(), uid_of(&object), &spec.action, &changes),
+            digest: plan::digest(
+                digest_key.as_deref(),
+                uid_of(&object),
+                &spec.action,
+                &changes,
+            ),
             target_ref,
             object,
             patch,
@@ -125,7 +132,7 @@ impl StepRunner<'_> {
 
     /// Classifies a failed API call on the `target` (its API address). A missing RBAC permission blocks the step.
     pub(super) fn classify_failure(&self, failure: Failure, target: &Found) -> StepError {
-        if let Some(refusal) = missing_right(&failure, || self.grant_yaml(&failure, target)) {
+        if let Some(refusal) = rbac_refusal(&failure, || self.grant_yaml(&failure, target)) {
             return StepError::Blocked(refusal);
         }
         match failure.cause.code() {
@@ -173,7 +180,10 @@ pub(super) fn retry_delay(failure: &Failure) -> Duration {
 }
 
 /// Returns a refusal with instructions if RBAC has denied a call. `grant_yaml` builds the YAML that permits the call.
-pub(super) fn missing_right(failure: &Failure, grant: impl FnOnce() -> String) -> Option<Refusal> {
+pub(super) fn rbac_refusal(
+    failure: &Failure,
+    grant_yaml: impl FnOnce() -> String,
+) -> Option<Refusal> {
     let message = failure.cause.to_string();
     // Admission policies and quotas answer 403, too, but only RBAC says "User … cannot …".
     if failure.cause.code() != Some(403) || !message.contains(" cannot ") {
@@ -182,7 +192,7 @@ pub(super) fn missing_right(failure: &Failure, grant: impl FnOnce() -> String) -
     let why = if message.contains("cannot impersonate") {
         "the cores may not act as zen-remediator: apply deploy/rbac/remediation.yaml".to_owned()
     } else {
-        grant()
+        grant_yaml()
     };
     Some(Refusal::new("Forbidden", why))
 }

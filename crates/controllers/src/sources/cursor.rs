@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use feed::{
-    Following, Initial, List, Missed, Progress, Scope, WatchPosition,
-    tails::{Container, LineCursor, Mark, TailsProgress},
+    FeedSettings, GapCause, Initial, ListPosition, Progress, Scope, WatchPosition,
+    tails::{Container, LineCursor, LinePosition, LogsProgress},
 };
 use sha2::{Digest as _, Sha256};
 
@@ -28,8 +28,8 @@ pub fn digest(source: ClusterSource<'_>) -> String {
 /// Converts `spec.source.informer` to list/watch settings: whether existing objects (`initial`) and `deletions` become
 /// events, and in which namespaces.
 #[must_use]
-pub const fn following(informer: &Informer) -> Following {
-    Following {
+pub const fn feed_settings(informer: &Informer) -> FeedSettings {
+    FeedSettings {
         initial: match informer.initial {
             ingestor::Initial::Skip => Initial::Skip,
             ingestor::Initial::Emit => Initial::Emit,
@@ -44,38 +44,38 @@ pub const fn following(informer: &Informer) -> Following {
 }
 
 /// How to follow the Pods whose logs a source reads. A starting core knows none, so all existing ones are reported.
-pub const PODS: Following = Following {
+pub const PODS: FeedSettings = FeedSettings {
     initial: Initial::Emit,
     scope: Scope::Namespace,
     deletions: true,
 };
 
-const fn missed_from_status(missed: ingestor::Missed) -> Missed {
-    match missed {
-        ingestor::Missed::Replaced => Missed::Replaced,
-        ingestor::Missed::Restored => Missed::Restored,
-        ingestor::Missed::Deletions => Missed::Deletions,
-        ingestor::Missed::TooLarge => Missed::TooLarge,
-        ingestor::Missed::Lines => Missed::Lines,
-        ingestor::Missed::Containers => Missed::Containers,
+const fn gap_cause_from_status(cause: ingestor::Missed) -> GapCause {
+    match cause {
+        ingestor::Missed::Replaced => GapCause::Replaced,
+        ingestor::Missed::Restored => GapCause::Restored,
+        ingestor::Missed::Deletions => GapCause::Deletions,
+        ingestor::Missed::TooLarge => GapCause::TooLarge,
+        ingestor::Missed::Lines => GapCause::Lines,
+        ingestor::Missed::Containers => GapCause::Containers,
     }
 }
 
 /// Converts the cause of a gap (a period in which a source may have missed events) to the status's enum for it.
-const fn missed_to_status(missed: Missed) -> ingestor::Missed {
-    match missed {
-        Missed::Replaced => ingestor::Missed::Replaced,
-        Missed::Restored => ingestor::Missed::Restored,
-        Missed::Deletions => ingestor::Missed::Deletions,
-        Missed::TooLarge => ingestor::Missed::TooLarge,
-        Missed::Lines => ingestor::Missed::Lines,
-        Missed::Containers => ingestor::Missed::Containers,
+const fn gap_cause_to_status(cause: GapCause) -> ingestor::Missed {
+    match cause {
+        GapCause::Replaced => ingestor::Missed::Replaced,
+        GapCause::Restored => ingestor::Missed::Restored,
+        GapCause::Deletions => ingestor::Missed::Deletions,
+        GapCause::TooLarge => ingestor::Missed::TooLarge,
+        GapCause::Lines => ingestor::Missed::Lines,
+        GapCause::Containers => ingestor::Missed::Containers,
     }
 }
 
 /// Parses from `status.source` the id of the journal whose gateway was last used.
-pub(crate) fn stored_journal_id(followed: Option<&Followed>) -> Option<LogId> {
-    let log = followed?.log.as_deref()?;
+pub(crate) fn stored_journal_id(status: Option<&Followed>) -> Option<LogId> {
+    let log = status?.log.as_deref()?;
     u32::from_str_radix(log, 16).ok().map(LogId)
 }
 
@@ -83,42 +83,42 @@ pub(crate) fn stored_journal_id(followed: Option<&Followed>) -> Option<LogId> {
 /// `settings_digest`. `place` is the position `After` a watched version or `Within` a list, which has the version of
 /// its `first` page and the one synced before it (`above`). `told` and `seen` both count sent events.
 #[must_use]
-pub fn progress(followed: Option<&Followed>, digest: &str) -> Progress {
-    let Some(followed) = followed.filter(|followed| followed.of == digest) else {
+pub fn parse_object_cursor(status: Option<&Followed>, settings_digest: &str) -> Progress {
+    let Some(status) = status.filter(|status| status.of == settings_digest) else {
         return Progress::default();
     };
     let version = |text: &Option<String>| text.as_ref().and_then(|text| text.parse().ok());
-    let position = match &followed.list {
-        Some(list) => Some(WatchPosition::Within(List {
+    let position = match &status.list {
+        Some(list) => Some(WatchPosition::Within(ListPosition {
             first: version(&list.version),
-            above: version(&followed.version),
+            above: version(&status.version),
             token: list.token.as_deref().map(Into::into),
         })),
-        None => version(&followed.version).map(WatchPosition::After),
+        None => version(&status.version).map(WatchPosition::After),
     };
     Progress {
         place: position,
-        time: followed.time.as_deref().and_then(parse_time),
-        told: u64::try_from(followed.seen).unwrap_or_default(),
-        gaps: u64::try_from(followed.gaps).unwrap_or_default(),
-        gap: gap_from_status(followed),
+        time: status.time.as_deref().and_then(parse_time),
+        told: u64::try_from(status.seen).unwrap_or_default(),
+        gaps: u64::try_from(status.gaps).unwrap_or_default(),
+        gap: gap_from_status(status),
     }
 }
 
 /// Returns since when an Ingestor's source lags behind, by its status. `None`: it doesn't lag, or the status is
 /// outdated: its field `of` holds the digest of other settings.
 #[must_use]
-pub fn behind_since(ingestor: &Ingestor, digest: &str) -> Option<Millis> {
-    let followed = ingestor.status.as_ref()?.source.as_ref();
-    let followed = followed.filter(|followed| followed.of == digest)?;
-    followed.behind_since.as_deref().and_then(parse_time)
+pub fn behind_since(ingestor: &Ingestor, settings_digest: &str) -> Option<Millis> {
+    let status = ingestor.status.as_ref()?.source.as_ref();
+    let status = status.filter(|status| status.of == settings_digest)?;
+    status.behind_since.as_deref().and_then(parse_time)
 }
 
 /// Parses from `status.source` the last period in which the source may have missed events, and its cause (`missed`).
-fn gap_from_status(followed: &Followed) -> Option<feed::Gap> {
-    let gap = followed.last_gap.as_ref()?;
+fn gap_from_status(status: &Followed) -> Option<feed::Gap> {
+    let gap = status.last_gap.as_ref()?;
     Some(feed::Gap {
-        missed: missed_from_status(gap.missed),
+        missed: gap_cause_from_status(gap.missed),
         since: parse_time(&gap.since)?,
         until: parse_time(&gap.until)?,
     })
@@ -128,43 +128,49 @@ fn gap_from_status(followed: &Followed) -> Option<feed::Gap> {
 /// containers, the count of sent lines (`told`, `seen`), and the count and last of the gaps (periods of missed lines).
 /// `None`: there is no cursor, or it was stored for (`of`) another `settings_digest`.
 #[must_use]
-pub fn lines(followed: Option<&Followed>, digest: &str) -> Option<TailsProgress> {
-    let followed = followed.filter(|followed| followed.of == digest)?;
-    let logged = followed.lines.as_ref()?;
-    let last = logged.last.iter().filter_map(|line| {
+pub fn parse_log_cursor(status: Option<&Followed>, settings_digest: &str) -> Option<LogsProgress> {
+    let status = status.filter(|status| status.of == settings_digest)?;
+    let stored = status.lines.as_ref()?;
+    let last = stored.last.iter().filter_map(|line| {
         let time: jiff::Timestamp = line.time.parse().ok()?;
         let container = Container {
             pod: line.pod.as_str().into(),
             name: line.container.as_str().into(),
         };
-        let mark = Mark {
+        let position = LinePosition {
             nanos: i64::try_from(time.as_nanosecond()).ok()?,
             number: line.number,
         };
         let restarts = line.restarts;
-        Some((container, LineCursor { restarts, mark }))
+        Some((
+            container,
+            LineCursor {
+                restarts,
+                mark: position,
+            },
+        ))
     });
-    let ended = logged.ended.iter().filter_map(|text| {
+    let ended = stored.ended.iter().filter_map(|text| {
         let (container, restarts) = text.rsplit_once('/')?;
         let (pod, name) = container.split_once('/')?;
         let (pod, name) = (pod.into(), name.into());
         Some((Container { pod, name }, restarts.parse().ok()?))
     });
-    Some(TailsProgress {
-        since: parse_time(&logged.since)?,
+    Some(LogsProgress {
+        since: parse_time(&stored.since)?,
         last: last.collect(),
         ended: ended.collect(),
-        told: u64::try_from(followed.seen).unwrap_or_default(),
-        gaps: u64::try_from(followed.gaps).unwrap_or_default(),
-        gap: gap_from_status(followed),
+        told: u64::try_from(status.seen).unwrap_or_default(),
+        gaps: u64::try_from(status.gaps).unwrap_or_default(),
+        gap: gap_from_status(status),
     })
 }
 
 /// Returns the cursor of a new source of logs: no `last` lines, `ended` containers, sent lines (`told`) or gaps yet. It
 /// begins at `now`, rounded down to the second as in a status.
 #[must_use]
-pub const fn new_log_cursor(now: Millis) -> TailsProgress {
-    TailsProgress {
+pub const fn new_log_cursor(now: Millis) -> LogsProgress {
+    LogsProgress {
         since: Millis(now.0 - now.0.rem_euclid(1_000)),
         last: BTreeMap::new(),
         ended: BTreeMap::new(),
@@ -187,7 +193,7 @@ fn saturating_i64(count: u64) -> i64 {
 
 fn gap_to_status(gap: &feed::Gap) -> Gap {
     Gap {
-        missed: missed_to_status(gap.missed),
+        missed: gap_cause_to_status(gap.missed),
         since: to_timestamp(gap.since).to_string(),
         until: to_timestamp(gap.until).to_string(),
     }
@@ -196,26 +202,26 @@ fn gap_to_status(gap: &feed::Gap) -> Gap {
 /// Converts the cursor of a source of logs to `status.source` (`Followed`): each container's `last` stored line, the
 /// `ended` containers, and the count of sent lines (`told`, `seen`). `of` says for which settings it is valid.
 #[must_use]
-pub fn followed_lines(lines: &TailsProgress, digest: &str) -> Followed {
-    let last = lines.last.iter().map(|(container, last)| LastLine {
+pub fn log_cursor_to_status(cursor: &LogsProgress, settings_digest: &str) -> Followed {
+    let last = cursor.last.iter().map(|(container, last)| LastLine {
         pod: container.pod.to_string(),
         container: container.name.to_string(),
         restarts: last.restarts,
         time: format_nanos(last.mark.nanos),
         number: last.mark.number,
     });
-    let ended = lines.ended.iter();
+    let ended = cursor.ended.iter();
     let ended = ended.map(|(Container { pod, name }, restarts)| format!("{pod}/{name}/{restarts}"));
     Followed {
-        of: digest.to_owned(),
+        of: settings_digest.to_owned(),
         lines: Some(LoggedLines {
-            since: to_timestamp(lines.since).to_string(),
+            since: to_timestamp(cursor.since).to_string(),
             last: last.collect(),
             ended: ended.collect(),
         }),
-        seen: saturating_i64(lines.told),
-        gaps: saturating_i64(lines.gaps),
-        last_gap: lines.gap.as_ref().map(gap_to_status),
+        seen: saturating_i64(cursor.told),
+        gaps: saturating_i64(cursor.gaps),
+        last_gap: cursor.gap.as_ref().map(gap_to_status),
         ..Followed::default()
     }
 }
@@ -224,7 +230,7 @@ pub fn followed_lines(lines: &TailsProgress, digest: &str) -> Followed {
 /// valid, and `told` and `seen` count sent events. `Within` a list, `version` is the `resourceVersion` synced before
 /// the list (`above`), and `list` has that of its `first` page.
 #[must_use]
-pub fn followed(progress: &Progress, digest: &str) -> Followed {
+pub fn object_cursor_to_status(progress: &Progress, settings_digest: &str) -> Followed {
     let text = |version: Option<u64>| version.map(|version| version.to_string());
     let (version, list) = match &progress.place {
         None => (None, None),
@@ -238,7 +244,7 @@ pub fn followed(progress: &Progress, digest: &str) -> Followed {
         ),
     };
     Followed {
-        of: digest.to_owned(),
+        of: settings_digest.to_owned(),
         version: text(version),
         time: progress.time.map(|at| to_timestamp(at).to_string()),
         list,
@@ -262,8 +268,10 @@ pub fn is_stored(reported: &Followed, stored: Option<&Followed>) -> bool {
 /// Names of earlier releases.
 #[doc(hidden)]
 pub use self::{
-    behind_since as behind, format_nanos as nanos, is_stored as is_kept,
-    new_log_cursor as beginning,
+    behind_since as behind, feed_settings as following, format_nanos as nanos,
+    is_stored as is_kept, log_cursor_to_status as followed_lines, new_log_cursor as beginning,
+    object_cursor_to_status as followed, parse_log_cursor as lines,
+    parse_object_cursor as progress,
 };
 
 #[cfg(test)]
@@ -283,8 +291,8 @@ mod tests {
         let places = [
             None,
             Some(WatchPosition::After(u64::MAX)),
-            Some(WatchPosition::Within(List::default())),
-            Some(WatchPosition::Within(List {
+            Some(WatchPosition::Within(ListPosition::default())),
+            Some(WatchPosition::Within(ListPosition {
                 first: Some(9),
                 above: Some(7),
                 token: Some("next".into()),
@@ -297,23 +305,26 @@ mod tests {
                 gaps: 3,
                 time: Some(Millis(1_767_225_600_000)),
                 gap: Some(feed::Gap {
-                    missed: Missed::Restored,
+                    missed: GapCause::Restored,
                     since: Millis(1_767_225_500_000),
                     until: Millis(1_767_225_600_000),
                 }),
             };
-            let stored = followed(&progress, "a");
-            assert_eq!(super::progress(Some(&stored), "a"), progress);
-            assert_eq!(super::progress(Some(&stored), "b"), Progress::default());
+            let stored = object_cursor_to_status(&progress, "a");
+            assert_eq!(parse_object_cursor(Some(&stored), "a"), progress);
+            assert_eq!(parse_object_cursor(Some(&stored), "b"), Progress::default());
             let counted = Followed {
                 seen: 13,
                 ..stored.clone()
             };
             assert!(is_stored(&counted, Some(&stored)));
-            assert!(!is_stored(&followed(&progress, "b"), Some(&stored)));
+            assert!(!is_stored(
+                &object_cursor_to_status(&progress, "b"),
+                Some(&stored)
+            ));
             assert!(!is_stored(&stored, None));
         }
-        assert_eq!(progress(None, "a"), Progress::default());
+        assert_eq!(parse_object_cursor(None, "a"), Progress::default());
     }
 
     #[test]
@@ -323,17 +334,17 @@ mod tests {
             name: name.into(),
         };
         let (nanos, number) = (1_767_225_600_123_456_789, 3);
-        let mark = Mark { nanos, number };
-        let lines = TailsProgress {
+        let mark = LinePosition { nanos, number };
+        let lines = LogsProgress {
             last: [(container("a"), LineCursor { restarts: 2, mark })].into(),
             ended: [(container("b"), 1)].into(),
             told: 9,
             ..new_log_cursor(Millis(1_767_225_600_999))
         };
-        let stored = followed_lines(&lines, "a");
-        assert_eq!(super::lines(Some(&stored), "a"), Some(lines));
-        assert_eq!(super::lines(Some(&stored), "b"), None);
-        let empty = followed_lines(&new_log_cursor(Millis(0)), "a");
+        let stored = log_cursor_to_status(&lines, "a");
+        assert_eq!(parse_log_cursor(Some(&stored), "a"), Some(lines));
+        assert_eq!(parse_log_cursor(Some(&stored), "b"), None);
+        let empty = log_cursor_to_status(&new_log_cursor(Millis(0)), "a");
         assert!(!is_stored(&stored, Some(&empty)));
     }
 

@@ -7,7 +7,7 @@ use std::{
     time::Instant,
 };
 
-use feed::Missed;
+use feed::GapCause;
 use parking_lot::Mutex;
 use prometheus::{
     GaugeVec, IntCounterVec, IntGaugeVec, Opts,
@@ -15,7 +15,7 @@ use prometheus::{
     proto::MetricFamily,
 };
 
-use super::metrics::label;
+use super::metrics::gap_cause_label;
 use base::{IngestorUid, Millis, time::Clock};
 use ops::metrics::INGESTOR;
 
@@ -27,10 +27,10 @@ pub(super) struct SourceGauges {
     pub(super) namespace: Box<str>,
     pub(super) ingestor: Box<str>,
     /// How many versions of objects, or log lines, the source has reported.
-    pub(super) seen: u64,
+    pub(super) events_sent: u64,
     pub(super) behind_since: Option<Instant>,
     /// When changes were last missed, for each kind of loss, such as deletions of objects or rotated log lines.
-    pub(super) missed: BTreeMap<Missed, Millis>,
+    pub(super) last_gap_by_cause: BTreeMap<GapCause, Millis>,
 }
 
 impl SourceGauges {
@@ -38,10 +38,14 @@ impl SourceGauges {
     /// recently, then those with the most changes or log lines.
     fn rank(&self) -> impl Ord + use<> {
         // `Replaced` gaps don't count: they lost only intermediate versions, and each object's newest was delivered.
-        let missed = self.missed.iter();
-        let missed = missed.filter(|(cause, _)| **cause != Missed::Replaced);
-        let missed = missed.map(|(_, at)| at.0).max();
-        Reverse((self.behind_since.map(Reverse), missed, self.seen))
+        let gaps = self.last_gap_by_cause.iter();
+        let gaps = gaps.filter(|(cause, _)| **cause != GapCause::Replaced);
+        let last_gap_at = gaps.map(|(_, at)| at.0).max();
+        Reverse((
+            self.behind_since.map(Reverse),
+            last_gap_at,
+            self.events_sent,
+        ))
     }
 }
 
@@ -55,9 +59,9 @@ pub(super) struct IngestorMetrics {
 
 #[derive(Debug)]
 struct Series {
-    seen: IntCounterVec,
-    behind: GaugeVec,
-    missed: IntGaugeVec,
+    events_total: IntCounterVec,
+    lag_seconds: GaugeVec,
+    last_gap_timestamp: IntGaugeVec,
 }
 
 impl Series {
@@ -70,28 +74,34 @@ impl Series {
         let help = "When a source may last have missed something, by what was missed.";
         let missed = Opts::new("source_missed_timestamp_seconds", help);
         Ok(Self {
-            seen: IntCounterVec::new(seen, &labels)?,
-            behind: GaugeVec::new(behind, &labels)?,
-            missed: IntGaugeVec::new(missed, &["namespace", INGESTOR, "missed"])?,
+            events_total: IntCounterVec::new(seen, &labels)?,
+            lag_seconds: GaugeVec::new(behind, &labels)?,
+            last_gap_timestamp: IntGaugeVec::new(missed, &["namespace", INGESTOR, "missed"])?,
         })
     }
 
     /// Fills in one source's series. They are new for each scrape, so the counter is incremented from 0 to its total.
     fn set(&self, gauges: &SourceGauges, now: Instant) {
         let labels: [&str; 2] = [&gauges.namespace, &gauges.ingestor];
-        self.seen.with_label_values(&labels).inc_by(gauges.seen);
-        let behind = now.saturating_duration_since(gauges.behind_since.unwrap_or(now));
-        let gauge = self.behind.with_label_values(&labels);
-        gauge.set(behind.as_secs_f64());
-        for (missed, at) in &gauges.missed {
-            let labels = [&gauges.namespace, &gauges.ingestor, label(*missed)];
-            let gauge = self.missed.with_label_values(&labels);
+        self.events_total
+            .with_label_values(&labels)
+            .inc_by(gauges.events_sent);
+        let lag = now.saturating_duration_since(gauges.behind_since.unwrap_or(now));
+        let gauge = self.lag_seconds.with_label_values(&labels);
+        gauge.set(lag.as_secs_f64());
+        for (cause, at) in &gauges.last_gap_by_cause {
+            let labels = [&gauges.namespace, &gauges.ingestor, gap_cause_label(*cause)];
+            let gauge = self.last_gap_timestamp.with_label_values(&labels);
             gauge.set(at.0.div_euclid(1_000));
         }
     }
 
     fn collectors(&self) -> [&dyn Collector; 3] {
-        [&self.seen, &self.behind, &self.missed]
+        [
+            &self.events_total,
+            &self.lag_seconds,
+            &self.last_gap_timestamp,
+        ]
     }
 }
 
@@ -153,17 +163,17 @@ mod tests {
         let source = |number: u64| SourceGauges {
             namespace: "team".into(),
             ingestor: format!("source-{number}").into(),
-            seen: number,
+            events_sent: number,
             ..SourceGauges::default()
         };
         let uid = |number: u64| IngestorUid(number.to_string().into());
         for number in 0..300 {
             let mut gauges = source(number);
-            let replaced = (Missed::Replaced, Millis(1));
+            let replaced = (GapCause::Replaced, Millis(1));
             match number {
                 7 => gauges.behind_since = Some(clock.instant()),
-                8 => gauges.missed = [(Missed::Lines, Millis(9_500)), replaced].into(),
-                9 => gauges.missed = [replaced].into(),
+                8 => gauges.last_gap_by_cause = [(GapCause::Lines, Millis(9_500)), replaced].into(),
+                9 => gauges.last_gap_by_cause = [replaced].into(),
                 _ => {}
             }
             by_ingestor.set(&uid(number), Some(gauges));

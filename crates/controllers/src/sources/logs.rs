@@ -1,9 +1,9 @@
-//! Reads the logs of a source's Pods: carries out what [`Tails`] asks for.
+//! Reads the logs of a source's Pods: carries out what [`LogTailer`] asks for.
 
 use bytes::BytesMut;
 use feed::{
-    Feed, FeedState, Missed, Now, Progress, Trouble,
-    tails::{Container, LogError, Tails, TailsProgress},
+    Feed, FeedState, GapCause, Now, Progress, SourceError,
+    tails::{Container, LogError, LogTailer, LogsProgress},
 };
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use kube::client::Body;
@@ -22,52 +22,52 @@ pub(super) enum LogEvent {
 }
 
 pub(super) struct Logs {
-    pub(super) tails: Tails,
+    pub(super) tailer: LogTailer,
     reader: Reader,
     /// A future for each container's log that is open, and for each request to open or check one.
-    pending: FuturesUnordered<BoxFuture<'static, LogEvent>>,
+    open_streams: FuturesUnordered<BoxFuture<'static, LogEvent>>,
 }
 
 impl Logs {
-    pub(super) fn new(reader: Reader, only_container: Option<&str>, stored: TailsProgress) -> Self {
+    pub(super) fn new(reader: Reader, only_container: Option<&str>, stored: LogsProgress) -> Self {
         Self {
-            tails: Tails::new(only_container.map(Into::into), stored),
+            tailer: LogTailer::new(only_container.map(Into::into), stored),
             reader,
-            pending: FuturesUnordered::new(),
+            open_streams: FuturesUnordered::new(),
         }
     }
 
     /// Applies the changes of Pods from `pod_feed`, opens the container logs that are due, and starts a due RBAC check.
     /// The Pods are all listed once the feed `Follows` (is watching). It `Stands` while it is stalled by an error.
-    pub(super) fn reconcile(&mut self, feed: &mut Feed, now: Now) {
-        while let Some(pods) = feed.take_batch() {
-            self.tails.update_pods(now, &pods);
+    pub(super) fn reconcile(&mut self, pod_feed: &mut Feed, now: Now) {
+        while let Some(pods) = pod_feed.take_batch() {
+            self.tailer.update_pods(now, &pods);
             let oversized_count = 0;
-            feed.on_appended(now, oversized_count);
+            pod_feed.acknowledge_batch(now, oversized_count);
         }
-        let gap = feed.progress().gap.map(|gap| gap.missed);
-        if matches!(gap, Some(Missed::Deletions | Missed::Restored)) {
+        let gap_cause = pod_feed.progress().gap.map(|gap| gap.missed);
+        if matches!(gap_cause, Some(GapCause::Deletions | GapCause::Restored)) {
             // Deletions of Pods may have been missed, as after etcd was restored, so all Pods are listed again.
-            *feed = Feed::new(cursor::PODS, Progress::default());
-            self.tails.relist_pods();
+            *pod_feed = Feed::new(cursor::PODS, Progress::default());
+            self.tailer.relist_pods();
         }
-        match feed.state() {
-            FeedState::Follows => self.tails.finish_pod_list(now),
+        match pod_feed.state() {
+            FeedState::Follows => self.tailer.finish_pod_list(now),
             // A source that loses the right to list or watch Pods also closes their open logs.
-            FeedState::Stands(Trouble::Forbidden(_)) if !self.pending.is_empty() => {
+            FeedState::Stands(SourceError::Forbidden(_)) if !self.open_streams.is_empty() => {
                 self.on_denied(now);
             }
             FeedState::Begins | FeedState::CatchesUp | FeedState::Stands(_) => {}
         }
-        while let Some(log) = self.tails.next_log(now) {
+        while let Some(log) = self.tailer.next_log(now) {
             let (reader, container) = (self.reader.clone(), log.container.clone());
             let opening = async move { LogEvent::Opened(container, reader.open(log).await) };
-            self.pending.push(opening.boxed());
+            self.open_streams.push(opening.boxed());
         }
-        if let Some((pod, container)) = self.tails.container_to_probe(now) {
+        if let Some((pod, container)) = self.tailer.container_to_probe(now) {
             let reader = self.reader.clone();
             let probing = async move { LogEvent::Probed(reader.check(pod, container).await) };
-            self.pending.push(probing.boxed());
+            self.open_streams.push(probing.boxed());
         }
     }
 
@@ -76,22 +76,22 @@ impl Logs {
             let line = lines.next().await;
             LogEvent::Line(container, lines, line)
         };
-        self.pending.push(reading.boxed());
+        self.open_streams.push(reading.boxed());
     }
 
     fn on_denied(&mut self, now: Now) {
         self.close();
-        self.tails.on_denied(now);
+        self.tailer.on_denied(now);
     }
 
     pub(super) fn close(&mut self) {
-        self.pending.clear();
+        self.open_streams.clear();
     }
 
     pub(super) fn on_log_event(&mut self, now: Now, event: LogEvent, jitter: f64) {
         match event {
             LogEvent::Opened(container, Ok(lines)) => {
-                self.tails.on_log_opened(&container);
+                self.tailer.on_log_opened(&container);
                 self.read_next_line(container, lines);
             }
             LogEvent::Opened(_, Err(LogError::Denied))
@@ -99,19 +99,19 @@ impl Logs {
                 self.on_denied(now);
             }
             LogEvent::Opened(container, Err(why)) => {
-                self.tails.on_log_failed(now, &container, why, jitter);
+                self.tailer.on_log_failed(now, &container, why, jitter);
             }
             LogEvent::Line(container, lines, Ok(Some(line))) => {
                 let is_truncated = lines.is_cut();
-                self.tails
+                self.tailer
                     .on_line(now, &container, &line.freeze(), is_truncated);
                 self.read_next_line(container, lines);
             }
             LogEvent::Line(container, _, Ok(None)) => {
-                self.tails.on_log_ended(now, &container, jitter);
+                self.tailer.on_log_ended(now, &container, jitter);
             }
             LogEvent::Line(container, _, Err(_broken)) => {
-                self.tails
+                self.tailer
                     .on_log_failed(now, &container, LogError::Lost, jitter);
             }
             LogEvent::Probed(_) => {}
@@ -122,7 +122,7 @@ impl Logs {
 /// Waits for the next line or other result of the containers' logs; for ever if none is open.
 pub(super) async fn next(logs: &mut Option<Logs>) -> LogEvent {
     if let Some(logs) = logs
-        && let Some(event) = logs.pending.next().await
+        && let Some(event) = logs.open_streams.next().await
     {
         return event;
     }

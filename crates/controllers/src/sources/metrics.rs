@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use feed::Missed;
+use feed::GapCause;
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge, Registry};
 
 use journal::batch::BatchCounts;
@@ -24,14 +24,14 @@ pub struct Metrics {
 
 /// Returns the metric label for the cause of a gap, a period in which a source may have missed events. `Replaced`:
 /// intermediate versions were lost. `Restored`: etcd was restored. `Lines`: logs vanished. `Containers`: too many.
-pub(super) const fn label(missed: Missed) -> &'static str {
-    match missed {
-        Missed::Replaced => "replaced",
-        Missed::Restored => "restored",
-        Missed::Deletions => "deletions",
-        Missed::TooLarge => "too_large",
-        Missed::Lines => "lines",
-        Missed::Containers => "containers",
+pub(super) const fn gap_cause_label(cause: GapCause) -> &'static str {
+    match cause {
+        GapCause::Replaced => "replaced",
+        GapCause::Restored => "restored",
+        GapCause::Deletions => "deletions",
+        GapCause::TooLarge => "too_large",
+        GapCause::Lines => "lines",
+        GapCause::Containers => "containers",
     }
 }
 
@@ -72,14 +72,14 @@ impl Metrics {
         // The series exist from the start.
         metrics.count_events(BatchCounts::default());
         for missed in [
-            Missed::Replaced,
-            Missed::Restored,
-            Missed::Deletions,
-            Missed::TooLarge,
-            Missed::Lines,
-            Missed::Containers,
+            GapCause::Replaced,
+            GapCause::Restored,
+            GapCause::Deletions,
+            GapCause::TooLarge,
+            GapCause::Lines,
+            GapCause::Containers,
         ] {
-            metrics.gaps.with_label_values(&[label(missed)]);
+            metrics.gaps.with_label_values(&[gap_cause_label(missed)]);
         }
         Ok(metrics)
     }
@@ -102,8 +102,10 @@ impl Metrics {
     }
 
     /// Counts a gap, which is a period in which a source may have missed changes.
-    pub fn count_gap(&self, missed: Missed) {
-        self.gaps.with_label_values(&[label(missed)]).inc();
+    pub fn count_gap(&self, missed: GapCause) {
+        self.gaps
+            .with_label_values(&[gap_cause_label(missed)])
+            .inc();
     }
 }
 
@@ -114,7 +116,7 @@ impl Metrics {
         self.record_append(counts, latency);
     }
 
-    pub fn missed(&self, missed: Missed) {
+    pub fn missed(&self, missed: GapCause) {
         self.count_gap(missed);
     }
 }

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::feed::{Feed, FeedState, Progress, Trouble};
+use ::feed::{Feed, FeedState, Progress, SourceError};
 use futures::{FutureExt as _, future::BoxFuture};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
@@ -13,30 +13,30 @@ use tracing::{debug, warn};
 use super::{
     ACCOUNT, Sources, cursor,
     logs::{self, Logs},
-    reporter::{Reporter, SourceProgress},
+    reporter::{SourceProgress, SourceReporter},
 };
 use crate::{
     Context, Gateway,
-    gateway_choice::{self, GatewayChoice, line_event, object_event},
+    gateway_choice::{self, GatewaySelector, line_event, object_event},
 };
 use api::{Ingestor, ingestor::ClusterSource};
 use base::{
     IngestorUid, LogId,
-    wait::{optional, sleep_until},
+    wait::{await_and_clear, sleep_until},
 };
 use informer::{Informer, InformerEvent};
-use journal::batch::{BatchCounts, NotTaken, Sourced};
+use journal::batch::{BatchCounts, BatchError, SourceEvent};
 use ops::kube::accounts;
 use resources::{
     logs::Logs as Reader,
-    objects::{Answer, Objects, Which},
+    objects::{Answer, ObjectReader, ObjectSelector},
 };
 
 /// How long a batch waits for a gateway, which may just be learning of the Ingestor, and how often one is looked for.
 const HOLD_BATCH_FOR: Duration = Duration::from_secs(3);
 const GATEWAY_RETRY: Duration = Duration::from_millis(200);
 
-type Appending = BoxFuture<'static, (LogId, Result<BatchCounts, NotTaken>)>;
+type Appending = BoxFuture<'static, (LogId, Result<BatchCounts, BatchError>)>;
 
 pub(super) struct Source {
     context: Arc<Context>,
@@ -44,18 +44,18 @@ pub(super) struct Source {
     uid: IngestorUid,
     /// Follows the Kubernetes objects of the source or, for a source of logs, the Pods.
     informer: Informer,
-    logs: Option<Logs>,
-    gateway_choice: GatewayChoice,
+    pod_logs: Option<Logs>,
+    gateways: GatewaySelector,
     /// True if the status has a cursor for the current settings. Until then, a gateway must first have loaded them.
     has_stored_cursor: bool,
     appending: Option<Appending>,
     /// A batch of events that no journal takes yet, and since when it waits.
-    waiting_batch: Option<(Vec<Sourced>, Instant)>,
+    waiting_batch: Option<(Vec<SourceEvent>, Instant)>,
     /// For the changes that are in no batch of events yet: when the first was read from the API server.
     buffered_since: Option<Instant>,
     /// When the oldest change in the batch that is being sent to a journal was read from the API server.
     batch_read_at: Instant,
-    reporter: Reporter,
+    reporter: SourceReporter,
 }
 
 impl Source {
@@ -65,45 +65,60 @@ impl Source {
         context: Arc<Context>,
         sources: Arc<Sources>,
         uid: IngestorUid,
-        (ingestor, digest): (&Ingestor, &str),
+        (ingestor, settings_digest): (&Ingestor, &str),
         stop: CancellationToken,
     ) -> Option<Self> {
         let source = ingestor.spec.source.in_cluster()?;
         let namespace = ingestor.metadata.namespace.clone()?;
         let client = context.client.clone();
-        let core = context.core_account();
-        let core = core.filter(|_| source.watched().all_namespaces);
-        let users = accounts::users(core, ACCOUNT, &namespace);
+        let core_account = context.core_account();
+        let core_account = core_account.filter(|_| source.watched().all_namespaces);
+        let users_to_impersonate = accounts::users(core_account, ACCOUNT, &namespace);
         let status = ingestor.status.as_ref();
         let stored = status.and_then(|status| status.source.as_ref());
-        let (feed, logs, has_stored_cursor, gaps) = match source {
+        let (feed, logs, has_stored_cursor, gap_count_and_last) = match source {
             ClusterSource::Objects(informer) => {
-                let progress = cursor::progress(stored, digest);
+                let progress = cursor::parse_object_cursor(stored, settings_digest);
                 let has_stored_cursor = progress != Progress::default();
-                let gaps = (progress.gaps, progress.gap);
-                let feed = Feed::new(cursor::following(informer), progress);
-                (feed, None, has_stored_cursor, gaps)
+                let gap_count_and_last = (progress.gaps, progress.gap);
+                let feed = Feed::new(cursor::feed_settings(informer), progress);
+                (feed, None, has_stored_cursor, gap_count_and_last)
             }
-            ClusterSource::Lines(wanted) => {
-                let lines = cursor::lines(stored, digest);
-                let has_stored_cursor = lines.is_some();
-                let lines = lines.unwrap_or_else(|| cursor::new_log_cursor(context.clock.now()));
-                let gaps = (lines.gaps, lines.gap);
-                let reader = Reader::new(client.clone(), namespace.clone(), users.clone());
-                let logs = Logs::new(reader, wanted.container.as_deref(), lines);
+            ClusterSource::Lines(log_spec) => {
+                let log_cursor = cursor::parse_log_cursor(stored, settings_digest);
+                let has_stored_cursor = log_cursor.is_some();
+                let log_cursor =
+                    log_cursor.unwrap_or_else(|| cursor::new_log_cursor(context.clock.now()));
+                let gap_count_and_last = (log_cursor.gaps, log_cursor.gap);
+                let reader = Reader::new(
+                    client.clone(),
+                    namespace.clone(),
+                    users_to_impersonate.clone(),
+                );
+                let logs = Logs::new(reader, log_spec.container.as_deref(), log_cursor);
                 let feed = Feed::new(cursor::PODS, Progress::default());
-                (feed, Some(logs), has_stored_cursor, gaps)
+                (feed, Some(logs), has_stored_cursor, gap_count_and_last)
             }
         };
         let selection = selector(source, namespace);
         let now = context.clock.instant();
-        let spec = (ingestor, digest);
+        let spec = (ingestor, settings_digest);
         Some(Self {
             has_stored_cursor,
-            reporter: Reporter::new(Arc::clone(&sources), &uid, spec, gaps, now, stop),
-            informer: Informer::new(feed, Objects::new(client, selection, users)),
-            logs,
-            gateway_choice: GatewayChoice::new(uid.clone(), cursor::stored_journal_id(stored)),
+            reporter: SourceReporter::new(
+                Arc::clone(&sources),
+                &uid,
+                spec,
+                gap_count_and_last,
+                now,
+                stop,
+            ),
+            informer: Informer::new(
+                feed,
+                ObjectReader::new(client, selection, users_to_impersonate),
+            ),
+            pod_logs: logs,
+            gateways: GatewaySelector::new(uid.clone(), cursor::stored_journal_id(stored)),
             appending: None,
             waiting_batch: None,
             buffered_since: None,
@@ -122,28 +137,28 @@ impl Source {
             let now = self.context.now();
             // The tick precedes the report, since it marks a watch without changes as established after a while.
             self.informer.feed.on_tick(now.instant);
-            if let Some(logs) = &mut self.logs {
+            if let Some(logs) = &mut self.pod_logs {
                 logs.reconcile(&mut self.informer.feed, now);
             }
             self.note_buffered_changes(now.instant);
             // The report comes first: the status must have it before events go to another gateway.
-            self.report();
-            self.append();
+            self.report_status();
+            self.append_to_journal();
             self.informer.ask(now.instant);
-            let logs = self.logs.as_ref();
+            let logs = self.pod_logs.as_ref();
             let wakeups = [
                 self.informer.feed.next_wakeup(),
                 self.reporter.next_wakeup(),
                 self.next_gateway_check(),
-                logs.and_then(|logs| logs.tails.next_wakeup()),
+                logs.and_then(|logs| logs.tailer.next_wakeup()),
             ];
             let wakeups = wakeups.into_iter().flatten().min();
             let has_room = self.informer.feed.has_room();
-            let has_room_for_lines = logs.is_some_and(|logs| logs.tails.has_room());
+            let has_room_for_lines = logs.is_some_and(|logs| logs.tailer.has_room());
             tokio::select! {
                 event = self.informer.next(has_room) => self.on_informer_event(event),
-                event = logs::next(&mut self.logs), if has_room_for_lines => self.on_log_event(event),
-                (log, result) = optional(&mut self.appending) => self.on_append_result(log, result),
+                event = logs::next(&mut self.pod_logs), if has_room_for_lines => self.on_log_event(event),
+                (journal_id, result) = await_and_clear(&mut self.appending) => self.on_append_result(journal_id, result),
                 () = sleep_until(&*clock, wakeups) => {}
             }
         }
@@ -160,15 +175,15 @@ impl Source {
 
     fn on_log_event(&mut self, event: logs::LogEvent) {
         let (now, jitter) = (self.context.now(), rand::random());
-        if let Some(logs) = &mut self.logs {
+        if let Some(logs) = &mut self.pod_logs {
             logs.on_log_event(now, event, jitter);
         }
     }
 
     /// Records when the first of the buffered changes was read, for the metric of the append latency.
     fn note_buffered_changes(&mut self, now: Instant) {
-        let has_changes = match &self.logs {
-            Some(logs) => logs.tails.has_lines(),
+        let has_changes = match &self.pod_logs {
+            Some(logs) => logs.tailer.has_lines(),
             None => self.informer.feed.has_objects(),
         };
         if has_changes {
@@ -177,10 +192,10 @@ impl Source {
     }
 
     /// Returns the next events for a journal: log lines if this is a source of logs, and otherwise changed objects.
-    fn take_batch(&mut self) -> Option<Vec<Sourced>> {
+    fn take_batch(&mut self) -> Option<Vec<SourceEvent>> {
         let uid = &self.uid;
-        if let Some(logs) = &mut self.logs {
-            let lines = logs.tails.take_batch()?.into_iter();
+        if let Some(logs) = &mut self.pod_logs {
+            let lines = logs.tailer.take_batch()?.into_iter();
             return Some(lines.map(|line| line_event(uid, line)).collect());
         }
         let objects = self.informer.feed.take_batch()?.into_iter();
@@ -188,7 +203,7 @@ impl Source {
     }
 
     /// Starts to append the next batch to a journal. Without a gateway, it waits up to `HOLD_BATCH_FOR`, then fails.
-    fn append(&mut self) {
+    fn append_to_journal(&mut self) {
         let now = self.context.clock.instant();
         if self.appending.is_none() && self.waiting_batch.is_none() {
             self.waiting_batch = self.take_batch().map(|events| (events, now));
@@ -211,29 +226,29 @@ impl Source {
             Err(_) if now.saturating_duration_since(waiting_since) < HOLD_BATCH_FOR => {
                 self.waiting_batch = Some((events, waiting_since));
             }
-            Err(trouble) => self.on_append_failed(trouble),
+            Err(error) => self.on_append_failed(error),
         }
     }
 
     /// Returns the gateway for the next batch. A failover to another one waits until the status has the current cursor.
     /// If the status has no cursor for the source's settings, these are new, so the gateway must have loaded them.
-    fn choose_gateway(&mut self) -> Result<Arc<dyn Gateway>, Trouble> {
-        let no_gateway = |why: &str| Trouble::NoGateway(why.to_owned());
+    fn choose_gateway(&mut self) -> Result<Arc<dyn Gateway>, SourceError> {
+        let no_gateway = |why: &str| SourceError::NoGateway(why.to_owned());
         if !self.context.ownership.may_write() {
             return Err(no_gateway("this core may not write now"));
         }
         let Some(ingestor) = self.context.ingestors.get(&self.uid) else {
             return Err(no_gateway("the Ingestor is gone"));
         };
-        let stored = ingestor.status.as_ref();
-        let stored = stored.and_then(|status| status.source.as_ref());
-        let may_fail_over = || self.reporter.is_stored(stored);
-        let gateway = self.gateway_choice.choose(&self.context, may_fail_over)?;
+        let status = ingestor.status.as_ref();
+        let stored_cursor = status.and_then(|status| status.source.as_ref());
+        let may_fail_over = || self.reporter.is_cursor_persisted(stored_cursor);
+        let gateway = self.gateways.choose(&self.context, may_fail_over)?;
         if !self.has_stored_cursor
-            && !gateway_choice::is_up_to_date(&*gateway, &self.uid, &ingestor)
+            && !gateway_choice::may_append_to(&*gateway, &self.uid, &ingestor)
         {
             let why = "the gateway has no mapping for this source yet";
-            return Err(Trouble::NoMapping(why.to_owned()));
+            return Err(SourceError::NoMapping(why.to_owned()));
         }
         Ok(gateway)
     }
@@ -245,7 +260,7 @@ impl Source {
     }
 
     /// Acknowledges the batch that a journal has stored, or handles the journal's refusal.
-    fn on_append_result(&mut self, log: LogId, result: Result<BatchCounts, NotTaken>) {
+    fn on_append_result(&mut self, log: LogId, result: Result<BatchCounts, BatchError>) {
         let now = self.context.now();
         match result {
             Ok(counts) => {
@@ -255,53 +270,53 @@ impl Source {
                     warn!(ingestor = %self.uid, events = counts.too_large, "objects or lines are larger than an event may be, and are left out");
                 }
                 self.has_stored_cursor = true;
-                match &mut self.logs {
-                    Some(logs) => logs.tails.on_appended(now, counts.too_large),
-                    None => self.informer.feed.on_appended(now, counts.too_large),
+                match &mut self.pod_logs {
+                    Some(logs) => logs.tailer.acknowledge_batch(now, counts.too_large),
+                    None => self.informer.feed.acknowledge_batch(now, counts.too_large),
                 }
             }
             Err(error) => {
                 debug!(ingestor = %self.uid, %log, %error, "a journal accepts no events of a source");
-                let trouble = self.gateway_choice.on_rejection(&self.context, log, &error);
-                self.on_append_failed(trouble);
+                let source_error = self.gateways.on_rejection(&self.context, log, &error);
+                self.on_append_failed(source_error);
             }
         }
     }
 
     /// Drops unstored events after a failed append. The log tailer, or for objects the informer, rereads them later.
-    fn on_append_failed(&mut self, trouble: Trouble) {
+    fn on_append_failed(&mut self, error: SourceError) {
         (self.waiting_batch, self.buffered_since) = (None, None);
         let jitter = rand::random();
         let now = self.context.now();
-        match &mut self.logs {
+        match &mut self.pod_logs {
             Some(logs) => {
                 logs.close();
-                logs.tails.on_append_failed(now, trouble, jitter);
+                logs.tailer.on_append_failed(now, error, jitter);
             }
-            None => self.informer.feed.on_append_failed(now, trouble, jitter),
+            None => self.informer.feed.on_append_failed(now, error, jitter),
         }
     }
 
     /// Reports the state and progress of the source for the Ingestor's status and the metrics.
-    fn report(&mut self) {
+    fn report_status(&mut self) {
         let mut state = self.informer.feed.state();
         let mut progress = SourceProgress::Objects(self.informer.feed.progress());
-        if let Some(logs) = &self.logs {
-            progress = SourceProgress::Lines(logs.tails.progress());
+        if let Some(logs) = &self.pod_logs {
+            progress = SourceProgress::Lines(logs.tailer.progress());
             // The state of the logs counts once the watch of Pods is up to date (`Follows`).
             if state == FeedState::Follows {
-                state = logs.tails.state();
+                state = logs.tailer.state();
             }
         }
-        let (now, log) = (self.context.now(), self.gateway_choice.log());
-        self.reporter.report(now, state, progress, log);
+        let (now, journal_id) = (self.context.now(), self.gateways.chosen_journal());
+        self.reporter.report(now, state, progress, journal_id);
     }
 }
 
 /// Returns which Kubernetes objects to request from the API server for an Ingestor that follows objects or logs.
-fn selector(source: ClusterSource<'_>, namespace: String) -> Which {
+fn selector(source: ClusterSource<'_>, namespace: String) -> ObjectSelector {
     let watched = source.watched();
-    Which {
+    ObjectSelector {
         group: watched.group.to_owned(),
         version: watched.version.to_owned(),
         resource: watched.resource.to_owned(),

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::super::{
     port::Moment,
-    protocol::planted,
+    protocol::injected_bug,
     view::{Liveness, View},
 };
 
 /// Reason why the leader Lease is free.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Why {
+enum Reason {
     /// The leader Lease doesn't exist, or can't be read.
     Missing,
     /// The last leader has released the Lease.
@@ -28,11 +28,11 @@ enum Why {
 /// Opportunity to take the leader Lease, because it is free.
 #[derive(Clone, Debug)]
 pub(super) struct Vacancy {
-    why: Why,
+    reason: Reason,
     /// Since when this replica knows that the leader Lease is free.
     since: Moment,
     /// True if the Lease is free although it hasn't expired. A recently deposed leader must not take it at once.
-    pub(super) unexpired: bool,
+    pub(super) is_early: bool,
 }
 
 impl Vacancy {
@@ -40,22 +40,22 @@ impl Vacancy {
     /// still applies, its time is kept. `None`: the Lease isn't free, or that isn't known yet.
     pub(super) fn detect(now: Moment, view: &View, before: Option<&Self>) -> Option<Self> {
         let observed = view.leader_lease.as_ref()?;
-        let (why, from) = match &observed.record {
-            None => (Why::Missing, observed.changed_at),
+        let (reason, vacant_at) = match &observed.record {
+            None => (Reason::Missing, observed.changed_at),
             Some(record) => match &record.holder {
-                None => (Why::Released, observed.changed_at),
+                None => (Reason::Released, observed.changed_at),
                 Some(holder) => {
                     let own = holder.pod == view.me.pod && record.pod_uid == view.me.pod_uid;
                     if own {
-                        (Why::OwnPod, now)
+                        (Reason::OwnPod, now)
                     } else if view.liveness(holder) == Liveness::Dead {
-                        (Why::Dead, now)
-                    } else if Self::expiry(now, view).is_some_and(|at| at <= now) {
-                        (Why::Expired, now)
+                        (Reason::Dead, now)
+                    } else if Self::lease_expiry(now, view).is_some_and(|at| at <= now) {
+                        (Reason::Expired, now)
                     } else if view.liveness(holder) == Liveness::Unknown
                         && view.has_not_joined(holder)
                     {
-                        (Why::NeverJoined, now)
+                        (Reason::NeverJoined, now)
                     } else {
                         return None;
                     }
@@ -63,26 +63,26 @@ impl Vacancy {
             },
         };
         let since = before
-            .filter(|before| before.why == why && before.since >= observed.changed_at)
-            .map_or(from, |before| before.since);
+            .filter(|before| before.reason == reason && before.since >= observed.changed_at)
+            .map_or(vacant_at, |before| before.since);
         Some(Self {
-            why,
+            reason,
             since,
             // In these two cases the Lease is taken early from a leader, which a recently deposed one may not do.
-            unexpired: matches!(why, Why::OwnPod | Why::Dead),
+            is_early: matches!(reason, Reason::OwnPod | Reason::Dead),
         })
     }
 
     /// Returns when the leader Lease expires if it doesn't change. Only time in unbroken contact with the API server
     /// counts. `None`: the Lease names no leader, or there is no contact now.
-    pub(super) fn expiry(now: Moment, view: &View) -> Option<Moment> {
+    pub(super) fn lease_expiry(now: Moment, view: &View) -> Option<Moment> {
         let observed = view.leader_lease.as_ref()?;
         let record = observed.record.as_ref()?;
         record.holder.as_ref()?;
-        if planted!(view.protocol, WallClocks) {
+        if injected_bug!(view.test_hooks, WallClocks) {
             return Some(record.renewed.after(view.timing.lease));
         }
-        view.contact
+        view.api_contact
             .deadline(now, observed.changed_at, view.timing.lease)
     }
 
@@ -93,32 +93,34 @@ impl Vacancy {
         let timing = &view.timing;
         let record = view.leader_lease.as_ref().and_then(|l| l.record.as_ref());
         let term = record.map_or(0, |record| record.term);
-        let stagger = if planted!(view.protocol, TakeByPatch) {
+        let stagger = if injected_bug!(view.test_hooks, TakeByPatch) {
             Duration::ZERO
         } else {
             timing.step * view.election_rank(term)
         };
-        let wait = match self.why {
-            Why::OwnPod => return self.since,
-            Why::Missing => {
+        let wait = match self.reason {
+            Reason::OwnPod => return self.since,
+            Reason::Missing => {
                 let last_leader = view.map.as_ref().map(|map| &map.leader);
                 if last_leader.is_some() && last_leader == view.identity.as_ref() {
                     return self.since;
                 }
                 timing.create + stagger
             }
-            Why::Released => {
-                let heir = record.and_then(|record| record.heir.as_ref());
-                match heir {
-                    Some(heir) if Some(heir) == view.identity.as_ref() => return self.since,
+            Reason::Released => {
+                let successor = record.and_then(|record| record.heir.as_ref());
+                match successor {
+                    Some(successor) if Some(successor) == view.identity.as_ref() => {
+                        return self.since;
+                    }
                     Some(_) => timing.step + stagger,
                     None => stagger,
                 }
             }
             // A real leader has a member Lease, which the watch may show late. It gets as long to appear as a replica
             // gets to answer a liveness challenge.
-            Why::NeverJoined => timing.challenge + stagger,
-            Why::Dead | Why::Expired => stagger,
+            Reason::NeverJoined => timing.challenge + stagger,
+            Reason::Dead | Reason::Expired => stagger,
         };
         self.since.after(wait)
     }

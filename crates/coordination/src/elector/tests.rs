@@ -9,7 +9,7 @@ use crate::{
 /// Creates the elector of pod 0, which already knows the state of the leader Lease.
 fn knowing(view: &View) -> Elector {
     let mut elector = Elector::new(view);
-    elector.must_read = false;
+    elector.must_read_lease = false;
     elector
 }
 
@@ -33,7 +33,7 @@ fn kill(view: &mut View, n: usize) {
 /// Keeps the replica in contact with the API server, by confirmed Lease renewals every 5 s up to second `until`.
 fn contact(view: &mut View, until: u64) {
     for at in (0..=until).step_by(5) {
-        view.contact.on_renewal(secs(at), secs(at));
+        view.api_contact.on_renewal(secs(at), secs(at));
     }
 }
 
@@ -134,7 +134,7 @@ fn the_term_is_above_the_leases_and_the_maps() {
         let mut view = view(2, 1);
         let mut map = (**view.map.as_ref().unwrap()).clone();
         (map.term, map.version) = (mapped, 2);
-        view.follow(secs(0), map.into());
+        view.adopt_map(secs(0), map.into());
         see(&mut view, secs(0), Some(lease(1, stored_term)), "l3");
         contact(&mut view, 20);
         let mut elector = knowing(&view);
@@ -184,7 +184,7 @@ fn hand_edited_lease_gets_a_new_term() {
     let answer = Answer::Done(stored(Record::Leader(edited), "edited"));
     let tools = (&mut Rng::new(1), &mut out());
     elector.on_answer(secs(10), (&Purpose::Read, secs(10)), &answer, &view, tools);
-    assert!(elector.is_bumping(), "term 3 may have been another's");
+    assert!(elector.is_raising_term(), "term 3 may have been another's");
     let (_, op) = takes(&mut elector, &view, secs(10), secs(10)).unwrap();
     let (record, version) = taken(&op);
     assert_eq!((record.holder, record.term), (Some(holder(0)), 4));
@@ -224,7 +224,7 @@ fn map_leader_recreates_missing_lease_first() {
     assert_eq!((at, matches!(op, Op::Create(_))), (secs(4), true));
     let mut map = (**view.map.as_ref().unwrap()).clone();
     (map.leader, map.version) = (holder(1), 2);
-    view.follow(secs(4), map.into());
+    view.adopt_map(secs(4), map.into());
     let mut elector = knowing(&view);
     let (at, _) = takes(&mut elector, &view, secs(4), secs(6)).unwrap();
     assert!(at >= secs(4).after(view.timing.create), "{at:?}");
@@ -273,13 +273,13 @@ fn deposed_leader_waits_for_expiry() {
     contact(&mut view, 40);
     kill(&mut view, 1);
     let mut elector = knowing(&view);
-    elector.damping.penalize(secs(20));
+    elector.penalty.penalize(secs(20));
     see(&mut view, secs(19), Some(lease(1, 1)), "l2");
     let (at, _) = takes(&mut elector, &view, secs(20), secs(40)).unwrap();
     assert_eq!(at, secs(34), "stale before the damping ends");
     let mut hasty = knowing(&view);
-    hasty.damping.penalize(secs(20));
-    view.protocol = Protocol::with(Mutation::NoDamping);
+    hasty.penalty.penalize(secs(20));
+    view.test_hooks = Protocol::with(Mutation::NoDamping);
     let (at, _) = takes(&mut hasty, &view, secs(20), secs(40)).unwrap();
     assert_eq!(at, secs(20));
 }

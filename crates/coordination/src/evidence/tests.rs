@@ -16,16 +16,16 @@ const FOLLOWS: Role = Role {
 /// Test setup with the state of pod 0 in a fleet. Pod 0 reaches all other pods.
 struct Rig {
     view: View,
-    evidence: Detector,
+    evidence: FailureDetector,
     chance: Rng,
-    out: Out,
+    out: Outbox,
 }
 
 impl Rig {
     fn new(pods: usize, leader: usize) -> Self {
         let mut rig = Self {
             view: view(pods, leader),
-            evidence: Detector::default(),
+            evidence: FailureDetector::default(),
             chance: Rng::new(1),
             out: out(),
         };
@@ -52,7 +52,7 @@ impl Rig {
     }
 
     fn step(&mut self, now: Moment, role: Role) -> Vec<Op> {
-        self.view.contact.on_renewal(now, now);
+        self.view.api_contact.on_renewal(now, now);
         self.out.clear_wake();
         self.evidence.step(now, &self.view, role, &mut self.out);
         asked(&mut self.out).into_iter().map(|(_, op)| op).collect()
@@ -63,9 +63,9 @@ impl Rig {
             self.out.take_pending(id);
         }
         let suspect = match purpose {
-            Purpose::ReadPeer(holder) | Purpose::Challenge(holder) | Purpose::Mark(holder, _) => {
-                holder.clone()
-            }
+            Purpose::ReadPeer(holder)
+            | Purpose::Challenge(holder)
+            | Purpose::DeclareDead(holder, _) => holder.clone(),
             other => panic!("{other:?}"),
         };
         if let Answer::Done(stored) = answer {
@@ -153,7 +153,7 @@ fn down_members_leave_the_quorum() {
     let mut map = map(4);
     map.version = 2;
     map.members.get_mut(&pod(3)).unwrap().state = crate::records::MemberState::Down;
-    rig.view.follow(secs(1), map.into());
+    rig.view.adopt_map(secs(1), map.into());
     rig.link(secs(1), 2, Link::Refused);
     rig.vote(secs(1), 1, 2, Link::Refused, 0);
     assert_eq!(marked(&rig.step(secs(1), LEADS)), Some("m2"), "2 of 3");
@@ -227,7 +227,7 @@ fn answered_challenges_back_off() {
                 rig.view
                     .observe_lease(next, &Object::Member(pod(n)), Some(&lease), None);
             }
-            rig.view.contact.on_renewal(next, next);
+            rig.view.api_contact.on_renewal(next, next);
             rig.out.clear_wake();
             let mut probe = rig.evidence.clone();
             probe.step(next, &rig.view, LEADS, &mut rig.out);
@@ -289,7 +289,7 @@ fn renewal_discards_evidence() {
     rig.link(secs(1), 2, Link::Refused);
     rig.vote(secs(1), 1, 2, Link::Refused, 0);
     assert!(marked(&rig.step(secs(1), LEADS)).is_some());
-    let mark = Purpose::Mark(holder(2), Why::Refused);
+    let mark = Purpose::DeclareDead(holder(2), Why::Refused);
     rig.answer(secs(1), secs(1), &mark, &Answer::Conflict);
     assert_eq!(rig.step(secs(1), LEADS), [Op::Read]);
     let lease = Answer::Done(stored(Record::Member(member(2)), "new"));
@@ -404,7 +404,7 @@ fn majority_cut_makes_member_unreachable() {
             // One lost vote doesn't matter.
             rig.vote(secs(at), 1, 2, Link::Silent, 0);
         }
-        rig.view.contact.on_renewal(secs(at), secs(at));
+        rig.view.api_contact.on_renewal(secs(at), secs(at));
         rig.evidence.step(secs(at), &rig.view, LEADS, &mut rig.out);
         if began.is_none() && rig.evidence.is_unreachable(&holder(2)) {
             began = Some(at);

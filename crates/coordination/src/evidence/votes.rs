@@ -21,14 +21,17 @@ pub(super) const fn majority(all: usize) -> usize {
 
 /// Returns whether a majority of the voters, the Active and Draining replicas, got "connection refused" from a replica
 /// that may be dead. That replica counts as a voter too. `was_refused` looks up one voter's report about it.
-pub(super) fn majority_is_refused(view: &View, refused: impl Fn(&Holder) -> bool) -> bool {
+pub(super) fn majority_finds_port_closed(
+    view: &View,
+    was_refused: impl Fn(&Holder) -> bool,
+) -> bool {
     let Some(map) = &view.map else {
         return false;
     };
     let (mut all, mut votes) = (0, 0);
     for voter in map.voters() {
         all += 1;
-        votes += usize::from(refused(&voter));
+        votes += usize::from(was_refused(&voter));
     }
     votes >= majority(all)
 }

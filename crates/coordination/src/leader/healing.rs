@@ -15,9 +15,9 @@ use super::super::{
     event::Event,
     message::Body,
     names::REACHABLE,
-    out::Out,
+    out::Outbox,
     port::{Action, Moment},
-    protocol::planted,
+    protocol::injected_bug,
     records::{Grant, ShardMapSpec},
     view::View,
 };
@@ -35,26 +35,26 @@ pub(super) struct Recovery {
     max_version: u64,
     /// Highest term (number of a leadership) in the copies of the lost ShardMap that other replicas have sent.
     term: u64,
-    newest: Option<Arc<ShardMapSpec>>,
+    newest_map: Option<Arc<ShardMapSpec>>,
 }
 
 impl Recovery {
     /// Begins the recovery ("healing") of a lost ShardMap. Asks the other replicas for their copies (`Recall`), and
     /// journals and statuses for their highest epochs (`Survey`). Answers are awaited for `timing.recall`.
-    pub(super) fn begin(now: Moment, view: &View, rng: &mut Rng, out: &mut Out) -> Self {
-        let number = rng.next_u64();
+    pub(super) fn begin(now: Moment, view: &View, rng: &mut Rng, out: &mut Outbox) -> Self {
+        let id = rng.next_u64();
         for (peer, _) in view.peers() {
-            out.send(peer, Body::Recall { number });
+            out.send(peer, Body::Recall { number: id });
         }
         out.push(Action::Survey);
         let highest = view.max_known_version();
         out.emit(Event::Healing { highest });
         Self {
-            query_id: number,
+            query_id: id,
             until: now.after(view.timing.recall),
             max_version: highest,
             term: 0,
-            newest: view.map.clone(),
+            newest_map: view.map.clone(),
         }
     }
 
@@ -66,29 +66,29 @@ impl Recovery {
     /// Records an answer to the leader's query about the lost ShardMap, keeping the highest version and term and the
     /// newest copy. Answers to an earlier query are ignored, and so are numbers near the maximum (from `REACHABLE` on).
     /// `query_id` is `None` for an epoch that was found in a gateway's journal or an Ingestor's status.
-    pub(super) fn on_recalled(
+    pub(super) fn on_answer(
         &mut self,
         query_id: Option<u64>,
-        highest: u64,
+        max_version: u64,
         map: Option<&Arc<ShardMapSpec>>,
     ) {
-        if query_id.is_some_and(|query_id| query_id != self.query_id) || highest >= REACHABLE {
+        if query_id.is_some_and(|query_id| query_id != self.query_id) || max_version >= REACHABLE {
             return;
         }
-        self.max_version = self.max_version.max(highest);
+        self.max_version = self.max_version.max(max_version);
         let term = map.map_or(0, |map| map.term);
         if term < REACHABLE {
             self.term = self.term.max(term);
         }
         let newer = map.filter(|map| {
-            map.version <= highest
+            map.version <= max_version
                 && self
-                    .newest
+                    .newest_map
                     .as_ref()
                     .is_none_or(|newest| newest.version < map.version)
         });
         if let Some(map) = newer {
-            self.newest = Some(Arc::clone(map));
+            self.newest_map = Some(Arc::clone(map));
         }
     }
 
@@ -102,22 +102,22 @@ impl Recovery {
     pub(super) fn draft_map(&self, view: &View, rng: &mut Rng) -> Option<ShardMapSpec> {
         let leader = view.identity.clone()?;
         // This replica may have seen a newer map since the query. 0: nobody knows of a map, so versions start anew.
-        let highest = self.max_version.max(view.max_known_version());
-        let version = if highest == 0 || planted!(view.protocol, VersionRestarts) {
+        let max_version = self.max_version.max(view.max_known_version());
+        let version = if max_version == 0 || injected_bug!(view.test_hooks, VersionRestarts) {
             0
         } else {
-            highest + VERSION_LEAP + rng.next_u64() % VERSION_LEAP
+            max_version + VERSION_LEAP + rng.next_u64() % VERSION_LEAP
         };
-        let newest = self.newest.as_ref();
-        let grants = newest.map_or_else(BTreeMap::new, |map| {
-            let issued = map.grants.iter().map(|(bucket, grant)| {
+        let newest_map = self.newest_map.as_ref();
+        let grants = newest_map.map_or_else(BTreeMap::new, |map| {
+            let renewed = map.grants.iter().map(|(bucket, grant)| {
                 let grant = Grant {
                     owner: grant.owner.clone(),
                     epoch: Epoch(version + 1),
                 };
                 (*bucket, grant)
             });
-            issued.collect()
+            renewed.collect()
         });
         Some(ShardMapSpec {
             // Below every real term, so that the planned map differs from this one and is written.
@@ -125,7 +125,7 @@ impl Recovery {
             version,
             leader,
             buckets: view.me.buckets,
-            members: newest.map_or_else(BTreeMap::new, |map| map.members.clone()),
+            members: newest_map.map_or_else(BTreeMap::new, |map| map.members.clone()),
             grants,
             moves: BTreeMap::new(),
         })

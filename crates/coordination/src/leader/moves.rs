@@ -12,7 +12,7 @@ use base::Bucket;
 
 /// Progress of the move of one bucket from its present owner to the next one.
 #[derive(Clone, Debug)]
-struct Track {
+struct MoveProgress {
     mv: Move,
     /// Deadline of the present stage of the bucket's move.
     deadline: Moment,
@@ -34,7 +34,7 @@ pub(super) enum Step {
 /// Progress of all moves of buckets between replicas that are under way.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Moves {
-    tracks: BTreeMap<Bucket, Track>,
+    by_bucket: BTreeMap<Bucket, MoveProgress>,
     /// Reports of owners that stopped before this leader got the confirmation of its write of the move, because their
     /// watch was faster. Each has its time, the owner, and the version of the ShardMap.
     early_acks: BTreeMap<Bucket, (Moment, Holder, u64)>,
@@ -45,15 +45,15 @@ impl Moves {
     /// to stop, then warned) gets a new deadline. An owner's report that it has stopped is kept, even if it arrived
     /// before the move was known. A move is identified by its owner and the version that first listed it (`since`).
     pub(super) fn track(&mut self, now: Moment, map: &ShardMapSpec, timing: &Timing) {
-        self.tracks
+        self.by_bucket
             .retain(|bucket, _| map.moves.contains_key(bucket));
         for (bucket, mv) in &map.moves {
-            let known = self.tracks.get(bucket).filter(|track| track.mv == *mv);
-            if known.is_some() {
+            let unchanged = self.by_bucket.get(bucket).filter(|track| track.mv == *mv);
+            if unchanged.is_some() {
                 continue;
             }
             let same_move = self
-                .tracks
+                .by_bucket
                 .get(bucket)
                 .filter(|track| track.mv.since == mv.since && track.mv.from == mv.from);
             let early = self.early_acks.remove(bucket);
@@ -62,16 +62,16 @@ impl Moves {
                     .filter(|(_, from, version)| ack_applies(mv, from, *version))
                     .map(|(at, ..)| at)
             });
-            let wait = match mv.stage {
+            let timeout = match mv.stage {
                 Stage::Ask => timing.ask,
                 Stage::Warn | Stage::Fence => timing.warn,
             };
-            let track = Track {
+            let track = MoveProgress {
                 mv: mv.clone(),
-                deadline: now.after(wait),
+                deadline: now.after(timeout),
                 acked_at,
             };
-            self.tracks.insert(*bucket, track);
+            self.by_bucket.insert(*bucket, track);
         }
     }
 
@@ -84,7 +84,7 @@ impl Moves {
         from: &Holder,
         version: u64,
     ) -> bool {
-        let track = self.tracks.get_mut(&bucket);
+        let track = self.by_bucket.get_mut(&bucket);
         let Some(track) = track.filter(|track| ack_applies(&track.mv, from, version)) else {
             self.early_acks.insert(bucket, (now, from.clone(), version));
             return false;
@@ -114,11 +114,11 @@ impl Moves {
 
     /// Returns the deadline for batching handovers of buckets (shards) into one write of the ShardMap: `max_delay`
     /// after the first owner acknowledged that it has stopped. `None`: there is no reason to wait.
-    pub(super) fn batch_deadline(&self, now: Moment, wait: Duration) -> Option<Moment> {
-        let acks = self.tracks.values().filter_map(|track| track.acked_at);
-        let until = acks.min()?.after(wait);
+    pub(super) fn batch_deadline(&self, now: Moment, max_delay: Duration) -> Option<Moment> {
+        let acks = self.by_bucket.values().filter_map(|track| track.acked_at);
+        let until = acks.min()?.after(max_delay);
         let expects_more = self
-            .tracks
+            .by_bucket
             .values()
             .any(|track| track.acked_at.is_none() && now < track.deadline);
         (expects_more && now < until).then_some(until)
@@ -126,23 +126,23 @@ impl Moves {
 
     /// Returns whether the owner of a moving bucket has reported that it stopped work on it.
     pub(super) fn is_acknowledged(&self, bucket: Bucket) -> bool {
-        let track = self.tracks.get(&bucket);
+        let track = self.by_bucket.get(&bucket);
         track.is_some_and(|track| track.acked_at.is_some())
     }
 
     /// Returns the next step in the move of a bucket (shard). Its owner is asked to stop, and warned if it misses that
     /// deadline. The move is committed once the owner acknowledges, or by force after the warning's deadline.
     pub(super) fn next_step(&self, now: Moment, bucket: Bucket) -> Step {
-        let Some(track) = self.tracks.get(&bucket) else {
+        let Some(progress) = self.by_bucket.get(&bucket) else {
             return Step::Wait;
         };
-        if track.acked_at.is_some() {
+        if progress.acked_at.is_some() {
             return Step::Commit;
         }
-        if now < track.deadline {
+        if now < progress.deadline {
             return Step::Wait;
         }
-        match track.mv.stage {
+        match progress.mv.stage {
             Stage::Ask => Step::Escalate(Stage::Warn),
             Stage::Warn | Stage::Fence => Step::Commit,
         }
@@ -150,12 +150,12 @@ impl Moves {
 
     /// Returns whether the owner of any moving bucket (shard) has passed a deadline for stopping work on it.
     pub(super) fn is_overdue(&self, now: Moment) -> bool {
-        self.tracks.values().any(|track| track.deadline <= now)
+        self.by_bucket.values().any(|track| track.deadline <= now)
     }
 
     /// Returns the next deadline for a stage of any bucket's move.
     pub(super) fn next_deadline(&self, now: Moment) -> Option<Moment> {
-        let due = self.tracks.values().map(|track| track.deadline);
+        let due = self.by_bucket.values().map(|track| track.deadline);
         due.filter(|due| *due > now).min()
     }
 }

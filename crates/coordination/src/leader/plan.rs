@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use super::{
     super::{
         event::Event,
-        evidence::Detector,
+        evidence::FailureDetector,
         layout::{Assign, Balance, Layout, Wanted},
         names::{Holder, PodName, REACHABLE},
         port::Moment,
-        protocol::planted,
+        protocol::injected_bug,
         records::{Grant, Member, MemberRecord, MemberState, Move, ShardMapSpec, Stage},
         text::fit,
         view::{Liveness, View},
     },
-    fences_out,
+    fences_out_owner,
     moves::{Moves, Step},
 };
 use base::{Bucket, Epoch};
@@ -24,10 +24,10 @@ pub(super) struct Plan<'a> {
     pub(super) now: Moment,
     pub(super) term: u64,
     pub(super) view: &'a View,
-    pub(super) detector: &'a Detector,
+    pub(super) detector: &'a FailureDetector,
     pub(super) assign: Assign,
     pub(super) moves: &'a Moves,
-    pub(super) fences: &'a BTreeMap<Bucket, (Epoch, Holder)>,
+    pub(super) refused_writes: &'a BTreeMap<Bucket, (Epoch, Holder)>,
     pub(super) loads: &'a BTreeMap<Bucket, u32>,
     pub(super) balance: Balance,
 }
@@ -50,16 +50,16 @@ impl Plan<'_> {
         let stored_epochs = fenced.iter().map(|(_, epoch)| epoch.0);
         let version = stored_epochs.fold(map.version, u64::max) + 1;
         self.update_members(&mut next);
-        let layout = (self.assign)(&self.assign_input(&next));
+        let layout = (self.assign)(&self.assignment_input(&next));
         self.assign_orphans(&mut next, &layout, version);
         self.advance_moves(&mut next, version, &mut events);
         self.request_moves(&mut next, &layout, version);
         for (bucket, _) in &fenced {
-            reissue(&mut next, *bucket, version);
+            renew_epoch(&mut next, *bucket, version);
             events.push(Event::Reissued(*bucket));
         }
-        for bucket in self.view.edited.keys() {
-            reissue(&mut next, *bucket, version);
+        for bucket in self.view.before_edit.keys() {
+            renew_epoch(&mut next, *bucket, version);
         }
         if next == *map {
             return (None, events);
@@ -80,9 +80,9 @@ impl Plan<'_> {
     /// owner's writes, each with the epoch that is stored there.
     fn fenced_buckets(&self, map: &ShardMapSpec, events: &mut Vec<Event>) -> Vec<(Bucket, Epoch)> {
         let mut fenced = Vec::new();
-        for (bucket, (epoch, holder)) in self.fences {
+        for (bucket, (epoch, writer)) in self.refused_writes {
             let grant = map.grants.get(bucket);
-            if !grant.is_some_and(|grant| fences_out(*epoch, holder, grant)) {
+            if !grant.is_some_and(|grant| fences_out_owner(*epoch, writer, grant)) {
                 continue;
             }
             // The map's version must exceed this epoch. From `REACHABLE` on, too few numbers would be left for that.
@@ -137,28 +137,28 @@ impl Plan<'_> {
     /// Returns a member's state in the next ShardMap, from its liveness, its Lease (`record`) and its previous state.
     fn member_state(
         &self,
-        holder: &Holder,
+        member: &Holder,
         record: Option<&MemberRecord>,
-        before: MemberState,
+        previous: MemberState,
     ) -> MemberState {
-        let is_me = self.view.identity.as_ref() == Some(holder);
-        if !is_me && self.view.liveness(holder) == Liveness::Dead {
+        let is_me = self.view.identity.as_ref() == Some(member);
+        if !is_me && self.view.liveness(member) == Liveness::Dead {
             return MemberState::Down;
         }
         let drains = if is_me {
             self.view.draining
         } else {
-            record.map_or(before == MemberState::Draining, |record| record.draining)
+            record.map_or(previous == MemberState::Draining, |record| record.draining)
         };
         if drains {
             MemberState::Draining
-        } else if self.detector.is_unreachable(holder) {
+        } else if self.detector.is_unreachable(member) {
             MemberState::Unreachable
         // `lives` means "not Down". A member that is Down stays so until its pod rejoins as a new incarnation.
-        } else if before.lives() {
+        } else if previous.lives() {
             MemberState::Active
         } else {
-            before
+            previous
         }
     }
 
@@ -175,12 +175,12 @@ impl Plan<'_> {
 
     /// Builds the input for assigning buckets (shards) to the members of `next`, with the leader's measured loads and
     /// its decision whether rebalancing is allowed.
-    fn assign_input(&self, next: &ShardMapSpec) -> Wanted {
-        let wanted = self.view.assign_input(next);
+    fn assignment_input(&self, next: &ShardMapSpec) -> Wanted {
+        let input = self.view.assignment_input(next);
         Wanted {
             loads: self.loads.clone(),
             balance: self.balance,
-            ..wanted
+            ..input
         }
     }
 
@@ -201,7 +201,7 @@ impl Plan<'_> {
     /// Assigns a bucket (shard) to `owner` under a new epoch (fencing token), so that the old owner's writes fail.
     fn grant(&self, next: &mut ShardMapSpec, bucket: Bucket, owner: Holder, version: u64) {
         let before = next.grants.get(&bucket).map(|grant| grant.epoch);
-        let kept = before.filter(|_| planted!(self.view.protocol, EpochKept));
+        let kept = before.filter(|_| injected_bug!(self.view.test_hooks, EpochKept));
         let epoch = kept.unwrap_or(Epoch(version));
         next.grants.insert(bucket, Grant { owner, epoch });
     }
@@ -217,8 +217,8 @@ impl Plan<'_> {
                 next.moves.remove(&bucket);
                 continue;
             }
-            let skip = planted!(self.view.protocol, SkipAcknowledgement);
-            let step = if skip {
+            let skip_ack = injected_bug!(self.view.test_hooks, SkipAcknowledgement);
+            let step = if skip_ack {
                 Step::Commit
             } else {
                 self.moves.next_step(self.now, bucket)
@@ -235,7 +235,7 @@ impl Plan<'_> {
                     next.moves.insert(bucket, Move { stage, ..mv });
                 }
                 Step::Commit => {
-                    if !skip && !self.moves.is_acknowledged(bucket) {
+                    if !skip_ack && !self.moves.is_acknowledged(bucket) {
                         events.push(slow(Stage::Fence));
                     }
                     next.moves.remove(&bucket);
@@ -295,7 +295,7 @@ impl Plan<'_> {
 }
 
 /// Gives a bucket (shard) a new epoch (fencing token) under the same owner, so that its writes are accepted again.
-fn reissue(next: &mut ShardMapSpec, bucket: Bucket, version: u64) {
+fn renew_epoch(next: &mut ShardMapSpec, bucket: Bucket, version: u64) {
     if let Some(grant) = next.grants.get_mut(&bucket) {
         grant.epoch = Epoch(version);
     }

@@ -17,7 +17,7 @@ use crate::{
 /// Test setup with the present ShardMap and all from which the leader plans the next one.
 struct Rig {
     view: View,
-    evidence: Detector,
+    evidence: FailureDetector,
     moves: Moves,
     fences: BTreeMap<Bucket, (Epoch, Holder)>,
     loads: BTreeMap<Bucket, u32>,
@@ -33,7 +33,7 @@ impl Rig {
         let mut rig = Self {
             map: map(pods),
             view,
-            evidence: Detector::default(),
+            evidence: FailureDetector::default(),
             moves: Moves::default(),
             fences: BTreeMap::new(),
             loads: BTreeMap::new(),
@@ -51,7 +51,7 @@ impl Rig {
             detector: &self.evidence,
             assign,
             moves: &self.moves,
-            fences: &self.fences,
+            refused_writes: &self.fences,
             loads: &self.loads,
             balance: Balance::Free,
         };
@@ -62,7 +62,7 @@ impl Rig {
     fn take(&mut self, now: Moment) -> Option<Vec<Event>> {
         let (next, events) = self.next(now);
         self.map = next?;
-        self.view.follow(now, Arc::new(self.map.clone()));
+        self.view.adopt_map(now, Arc::new(self.map.clone()));
         Some(events)
     }
 
@@ -84,7 +84,7 @@ impl Rig {
     fn lease(&mut self, n: usize, change: impl FnOnce(&mut MemberRecord)) {
         let mut record = member(n);
         change(&mut record);
-        let version = format!("{n}-{}", self.view.changes);
+        let version = format!("{n}-{}", self.view.change_count);
         let record = stored(Record::Member(record), &version);
         self.view.observe_lease(
             secs(0),
@@ -426,10 +426,10 @@ fn recreated_map_exceeds_remembered_versions() {
     newer.grants.get_mut(&Bucket(0)).unwrap().owner = holder(2);
     newer.term = 9;
     let newer = Arc::new(newer);
-    healing.on_recalled(Some(numbers[0] + 1), 5000, None);
-    healing.on_recalled(Some(numbers[0]), 80, Some(&newer));
-    healing.on_recalled(None, 900, None);
-    healing.on_recalled(None, MOST, None);
+    healing.on_answer(Some(numbers[0] + 1), 5000, None);
+    healing.on_answer(Some(numbers[0]), 80, Some(&newer));
+    healing.on_answer(None, 900, None);
+    healing.on_answer(None, MOST, None);
     assert_eq!(
         healing.term(),
         9,
@@ -448,7 +448,7 @@ fn recreated_map_exceeds_remembered_versions() {
             .all(|grant| grant.epoch.0 == made.version + 1)
     );
     // A map that was seen, and lost, since all were asked.
-    view.max_version = 5_000;
+    view.max_map_version = 5_000;
     let made = healing.draft_map(&view, &mut rng).unwrap();
     assert!(made.version > 5_000, "{}", made.version);
 }
@@ -536,7 +536,7 @@ proptest! {
                     edited.version += 1;
                     edited.grants.get_mut(&Bucket(bucket)).unwrap().owner = holder(n);
                     edited.moves.remove(&Bucket(bucket));
-                    rig.view.follow(now, Arc::new(edited.clone()));
+                    rig.view.adopt_map(now, Arc::new(edited.clone()));
                     rig.map = edited;
                 }
                 Fall::Loaded(bucket, load) => {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::super::{
-    out::{Out, Purpose},
+    out::{Outbox, Purpose},
     port::{Moment, Object, Op, Record, ResourceVersion},
     records::{Life, ShardMapSpec},
     view::View,
@@ -14,7 +14,7 @@ pub(super) fn write_map(
     now: Moment,
     next: Arc<ShardMapSpec>,
     version: Option<ResourceVersion>,
-    out: &mut Out,
+    out: &mut Outbox,
 ) {
     let record = Record::Map(Arc::clone(&next));
     let op = match version {
@@ -28,7 +28,11 @@ pub(super) fn write_map(
 }
 
 /// Deletes the ShardMap, if there is one. `stored` has its resourceVersion and UID, which are the preconditions.
-pub(super) fn delete_map(now: Moment, stored: Option<(ResourceVersion, Arc<str>)>, out: &mut Out) {
+pub(super) fn delete_map(
+    now: Moment,
+    stored: Option<(ResourceVersion, Arc<str>)>,
+    out: &mut Outbox,
+) {
     if let Some((resource_version, uid)) = stored {
         let op = Op::Delete {
             uid,
@@ -40,7 +44,7 @@ pub(super) fn delete_map(now: Moment, stored: Option<(ResourceVersion, Arc<str>)
 
 /// Deletes the member Leases of dead replicas after their retention time (`timing.bury`). The time runs only during
 /// unbroken contact with the API server; without contact there is no deadline.
-pub(super) fn delete_dead_leases(now: Moment, view: &View, out: &mut Out) {
+pub(super) fn delete_dead_leases(now: Moment, view: &View, out: &mut Outbox) {
     for (pod, observed) in &view.leases {
         let dead = observed
             .record
@@ -50,7 +54,7 @@ pub(super) fn delete_dead_leases(now: Moment, view: &View, out: &mut Out) {
             continue;
         };
         let Some(due) = view
-            .contact
+            .api_contact
             .deadline(now, observed.changed_at, view.timing.bury)
         else {
             continue;

@@ -9,12 +9,17 @@ use crate::{
     tests::fixtures::{drain, holder, map, out, secs, view},
 };
 
-fn owner() -> Owner {
-    Owner::new(Protocol::default())
+fn owner() -> BucketOwner {
+    BucketOwner::new(Protocol::default())
 }
 
-fn carry(owner: &mut Owner, view: &mut View, map: ShardMapSpec, out: &mut Out) -> Vec<Action> {
-    view.follow(secs(1), Arc::new(map));
+fn carry(
+    owner: &mut BucketOwner,
+    view: &mut View,
+    map: ShardMapSpec,
+    out: &mut Outbox,
+) -> Vec<Action> {
+    view.adopt_map(secs(1), Arc::new(map));
     owner.step(secs(1), view, assign, out);
     drain(out)
 }

@@ -12,7 +12,7 @@ struct Rig {
     view: View,
     register: Membership,
     chance: Rng,
-    out: Out,
+    out: Outbox,
     purpose: Option<Purpose>,
     sent: Moment,
 }
@@ -125,7 +125,7 @@ fn the_incarnation_is_above_the_leases_and_the_maps() {
             let mut map = map(1);
             map.members.get_mut(&pod(0)).unwrap().incarnation = mapped;
             map.grants.clear();
-            rig.view.follow(secs(0), map.into());
+            rig.view.adopt_map(secs(0), map.into());
         }
         rig.step(secs(1));
         if lease == 0 {
@@ -277,11 +277,11 @@ fn a_lower_incarnation_or_nonsense_is_overwritten() {
 fn the_map_can_end_a_life_too() {
     let mut rig = Rig::live();
     let mut map = map(1);
-    rig.view.follow(secs(1), map.clone().into());
+    rig.view.adopt_map(secs(1), map.clone().into());
     assert_eq!(Membership::death_in_map(&rig.view), None);
     map.version = 2;
     map.members.get_mut(&pod(0)).unwrap().state = crate::records::MemberState::Down;
-    rig.view.follow(secs(1), map.into());
+    rig.view.adopt_map(secs(1), map.into());
     assert_eq!(Membership::death_in_map(&rig.view), Some(Death::Down));
 }
 

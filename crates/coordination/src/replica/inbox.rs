@@ -6,7 +6,7 @@ use super::{
         message::{Body, Message},
         names::{HEALABLE, Holder, MOST},
         port::{Link, Moment},
-        protocol::planted,
+        protocol::injected_bug,
         view::Liveness,
     },
     Replica,
@@ -15,19 +15,19 @@ use base::{Bucket, Epoch};
 
 impl Replica {
     /// Records whether this replica can reach `peer` (the state `link`), and passes that on to the failure detector.
-    pub(super) fn on_link(&mut self, now: Moment, holder: Holder, link: Link) {
-        if holder.pod == self.view.me.pod || self.view.liveness(&holder) == Liveness::Dead {
+    pub(super) fn on_link(&mut self, now: Moment, peer: Holder, link: Link) {
+        if peer.pod == self.view.me.pod || self.view.liveness(&peer) == Liveness::Dead {
             return;
         }
-        let before = self.view.links.insert(holder.clone(), link);
-        self.view.changes += u64::from(before != Some(link));
-        if link == Link::Reached && before != Some(link) && self.view.max_version > 0 {
+        let before = self.view.links.insert(peer.clone(), link);
+        self.view.change_count += u64::from(before != Some(link));
+        if link == Link::Reached && before != Some(link) && self.view.max_map_version > 0 {
             // The peer may have just started, and may become leader on a map restored from a backup. An empty message
             // (`Hint`) tells it the highest ShardMap version that this replica has seen, as every message does.
-            self.out.send(&holder, Body::Hint);
+            self.out.send(&peer, Body::Hint);
         }
         self.detector
-            .on_link(now, &self.view, &holder, link, &mut self.out);
+            .on_link(now, &self.view, &peer, link, &mut self.out);
     }
 
     /// Validates a message from another replica, and routes it. A `Hint` carries only the sender's ShardMap version.
@@ -43,14 +43,14 @@ impl Replica {
         }
         // The sender has seen a newer ShardMap: schedule one read, after the watch has had `timing.hint` to show it.
         // Versions near the maximum (from `HEALABLE` on) are ignored.
-        if message.version > self.view.max_version.max(self.view.peer_version)
+        if message.version > self.view.max_map_version.max(self.view.peer_map_version)
             && message.version < HEALABLE
         {
-            self.view.peer_version = message.version;
+            self.view.peer_map_version = message.version;
             self.read_map_at = Some(now.after(self.view.timing.hint));
         }
         // With this bug, the message counts as one from the pod's current incarnation.
-        let mistaken = planted!(self.view.protocol, OldMessageAccepted)
+        let mistaken = injected_bug!(self.view.test_hooks, OldMessageAccepted)
             .then(|| self.view.current_holder(from))
             .flatten();
         let from = mistaken.as_ref().unwrap_or(from);
@@ -58,9 +58,9 @@ impl Replica {
             Body::Hint => {}
             Body::Vote(vote) => self.detector.on_vote(now, &self.view, from, &vote),
             Body::Released { buckets, version } => {
-                self.leader.on_released(now, from, &buckets, version);
+                self.map_writer.on_released(now, from, &buckets, version);
                 for (bucket, _) in buckets {
-                    self.owner
+                    self.bucket_owner
                         .on_peer_released(bucket, version, &self.view, &mut self.out);
                 }
             }
@@ -68,8 +68,8 @@ impl Replica {
                 bucket,
                 epoch,
                 holder,
-            } => self.leader.on_fenced(bucket, epoch, &holder),
-            Body::Load(loads) => self.leader.on_load(&loads),
+            } => self.map_writer.on_fenced(bucket, epoch, &holder),
+            Body::Load(loads) => self.map_writer.on_load(&loads),
             Body::Recall { number } => {
                 let body = Body::Remember {
                     number,
@@ -84,7 +84,8 @@ impl Replica {
                 map,
             } => {
                 let map = map.filter(|map| self.view.is_valid(map));
-                self.leader.on_recalled(Some(number), highest, map.as_ref());
+                self.map_writer
+                    .on_recovery_answer(Some(number), highest, map.as_ref());
             }
         }
     }
@@ -99,7 +100,7 @@ impl Replica {
             return Some(MessageRejection::Protocol);
         }
         if self.view.liveness(from) == Liveness::Dead
-            && !planted!(self.view.protocol, OldMessageAccepted)
+            && !injected_bug!(self.view.test_hooks, OldMessageAccepted)
         {
             return Some(MessageRejection::Incarnation);
         }
@@ -120,7 +121,7 @@ impl Replica {
     /// Passes the measured loads of this pod's buckets (shards) to the leader, which may be this replica.
     pub(super) fn on_load(&mut self, loads: Vec<(Bucket, u32)>) {
         if self.elector.term().is_some() {
-            self.leader.on_load(&loads);
+            self.map_writer.on_load(&loads);
         } else if let Some(leader) = self.view.leader_id() {
             self.out.send(&leader.clone(), Body::Load(loads));
         }
@@ -128,10 +129,10 @@ impl Replica {
 
     /// Notes for the leader that this pod's write for a bucket (shard) was refused: `writer` has written to the same
     /// store with `epoch`, a fencing token no lower than this pod's. `MOST` is the highest valid epoch.
-    pub(super) fn on_fenced(&mut self, bucket: Bucket, epoch: Epoch, holder: &Holder) {
-        if planted!(self.view.protocol, FencedUntold) || epoch.0 > MOST {
+    pub(super) fn on_fenced(&mut self, bucket: Bucket, epoch: Epoch, writer: &Holder) {
+        if injected_bug!(self.view.test_hooks, FencedUntold) || epoch.0 > MOST {
             return;
         }
-        self.refusals.add(bucket, epoch, holder);
+        self.refused_writes.add(bucket, epoch, writer);
     }
 }

@@ -58,13 +58,13 @@ impl Replica {
     /// Returns the buckets (shards) that this pod still holds, each with its epoch (fencing token) and the progress of
     /// the work. A stopped bucket is listed until another pod has taken it.
     pub fn work(&self) -> impl Iterator<Item = (Bucket, Epoch, Progress)> {
-        self.owner.buckets()
+        self.bucket_owner.buckets()
     }
 
     /// Returns whether this replica is recreating a lost ShardMap.
     #[must_use]
     pub const fn is_healing(&self) -> bool {
-        self.leader.is_healing()
+        self.map_writer.is_healing()
     }
 
     /// Returns how many messages of other replicas were ignored, by reason.

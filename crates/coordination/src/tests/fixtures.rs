@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::super::{
     names::{Holder, PodName},
-    out::Out,
+    out::Outbox,
     port::{Action, Moment, Object, Op, Record, Stored},
     protocol::Protocol,
     records::{Grant, LeaderRecord, Life, Member, MemberRecord, MemberState, ShardMapSpec},
@@ -120,7 +120,7 @@ pub(in super::super) fn view(pods: usize, leader: usize) -> View {
     let mut view = View::new(me(0), Timing::default(), Protocol::default());
     view.identity = Some(holder(0));
     view.ready = true;
-    view.contact.on_renewal(Moment(0), Moment(0));
+    view.api_contact.on_renewal(Moment(0), Moment(0));
     for n in 0..pods {
         let record = stored(Record::Member(member(n)), &format!("m{n}"));
         view.observe_lease(
@@ -137,17 +137,17 @@ pub(in super::super) fn view(pods: usize, leader: usize) -> View {
     view
 }
 
-pub(in super::super) fn out() -> Out {
-    Out::new(Arc::from("fleet"), 1)
+pub(in super::super) fn out() -> Outbox {
+    Outbox::new(Arc::from("fleet"), 1)
 }
 
 /// Returns all actions that the tested code has requested since the last call.
-pub(in super::super) fn drain(out: &mut Out) -> Vec<Action> {
+pub(in super::super) fn drain(out: &mut Outbox) -> Vec<Action> {
     std::iter::from_fn(|| out.poll()).collect()
 }
 
 /// Returns the requests to the API server that the tested code has made since the last call.
-pub(in super::super) fn asked(out: &mut Out) -> Vec<(Object, Op)> {
+pub(in super::super) fn asked(out: &mut Outbox) -> Vec<(Object, Op)> {
     drain(out)
         .into_iter()
         .filter_map(|action| match action {

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::{Batching, Outbox, Rejection};
 use crate::{
-    Digest, Item,
+    Item, MessageContent,
     answer::Verdict::{self, Accepted, Failed, Refused},
     sample_item,
 };
@@ -13,8 +13,8 @@ fn item(name: &str, severity: &str) -> Item {
     sample_item(json!({ "/metadata/name": name, "/spec/severity": severity }))
 }
 
-fn names(digest: Option<Digest>) -> Vec<String> {
-    let shown = digest.into_iter().flat_map(|digest| digest.shown);
+fn names(digest: Option<MessageContent>) -> Vec<String> {
+    let shown = digest.into_iter().flat_map(|digest| digest.items);
     shown.map(|item| item.metadata.name.into()).collect()
 }
 
@@ -40,7 +40,7 @@ impl Bench {
     fn put(&mut self, versions: impl IntoIterator<Item = u32>) {
         for version in versions {
             self.outbox.push(item(&version.to_string(), "info"));
-            self.outbox.mark_position(version);
+            self.outbox.push_checkpoint(version);
         }
     }
 
@@ -59,8 +59,8 @@ impl Bench {
 
 #[test]
 fn position_follows_accepted_messages() {
-    let mut bench = Bench::new(Batching::UpTo(1));
-    bench.outbox.mark_position(1);
+    let mut bench = Bench::new(Batching::MaxItems(1));
+    bench.outbox.push_checkpoint(1);
     assert_eq!(bench.outbox.take_progress(), Some(1), "nothing waits");
     bench.put([2, 3]);
     assert_eq!(bench.next(), ["2"]);
@@ -73,14 +73,14 @@ fn position_follows_accepted_messages() {
     bench.answer(Accepted);
     assert_eq!(bench.outbox.take_progress(), Some(2));
     assert_eq!(bench.next(), ["3"]);
-    bench.outbox.mark_position(9);
+    bench.outbox.push_checkpoint(9);
     bench.answer(Accepted);
     assert_eq!(bench.outbox.take_progress(), Some(9));
 }
 
 #[test]
 fn refused_observation_is_skipped() {
-    let mut bench = Bench::new(Batching::UpTo(1));
+    let mut bench = Bench::new(Batching::MaxItems(1));
     bench.put([1]);
     bench.next();
     assert_eq!(bench.answer(Refused), None);
@@ -94,7 +94,7 @@ fn refused_observation_is_skipped() {
 
 #[test]
 fn two_refusals_resend_both() {
-    let mut bench = Bench::new(Batching::UpTo(1));
+    let mut bench = Bench::new(Batching::MaxItems(1));
     bench.put([1, 2]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
@@ -112,7 +112,7 @@ fn two_refusals_resend_both() {
 
 #[test]
 fn lone_refusal_is_retried_without_blocking() {
-    let mut bench = Bench::new(Batching::UpTo(1));
+    let mut bench = Bench::new(Batching::MaxItems(1));
     bench.put([1]);
     for _ in 0..5 {
         assert_eq!(bench.next(), ["1"]);
@@ -124,7 +124,7 @@ fn lone_refusal_is_retried_without_blocking() {
 
 #[test]
 fn a_refused_batch_is_sent_one_by_one() {
-    let mut bench = Bench::new(Batching::UpTo(3));
+    let mut bench = Bench::new(Batching::MaxItems(3));
     bench.put([1, 2, 3, 4]);
     assert_eq!(bench.next(), ["1", "2", "3"]);
     bench.answer(Refused);
@@ -141,7 +141,7 @@ fn a_refused_batch_is_sent_one_by_one() {
 
 #[test]
 fn a_repeated_message_has_the_same_observations() {
-    let mut bench = Bench::new(Batching::UpTo(9));
+    let mut bench = Bench::new(Batching::MaxItems(9));
     bench.put([1, 2]);
     assert_eq!(bench.next(), ["1", "2"]);
     bench.put([3]);
@@ -156,7 +156,7 @@ fn a_repeated_message_has_the_same_observations() {
 
 #[test]
 fn a_batch_that_is_not_full_is_followed_by_a_pause() {
-    let mut bench = Bench::new(Batching::UpTo(2));
+    let mut bench = Bench::new(Batching::MaxItems(2));
     bench.put([1]);
     assert_eq!(bench.next(), ["1"], "the first goes at once");
     bench.put([2, 3, 4]);
@@ -175,9 +175,9 @@ fn a_queue_is_full_by_its_size_in_bytes() {
         item.body = vec![b' '; 600_000].into();
         item
     };
-    let chat = Batching::Digest(Duration::ZERO);
+    let chat = Batching::Summary(Duration::ZERO);
     // A chat only counts the Observations that don't fit.
-    for (batching, count, has_room) in [(Batching::UpTo(100), 3, false), (chat, 9, true)] {
+    for (batching, count, has_room) in [(Batching::MaxItems(100), 3, false), (chat, 9, true)] {
         let mut outbox = Outbox::<u32>::new(batching);
         for _ in 0..count {
             assert!(outbox.has_room(usize::MAX) && !outbox.has_room(outbox.bytes()));
@@ -185,7 +185,7 @@ fn a_queue_is_full_by_its_size_in_bytes() {
         }
         assert_eq!(outbox.has_room(usize::MAX), has_room);
         let before = outbox.bytes();
-        assert_eq!(outbox.next(any_instant()).unwrap().shown.len(), 1);
+        assert_eq!(outbox.next(any_instant()).unwrap().items.len(), 1);
         assert_eq!(outbox.bytes(), before, "what is being sent counts");
         outbox.on_answer(any_instant(), Failed, "", None);
         assert_eq!(outbox.bytes(), before);
@@ -195,7 +195,7 @@ fn a_queue_is_full_by_its_size_in_bytes() {
 #[test]
 fn chat_gets_one_digest() {
     let every = Duration::from_secs(10);
-    let mut bench = Bench::new(Batching::Digest(every));
+    let mut bench = Bench::new(Batching::Summary(every));
     bench.put([0]);
     assert_eq!(bench.next(), ["0"], "the first goes at once");
     bench.put(1..=30);
@@ -204,7 +204,7 @@ fn chat_gets_one_digest() {
     assert!(bench.next().is_empty());
     assert!(bench.outbox.has_pending() && !bench.outbox.is_due(bench.now));
     bench.outbox.push(item("worst", "critical"));
-    bench.outbox.mark_position(31);
+    bench.outbox.push_checkpoint(31);
     bench.wait();
     assert!(bench.outbox.is_due(bench.now));
     let digest = bench.outbox.next(bench.now).unwrap();
@@ -229,7 +229,7 @@ fn long_digest_shows_ends_last() {
         item.spec.ended = Some(ended);
         item
     };
-    let mut outbox = Outbox::<u32>::new(Batching::Digest(Duration::ZERO));
+    let mut outbox = Outbox::<u32>::new(Batching::Summary(Duration::ZERO));
     outbox.push(alert("over", "critical", true));
     outbox.push(alert("again", "critical", false));
     let digest = outbox.next(any_instant());

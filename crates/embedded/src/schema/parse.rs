@@ -14,7 +14,7 @@ use crate::{
 
 /// Context of a node in a CRD's schema: its depth, and whether it must fulfil the rules for structural schemas.
 #[derive(Clone, Copy)]
-pub(super) struct NodePosition {
+pub(super) struct SchemaContext {
     depth: usize,
     strictness: Strictness,
 }
@@ -25,10 +25,10 @@ pub(super) enum Strictness {
     /// The node is part of the schema's structure: it must name its type, and may have defaults and CEL rules.
     Structural,
     /// The node is inside of `allOf` or the like, or was generated from Go types. It needs no type.
-    Loose,
+    TypeOptional,
 }
 
-impl NodePosition {
+impl SchemaContext {
     pub(super) fn root(strictness: Strictness) -> Self {
         Self {
             depth: 0,
@@ -44,9 +44,9 @@ impl NodePosition {
     }
 
     /// Returns the context for a schema in `allOf`, `anyOf`, `oneOf` or `not`, which needn't declare a `type`.
-    fn branch(self) -> Self {
+    fn for_combinator(self) -> Self {
         Self {
-            strictness: Strictness::Loose,
+            strictness: Strictness::TypeOptional,
             ..self
         }
     }
@@ -56,7 +56,7 @@ impl NodePosition {
 pub(super) fn node(
     raw: &Value,
     path: &str,
-    position: NodePosition,
+    position: SchemaContext,
     errors: &mut Vec<FieldError>,
 ) -> Schema {
     if position.depth > MAX_DEPTH {
@@ -123,7 +123,7 @@ pub(super) fn node(
 fn parse_additional(
     raw: &Value,
     path: &str,
-    child_position: NodePosition,
+    child_position: SchemaContext,
     errors: &mut Vec<FieldError>,
 ) -> AdditionalProperties {
     match raw.get("additionalProperties") {
@@ -219,7 +219,7 @@ const CONSTRAINT_KEYWORDS: [&str; 18] = [
 fn parse_constraints(
     raw: &Value,
     path: &str,
-    position: NodePosition,
+    position: SchemaContext,
     errors: &mut Vec<FieldError>,
 ) -> Option<Constraints> {
     if !CONSTRAINT_KEYWORDS
@@ -234,15 +234,19 @@ fn parse_constraints(
             .enumerate()
             .map(|(index, child)| {
                 let path = format!("{path}.{name}[{index}]");
-                node(child, &path, position.branch(), errors)
+                node(child, &path, position.for_combinator(), errors)
             })
             .collect()
     };
     let (all_of, any_of, one_of) = (branches("allOf"), branches("anyOf"), branches("oneOf"));
-    let not = raw
-        .get("not")
-        .filter(|not| not.is_object())
-        .map(|not| Box::new(node(not, &format!("{path}.not"), position.branch(), errors)));
+    let not = raw.get("not").filter(|not| not.is_object()).map(|not| {
+        Box::new(node(
+            not,
+            &format!("{path}.not"),
+            position.for_combinator(),
+            errors,
+        ))
+    });
     Some(Constraints {
         required: raw.texts("required"),
         enumeration: raw.items("enum").to_vec(),

@@ -58,7 +58,7 @@ fn respond(code: u16, media_type: &'static str, body: Bytes) -> Response<Respons
 }
 
 /// Renders an API error as a `Status` object. Only the 404 for an unknown path has a plain-text body instead.
-pub(crate) fn refusal(refusal: &Refusal) -> Response<ResponseBody> {
+pub(crate) fn error_response(refusal: &Refusal) -> Response<ResponseBody> {
     if let Some(body) = refusal.plain_text_body() {
         return text(404, &body);
     }

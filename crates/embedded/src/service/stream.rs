@@ -42,7 +42,7 @@ const DEFAULT_TIMEOUT_SECONDS: u64 = 1800;
 const MAX_TIMEOUT_SECONDS: u64 = 86_400;
 
 /// Time before a watch's end at which it sends its final bookmark, from which the client's next watch can go on.
-const LAST_BOOKMARK_LEAD: Duration = Duration::from_secs(2);
+const FINAL_BOOKMARK_LEAD: Duration = Duration::from_secs(2);
 
 /// First thing that a watch sends to the client.
 pub(super) enum WatchStart {
@@ -55,7 +55,7 @@ pub(super) enum WatchStart {
 }
 
 /// Returns the watch's answer to the client as a stream: one line for each change, and several lines in each chunk.
-pub(super) fn events(
+pub(super) fn watch_stream(
     api: Arc<Api>,
     watch: Watch,
     start: WatchStart,
@@ -98,7 +98,7 @@ pub(super) fn events(
             subscription.changes.mark_unchanged();
             encoder.now = api.clock.now();
             match next_batch(&api, &encoder.watch, cursor) {
-                Ok(Batch { events, read_up_to, is_current }) => {
+                Ok(Batch { events, read_up_to, is_crd_unchanged: is_current }) => {
                     cursor = read_up_to;
                     if !events.is_empty() {
                         yield encoder.changes(&events);
@@ -133,7 +133,7 @@ pub(super) fn events(
 struct Timers {
     end: Pin<Box<Sleep>>,
     /// When to send the final bookmark; `None` once it is sent, or if the watch is too short for one.
-    last_bookmark: Option<Pin<Box<Sleep>>>,
+    final_bookmark: Option<Pin<Box<Sleep>>>,
     next_bookmark: Pin<Box<Sleep>>,
 }
 
@@ -148,21 +148,21 @@ impl Timers {
     fn new(timeout_seconds: Option<u64>) -> Self {
         let seconds = timeout_seconds.unwrap_or(DEFAULT_TIMEOUT_SECONDS);
         let lifetime = Duration::from_secs(seconds.clamp(1, MAX_TIMEOUT_SECONDS));
-        let until_last_bookmark = lifetime.saturating_sub(LAST_BOOKMARK_LEAD);
+        let until_final_bookmark = lifetime.saturating_sub(FINAL_BOOKMARK_LEAD);
         Self {
             end: Box::pin(sleep(lifetime)),
-            last_bookmark: (!until_last_bookmark.is_zero())
-                .then(|| Box::pin(sleep(until_last_bookmark))),
+            final_bookmark: (!until_final_bookmark.is_zero())
+                .then(|| Box::pin(sleep(until_final_bookmark))),
             next_bookmark: Box::pin(sleep(BOOKMARK_EVERY)),
         }
     }
 
     /// Waits until a watched object changes, a bookmark is due, or the watch must end. Bookmarks are due periodically,
     /// and a final one shortly before the timeout.
-    async fn wait(&mut self, changes: &mut Receiver<u64>, stop: &CancellationToken) -> Woken {
-        let last_bookmark = async {
-            match &mut self.last_bookmark {
-                Some(last_bookmark) => last_bookmark.await,
+    async fn wait(&mut self, revisions: &mut Receiver<u64>, stop: &CancellationToken) -> Woken {
+        let final_bookmark = async {
+            match &mut self.final_bookmark {
+                Some(final_bookmark) => final_bookmark.await,
                 None => std::future::pending().await,
             }
         };
@@ -170,9 +170,9 @@ impl Timers {
             biased;
             () = stop.cancelled() => Woken::Ended,
             () = &mut self.end => Woken::Ended,
-            changed = changes.changed() => if changed.is_ok() { Woken::Changed } else { Woken::Ended },
-            () = last_bookmark => {
-                self.last_bookmark = None;
+            changed = revisions.changed() => if changed.is_ok() { Woken::Changed } else { Woken::Ended },
+            () = final_bookmark => {
+                self.final_bookmark = None;
                 Woken::BookmarkDue
             }
             () = &mut self.next_bookmark => {
@@ -187,19 +187,19 @@ struct Batch {
     events: Vec<WatchEvent>,
     read_up_to: u64,
     /// True if the watched kind is still defined as it was when the watch began.
-    is_current: bool,
+    is_crd_unchanged: bool,
 }
 
 /// Reads the next batch of durable changes for a watch, after the `resourceVersion` `cursor`.
 fn next_batch(api: &Api, watch: &Watch, cursor: u64) -> Result<Batch, Refusal> {
     let durable_revision = api.durable_revision.load(Ordering::Acquire);
     let store = api.store.lock();
-    let is_current = store.is_current(watch);
+    let is_crd_unchanged = store.is_current(watch);
     let (events, read_up_to) = store.changes(watch, cursor, durable_revision, BATCH)?;
     Ok(Batch {
         events,
         read_up_to,
-        is_current,
+        is_crd_unchanged,
     })
 }
 

@@ -15,7 +15,7 @@ pub(super) fn read(text: &[u8]) -> Result<(Value, Vec<String>), serde_json::Erro
     let mut reader = serde_json::Deserializer::from_slice(text);
     let seed = PathTracker {
         path: &mut path,
-        repeated: &mut repeated,
+        duplicate_fields: &mut repeated,
     };
     let value = seed.deserialize(&mut reader)?;
     reader.end()?;
@@ -24,18 +24,18 @@ pub(super) fn read(text: &[u8]) -> Result<(Value, Vec<String>), serde_json::Erro
 
 struct PathTracker<'t> {
     path: &'t mut String,
-    repeated: &'t mut Vec<String>,
+    duplicate_fields: &'t mut Vec<String>,
 }
 
 impl PathTracker<'_> {
     /// Appends `segment` (such as `.name` or `[0]`) to the current path, and returns a tracker for that child value.
     /// Also returns the path's previous length, to which the caller truncates it afterwards.
-    fn enter(&mut self, step: &str) -> (usize, PathTracker<'_>) {
+    fn enter(&mut self, segment: &str) -> (usize, PathTracker<'_>) {
         let parent_len = self.path.len();
-        self.path.push_str(step);
+        self.path.push_str(segment);
         let child = PathTracker {
             path: self.path,
-            repeated: self.repeated,
+            duplicate_fields: self.duplicate_fields,
         };
         (parent_len, child)
     }
@@ -107,8 +107,8 @@ impl<'de> Visitor<'de> for PathTracker<'_> {
             let dot = if self.path.is_empty() { "" } else { "." };
             let (parent_len, child) = self.enter(&format!("{dot}{key}"));
             let value = entries.next_value_seed(child)?;
-            if map.insert(key, value).is_some() && self.repeated.len() < MAX_REPEATED {
-                self.repeated.push(self.path.clone());
+            if map.insert(key, value).is_some() && self.duplicate_fields.len() < MAX_REPEATED {
+                self.duplicate_fields.push(self.path.clone());
             }
             self.path.truncate(parent_len);
         }

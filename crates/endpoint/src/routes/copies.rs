@@ -12,7 +12,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub struct Copies {
     /// Uptime, in milliseconds plus 1, since which only one region has stored the events. 0: two regions store them.
-    shortage_start: AtomicU64,
+    outage_start: AtomicU64,
     /// True if events are accepted although only one region stores them instead of two.
     is_single: AtomicBool,
 }
@@ -26,23 +26,21 @@ impl Copies {
 
     /// Records that two regions store the endpoint's last event. Returns true if the previous one had a single copy.
     pub fn record_two_copies(&self) -> bool {
-        self.shortage_start.store(0, Ordering::Relaxed);
+        self.outage_start.store(0, Ordering::Relaxed);
         self.is_single.swap(false, Ordering::Relaxed)
     }
 
     /// Decides about an event that needs two regions while only one is available. Returns `None` (refuse) until the
     /// outage has lasted for `GRACE_PERIOD`. Then returns `Some` (accept), with `true` for the first such event.
     /// `region_missing_for` is the outage's duration by the health probes, which may have seen it earlier.
-    pub fn admit_single_copy(&self, now: Duration, known_shortage: Duration) -> Option<bool> {
+    pub fn admit_single_copy(&self, now: Duration, region_missing_for: Duration) -> Option<bool> {
         let now = u64::try_from(now.as_millis()).unwrap_or(u64::MAX - 1);
         let order = Ordering::Relaxed;
         // The outage's start is stored as milliseconds of uptime plus 1, because 0 means that there is no outage.
-        let began = self
-            .shortage_start
-            .compare_exchange(0, now + 1, order, order);
+        let began = self.outage_start.compare_exchange(0, now + 1, order, order);
         let began = began.map_or_else(|stored| stored - 1, |_unset| now);
-        let shortage = Duration::from_millis(now.saturating_sub(began)).max(known_shortage);
-        (shortage >= GRACE_PERIOD).then(|| !self.is_single.swap(true, order))
+        let outage = Duration::from_millis(now.saturating_sub(began)).max(region_missing_for);
+        (outage >= GRACE_PERIOD).then(|| !self.is_single.swap(true, order))
     }
 }
 

@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use super::Policy;
 use crate::{
     address,
-    handshake::{self, Habits},
+    handshake::{self, ProviderQuirks},
 };
 use api::{
     Ingestor, duration,
@@ -76,8 +76,8 @@ impl Endpoint {
         let methods: Vec<_> = webhook.methods.iter().copied().map(http_method).collect();
         let method_names: Vec<_> = methods.iter().map(Method::as_str).collect();
         let hidden = hidden_headers(&webhook.auth);
-        let provider = webhook.handshake.map(handshake::provider_habits);
-        let provider = provider.unwrap_or_default();
+        let quirks = webhook.handshake.map(handshake::provider_quirks);
+        let quirks = quirks.unwrap_or_default();
         let namespace = ingestor.metadata.namespace.clone().unwrap_or_default();
         let name = ingestor.metadata.name.as_deref().unwrap_or_default();
         let content_types = webhook.content_types.iter();
@@ -94,11 +94,11 @@ impl Endpoint {
                 .collect(),
             max_body: usize::try_from(webhook.max_body_bytes).unwrap_or(usize::MAX),
             networks: networks.collect::<Result<_, _>>()?,
-            replay: replay_policy(webhook, &hidden, provider)?,
+            replay: idempotency_policy(webhook, &hidden, quirks)?,
             hidden,
             auth: webhook.auth.clone(),
             rate: webhook.rate_limit,
-            accepted: accepted_status(webhook.response.status, provider)?,
+            accepted: accepted_status(webhook.response.status, quirks)?,
             handshake: webhook.handshake,
             mutual: webhook.auth.iter().any(|auth| auth.mtls.is_some()),
         })
@@ -152,10 +152,10 @@ const CLOUD_EVENTS: [&str; 2] = [
 ];
 
 /// Builds the endpoint's idempotency settings, by which repeated deliveries are recognized.
-fn replay_policy(
+fn idempotency_policy(
     webhook: &Webhook,
-    hidden: &[HeaderName],
-    provider: Habits,
+    credential_headers: &[HeaderName],
+    quirks: ProviderQuirks,
 ) -> Result<Policy, InvalidEndpoint> {
     let idempotency = &webhook.idempotency;
     let window = duration::parse_within(&idempotency.window, &duration::IDEMPOTENCY_WINDOW)
@@ -167,23 +167,23 @@ fn replay_policy(
     ));
     let header = HeaderName::from_bytes(idempotency.header.as_bytes())
         .map_err(|error| invalid_field("idempotency.header", &error))?;
-    if hidden.contains(&header) {
+    if credential_headers.contains(&header) {
         let why = format!("{header} carries a credential, and an event's id is stored and shown");
         return Err(invalid_field("idempotency.header", &why));
     }
     Ok(Policy {
         header,
         window,
-        by_content: idempotency.by_content || provider.names_in_body,
+        by_content: idempotency.by_content || quirks.body_identifies_delivery,
     })
 }
 
 /// Returns the HTTP status for an accepted event: the Ingestor's `response.status`, adapted to the provider.
-fn accepted_status(status: u16, provider: Habits) -> Result<StatusCode, InvalidEndpoint> {
-    match status {
+fn accepted_status(configured: u16, quirks: ProviderQuirks) -> Result<StatusCode, InvalidEndpoint> {
+    match configured {
         200 => Ok(StatusCode::OK),
         // 202 is the default, so it may not be a deliberate choice. This provider would treat it as a failure.
-        202 if provider.wants_200 => Ok(StatusCode::OK),
+        202 if quirks.wants_200 => Ok(StatusCode::OK),
         202 => Ok(StatusCode::ACCEPTED),
         204 => Ok(StatusCode::NO_CONTENT),
         other => Err(invalid_field(

@@ -6,13 +6,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{KnownLogs, Log, Logs};
+use super::{GatewayJournal, Journals, KnownJournals};
 use crate::status::waiting::{GatewayBacklog, MISSING, UNSERVED, WRITTEN, step};
 use base::{IngestorUid, LogId};
 
 /// Last known state of a journal whose gateway has left, such as the number of its unfinished events.
 #[derive(Debug)]
-pub(super) struct DetachedLog {
+pub(super) struct DetachedJournal {
     pub(super) detached_at: Instant,
     /// Since when the journal can't be reached. Its gateway may have disappeared from the cluster only later.
     unreachable_since: Instant,
@@ -21,14 +21,14 @@ pub(super) struct DetachedLog {
     backlogs: HashMap<IngestorUid, u64>,
 }
 
-impl DetachedLog {
-    pub(super) fn from_log(log: &Log, now: Instant) -> Self {
-        let tallies = log.states.tallies().into_iter();
+impl DetachedJournal {
+    pub(super) fn from_journal(journal: &GatewayJournal, now: Instant) -> Self {
+        let tallies = journal.states.tallies().into_iter();
         let waiting = tallies.filter(|(_, tally)| tally.backlog > 0);
         Self {
             detached_at: now,
-            unreachable_since: now.checked_sub(log.unreachable_for(now)).unwrap_or(now),
-            gateway: log.gateway_name(),
+            unreachable_since: now.checked_sub(journal.unreachable_for(now)).unwrap_or(now),
+            gateway: journal.gateway_name(),
             backlogs: waiting.map(|(uid, tally)| (uid, tally.backlog)).collect(),
         }
     }
@@ -42,7 +42,7 @@ impl DetachedLog {
     }
 }
 
-impl Log {
+impl GatewayJournal {
     /// Returns for how long the journal has been unreachable; zero if it can be reached.
     fn unreachable_for(&self, now: Instant) -> Duration {
         let since = self.reachability.lock().unreachable_since;
@@ -61,25 +61,27 @@ impl Log {
     }
 }
 
-impl Logs {
+impl Journals {
     /// Returns how many unfinished events of an Ingestor each remote gateway had when it last answered. `lost_for` is
     /// the length of its outage. After the duration [`WRITTEN`], that count is taken as `written` to the status.
     pub(crate) fn gateway_backlogs(&self, uid: &IngestorUid, now: Instant) -> Vec<GatewayBacklog> {
-        let KnownLogs { attached, detached } = &*self.known.read();
-        let attached = attached.values().filter(|log| !log.queues.is_local());
-        let attached = attached.map(|log| GatewayBacklog {
-            log: log.id,
-            gateway: log.gateway_name(),
-            events: log.states.tally(uid).backlog,
-            lost_for: log.unreachable_for(now),
-            written: log.unreachable_for(now) >= WRITTEN,
+        let KnownJournals { attached, detached } = &*self.by_state.read();
+        let attached = attached
+            .values()
+            .filter(|journal| !journal.queues.is_local());
+        let attached = attached.map(|journal| GatewayBacklog {
+            log: journal.id,
+            gateway: journal.gateway_name(),
+            events: journal.states.tally(uid).backlog,
+            lost_for: journal.unreachable_for(now),
+            written: journal.unreachable_for(now) >= WRITTEN,
         });
-        let detached = detached.iter().map(|(id, log)| GatewayBacklog {
+        let detached = detached.iter().map(|(id, journal)| GatewayBacklog {
             log: *id,
-            gateway: Arc::clone(&log.gateway),
-            events: log.backlogs.get(uid).copied().unwrap_or_default(),
-            lost_for: log.unreachable_for(now),
-            written: log.unreachable_for(now) >= WRITTEN,
+            gateway: Arc::clone(&journal.gateway),
+            events: journal.backlogs.get(uid).copied().unwrap_or_default(),
+            lost_for: journal.unreachable_for(now),
+            written: journal.unreachable_for(now) >= WRITTEN,
         });
         attached.chain(detached).collect()
     }
@@ -87,12 +89,12 @@ impl Logs {
     /// Lists the backlogs, with one entry per Ingestor and journal. Gateways that are missing (unreachable for
     /// [`MISSING`]) are left out, since the Ingestors' statuses say how many events wait there.
     pub(crate) fn backlogs(&self, now: Instant) -> Vec<(IngestorUid, u64)> {
-        let KnownLogs { attached, detached } = &*self.known.read();
-        let attached = attached.values().filter(|log| !log.is_missing(now));
-        let attached = attached.flat_map(|log| log.states.tallies());
+        let KnownJournals { attached, detached } = &*self.by_state.read();
+        let attached = attached.values().filter(|journal| !journal.is_missing(now));
+        let attached = attached.flat_map(|journal| journal.states.tallies());
         let attached = attached.map(|(uid, tally)| (uid, tally.backlog));
-        let detached = detached.values().filter(|log| !log.is_missing(now));
-        let detached = detached.flat_map(|log| log.backlogs.clone());
+        let detached = detached.values().filter(|journal| !journal.is_missing(now));
+        let detached = detached.flat_map(|journal| journal.backlogs.clone());
         let backlogs = attached.chain(detached);
         backlogs.filter(|(_, events)| *events > 0).collect()
     }
@@ -100,43 +102,43 @@ impl Logs {
     /// Sums one Ingestor's unfinished events over the connected journals and, as last seen, over those that have left.
     /// Gateways that are missing (unreachable for [`MISSING`]) are left out.
     pub(crate) fn backlog(&self, uid: &IngestorUid, now: Instant) -> u64 {
-        let KnownLogs { attached, detached } = &*self.known.read();
-        let attached = attached.values().filter(|log| !log.is_missing(now));
-        let attached = attached.map(|log| log.states.tally(uid).backlog);
-        let detached = detached.values().filter(|log| !log.is_missing(now));
-        let detached = detached.filter_map(|log| log.backlogs.get(uid).copied());
+        let KnownJournals { attached, detached } = &*self.by_state.read();
+        let attached = attached.values().filter(|journal| !journal.is_missing(now));
+        let attached = attached.map(|journal| journal.states.tally(uid).backlog);
+        let detached = detached.values().filter(|journal| !journal.is_missing(now));
+        let detached = detached.filter_map(|journal| journal.backlogs.get(uid).copied());
         attached.chain(detached).sum()
     }
 
     /// Returns each journal's outage stage: how many of the three outage durations that change a status have passed
     /// (see [`step`]). The last entry, without an id, is for gateways that were never reached since this core's start.
     pub(crate) fn outage_stages(&self, now: Instant) -> Vec<(Option<LogId>, u8)> {
-        let outages = self.outages(now).into_iter();
+        let outages = self.outage_durations(now).into_iter();
         let stages = outages.map(|(id, lost_for)| (Some(id), step(lost_for)));
         stages.chain([(None, step(self.uptime(now)))]).collect()
     }
 
     /// Returns for how long each attached or detached journal has been unreachable; zero for a reachable one.
-    fn outages(&self, now: Instant) -> Vec<(LogId, Duration)> {
-        let KnownLogs { attached, detached } = &*self.known.read();
+    fn outage_durations(&self, now: Instant) -> Vec<(LogId, Duration)> {
+        let KnownJournals { attached, detached } = &*self.by_state.read();
         let attached = attached
             .iter()
-            .map(|(id, log)| (*id, log.unreachable_for(now)));
+            .map(|(id, journal)| (*id, journal.unreachable_for(now)));
         let detached = detached
             .iter()
-            .map(|(id, log)| (*id, log.unreachable_for(now)));
+            .map(|(id, journal)| (*id, journal.unreachable_for(now)));
         attached.chain(detached).collect()
     }
 
     /// Returns whether no gateway has been reachable for at least [`UNSERVED`], so that senders get no answer either.
     pub(crate) fn are_all_unreachable(&self, now: Instant) -> bool {
-        let mut outages = self.outages(now).into_iter();
+        let mut outages = self.outage_durations(now).into_iter();
         self.uptime(now) >= UNSERVED && outages.all(|(_, lost_for)| lost_for >= UNSERVED)
     }
 
     /// Returns whether a gateway became unreachable less than [`MISSING`] ago. It may have events unknown to this core.
     pub(crate) fn has_recent_outage(&self, now: Instant) -> bool {
-        let mut outages = self.outages(now).into_iter();
+        let mut outages = self.outage_durations(now).into_iter();
         outages.any(|(_, lost_for)| !lost_for.is_zero() && lost_for < MISSING)
     }
 

@@ -44,7 +44,7 @@ fn notices(owned: &mut OwnedBuckets) -> Vec<Notice> {
 
 /// Claims the core's buckets in a journal, which agrees to all claims. Returns the steps that the core then takes.
 fn grant_claims(owned: &mut OwnedBuckets, log: LogId, session: u64) -> Vec<Action> {
-    let claims = owned.take_pending_claims(log, session);
+    let claims = owned.begin_missing_claims(log, session);
     owned.on_claims_answered(log, session, &claims, Some(&[]))
 }
 
@@ -60,7 +60,7 @@ fn subscribed() -> (OwnedBuckets, u64) {
 fn active_in_two_logs() -> (OwnedBuckets, u64, u64) {
     let (mut owned, a) = subscribed();
     let b = owned.open_session(B);
-    assert_eq!(owned.own(BUCKET, Epoch(5)), []);
+    assert_eq!(owned.acquire(BUCKET, Epoch(5)), []);
     assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
     assert_eq!(grant_claims(&mut owned, B, b), [Action::Begin(B, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
@@ -71,45 +71,45 @@ fn active_in_two_logs() -> (OwnedBuckets, u64, u64) {
 fn many_buckets_are_one_claim_for_each_log() {
     let (mut owned, a) = subscribed();
     for bucket in 0..341 {
-        owned.own(Bucket(bucket), Epoch(9));
+        owned.acquire(Bucket(bucket), Epoch(9));
     }
-    let claims = owned.take_pending_claims(A, a);
+    let claims = owned.begin_missing_claims(A, a);
     assert_eq!(claims.len(), 341);
     assert!(claims.iter().all(|claim| claim.epoch == Some(Epoch(9))));
-    assert_eq!(owned.take_pending_claims(A, a), [], "asked already");
+    assert_eq!(owned.begin_missing_claims(A, a), [], "asked already");
     let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
     assert_eq!(actions.len(), 341);
-    assert_eq!(owned.take_pending_claims(A, a), []);
+    assert_eq!(owned.begin_missing_claims(A, a), []);
 }
 
 #[test]
 fn tenures_stay_the_same_map_until_a_bucket_changes() {
     let (mut owned, _, _) = active_in_two_logs();
-    let first = owned.tenures();
+    let first = owned.writable_buckets();
     assert_eq!(first[&BUCKET].epoch, Epoch(5));
     assert_eq!(owned.epoch(BUCKET), Some(Epoch(5)));
-    assert!(Arc::ptr_eq(&first, &owned.tenures()));
-    owned.own(BUCKET, Epoch(6));
-    assert_eq!(owned.tenures()[&BUCKET].epoch, Epoch(6));
+    assert!(Arc::ptr_eq(&first, &owned.writable_buckets()));
+    owned.acquire(BUCKET, Epoch(6));
+    assert_eq!(owned.writable_buckets()[&BUCKET].epoch, Epoch(6));
     owned.on_fenced(A, &fenced(BUCKET, 9, "other#1"));
-    assert!(owned.tenures().is_empty(), "another has it");
+    assert!(owned.writable_buckets().is_empty(), "another has it");
 }
 
 #[test]
 fn owning_needs_a_holder() {
     let mut owned = OwnedBuckets::default();
     let a = owned.open_session(A);
-    owned.own(BUCKET, Epoch(5));
-    assert_eq!(owned.take_pending_claims(A, a), []);
+    owned.acquire(BUCKET, Epoch(5));
+    assert_eq!(owned.begin_missing_claims(A, a), []);
     assert_eq!(owned.epoch(BUCKET), None);
 }
 
 #[test]
 fn a_higher_epoch_rises_log_by_log_without_a_pause() {
     let (mut owned, a, b) = active_in_two_logs();
-    assert_eq!(owned.own(BUCKET, Epoch(4)), []);
-    assert_eq!(owned.take_pending_claims(A, a), [], "a lower one");
-    assert_eq!(owned.own(BUCKET, Epoch(6)), []);
+    assert_eq!(owned.acquire(BUCKET, Epoch(4)), []);
+    assert_eq!(owned.begin_missing_claims(A, a), [], "a lower one");
+    assert_eq!(owned.acquire(BUCKET, Epoch(6)), []);
     assert_eq!(grant_claims(&mut owned, A, a), [], "its queues go on");
     assert_eq!(grant_claims(&mut owned, B, b), []);
     assert_eq!(owned.epoch(BUCKET), Some(Epoch(6)));
@@ -118,12 +118,12 @@ fn a_higher_epoch_rises_log_by_log_without_a_pause() {
 #[test]
 fn epoch_raised_during_claim_is_reclaimed() {
     let (mut owned, a) = subscribed();
-    owned.own(BUCKET, Epoch(5));
-    let claims = owned.take_pending_claims(A, a);
-    owned.own(BUCKET, Epoch(6));
+    owned.acquire(BUCKET, Epoch(5));
+    let claims = owned.begin_missing_claims(A, a);
+    owned.acquire(BUCKET, Epoch(6));
     let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
     assert_eq!(actions, [Action::Begin(A, BUCKET)]);
-    let again = owned.take_pending_claims(A, a);
+    let again = owned.begin_missing_claims(A, a);
     assert_eq!(again.first().and_then(|claim| claim.epoch), Some(Epoch(6)));
 }
 
@@ -146,8 +146,8 @@ fn unstarted_bucket_is_released_at_once() {
     let (mut owned, a) = subscribed();
     assert_eq!(owned.release(BUCKET, Epoch(5), now()), []);
     assert_eq!(notices(&mut owned), [released(5)]);
-    owned.own(BUCKET, Epoch(6));
-    let claims = owned.take_pending_claims(A, a);
+    owned.acquire(BUCKET, Epoch(6));
+    let claims = owned.begin_missing_claims(A, a);
     owned.release(BUCKET, Epoch(6), now());
     assert_eq!(notices(&mut owned), [released(6)], "its claim is under way");
     let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
@@ -184,7 +184,7 @@ fn unsent_release_notice_is_withdrawn() {
         owned
     };
     let mut owned = release();
-    owned.own(BUCKET, Epoch(6));
+    owned.acquire(BUCKET, Epoch(6));
     assert_eq!(notices(&mut owned), []);
     let mut owned = release();
     owned.drop_bucket(BUCKET);
@@ -198,7 +198,7 @@ fn unsent_release_notice_is_withdrawn() {
 fn owning_during_release_restarts_bucket() {
     let (mut owned, a, _) = active_in_two_logs();
     owned.release(BUCKET, Epoch(5), now());
-    let actions = owned.own(BUCKET, Epoch(5));
+    let actions = owned.acquire(BUCKET, Epoch(5));
     assert_eq!(actions, [Action::Stop(A, BUCKET), Action::Stop(B, BUCKET)]);
     assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
@@ -209,15 +209,15 @@ fn fence_stops_bucket_and_notifies_once() {
     let (mut owned, a, b) = active_in_two_logs();
     let refused = owned.on_fenced(A, &fenced(BUCKET, 6, "other#1"));
     assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
-    assert!(refused.is_superseded && !refused.is_unexplained);
+    assert!(refused.is_superseded && !refused.needs_retry_delay);
     let again = owned.on_fenced(A, &fenced(BUCKET, 6, "other#1"));
     assert_eq!(again.actions, []);
     let refused = owned.on_fenced(B, &fenced(BUCKET, 6, "other#1"));
     assert_eq!(refused.actions, [Action::Stop(B, BUCKET)]);
     assert_eq!(notices(&mut owned), [fenced_notice(6, "other#1")]);
-    assert_eq!(owned.take_pending_claims(A, a), [], "not under this epoch");
+    assert_eq!(owned.begin_missing_claims(A, a), [], "not under this epoch");
     assert_eq!(owned.epoch(BUCKET), None);
-    owned.own(BUCKET, Epoch(7));
+    owned.acquire(BUCKET, Epoch(7));
     assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
     assert_eq!(grant_claims(&mut owned, B, b), [Action::Begin(B, BUCKET)]);
 }
@@ -225,24 +225,24 @@ fn fence_stops_bucket_and_notifies_once() {
 #[test]
 fn a_claim_that_is_refused_leaves_the_other_buckets() {
     let (mut owned, a) = subscribed();
-    owned.own(BUCKET, Epoch(5));
-    owned.own(Bucket(8), Epoch(5));
-    let claims = owned.take_pending_claims(A, a);
+    owned.acquire(BUCKET, Epoch(5));
+    owned.acquire(Bucket(8), Epoch(5));
+    let claims = owned.begin_missing_claims(A, a);
     let refused = [fenced(BUCKET, 5, "other#1")];
     let actions = owned.on_claims_answered(A, a, &claims, Some(&refused));
     assert_eq!(actions, [Action::Begin(A, Bucket(8))]);
     assert_eq!(notices(&mut owned), [fenced_notice(5, "other#1")]);
-    assert_eq!(owned.take_pending_claims(A, a), []);
+    assert_eq!(owned.begin_missing_claims(A, a), []);
 }
 
 #[test]
 fn a_claim_that_a_release_overtakes_is_made_again() {
     let (mut owned, a, _) = active_in_two_logs();
-    owned.own(BUCKET, Epoch(9));
-    let claims = owned.take_pending_claims(A, a);
+    owned.acquire(BUCKET, Epoch(9));
+    let claims = owned.begin_missing_claims(A, a);
     let refused = owned.on_fenced(A, &fenced(BUCKET, 7, "other#1"));
     assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
-    assert!(!refused.is_superseded && !refused.is_unexplained);
+    assert!(!refused.is_superseded && !refused.needs_retry_delay);
     // The gateway has carried out the claim, and then the release.
     let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
     assert_eq!(actions, [Action::Stop(A, BUCKET)]);
@@ -253,11 +253,11 @@ fn a_claim_that_a_release_overtakes_is_made_again() {
 #[test]
 fn stale_fence_is_ignored_during_first_claim() {
     let (mut owned, a) = subscribed();
-    owned.own(BUCKET, Epoch(9));
-    let claims = owned.take_pending_claims(A, a);
+    owned.acquire(BUCKET, Epoch(9));
+    let claims = owned.begin_missing_claims(A, a);
     let refused = owned.on_fenced(A, &fenced(BUCKET, 7, "other#1"));
     assert_eq!(refused.actions, []);
-    assert!(!refused.is_superseded && !refused.is_unexplained);
+    assert!(!refused.is_superseded && !refused.needs_retry_delay);
     let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
     assert_eq!(actions, [Action::Begin(A, BUCKET)]);
 }
@@ -266,7 +266,7 @@ fn stale_fence_is_ignored_during_first_claim() {
 fn unexplained_refusal_is_reclaimed() {
     let (mut owned, a, _) = active_in_two_logs();
     let refused = owned.on_fenced(A, &fenced(BUCKET, 5, "me#1"));
-    assert!(refused.is_unexplained && !refused.is_superseded);
+    assert!(refused.needs_retry_delay && !refused.is_superseded);
     assert_eq!(refused.actions, [Action::Stop(A, BUCKET)]);
     assert_eq!(notices(&mut owned), []);
     assert_eq!(grant_claims(&mut owned, A, a), [Action::Begin(A, BUCKET)]);
@@ -291,15 +291,15 @@ fn newer_status_owner_is_reported_once() {
 #[test]
 fn outdated_claim_is_given_back() {
     let (mut owned, a, _) = active_in_two_logs();
-    owned.own(BUCKET, Epoch(6));
-    let claims = owned.take_pending_claims(A, a);
+    owned.acquire(BUCKET, Epoch(6));
+    let claims = owned.begin_missing_claims(A, a);
     owned.drop_bucket(BUCKET);
-    owned.own(BUCKET, Epoch(8));
+    owned.acquire(BUCKET, Epoch(8));
     let actions = owned.on_claims_answered(A, a, &claims, Some(&[]));
     assert_eq!(actions, [Action::Stop(A, BUCKET)]);
     owned.set_holder(Some(holder("me#2")));
     assert_eq!(owned.on_claims_answered(A, a, &claims, Some(&[])), []);
-    assert_eq!(owned.take_pending_claims(A, a), [], "its session is over");
+    assert_eq!(owned.begin_missing_claims(A, a), [], "its session is over");
 }
 
 /// Random step of the test, such as a bucket that the core takes over, or a journal's refusal.
@@ -404,7 +404,7 @@ impl Executor {
         match step {
             Step::Own(bucket, epoch) => {
                 let releasing = self.releases.remove(&bucket).is_some();
-                let actions = self.owned.own(bucket, epoch);
+                let actions = self.owned.acquire(bucket, epoch);
                 let known = self.epochs.entry(bucket).or_insert(epoch);
                 *known = if releasing { epoch } else { epoch.max(*known) };
                 self.execute(actions);
@@ -466,7 +466,7 @@ impl Executor {
         if let Some(session) = self.sessions.get(&log)
             && !self.pending_claims.contains_key(&log)
         {
-            let claims = self.owned.take_pending_claims(log, *session);
+            let claims = self.owned.begin_missing_claims(log, *session);
             if !claims.is_empty() {
                 self.pending_claims.insert(log, claims);
             }
@@ -493,7 +493,7 @@ impl Executor {
         for (bucket, epoch) in &mut self.epochs {
             // Above all refusals, so that refused ones are claimed again.
             *epoch = Epoch(100);
-            let actions = self.owned.own(*bucket, *epoch);
+            let actions = self.owned.acquire(*bucket, *epoch);
             assert_eq!(actions, []);
         }
         for log in [A, B] {
@@ -501,7 +501,10 @@ impl Executor {
             self.step(Step::Open(log));
             self.claim(log);
             self.answer(log, Answer::Grants);
-            assert_eq!(self.owned.take_pending_claims(log, self.sessions[&log]), []);
+            assert_eq!(
+                self.owned.begin_missing_claims(log, self.sessions[&log]),
+                []
+            );
         }
         for (log, bucket) in self.claimed_buckets.clone().into_keys() {
             self.step(Step::Idle(log, bucket));
@@ -514,7 +517,7 @@ impl Executor {
         for log in [A, B] {
             assert_eq!(self.buckets_in(log), owned);
         }
-        let tenures = self.owned.tenures();
+        let tenures = self.owned.writable_buckets();
         assert!(tenures.keys().eq(&owned));
         assert!(tenures.values().all(|tenure| tenure.epoch == Epoch(100)));
     }

@@ -9,7 +9,7 @@ use std::{
 
 use base::{Bucket, Epoch, Holder, LogId};
 
-use super::{Action, Tenure};
+use super::{Action, BucketOwnership};
 
 /// Limit of rival owners reported per bucket and epoch, since anybody who may edit statuses can invent them.
 pub(super) const MAX_RIVALS_REPORTED: usize = 8;
@@ -18,7 +18,7 @@ pub(super) const MAX_RIVALS_REPORTED: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     by_bucket: BTreeMap<Bucket, BucketState>,
-    tenures: Option<Arc<BTreeMap<Bucket, Tenure>>>,
+    writable: Option<Arc<BTreeMap<Bucket, BucketOwnership>>>,
 }
 
 impl Deref for Buckets {
@@ -31,7 +31,7 @@ impl Deref for Buckets {
 
 impl DerefMut for Buckets {
     fn deref_mut(&mut self) -> &mut Self::Target {
-        self.tenures = None;
+        self.writable = None;
         &mut self.by_bucket
     }
 }
@@ -39,14 +39,20 @@ impl DerefMut for Buckets {
 impl Buckets {
     /// Returns the owned buckets that are neither in release nor fenced, and caches the map until a change.
     /// `acquisition_id` changes when a bucket is lost and regained, even under the same epoch.
-    pub(super) fn tenures(&mut self) -> Arc<BTreeMap<Bucket, Tenure>> {
+    pub(super) fn writable_buckets(&mut self) -> Arc<BTreeMap<Bucket, BucketOwnership>> {
         let states = self.by_bucket.iter();
-        let cached = self.tenures.get_or_insert_with(|| {
-            let tenures = states.filter_map(|(bucket, state)| {
-                let (epoch, serial) = (state.write_epoch()?, state.serial);
-                Some((*bucket, Tenure { epoch, serial }))
+        let cached = self.writable.get_or_insert_with(|| {
+            let writable = states.filter_map(|(bucket, state)| {
+                let (epoch, acquisition_id) = (state.write_epoch()?, state.acquisition_id);
+                Some((
+                    *bucket,
+                    BucketOwnership {
+                        epoch,
+                        acquisition_id,
+                    },
+                ))
             });
-            Arc::new(tenures.collect())
+            Arc::new(writable.collect())
         });
         Arc::clone(cached)
     }
@@ -55,10 +61,10 @@ impl Buckets {
 #[derive(Debug)]
 pub(super) struct BucketState {
     pub(super) epoch: Epoch,
-    pub(super) serial: u64,
+    pub(super) acquisition_id: u64,
     pub(super) releasing: Option<Releasing>,
     pub(super) claims: BTreeMap<LogId, ClaimState>,
-    reported_rivals: BTreeSet<(Epoch, Holder)>,
+    reported_owners: BTreeSet<(Epoch, Holder)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -94,13 +100,13 @@ impl ClaimState {
 
 impl BucketState {
     /// Creates the state of a newly owned bucket, which no journal knows yet. `acquisition_id` is unique in this core.
-    pub(super) const fn new(epoch: Epoch, serial: u64) -> Self {
+    pub(super) const fn new(epoch: Epoch, acquisition_id: u64) -> Self {
         Self {
             epoch,
-            serial,
+            acquisition_id,
             releasing: None,
             claims: BTreeMap::new(),
-            reported_rivals: BTreeSet::new(),
+            reported_owners: BTreeSet::new(),
         }
     }
 
@@ -109,15 +115,15 @@ impl BucketState {
     pub(super) fn raise_epoch(&mut self, epoch: Epoch) {
         if epoch > self.epoch {
             self.epoch = epoch;
-            self.reported_rivals.clear();
+            self.reported_owners.clear();
             self.claims.retain(|_, claim| *claim != ClaimState::Refused);
         }
     }
 
     /// Returns whether to report this rival owner of the bucket to the `coordination` crate: once for each owner.
     pub(super) fn should_report_rival(&mut self, epoch: Epoch, holder: &Holder) -> bool {
-        self.reported_rivals.len() < MAX_RIVALS_REPORTED
-            && self.reported_rivals.insert((epoch, holder.clone()))
+        self.reported_owners.len() < MAX_RIVALS_REPORTED
+            && self.reported_owners.insert((epoch, holder.clone()))
     }
 
     /// Returns the epoch for new writes; `None` during a release, or if a journal has accepted a newer owner.
@@ -128,15 +134,15 @@ impl BucketState {
     }
 
     pub(super) fn stop_actions(self, bucket: Bucket) -> impl Iterator<Item = Action> {
-        let logs = self.claims.into_keys();
-        logs.map(move |log| Action::Stop(log, bucket))
+        let journals = self.claims.into_keys();
+        journals.map(move |journal| Action::Stop(journal, bucket))
     }
 
     /// Records the state of this core's claim to own the bucket in one journal; `None` forgets the claim.
-    pub(super) fn set_claim(&mut self, log: LogId, claim: Option<ClaimState>) {
+    pub(super) fn set_claim(&mut self, journal: LogId, claim: Option<ClaimState>) {
         match claim {
-            Some(claim) => self.claims.insert(log, claim),
-            None => self.claims.remove(&log),
+            Some(claim) => self.claims.insert(journal, claim),
+            None => self.claims.remove(&journal),
         };
     }
 }

@@ -1,14 +1,14 @@
-//! Keeps the names that the methods of [`Window`] had in earlier releases.
+//! Keeps the names that the methods of [`EventBuffer`] had in earlier releases.
 
-use super::{Batch, Ended, Instant, ItemEnd, Millis, Position, Window};
+use super::{Batch, EventBuffer, EventOutcome, Instant, ItemOutcome, Millis, Position};
 
 #[doc(hidden)]
-impl Window {
+impl EventBuffer {
     pub fn take(&mut self, now: Instant, max: usize, rank: impl Fn(&str) -> u32) -> Option<Batch> {
         self.take_batch(now, max, rank)
     }
 
-    pub fn finished(&mut self, batch: Batch, ends: Vec<ItemEnd>, until: Option<Instant>) {
+    pub fn finished(&mut self, batch: Batch, ends: Vec<ItemOutcome>, until: Option<Instant>) {
         self.finish_batch(batch, ends, until);
     }
 
@@ -16,7 +16,7 @@ impl Window {
         self.write_one_by_one(name);
     }
 
-    pub fn ended(&mut self) -> Vec<Ended> {
+    pub fn ended(&mut self) -> Vec<EventOutcome> {
         self.take_outcomes()
     }
 

@@ -9,20 +9,20 @@ use std::{collections::HashSet, sync::Arc};
 
 use base::Position;
 
-use super::{Verdict, Window};
+use super::{EventBuffer, Verdict};
 
 /// Events that were left in the journal because writes of their Observations have failed.
 #[derive(Debug, Default)]
-pub(super) struct Skipped {
+pub(super) struct SkippedEvents {
     /// Observations whose writes have failed. When one of them is written, all skipped events are read again.
-    held_names: HashSet<Arc<str>>,
+    failing_names: HashSet<Arc<str>>,
     /// Other Observations that get an item of a skipped event. Their later events are skipped, too, to keep the order.
     affected_names: HashSet<Arc<str>>,
     count: usize,
     first_position: Option<Position>,
 }
 
-impl Skipped {
+impl SkippedEvents {
     /// Skips an event if it writes to an Observation that has skipped events already, and returns whether it did. The
     /// event's other Observations are then skipped too, so that each keeps its order.
     pub(super) fn skip_if_overtaking(&mut self, position: Position, verdicts: &[Verdict]) -> bool {
@@ -46,7 +46,7 @@ impl Skipped {
     }
 
     fn has_name(&self, name: &str) -> bool {
-        self.held_names.contains(name) || self.affected_names.contains(name)
+        self.failing_names.contains(name) || self.affected_names.contains(name)
     }
 
     /// Counts an event that is left in the journal for later, and keeps the lowest position from which to read again.
@@ -57,40 +57,40 @@ impl Skipped {
     }
 }
 
-impl Window {
+impl EventBuffer {
     /// Frees memory by dropping queued events of Observations whose writes back off after failures (`is_held`). The
     /// events stay in the journal, and are read again after a successful write. Returns whether any was dropped.
     pub fn skip_held_events(&mut self, is_held: impl Fn(&str) -> bool) -> bool {
         let before = self.skipped.count;
-        let lanes = self.lanes.iter();
-        let held_lanes = lanes.filter(|(name, lane)| lane.waiting.len() > 1 && is_held(name));
-        let names: Vec<_> = held_lanes.map(|(name, _)| Arc::clone(name)).collect();
+        let queues = self.write_queues.iter();
+        let held_queues = queues.filter(|(name, queue)| queue.waiting.len() > 1 && is_held(name));
+        let names: Vec<_> = held_queues.map(|(name, _)| Arc::clone(name)).collect();
         for name in names {
-            self.drop_lane_tail(&name);
+            self.skip_newest_events(&name);
         }
         self.skipped.count > before
     }
 
     /// Drops the newest events queued for the failing Observation `name`; they are read from the journal again later.
     /// Stops at the oldest event, which is needed for retries, or at an event that was split into several writes.
-    fn drop_lane_tail(&mut self, name: &Arc<str>) {
-        while let Some(lane) = self.lanes.get_mut(name)
-            && lane.waiting.len() > 1
-            && let Some(position) = lane.waiting.back().map(|last| last.id.record.position)
-            && let Some(record) = self.records.get(&position)
-            && record.writes == 1
+    fn skip_newest_events(&mut self, name: &Arc<str>) {
+        while let Some(queue) = self.write_queues.get_mut(name)
+            && queue.waiting.len() > 1
+            && let Some(position) = queue.waiting.back().map(|last| last.id.record.position)
+            && let Some(event) = self.events.get(&position)
+            && event.write_count == 1
         {
-            lane.waiting.pop_back();
-            self.remove_record(position);
+            queue.waiting.pop_back();
+            self.remove_event(position);
             self.skipped.record_skip(position);
-            self.skipped.held_names.insert(Arc::clone(name));
+            self.skipped.failing_names.insert(Arc::clone(name));
         }
     }
 
     /// Handles a successful write of the Observation `name`. If events were skipped because its writes had failed,
     /// forgets all skipped events, and returns the journal position from which to read them again.
     pub fn resume_skipped(&mut self, name: &str) -> Option<Position> {
-        if !self.skipped.held_names.contains(name) {
+        if !self.skipped.failing_names.contains(name) {
             return None;
         }
         std::mem::take(&mut self.skipped).first_position
@@ -104,6 +104,9 @@ impl Window {
 
     /// Returns how many Observations can't be written yet since their writes have failed, as `is_held` says.
     pub fn held(&self, is_held: impl Fn(&str) -> bool) -> usize {
-        self.lanes.keys().filter(|name| is_held(name)).count()
+        self.write_queues
+            .keys()
+            .filter(|name| is_held(name))
+            .count()
     }
 }

@@ -9,7 +9,7 @@ use base::{
     Event, IngestorUid, LogId, Origin, RecordId, SpecDigest, testing::clock::ManualClock,
     time::Clock as _,
 };
-use journal::{End, Items};
+use journal::{ItemCounts, OutcomeKind};
 
 fn record(position: u64) -> Record {
     Record {
@@ -73,7 +73,7 @@ fn home(uid: &str) -> Arc<TargetNamespace> {
 }
 
 struct Bench {
-    window: Window,
+    window: EventBuffer,
     now: Instant,
     home: Arc<TargetNamespace>,
 }
@@ -81,7 +81,7 @@ struct Bench {
 impl Bench {
     fn new() -> Self {
         Self {
-            window: Window::default(),
+            window: EventBuffer::default(),
             now: ManualClock::at(Millis(0)).instant(),
             home: home("n"),
         }
@@ -96,7 +96,7 @@ impl Bench {
         self.window.take_batch(self.now, 100, |_| 0)
     }
 
-    fn finish(&mut self, batch: Batch, end: &ItemEnd) {
+    fn finish(&mut self, batch: Batch, end: &ItemOutcome) {
         let ends = vec![end.clone(); batch.items.len()];
         self.window.finish_batch(batch, ends, None);
     }
@@ -107,7 +107,7 @@ impl Bench {
         items.iter().map(|work| work.id.record.position.0).collect()
     }
 
-    fn commit(&mut self) -> Vec<Ended> {
+    fn commit(&mut self) -> Vec<EventOutcome> {
         let ends = self.window.take_outcomes();
         self.window.committed(&ends);
         ends
@@ -115,7 +115,7 @@ impl Bench {
 }
 
 /// Returns the only item of the event at this position.
-pub(crate) fn work(position: u64) -> Work {
+pub(crate) fn work(position: u64) -> PendingItem {
     let mut bench = Bench::new();
     bench.admit(position, vec![event(0, "a")]);
     bench.take().unwrap().items.remove(0)
@@ -131,7 +131,7 @@ fn names_overlap_and_a_name_keeps_its_order() {
     assert_eq!((&*b.name, b.items.len()), ("b", 1));
     bench.admit(3, vec![event(0, "a")]);
     assert!(bench.take().is_none(), "a is under way");
-    bench.finish(a, &ItemEnd::Observed);
+    bench.finish(a, &ItemOutcome::Observed);
     assert_eq!(bench.take_positions(), [3]);
 }
 
@@ -147,7 +147,7 @@ fn batch_has_one_namespace_and_strategy() {
     bench.admit(4, vec![counting(0, "a")]);
     let batch = bench.take().unwrap();
     assert_eq!(batch.items.len(), 2);
-    bench.finish(batch, &ItemEnd::Observed);
+    bench.finish(batch, &ItemOutcome::Observed);
     assert_eq!(bench.take_positions(), [3]);
 }
 
@@ -161,21 +161,21 @@ fn record_takes_strongest_item_outcome() {
     bench.admit(4, vec![Verdict::Dead(letter(0)), event(1, "b")]);
     for _ in 0..2 {
         let batch = bench.take().unwrap();
-        bench.finish(batch, &ItemEnd::Observed);
+        bench.finish(batch, &ItemOutcome::Observed);
     }
     let ends = bench.commit();
-    let brief = |end: &Ended| (end.position.0, end.end, end.observation.clone());
+    let brief = |end: &EventOutcome| (end.position.0, end.end, end.observation.clone());
     let expected = [
-        (1, End::Filtered, None),
-        (2, End::Filtered, None),
-        (3, End::Observed, Some("a".into())),
-        (4, End::DeadLettered, None),
+        (1, OutcomeKind::Filtered, None),
+        (2, OutcomeKind::Filtered, None),
+        (3, OutcomeKind::Observed, Some("a".into())),
+        (4, OutcomeKind::DeadLettered, None),
     ];
     assert_eq!(ends.iter().map(brief).collect::<Vec<_>>(), expected);
-    let items = Items {
+    let items = ItemCounts {
         observed: 1,
         dead_lettered: 1,
-        ..Items::default()
+        ..ItemCounts::default()
     };
     assert_eq!(ends[3].items, items);
     assert_eq!(ends[3].letters, [letter(0)]);
@@ -192,7 +192,7 @@ fn failed_batch_is_requeued_in_front() {
     let batch = bench.take().unwrap();
     bench.admit(3, vec![event(0, "a")]);
     let until = bench.now + Duration::from_secs(1);
-    let ends = vec![ItemEnd::Observed];
+    let ends = vec![ItemOutcome::Observed];
     bench.window.finish_batch(batch, ends, Some(until));
     assert!(bench.take().is_none());
     assert_eq!(bench.window.next_wake(), Some(until));
@@ -207,14 +207,14 @@ fn aggregate_waits_for_dead_letter_commit() {
     bench.admit(2, vec![counting(0, "a")]);
     bench.window.write_one_by_one("a");
     let refused = bench.take().unwrap();
-    bench.finish(refused, &ItemEnd::Dead(letter(0)));
+    bench.finish(refused, &ItemOutcome::Dead(letter(0)));
     let same_record = bench.take().unwrap();
     assert_eq!(same_record.items[0].id.index, 1, "it waits not for itself");
-    bench.finish(same_record, &ItemEnd::Observed);
+    bench.finish(same_record, &ItemOutcome::Observed);
     let other = bench.take().unwrap();
     assert_eq!(&*other.name, "b");
     assert!(bench.take().is_none(), "the lane of a is blocked");
-    bench.finish(other, &ItemEnd::Observed);
+    bench.finish(other, &ItemOutcome::Observed);
     assert!(bench.take().is_none(), "the end is not in the journal yet");
     bench.commit();
     assert_eq!(bench.take_positions(), [2]);
@@ -239,7 +239,7 @@ proptest! {
         moves in prop::collection::vec((0_u8..5, 0_u8..4), 0..400),
     ) {
         let mut bench = Bench::new();
-        let (mut under_way, mut done): (Vec<Batch>, BTreeMap<Position, Ended>) = (Vec::new(), BTreeMap::new());
+        let (mut under_way, mut done): (Vec<Batch>, BTreeMap<Position, EventOutcome>) = (Vec::new(), BTreeMap::new());
         let mut written: HashMap<Arc<str>, Vec<ItemId>> = HashMap::new();
         let mut incoming = records.iter().enumerate();
         let mut step = |bench: &mut Bench, what: u8, how: u8| {
@@ -258,7 +258,7 @@ proptest! {
                     for work in &batch.items[..ok] {
                         written.entry(Arc::clone(&batch.name)).or_default().push(work.id);
                     }
-                    let end = if how == 3 { ItemEnd::Dead(letter(0)) } else { ItemEnd::Observed };
+                    let end = if how == 3 { ItemOutcome::Dead(letter(0)) } else { ItemOutcome::Observed };
                     let until = (how == 1).then(|| bench.now + Duration::from_secs(1));
                     bench.window.finish_batch(batch, vec![end; ok], until);
                 },
@@ -284,7 +284,7 @@ proptest! {
         }
         prop_assert!(bench.window.is_empty());
         prop_assert_eq!(bench.window.in_flight(), 0);
-        prop_assert!(bench.window.lanes.is_empty() || bench.window.delayed.len() == bench.window.lanes.len());
+        prop_assert!(bench.window.write_queues.is_empty() || bench.window.delayed.len() == bench.window.write_queues.len());
         for (position, items) in records.iter().enumerate() {
             let end = &done[&Position(u64::try_from(position).unwrap())];
             let sum = end.items.observed + end.items.dead_lettered;

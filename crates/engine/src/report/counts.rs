@@ -26,16 +26,16 @@ impl StatusReporter {
         wall_time: Millis,
     ) -> (Tally, Vec<Waiting>) {
         let mut tally = Tally::default();
-        for log in self.view.logs() {
-            let mut log_tally = log.states.tally(uid);
-            if !log.queues.is_local() {
+        for journal in self.view.journals() {
+            let mut journal_tally = journal.states.tally(uid);
+            if !journal.queues.is_local() {
                 // Gateways' backlogs are added below, from `waiting`, which also covers gateways that are gone.
-                log_tally.backlog = 0;
+                journal_tally.backlog = 0;
             }
-            totals::add(&mut tally, &log_tally);
+            totals::add(&mut tally, &journal_tally);
         }
-        let logs = &self.shared.logs;
-        let mut backlogs = logs.gateway_backlogs(uid, now);
+        let journals = &self.shared.journals;
+        let mut backlogs = journals.gateway_backlogs(uid, now);
         // Cores get the duration `WRITTEN` to put a lost gateway's backlog into the status. If this core couldn't write
         // during that time, its own numbers are used instead of the stored ones.
         let is_recent = |at| now.saturating_duration_since(at) < WRITTEN;
@@ -46,20 +46,20 @@ impl StatusReporter {
         }
         let stored = ingestor.status.as_ref().map(|status| &status.waiting);
         let stored = stored.map_or(&[][..], Vec::as_slice);
-        let waiting = waiting(&backlogs, stored, logs.uptime(now), wall_time);
-        let events = waiting.iter().flat_map(|entry| u64::try_from(entry.events));
+        let entries = waiting(&backlogs, stored, journals.uptime(now), wall_time);
+        let events = entries.iter().flat_map(|entry| u64::try_from(entry.events));
         tally.backlog = events.fold(tally.backlog, u64::saturating_add);
-        (tally, waiting)
+        (tally, entries)
     }
 
     /// Warns once if the API server has dropped `waiting` or `refusedRequests` from a status, as older CRDs do.
-    pub(super) fn detect_pruned_fields(&mut self, written: &IngestorStatus, stored: &Ingestor) {
+    pub(super) fn warn_once_if_pruned(&mut self, written: &IngestorStatus, stored: &Ingestor) {
         let stored = stored.status.as_ref();
         let is_pruned = stored.is_some_and(|stored| {
-            let waiting = !written.waiting.is_empty() && stored.waiting.is_empty();
-            let refused =
+            let lost_waiting = !written.waiting.is_empty() && stored.waiting.is_empty();
+            let lost_refusals =
                 !written.refused_requests.is_empty() && stored.refused_requests.is_empty();
-            waiting || refused
+            lost_waiting || lost_refusals
         });
         if is_pruned && !std::mem::replace(&mut self.server_prunes_fields, true) {
             warn!(
@@ -69,12 +69,12 @@ impl StatusReporter {
     }
 
     /// Updates the gauge of events that are stranded on unreachable (missing) gateways, at most every [`GAUGE_EVERY`].
-    pub(super) fn update_missing_gauge(&mut self, now: Instant) {
+    pub(super) fn update_stranded_gauge(&mut self, now: Instant) {
         let is_fresh = |at| now.saturating_duration_since(at) < GAUGE_EVERY;
-        if self.missing_updated_at.is_some_and(is_fresh) {
+        if self.stranded_updated_at.is_some_and(is_fresh) {
             return;
         }
-        self.missing_updated_at = Some(now);
+        self.stranded_updated_at = Some(now);
         let gauge = &self.shared.metrics.missing;
         let mut names = BTreeSet::new();
         for missing in self.shared.missing_gateways() {
@@ -82,10 +82,10 @@ impl StatusReporter {
             series.set(missing.events);
             names.insert(missing.gateway);
         }
-        for recovered in self.missing_gateways.difference(&names) {
+        for recovered in self.stranded_gauge_labels.difference(&names) {
             // The removal fails only if the series doesn't exist.
             gauge.remove_label_values(&[recovered.as_str()]).ok();
         }
-        self.missing_gateways = names;
+        self.stranded_gauge_labels = names;
     }
 }

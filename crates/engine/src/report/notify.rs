@@ -7,7 +7,7 @@ use ops::kube::failure::Failure;
 
 impl StatusReporter {
     /// Creates a Kubernetes Event for an Ingestor whose requests were refused for a new reason.
-    pub(super) async fn warn_of_refusals(&self, pending: &PendingWrite) {
+    pub(super) async fn report_refused_requests(&self, pending: &PendingWrite) {
         let PendingWrite {
             ingestor, status, ..
         } = pending;
@@ -22,7 +22,7 @@ impl StatusReporter {
 
     /// Creates an Observation if the pending status says that the sender has fallen silent, or is sending again. If
     /// this core dies before the status write, the next owner finds that the Observation exists already.
-    pub(super) async fn notify_of_silence(&self, pending: &PendingWrite) -> Result<(), Failure> {
+    pub(super) async fn report_silent_sender(&self, pending: &PendingWrite) -> Result<(), Failure> {
         let now = self.shared.clock.now();
         let Some((id, spec)) = silence_notification(&pending.ingestor, &pending.status, now) else {
             return Ok(());

@@ -24,7 +24,7 @@ pub(super) struct WriteQueue {
     schedules: HashMap<IngestorUid, Schedule>,
     /// Statuses to write: the most urgent first, then the longest waiting, so that busy Ingestors starve no others.
     due: BTreeSet<(Reverse<StatusChange>, Option<Instant>, IngestorUid)>,
-    later: BTreeSet<(Instant, IngestorUid)>,
+    deferred: BTreeSet<(Instant, IngestorUid)>,
 }
 
 /// When the status of an Ingestor is handled next.
@@ -43,10 +43,10 @@ impl WriteQueue {
 
     /// Removes and returns the Ingestors whose status must be checked now: those marked as possibly changed (stale),
     /// and those whose time has come. The caller then passes each to [`Self::schedule`].
-    pub(super) fn take_stale(&mut self, now: Instant) -> BTreeSet<IngestorUid> {
+    pub(super) fn take_due_for_check(&mut self, now: Instant) -> BTreeSet<IngestorUid> {
         let mut stale = std::mem::take(&mut self.stale);
-        while self.later.first().is_some_and(|(at, _)| *at <= now)
-            && let Some((_, uid)) = self.later.pop_first()
+        while self.deferred.first().is_some_and(|(at, _)| *at <= now)
+            && let Some((_, uid)) = self.deferred.pop_first()
         {
             self.schedules.remove(&uid);
             stale.insert(uid);
@@ -58,13 +58,13 @@ impl WriteQueue {
     pub(super) fn schedule(&mut self, uid: &IngestorUid, schedule: Option<Schedule>) {
         match self.schedules.remove(uid) {
             Some(Schedule::Due(change, at)) => self.due.remove(&(Reverse(change), at, uid.clone())),
-            Some(Schedule::Later(at)) => self.later.remove(&(at, uid.clone())),
+            Some(Schedule::Later(at)) => self.deferred.remove(&(at, uid.clone())),
             None => false,
         };
         let Some(schedule) = schedule else { return };
         match schedule {
             Schedule::Due(change, at) => self.due.insert((Reverse(change), at, uid.clone())),
-            Schedule::Later(at) => self.later.insert((at, uid.clone())),
+            Schedule::Later(at) => self.deferred.insert((at, uid.clone())),
         };
         self.schedules.insert(uid.clone(), schedule);
     }
@@ -130,7 +130,7 @@ mod tests {
                     let over = schedules.iter().filter(|(_, schedule)| is_over(schedule));
                     let over = over.map(|(uid, _)| uid.clone());
                     let stale: BTreeSet<_> = over.chain([uid]).collect();
-                    assert_eq!(queue.take_stale(now), stale);
+                    assert_eq!(queue.take_due_for_check(now), stale);
                     schedules.retain(|_, schedule| !is_over(schedule));
                 }
             }

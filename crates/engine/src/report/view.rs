@@ -6,22 +6,22 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{log::Log, owned::Tenure, shared::Shared};
+use crate::{log::GatewayJournal, owned::BucketOwnership, shared::Shared};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId};
 use journal::{
     NewsCursor,
-    changes::{Cursor, Since},
+    changes::{ChangeSet, Cursor},
 };
 
 #[derive(Debug, Default)]
 pub(super) struct ChangeTracker {
     holder: Option<Holder>,
-    tenures: Arc<BTreeMap<Bucket, Tenure>>,
+    owned: Arc<BTreeMap<Bucket, BucketOwnership>>,
     /// The gateways' journals, each with how far this core has read the changes of event counts and endpoints.
-    logs: Vec<(Arc<Log>, NewsCursor)>,
+    journals: Vec<(Arc<GatewayJournal>, NewsCursor)>,
     has_all_counts: bool,
     /// Since when gateways accept events without a break, as far as this core knows; `None`: none does.
-    served_since: Option<Instant>,
+    available_since: Option<Instant>,
     /// A change of these affects the status of every Ingestor.
     outage_stages: Vec<(Option<LogId>, u8)>,
     ingestor_cursor: Cursor,
@@ -41,35 +41,40 @@ impl ChangeTracker {
         now: Instant,
         tracked: impl Iterator<Item = &'a IngestorUid>,
     ) -> BTreeSet<IngestorUid> {
-        let (holder, tenures) = {
+        let (holder, owned_buckets) = {
             let mut owned = shared.owned.lock();
-            (owned.holder().cloned(), owned.tenures())
+            (owned.holder().cloned(), owned.writable_buckets())
         };
         let (mut changed, mut is_all_stale) = (BTreeSet::new(), self.holder != holder);
         let mut stale_buckets = BTreeSet::new();
-        if !Arc::ptr_eq(&self.tenures, &tenures) {
-            let differs = |bucket: &&Bucket| self.tenures.get(bucket) != tenures.get(bucket);
-            stale_buckets.extend(self.tenures.keys().chain(tenures.keys()).filter(differs));
+        if !Arc::ptr_eq(&self.owned, &owned_buckets) {
+            let differs = |bucket: &&Bucket| self.owned.get(bucket) != owned_buckets.get(bucket);
+            stale_buckets.extend(
+                self.owned
+                    .keys()
+                    .chain(owned_buckets.keys())
+                    .filter(differs),
+            );
         }
-        (self.holder, self.tenures) = (holder, tenures);
+        (self.holder, self.owned) = (holder, owned_buckets);
 
-        is_all_stale |= self.update_logs(shared.logs.all(), now);
-        let stages = shared.logs.outage_stages(now);
+        is_all_stale |= self.update_journals(shared.journals.all(), now);
+        let stages = shared.journals.outage_stages(now);
         is_all_stale |= self.outage_stages != stages;
         self.outage_stages = stages;
-        let is_served = !shared.logs.are_all_unreachable(now);
-        self.served_since = self.served_since.or(Some(now)).filter(|_| is_served);
+        let is_available = !shared.journals.are_all_unreachable(now);
+        self.available_since = self.available_since.or(Some(now)).filter(|_| is_available);
         let mut must_recount = is_all_stale || !stale_buckets.is_empty();
-        for (log, news_cursor) in &mut self.logs {
-            let news = log.states.news(*news_cursor);
-            *news_cursor = news.heard;
-            match news.tallies {
-                Since::All => (is_all_stale, must_recount) = (true, true),
-                Since::These(uids) => changed.extend(uids.into_iter().map(|(uid, _)| uid)),
+        for (journal, change_cursor) in &mut self.journals {
+            let updates = journal.states.news(*change_cursor);
+            *change_cursor = updates.heard;
+            match updates.tallies {
+                ChangeSet::All => (is_all_stale, must_recount) = (true, true),
+                ChangeSet::These(uids) => changed.extend(uids.into_iter().map(|(uid, _)| uid)),
             }
-            match news.facts {
-                Since::All => is_all_stale = true,
-                Since::These(uids) => changed.extend(uids.into_iter().map(|(uid, _)| uid)),
+            match updates.facts {
+                ChangeSet::All => is_all_stale = true,
+                ChangeSet::These(uids) => changed.extend(uids.into_iter().map(|(uid, _)| uid)),
             }
         }
         if must_recount {
@@ -82,18 +87,18 @@ impl ChangeTracker {
         let (cursor, ingestors) = shared.ingestors.since(self.ingestor_cursor);
         self.ingestor_cursor = cursor;
         match ingestors {
-            Since::All => {
+            ChangeSet::All => {
                 is_all_stale = true;
                 changed.extend(tracked.cloned());
             }
-            Since::These(uids) => changed.extend(uids),
+            ChangeSet::These(uids) => changed.extend(uids),
         }
         changed.extend(shared.sources.take_changed());
         let active = shared.running_queues.uids();
         changed.extend(std::mem::replace(&mut self.active_uids, active));
         changed.extend(self.active_uids.iter().cloned());
         if is_all_stale {
-            stale_buckets = self.tenures.keys().copied().collect();
+            stale_buckets = self.owned.keys().copied().collect();
         }
         changed.extend(shared.ingestors.of_buckets(&stale_buckets));
         changed
@@ -101,14 +106,18 @@ impl ChangeTracker {
 
     /// Updates the list of journals. Returns whether it has changed, or whether `has_all_counts` has: every journal has
     /// reported its event counts, or has been unreachable for so long (missing) that nobody waits for them.
-    fn update_logs(&mut self, logs: Vec<Arc<Log>>, now: Instant) -> bool {
-        let is_known = |log: &Arc<Log>| log.has_answered() || log.is_missing(now);
-        let has_all_counts = logs.iter().all(is_known);
-        let before = self.logs.iter().map(|(log, _)| Arc::as_ptr(log));
-        let is_same_list = before.eq(logs.iter().map(Arc::as_ptr));
+    fn update_journals(&mut self, journals: Vec<Arc<GatewayJournal>>, now: Instant) -> bool {
+        let is_known =
+            |journal: &Arc<GatewayJournal>| journal.has_answered() || journal.is_missing(now);
+        let has_all_counts = journals.iter().all(is_known);
+        let before = self
+            .journals
+            .iter()
+            .map(|(journal, _)| Arc::as_ptr(journal));
+        let is_same_list = before.eq(journals.iter().map(Arc::as_ptr));
         if !is_same_list {
-            let with_new_cursor = |log| (log, NewsCursor::default());
-            self.logs = logs.into_iter().map(with_new_cursor).collect();
+            let with_new_cursor = |journal| (journal, NewsCursor::default());
+            self.journals = journals.into_iter().map(with_new_cursor).collect();
         }
         let had_all_counts = std::mem::replace(&mut self.has_all_counts, has_all_counts);
         had_all_counts != has_all_counts || !is_same_list
@@ -117,8 +126,8 @@ impl ChangeTracker {
     /// Recomputes the backlog of every Ingestor in the owned buckets.
     fn recount_backlogs(&mut self, shared: &Shared, now: Instant) {
         self.backlogs.clear();
-        for (uid, backlog) in shared.logs.backlogs(now) {
-            if self.tenures.contains_key(&Bucket::of(&uid)) {
+        for (uid, backlog) in shared.journals.backlogs(now) {
+            if self.owned.contains_key(&Bucket::of(&uid)) {
                 *self.backlogs.entry(uid).or_default() += backlog;
             }
         }
@@ -126,8 +135,8 @@ impl ChangeTracker {
 
     /// Recomputes one Ingestor's backlog, if this core owns its bucket.
     fn recount_backlog(&mut self, shared: &Shared, uid: &IngestorUid, now: Instant) {
-        if self.tenures.contains_key(&Bucket::of(uid)) {
-            match shared.logs.backlog(uid, now) {
+        if self.owned.contains_key(&Bucket::of(uid)) {
+            match shared.journals.backlog(uid, now) {
                 0 => self.backlogs.remove(uid),
                 events => self.backlogs.insert(uid.clone(), events),
             };
@@ -140,11 +149,11 @@ impl ChangeTracker {
 
     /// Returns the epoch under which this core may write the statuses of the bucket's Ingestors.
     pub(super) fn epoch(&self, bucket: Bucket) -> Option<Epoch> {
-        self.tenures.get(&bucket).map(|tenure| tenure.epoch)
+        self.owned.get(&bucket).map(|ownership| ownership.epoch)
     }
 
-    pub(super) fn logs(&self) -> impl Iterator<Item = &Arc<Log>> {
-        self.logs.iter().map(|(log, _)| log)
+    pub(super) fn journals(&self) -> impl Iterator<Item = &Arc<GatewayJournal>> {
+        self.journals.iter().map(|(journal, _)| journal)
     }
 
     /// Returns whether this core has the event counts of every gateway, except those that count as missing.
@@ -154,9 +163,9 @@ impl ChangeTracker {
 
     /// Returns for how long senders could always reach at least one gateway. Returns `None` if they can't now, or if a
     /// gateway may have events that this core hasn't heard of.
-    pub(super) fn served_for(&self, shared: &Shared, now: Instant) -> Option<Duration> {
-        let since = self.served_since?;
-        let is_known = self.has_all_counts && !shared.logs.has_recent_outage(now);
+    pub(super) fn gateways_available_for(&self, shared: &Shared, now: Instant) -> Option<Duration> {
+        let since = self.available_since?;
+        let is_known = self.has_all_counts && !shared.journals.has_recent_outage(now);
         is_known.then(|| now.saturating_duration_since(since))
     }
 

@@ -55,7 +55,7 @@ pub fn due(object: &Aging, now: Millis) -> Due {
         (Some(ingestor), Some(record)) => Due::Unless {
             ingestor: ingestor.to_owned(),
             record,
-            logs: contributing_logs(record, &object.spec.applied),
+            logs: source_journals(record, &object.spec.applied),
             before: window_end,
         },
         // Without our annotations, no event in a journal is known to depend on the Observation.
@@ -77,20 +77,22 @@ fn annotation<'a>(object: &'a Aging, name: &str) -> Option<&'a str> {
 
 fn parse_record(text: &str) -> Option<RecordId> {
     let mut parts = text.split('/');
-    let log = parse_log(parts.next()?)?;
+    let log = parse_journal_id(parts.next()?)?;
     let position = Position(parts.next()?.parse().ok()?);
     Some(RecordId { log, position })
 }
 
-fn parse_log(text: &str) -> Option<LogId> {
+fn parse_journal_id(text: &str) -> Option<LogId> {
     u32::from_str_radix(text, 16).ok().map(LogId)
 }
 
 /// Lists the journals from which an Observation has events: that of its creating event, then those in `spec.applied`.
-fn contributing_logs(record: RecordId, applied: &[Applied]) -> Vec<LogId> {
-    let counted = applied.iter().filter_map(|entry| parse_log(&entry.log));
-    let others = counted.filter(|log| *log != record.log);
-    [record.log].into_iter().chain(others).collect()
+fn source_journals(creating_event: RecordId, applied: &[Applied]) -> Vec<LogId> {
+    let counted = applied
+        .iter()
+        .filter_map(|entry| parse_journal_id(&entry.log));
+    let others = counted.filter(|journal| *journal != creating_event.log);
+    [creating_event.log].into_iter().chain(others).collect()
 }
 
 #[cfg(test)]

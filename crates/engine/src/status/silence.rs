@@ -25,14 +25,14 @@ const RECHECK_AFTER: Duration = Duration::from_secs(5);
 /// (`served_for`) for a grace period, so that their outage isn't blamed on the sender.
 pub(super) fn silent_condition(
     inputs: &StatusInputs<'_>,
-    last_event: Option<&str>,
+    last_event_time: Option<&str>,
 ) -> Option<ConditionState> {
     let interval = silent_after(inputs.ingestor)?;
     let status = inputs.ingestor.status.as_ref();
     match status.and_then(find_silent_condition) {
         Some(stored_condition) if stored_condition.status == "True" => {
             let stored_last_event = status.and_then(|status| status.last_event_time.as_deref());
-            if last_event == stored_last_event {
+            if last_event_time == stored_last_event {
                 return Some(condition_true(
                     Reason::EventOverdue,
                     stored_condition.message.clone(),
@@ -40,8 +40,9 @@ pub(super) fn silent_condition(
             }
         }
         Some(stored_condition) => {
-            let since = quiet_since(stored_condition, last_event);
-            let is_grace_over = |served_for: Duration| served_for >= interval.min(OUTAGE_GRACE);
+            let since = quiet_since(stored_condition, last_event_time);
+            let is_grace_over =
+                |available_for: Duration| available_for >= interval.min(OUTAGE_GRACE);
             let is_overdue = overdue_at(since, interval) <= inputs.now;
             if is_overdue && inputs.served_for.is_some_and(is_grace_over) {
                 let every = duration::format(interval);
@@ -77,18 +78,18 @@ pub(crate) fn silence_notification(
 ) -> Option<(String, Value)> {
     let is_silent = |silent: &&Condition| silent.status == "True";
     let before = ingestor.status.as_ref().and_then(find_silent_condition);
-    let (id, ended, text) = match (before.filter(is_silent), find_silent_condition(new)) {
+    let (dedup_key, ended, text) = match (before.filter(is_silent), find_silent_condition(new)) {
         (None, Some(after)) if is_silent(&after) => {
             (after.message.clone(), false, after.message.clone())
         }
         (Some(before), after) if !after.as_ref().is_some_and(is_silent) => {
-            let id = format!("ended/{}", before.last_transition_time.0);
+            let dedup_key = format!("ended/{}", before.last_transition_time.0);
             let event = new.last_event_time.as_ref().filter(|_| after.is_some());
             let text = event.map_or_else(
                 || "no event is expected any more".to_owned(),
                 |at| format!("an event came at {at}"),
             );
-            (id, true, text)
+            (dedup_key, true, text)
         }
         _ => return None,
     };
@@ -103,7 +104,7 @@ pub(crate) fn silence_notification(
         "details": { "summary": format!("{name}: {text}") },
         "ttlSecondsAfterCreation": notification::TTL_SECONDS,
     });
-    Some((id, spec))
+    Some((dedup_key, spec))
 }
 
 fn silent_after(ingestor: &Ingestor) -> Option<Duration> {

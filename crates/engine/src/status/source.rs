@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use feed::{FeedState, Trouble};
+use feed::{FeedState, SourceError};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::{
@@ -26,16 +26,16 @@ use journal::facts::Refusal;
 /// Returns `None` for a webhook, which is no in-cluster source.
 pub(super) fn source_progress(inputs: &StatusInputs<'_>) -> Option<Followed> {
     inputs.ingestor.spec.source.in_cluster()?;
-    let before = inputs.ingestor.status.as_ref();
+    let stored_status = inputs.ingestor.status.as_ref();
     let reported = inputs.source.map(|state| &state.followed);
-    reported.or_else(|| before?.source.as_ref()).cloned()
+    reported.or_else(|| stored_status?.source.as_ref()).cloned()
 }
 
 /// Returns whether a source has just got its first position to resume from: a `resourceVersion`, or a cursor in a list
 /// or in log lines. Changed settings (their digest is `of`) start anew. From that position on, no change is missed.
 pub(super) fn got_first_position(before: Option<&Followed>, after: Option<&Followed>) -> bool {
-    let has_position = |followed: &Followed| {
-        followed.version.is_some() || followed.list.is_some() || followed.lines.is_some()
+    let has_position = |progress: &Followed| {
+        progress.version.is_some() || progress.list.is_some() || progress.lines.is_some()
     };
     let Some(after) = after.filter(|after| has_position(after)) else {
         return false;
@@ -61,10 +61,10 @@ pub(super) fn inherited_ready_condition<'a>(inputs: &StatusInputs<'a>) -> Option
 /// Computes the condition `Accepted` for an Ingestor that watches objects or logs, from the gateways' report.
 pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let pending = |message| condition_unknown(Reason::Pending, message);
-    let Some(facts) = inputs.facts else {
+    let Some(report) = inputs.facts else {
         return pending("no gateway has it yet");
     };
-    match &facts.refused {
+    match &report.refused {
         // Only an older gateway, which doesn't know this kind of source, rejects the configuration.
         Some(Refusal::Configuration(_)) => {
             let message =
@@ -72,14 +72,14 @@ pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
             condition_unknown(Reason::GatewayUnavailable, message)
         }
         Some(refused @ Refusal::Expression(_)) => {
-            let consequence = if facts.serving {
+            let consequence = if report.serving {
                 "; the last valid spec stays in force"
             } else {
                 ""
             };
             condition_false(refusal_reason(refused), format!("{refused}{consequence}"))
         }
-        None if facts.generation != inputs.ingestor.metadata.generation => {
+        None if report.generation != inputs.ingestor.metadata.generation => {
             pending("the gateway has no mapping of this generation yet")
         }
         None => condition_true(Reason::AsExpected, "the spec is in force"),
@@ -94,62 +94,66 @@ pub(super) fn ready_condition(
 ) -> ConditionState {
     let namespace = inputs.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
-    let kind = rights::resource(source);
+    let resource = rights::resource(source);
     let scope = rights::describe_scope(source, namespace);
     let feed_state = inputs.source.map(|state| &state.standing);
-    let trouble = match feed_state {
+    let stall = match feed_state {
         None | Some(FeedState::Begins) => {
             return condition_unknown(Reason::Pending, "the source begins");
         }
-        Some(FeedState::Follows | FeedState::CatchesUp | FeedState::Stands(Trouble::Full(_))) => {
+        Some(
+            FeedState::Follows | FeedState::CatchesUp | FeedState::Stands(SourceError::Full(_)),
+        ) => {
             let subresource = source.watched().subresource;
             let prefix = subresource.map_or_else(String::new, |name| format!("the {name}s of "));
-            let message = format!("the source follows {prefix}{kind} {scope}");
+            let message = format!("the source follows {prefix}{resource} {scope}");
             return condition_true(Reason::AsExpected, message);
         }
-        Some(FeedState::Stands(trouble)) => trouble,
+        Some(FeedState::Stands(stall)) => stall,
     };
-    let refused = inputs.facts.and_then(|facts| facts.refused.as_ref());
-    if let (Trouble::NoMapping(_), Some(refused @ Refusal::Expression(_))) = (trouble, refused) {
+    let refused = inputs.facts.and_then(|report| report.refused.as_ref());
+    if let (SourceError::NoMapping(_), Some(refused @ Refusal::Expression(_))) = (stall, refused) {
         // No gateway takes events without a mapping.
         return condition_false(refusal_reason(refused), refused.to_string());
     }
-    let (reason, message) = match trouble {
-        Trouble::Forbidden("impersonate") => (
+    let (reason, message) = match stall {
+        SourceError::Forbidden("impersonate") => (
             Reason::Forbidden,
             format!(
                 "the core may not act as the service account {ACCOUNT}: apply this release's chart or deploy/rbac/core.yaml"
             ),
         ),
-        Trouble::Forbidden(verb) => (
+        SourceError::Forbidden(verb) => (
             Reason::Forbidden,
             rights::source_yaml(source, namespace, verb, inputs.core),
         ),
-        Trouble::NoKind => {
+        SourceError::NoKind => {
             let advice = source.advice_without_kind();
-            let message = format!("the cluster has no {kind} in this version: {advice}");
+            let message = format!("the cluster has no {resource} in this version: {advice}");
             (Reason::KindMissing, message)
         }
-        Trouble::Unwatchable => (
+        SourceError::Unwatchable => (
             Reason::InvalidConfiguration,
-            format!("{kind} can't be listed and watched"),
+            format!("{resource} can't be listed and watched"),
         ),
-        Trouble::NoNamespace => (
+        SourceError::NoNamespace => (
             Reason::InvalidConfiguration,
-            format!("{kind} are in no namespace: set spec.source.informer.allNamespaces to true"),
+            format!(
+                "{resource} are in no namespace: set spec.source.informer.allNamespaces to true"
+            ),
         ),
-        Trouble::Refused(why) => (
+        SourceError::Refused(why) => (
             Reason::InvalidConfiguration,
-            format!("{kind} can't be followed: {why}"),
+            format!("{resource} can't be followed: {why}"),
         ),
-        Trouble::Lost(why) => (
+        SourceError::Lost(why) => (
             Reason::SourceUnavailable,
-            format!("the API server doesn't return {kind}: {why}"),
+            format!("the API server doesn't return {resource}: {why}"),
         ),
-        Trouble::Full(why)
-        | Trouble::NoGateway(why)
-        | Trouble::NoMapping(why)
-        | Trouble::OldGateway(why) => (Reason::GatewayUnavailable, why.clone()),
+        SourceError::Full(why)
+        | SourceError::NoGateway(why)
+        | SourceError::NoMapping(why)
+        | SourceError::OldGateway(why) => (Reason::GatewayUnavailable, why.clone()),
     };
     condition_false(reason, message)
 }
@@ -158,13 +162,13 @@ pub(super) fn ready_condition(
 /// the status shows it. Uses the stored status until the source has reported to this core.
 fn recent_gap<'a>(
     ingestor: &'a Ingestor,
-    source: Option<&'a SourceState>,
+    reported: Option<&'a SourceState>,
     now: Millis,
 ) -> Option<(&'a Gap, i64)> {
     ingestor.spec.source.in_cluster()?;
     let stored = || ingestor.status.as_ref()?.source.as_ref();
-    let followed = source.map_or_else(stored, |state| Some(&state.followed));
-    let gap = followed?.last_gap.as_ref()?;
+    let progress = reported.map_or_else(stored, |state| Some(&state.followed));
+    let gap = progress?.last_gap.as_ref()?;
     let until = parse_time(&gap.until)?;
     let remaining_ms = RECENT_MS - now.0.saturating_sub(until.0);
     (remaining_ms > 0).then_some((gap, remaining_ms))
@@ -184,7 +188,7 @@ pub(crate) fn gap_shown_for(
 /// it missed changes. `gap.missed` says what was missed.
 pub(super) fn degraded_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let feed_state = inputs.source.map(|state| &state.standing);
-    if let Some(FeedState::Stands(Trouble::Full(why))) = feed_state {
+    if let Some(FeedState::Stands(SourceError::Full(why))) = feed_state {
         let message = format!("{why}; the source continues when there is room");
         return Some(condition_true(Reason::BacklogFull, message));
     }

@@ -1,4 +1,4 @@
-use feed::{FeedState, Trouble};
+use feed::{FeedState, SourceError};
 use serde_json::{Value, json};
 
 use super::*;
@@ -20,16 +20,19 @@ pub(super) fn ingestor(spec: &Value) -> Ingestor {
     serde_json::from_value(object).unwrap()
 }
 
-fn serving() -> Facts {
-    Facts {
+fn serving() -> IngestorState {
+    IngestorState {
         generation: Some(3),
         serving: true,
         endpoint: Some("https://hooks.example.test/hooks/team/github".into()),
-        ..Facts::default()
+        ..IngestorState::default()
     }
 }
 
-pub(super) fn inputs<'a>(ingestor: &'a Ingestor, facts: Option<&'a Facts>) -> StatusInputs<'a> {
+pub(super) fn inputs<'a>(
+    ingestor: &'a Ingestor,
+    facts: Option<&'a IngestorState>,
+) -> StatusInputs<'a> {
     StatusInputs {
         ingestor,
         tally: Tally::default(),
@@ -54,7 +57,7 @@ fn brief(status: &IngestorStatus) -> Vec<String> {
 }
 
 /// Returns the status of a plain Ingestor about which the gateways report these facts.
-fn status_with(facts: &Facts) -> IngestorStatus {
+fn status_with(facts: &IngestorState) -> IngestorStatus {
     compute_status(&inputs(&ingestor(&json!({})), Some(facts)))
 }
 
@@ -97,7 +100,7 @@ fn every_fault_has_its_condition() {
         "keys": { "url": "https://www.googleapis.com/oauth2/v3/certs" },
     });
     let strangers = ingestor(&json!({ "source": { "webhook": { "auth": [{ "jwt": jwt }] } } }));
-    let secret = |secret| Facts {
+    let secret = |secret| IngestorState {
         serving: false,
         secret,
         ..serving()
@@ -111,36 +114,36 @@ fn every_fault_has_its_condition() {
     let away = secret(SecretState::NoKeys {
         why: "no answer".into(),
     });
-    let refused = Facts {
+    let refused = IngestorState {
         refused: Some(Refusal::Expression("normalize.severity: oops".into())),
         ..serving()
     };
-    let never = Facts {
+    let never = IngestorState {
         serving: false,
         ..refused.clone()
     };
     // The gateway gives exactly these, see its catalog's tests: there is no route.
-    let no_route = Facts {
+    let no_route = IngestorState {
         endpoint: serving().endpoint,
-        ..Facts::default()
+        ..IngestorState::default()
     };
-    let closed = Facts {
+    let closed = IngestorState {
         refused: Some(Refusal::Configuration("allowedCIDRs: oops".into())),
         ..no_route.clone()
     };
-    let worthless = Facts {
+    let worthless = IngestorState {
         refused: never.refused.clone(),
         ..no_route.clone()
     };
-    let older = Facts {
+    let older = IngestorState {
         generation: Some(2),
         ..serving()
     };
-    let full = Facts {
+    let full = IngestorState {
         share_full: true,
         ..serving()
     };
-    let single = Facts {
+    let single = IngestorState {
         single: true,
         ..serving()
     };
@@ -185,7 +188,7 @@ fn every_fault_has_its_condition() {
 #[test]
 fn a_refusal_says_what_the_endpoint_does_meanwhile() {
     let message = |refused, serving| {
-        let facts = Facts {
+        let facts = IngestorState {
             refused: Some(refused),
             serving,
             ..self::serving()
@@ -208,7 +211,7 @@ fn a_refusal_says_what_the_endpoint_does_meanwhile() {
 fn ready_names_unusable_secrets_and_values() {
     let forbidden = SecretState::Forbidden { name: "one".into() };
     let missing = SecretState::Missing { name: "two".into() };
-    let status = status_with(&Facts {
+    let status = status_with(&IngestorState {
         secret: SecretState::of_all(vec![forbidden.clone(), missing], false),
         unused: vec![Unused {
             secret: "hook".into(),
@@ -417,7 +420,7 @@ fn source_gap_degrades_for_a_while() {
 #[test]
 fn waiting_source_reports_invalid_mapping() {
     let mut facts = serving();
-    let ready = |trouble: fn(String) -> Trouble, facts: &Facts| {
+    let ready = |trouble: fn(String) -> SourceError, facts: &IngestorState| {
         let state = FeedState::Stands(trouble("why".to_owned()));
         let (ingestor, reported) = following(state, None);
         let mut inputs = inputs(&ingestor, Some(facts));
@@ -425,10 +428,10 @@ fn waiting_source_reports_invalid_mapping() {
         brief(&compute_status(&inputs))[1].clone()
     };
     let unavailable = "Ready=False GatewayUnavailable";
-    assert_eq!(ready(Trouble::NoMapping, &facts), unavailable);
+    assert_eq!(ready(SourceError::NoMapping, &facts), unavailable);
     facts.refused = Some(Refusal::Expression("wrong".into()));
     let invalid = "Ready=False InvalidExpression";
-    assert_eq!(ready(Trouble::NoMapping, &facts), invalid);
+    assert_eq!(ready(SourceError::NoMapping, &facts), invalid);
     // The mapping before is still in force.
-    assert_eq!(ready(Trouble::NoGateway, &facts), unavailable);
+    assert_eq!(ready(SourceError::NoGateway, &facts), unavailable);
 }

@@ -65,8 +65,10 @@ pub fn waiting(
     };
     let mut entries = Vec::new();
     for backlog in backlogs {
-        let log = backlog.log.to_string();
-        let stored = stored_entries.iter().find(|stored| stored.log == log);
+        let journal_id = backlog.log.to_string();
+        let stored = stored_entries
+            .iter()
+            .find(|stored| stored.log == journal_id);
         // After a long outage, the status has the gateway's count already, and it is kept.
         if backlog.written {
             entries.extend(stored.map(|stored| keep_stored(stored, backlog.lost_for)));
@@ -74,7 +76,7 @@ pub fn waiting(
             let is_reachable = backlog.lost_for.is_zero();
             entries.push(Waiting {
                 gateway: backlog.gateway.to_string(),
-                log,
+                log: journal_id,
                 events: saturating_i64(backlog.events),
                 missing_since: missing_since(stored.filter(|_| !is_reachable), backlog.lost_for),
             });
@@ -82,8 +84,8 @@ pub fn waiting(
     }
     // A gateway that this core has never reached counts as unreachable since the core's start.
     for stored in stored_entries {
-        let mut known_logs = backlogs.iter().map(|backlog| backlog.log.to_string());
-        if !known_logs.any(|log| log == stored.log) {
+        let mut known_journals = backlogs.iter().map(|backlog| backlog.log.to_string());
+        if !known_journals.any(|journal_id| journal_id == stored.log) {
             entries.push(keep_stored(stored, uptime));
         }
     }

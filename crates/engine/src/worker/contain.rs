@@ -22,14 +22,14 @@ const PANIC_MESSAGE: &str = "the engine failed on an event of this Ingestor and 
 struct QueueGuard {
     shared: Arc<Shared>,
     uid: IngestorUid,
-    log: LogId,
+    journal: LogId,
     wake_up: Arc<Notify>,
 }
 
 impl QueueGuard {
     fn finish_or_restart(&self) -> Option<QueuePermit> {
-        let slots = &self.shared.running_queues;
-        slots.finish_or_restart(&self.uid, self.log, &self.wake_up)
+        let queues = &self.shared.running_queues;
+        queues.finish_or_restart(&self.uid, self.journal, &self.wake_up)
     }
 }
 
@@ -47,28 +47,28 @@ pub(crate) async fn run(
     permit: QueuePermit,
     wake_up: Arc<Notify>,
 ) {
-    let log = permit.claimed().log.id;
+    let journal = permit.claimed_bucket().journal.id;
     let guard = QueueGuard {
         shared,
         uid,
-        log,
+        journal,
         wake_up,
     };
     let mut permit = Some(permit);
     while let Some(current) = permit {
-        run_restarting_on_panic(&guard, current.claimed()).await;
-        forget_holds(&guard);
+        run_restarting_on_panic(&guard, current.claimed_bucket()).await;
+        clear_backoffs(&guard);
         // Unregister before `current` is dropped, since that may mark the bucket as idle.
         permit = guard.finish_or_restart();
     }
 }
 
 /// Runs the Ingestor's queue to its end. After a panic, backs off the Ingestor's writes and starts a new queue.
-async fn run_restarting_on_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket>) {
+async fn run_restarting_on_panic(guard: &QueueGuard, claimed_bucket: &Arc<ClaimedBucket>) {
     let QueueGuard { shared, uid, .. } = guard;
     loop {
         let wake_up = Arc::clone(&guard.wake_up);
-        let queue = IngestorQueue::new(shared, claimed, uid, wake_up);
+        let queue = IngestorQueue::new(shared, claimed_bucket, uid, wake_up);
         // This is unwind-safe: the queue is discarded, and the locks on its shared state don't poison.
         if AssertUnwindSafe(queue.run()).catch_unwind().await.is_ok() {
             return;
@@ -82,17 +82,17 @@ async fn run_restarting_on_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket
         };
         let jitter = shared.jitter();
         let until = {
-            let account = shared.accounts.get_or_create(uid);
-            let mut ledger = account.lock();
-            let new_backoff = ledger.holds.ingestor_failed(now, failed, jitter);
+            let write_state = shared.write_states.get_or_create(uid);
+            let mut state = write_state.lock();
+            let new_backoff = state.backoffs.ingestor_failed(now, failed, jitter);
             if new_backoff.is_some() {
                 shared.metrics.count_hold(failed.reason);
             }
-            ledger.holds.held_until(now, WHOLE_INGESTOR)
+            state.backoffs.held_until(now, WHOLE_INGESTOR)
         };
         tokio::select! {
-            () = claimed.stop.cancelled() => return,
-            () = claimed.draining.cancelled() => return,
+            () = claimed_bucket.stop.cancelled() => return,
+            () = claimed_bucket.draining.cancelled() => return,
             () = sleep_until(&*shared.clock, until.or(Some(now))) => {}
         }
     }
@@ -100,13 +100,15 @@ async fn run_restarting_on_panic(guard: &QueueGuard, claimed: &Arc<ClaimedBucket
 
 /// Forgets an Ingestor's failed writes (backoffs and reached skip limits), unless a task for another journal still
 /// runs. The bucket's next owner tries the writes anew, even if that is this core again.
-fn forget_holds(guard: &QueueGuard) {
+fn clear_backoffs(guard: &QueueGuard) {
     let QueueGuard { shared, uid, .. } = guard;
-    if !shared.running_queues.is_running_elsewhere(uid, guard.log)
-        && let Some(account) = shared.accounts.find(uid)
+    if !shared
+        .running_queues
+        .is_running_elsewhere(uid, guard.journal)
+        && let Some(write_state) = shared.write_states.find(uid)
     {
-        let mut ledger = account.lock();
-        ledger.holds = Holds::default();
-        ledger.crowded.clear();
+        let mut state = write_state.lock();
+        state.backoffs = Holds::default();
+        state.at_skip_limit.clear();
     }
 }

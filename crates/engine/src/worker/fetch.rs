@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     log::ClaimedBucket, queue::TargetNamespace, redelivery::Delivery, shared::Shared,
-    specs::Decider, verdict::DeadReason, writer::Trouble,
+    specs::Decider, verdict::DeadReason, writer::WriteError,
 };
 use api::ingestor::Strategy;
 use base::{IngestorUid, Letter, Position, Record, time::Clock};
@@ -40,28 +40,28 @@ impl TimeSlice {
 
 /// Events from the journal, in order, each with what becomes of it: Observations, a dead letter or nothing.
 #[derive(Debug)]
-pub(super) struct Fetched {
-    pub(super) decided: Vec<Decided>,
+pub(super) struct FetchedEvents {
+    pub(super) events: Vec<DecidedEvent>,
     /// True if the journal has no more events of the Ingestor.
     pub(super) is_caught_up: bool,
     /// Why the next event can't be processed yet, such as missing settings. `None`: nothing is in the way.
-    pub(super) blocker: Option<Trouble>,
+    pub(super) blocker: Option<WriteError>,
     /// Part of the memory budget that these events take, with the Observations that they become.
     pub(super) memory: Option<OwnedSemaphorePermit>,
 }
 
-impl Fetched {
+impl FetchedEvents {
     /// Stops reading before an event that can't be processed yet. The event is read again later.
-    fn stop_early(&mut self, trouble: Trouble) {
+    fn stop_early(&mut self, error: WriteError) {
         self.is_caught_up = false;
-        self.blocker = Some(trouble);
+        self.blocker = Some(error);
     }
 }
 
 #[derive(Debug)]
-pub(super) struct Decided {
+pub(super) struct DecidedEvent {
     pub(super) record: Record,
-    pub(super) home: Arc<TargetNamespace>,
+    pub(super) namespace: Arc<TargetNamespace>,
     pub(super) decision: Decision,
     /// Set if another gateway may have accepted the same request, which must count only once.
     pub(super) delivery: Option<Delivery>,
@@ -71,10 +71,10 @@ pub(super) struct Decided {
 
 /// Reserves memory for events that are to be fetched; `None` if there isn't enough at the moment.
 pub(super) fn try_reserve_memory(
-    claimed: &ClaimedBucket,
+    bucket: &ClaimedBucket,
     limit: FetchLimit,
 ) -> Option<OwnedSemaphorePermit> {
-    let budget = Arc::clone(&claimed.log.memory_budget);
+    let budget = Arc::clone(&bucket.journal.memory_budget);
     budget.try_acquire_many_owned(limit_in_kib(limit)).ok()
 }
 
@@ -86,23 +86,23 @@ fn limit_in_kib(limit: FetchLimit) -> u32 {
 /// reserved some. Stops at half of the buffer's limits, or at an event whose spec or namespace can't be read.
 pub(super) async fn fetch(
     shared: Arc<Shared>,
-    claimed: Arc<ClaimedBucket>,
+    bucket: Arc<ClaimedBucket>,
     uid: IngestorUid,
     after: Option<Position>,
     limit: FetchLimit,
     memory: Option<OwnedSemaphorePermit>,
-) -> Result<Fetched, SubscriptionError> {
+) -> Result<FetchedEvents, SubscriptionError> {
     let memory = if memory.is_some() {
         memory
     } else {
-        let budget = Arc::clone(&claimed.log.memory_budget);
+        let budget = Arc::clone(&bucket.journal.memory_budget);
         budget.acquire_many_owned(limit_in_kib(limit)).await.ok()
     };
-    shared.running_queues.mark_fetching(&uid, claimed.log.id);
-    let call = claimed.subscription.fetch(&uid, after, limit);
-    let journal::Fetched { records, end } = claimed.log.track_call(&*shared.clock, call).await?;
-    let mut fetched = Fetched {
-        decided: Vec::with_capacity(records.len()),
+    shared.running_queues.mark_fetching(&uid, bucket.journal.id);
+    let call = bucket.subscription.fetch(&uid, after, limit);
+    let journal::Fetched { records, end } = bucket.journal.track_call(&*shared.clock, call).await?;
+    let mut fetched = FetchedEvents {
+        events: Vec::with_capacity(records.len()),
         is_caught_up: end,
         blocker: None,
         memory,
@@ -111,51 +111,51 @@ pub(super) async fn fetch(
     let (mut items, mut size) = (0, 0);
     let mut time_slice = TimeSlice(shared.clock.instant());
     for record in records {
-        let decider = match load_decider(&shared, &claimed, &record).await? {
-            Ok(decider) => decider,
-            Err(trouble) => {
-                fetched.stop_early(trouble);
+        let spec = match load_spec(&shared, &bucket, &record).await? {
+            Ok(spec) => spec,
+            Err(error) => {
+                fetched.stop_early(error);
                 break;
             }
         };
         let checked = checked_namespaces
             .iter()
-            .find(|(home, _)| *home == decider.home);
+            .find(|(namespace, _)| *namespace == spec.home);
         let check = if let Some((_, check)) = checked {
             check.clone()
         } else {
-            let check = check_namespace(&shared, &decider.home).await;
-            checked_namespaces.push((Arc::clone(&decider.home), check.clone()));
+            let check = check_namespace(&shared, &spec.home).await;
+            checked_namespaces.push((Arc::clone(&spec.home), check.clone()));
             check
         };
         let span = context::decide_span(record.event.traceparent.as_deref());
-        let mut decision = span.in_scope(|| decider.compiled.decide(&record));
+        let mut decision = span.in_scope(|| spec.compiled.decide(&record));
         match check {
             NamespaceCheck::Unchanged => {}
             NamespaceCheck::Gone(reason, message) => {
                 dead_letter_all(&mut decision, reason, &message);
             }
-            NamespaceCheck::Unknown(trouble) => {
-                fetched.stop_early(trouble);
+            NamespaceCheck::Unknown(error) => {
+                fetched.stop_early(error);
                 break;
             }
         }
         // With the strategy `event`, a copy in another gateway gets the same Observation name, so it needs no tracking.
-        let dedups_by_name = decider.compiled.spec().dedup.strategy == Strategy::Event;
-        let decided = Decided {
+        let dedups_by_name = spec.compiled.spec().dedup.strategy == Strategy::Event;
+        let decided = DecidedEvent {
             size: decision.size(),
             delivery: Delivery::of(&record).filter(|_| !dedups_by_name),
             record,
-            home: decider.home,
+            namespace: spec.home,
             decision,
         };
         items += decided.decision.items.len();
         size += decided.size;
-        fetched.decided.push(decided);
+        fetched.events.push(decided);
         // A small body may explode into many items, so the limits apply here. The rest is fetched again later.
         if items >= MAX_ITEMS / 2
             || size >= MAX_BYTES / 2
-            || !grow_reservation(&mut fetched.memory, size, &claimed)
+            || !grow_reservation(&mut fetched.memory, size, &bucket)
         {
             fetched.is_caught_up = false;
             break;
@@ -168,29 +168,29 @@ pub(super) async fn fetch(
 impl IngestorQueue {
     /// Adds an event to the buffer. If another gateway's copy of its request (a twin) is finished already, the event
     /// ends as a duplicate, without a write. Otherwise its identity (`delivery`) is kept to find later copies.
-    pub(super) fn admit(&mut self, decided: Decided) {
-        let (record, items) = (&decided.record, decided.decision.items);
+    pub(super) fn admit(&mut self, event: DecidedEvent) {
+        let (record, items) = (&event.record, event.decision.items);
         let is_finished_elsewhere =
             |delivery| self.shared.finished_requests.lock().has_twin_of(&delivery);
-        if decided.delivery.is_some_and(is_finished_elsewhere) {
-            return self.window.admit_twin(record, items.len());
+        if event.delivery.is_some_and(is_finished_elsewhere) {
+            return self.buffer.admit_twin(record, items.len());
         }
-        self.window
-            .admit(record, &decided.home, items, decided.size);
-        if let Some(delivery) = decided.delivery {
-            self.window.keep_delivery(record.id.position, delivery);
+        self.buffer
+            .admit(record, &event.namespace, items, event.size);
+        if let Some(delivery) = event.delivery {
+            self.buffer.keep_delivery(record.id.position, delivery);
         }
     }
 
     /// Collects the outcomes of finished events for the next commit. Remembers their requests (deliveries), to
     /// recognise duplicates from other gateways. Those with dead letters are left out, so that a repetition counts.
     pub(super) fn collect_outcomes(&mut self) {
-        let ends = self.window.take_outcomes();
-        let succeeded = ends.iter().filter(|end| end.letters.is_empty());
-        for delivery in succeeded.filter_map(|end| self.window.delivery(end.position)) {
+        let outcomes = self.buffer.take_outcomes();
+        let succeeded = outcomes.iter().filter(|outcome| outcome.letters.is_empty());
+        for delivery in succeeded.filter_map(|outcome| self.buffer.delivery(outcome.position)) {
             self.shared.finished_requests.lock().note(delivery);
         }
-        self.uncommitted.extend(ends);
+        self.uncommitted.extend(outcomes);
     }
 }
 
@@ -199,39 +199,39 @@ impl IngestorQueue {
 fn grow_reservation(
     memory: &mut Option<OwnedSemaphorePermit>,
     size: usize,
-    claimed: &ClaimedBucket,
+    bucket: &ClaimedBucket,
 ) -> bool {
     let Some(memory) = memory else { return true };
     let missing_kib = size.div_ceil(1_024).saturating_sub(memory.num_permits());
     let Ok(missing_kib) = u32::try_from(missing_kib) else {
         return false;
     };
-    let reserved = Arc::clone(&claimed.log.memory_budget).try_acquire_many_owned(missing_kib);
+    let reserved = Arc::clone(&bucket.journal.memory_budget).try_acquire_many_owned(missing_kib);
     reserved.map(|more| memory.merge(more)).is_ok()
 }
 
 /// Returns the compiled decision spec under which an event was accepted. On a cache miss, fetches its text from the
 /// journal and compiles it. The outer error is a failed call; the inner one is a missing or invalid spec.
-async fn load_decider(
+async fn load_spec(
     shared: &Shared,
-    claimed: &ClaimedBucket,
+    bucket: &ClaimedBucket,
     record: &Record,
-) -> Result<Result<Decider, Trouble>, SubscriptionError> {
+) -> Result<Result<Decider, WriteError>, SubscriptionError> {
     let digest = record.event.spec;
-    let mut compiled = shared.specs.get(digest, || None);
+    let mut compiled = shared.spec_cache.get(digest, || None);
     if matches!(compiled, Ok(None)) {
-        let call = claimed.subscription.spec(digest);
-        let text = claimed.log.track_call(&*shared.clock, call).await?;
-        compiled = shared.specs.get(digest, || text);
+        let call = bucket.subscription.spec(digest);
+        let text = bucket.journal.track_call(&*shared.clock, call).await?;
+        compiled = shared.spec_cache.get(digest, || text);
     }
     let cause = match compiled {
-        Ok(Some(decider)) => return Ok(Ok(decider)),
+        Ok(Some(spec)) => return Ok(Ok(spec)),
         Ok(None) => format!("the journal has no text of the decision spec {digest:?}"),
         Err(error) => error.to_string(),
     };
     let message = format!("decide record {}: {cause}", record.id);
-    let trouble = Trouble::for_ingestor(HoldReason::SpecUnavailable, message);
-    Ok(Err(trouble))
+    let error = WriteError::for_ingestor(HoldReason::SpecUnavailable, message);
+    Ok(Err(error))
 }
 
 fn dead_letter_all(decision: &mut Decision, reason: DeadReason, message: &str) {

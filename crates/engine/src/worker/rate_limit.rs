@@ -15,12 +15,12 @@ impl IngestorQueue {
         } else {
             tokio::select! {
                 biased;
-                () = self.claimed.stop.cancelled() => return,
-                () = self.claimed.draining.cancelled() => return,
-                per_minute = fetch_rate_limit(&self.shared, &self.claimed, &self.uid) => per_minute,
+                () = self.claimed_bucket.stop.cancelled() => return,
+                () = self.claimed_bucket.draining.cancelled() => return,
+                per_minute = fetch_rate_limit(&self.shared, &self.claimed_bucket, &self.uid) => per_minute,
             }
         };
-        let has_changed = self.account.lock().pace.set(per_minute);
+        let has_changed = self.write_state.lock().rate_limit.set(per_minute);
         if has_changed {
             self.parked = None;
         }
@@ -31,14 +31,17 @@ impl IngestorQueue {
 /// there is no limit or any step fails.
 async fn fetch_rate_limit(
     shared: &Shared,
-    claimed: &ClaimedBucket,
+    bucket: &ClaimedBucket,
     uid: &IngestorUid,
 ) -> Option<u32> {
     // Only the UID is known here. The decision spec in the gateway's journal has the Ingestor's name.
-    let call = claimed.log.states.spec_in_force(uid);
-    let spec = claimed.log.track_call(&*shared.clock, call).await?;
-    let decider = shared.specs.get(spec.digest, || Some(spec.text)).ok()??;
-    let identity = &decider.compiled.spec().ingestor;
+    let call = bucket.journal.states.spec_in_force(uid);
+    let stored = bucket.journal.track_call(&*shared.clock, call).await?;
+    let spec = shared
+        .spec_cache
+        .get(stored.digest, || Some(stored.text))
+        .ok()??;
+    let identity = &spec.compiled.spec().ingestor;
     let api = shared.writer.observations();
     let read = api.ingestor(&identity.namespace, &identity.name);
     let ingestor = shared.writer.call(Verb::Get, read).await.ok()?;

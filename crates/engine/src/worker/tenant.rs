@@ -5,7 +5,7 @@ use crate::{
     queue::{Batch, TargetNamespace},
     shared::Shared,
     verdict::{DeadReason, Verdict, verdict},
-    writer::{Scope, Trouble, Writer, Written},
+    writer::{Scope, WriteError, WriteResult, Writer},
 };
 use ops::kube::failure::Verb;
 use pacing::hold::HoldReason;
@@ -15,13 +15,13 @@ use pacing::hold::HoldReason;
 pub(super) enum NamespaceCheck {
     Unchanged,
     Gone(DeadReason, String),
-    Unknown(Trouble),
+    Unknown(WriteError),
 }
 
 /// Checks that an event's namespace still has the UID that it had when the event was accepted. Asks the API server only
 /// if the watch doesn't confirm the UID. A 404 means `Gone`; any other failure backs off the Ingestor.
-pub(super) async fn check_namespace(shared: &Shared, home: &TargetNamespace) -> NamespaceCheck {
-    let (name, recorded) = (&*home.namespace, &*home.uid);
+pub(super) async fn check_namespace(shared: &Shared, target: &TargetNamespace) -> NamespaceCheck {
+    let (name, recorded) = (&*target.namespace, &*target.uid);
     if shared.namespaces.is(name, recorded) {
         return NamespaceCheck::Unchanged;
     }
@@ -36,12 +36,12 @@ pub(super) async fn check_namespace(shared: &Shared, home: &TargetNamespace) -> 
         Err(failure) => match verdict(&failure) {
             Verdict::Dead(reason) => NamespaceCheck::Gone(reason, failure.to_string()),
             Verdict::HoldName(reason) | Verdict::HoldIngestor(reason) => {
-                NamespaceCheck::Unknown(Trouble::from_failure(reason, Scope::Ingestor, &failure))
+                NamespaceCheck::Unknown(WriteError::from_failure(reason, Scope::Ingestor, &failure))
             }
             // These verdicts are for writes of Observations, and unexpected for this read.
             Verdict::Look | Verdict::ReadAgain | Verdict::BeginAnew | Verdict::AskPlain => {
                 let message = failure.to_string();
-                NamespaceCheck::Unknown(Trouble::for_ingestor(HoldReason::Unexpected, message))
+                NamespaceCheck::Unknown(WriteError::for_ingestor(HoldReason::Unexpected, message))
             }
         },
     }
@@ -49,19 +49,18 @@ pub(super) async fn check_namespace(shared: &Shared, home: &TargetNamespace) -> 
 
 /// Writes a batch after checking its namespace. If that was deleted or replaced, all items become dead letters. If it
 /// can't be checked, or has exceeded its quota of Observations, the write fails and is retried later.
-pub(super) async fn write(shared: &Shared, writer: &Writer, batch: &Batch) -> Written {
+pub(super) async fn write(shared: &Shared, writer: &Writer, batch: &Batch) -> WriteResult {
     let Some(first) = batch.items.first() else {
-        return Written::default();
+        return WriteResult::default();
     };
     match check_namespace(shared, &first.home).await {
-        NamespaceCheck::Unchanged => match shared.storage.hold_if_over_share(&first.home.namespace)
-        {
-            Some(trouble) => Written::not_written(trouble),
+        NamespaceCheck::Unchanged => match shared.quota.error_if_exceeded(&first.home.namespace) {
+            Some(error) => WriteResult::failed(error),
             None => writer.write(batch).await,
         },
         NamespaceCheck::Gone(reason, message) => {
-            Written::dead_letters(&batch.items, reason, &message)
+            WriteResult::dead_letters(&batch.items, reason, &message)
         }
-        NamespaceCheck::Unknown(trouble) => Written::not_written(trouble),
+        NamespaceCheck::Unknown(error) => WriteResult::failed(error),
     }
 }

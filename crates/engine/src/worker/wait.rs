@@ -21,12 +21,13 @@ impl IngestorQueue {
     pub(super) fn on_wake_up(&mut self) {
         self.is_caught_up = false;
         let now = self.shared.clock.instant();
-        let ledger = self.account.lock();
-        let may_write = !ledger.holds.holds_all() && ledger.pace.check(now) == Permission::Now;
-        let recoveries = ledger.freed;
-        drop(ledger);
+        let state = self.write_state.lock();
+        let may_write =
+            !state.backoffs.holds_all() && state.rate_limit.check(now) == Permission::Now;
+        let recoveries = state.recovery_count;
+        drop(state);
         if std::mem::replace(&mut self.seen_recoveries, recoveries) != recoveries {
-            self.window.wake_all();
+            self.buffer.wake_all();
         }
         if may_write && self.parked.is_some_and(|parked| parked.until.is_some()) {
             self.parked = None;
@@ -34,7 +35,7 @@ impl IngestorQueue {
     }
 
     /// Forbids new writes if the bucket is being released and the short time for its last writes is over.
-    pub(super) fn close_when_due(&mut self, now: Instant) {
+    pub(super) fn end_flush_when_due(&mut self, now: Instant) {
         if matches!(self.phase, Phase::Flushing(until) if until <= now) {
             self.phase = Phase::Closing;
             self.permit_request = None;
@@ -56,7 +57,7 @@ impl IngestorQueue {
 
     /// Returns whether this queue's task ends now: no events are left, even in the journal, or it is draining and can
     /// do no more. An idle queue also unregisters itself. The last one of a deleted Ingestor removes its state.
-    pub(super) fn may_end(&mut self) -> bool {
+    pub(super) fn try_end(&mut self) -> bool {
         if self.is_draining() && !self.shared.is_write_gate_open() {
             // No write or commit may begin, so only those in flight are awaited.
             return self.writing.is_empty() && self.committing.is_none();
@@ -67,18 +68,18 @@ impl IngestorQueue {
         if self.is_draining() {
             let now = self.shared.clock.instant();
             let can_write = self.phase != Phase::Closing
-                && self.window.has_ready(now)
+                && self.buffer.has_ready(now)
                 && self.throttled_until.is_none();
-            return !can_write || self.account.lock().pace.is_paused();
+            return !can_write || self.write_state.lock().rate_limit.is_paused();
         }
-        let is_done = self.window.is_empty() && self.is_caught_up && self.parked.is_none();
+        let is_done = self.buffer.is_empty() && self.is_caught_up && self.parked.is_none();
         if !is_done {
             return false;
         }
-        let slots = &self.shared.running_queues;
-        if slots.leave_if_idle(&self.uid, self.claimed.log.id) {
-            if !slots.is_running(&self.uid) && self.shared.ingestors.get(&self.uid).is_none() {
-                self.shared.accounts.close(&self.uid);
+        let queues = &self.shared.running_queues;
+        if queues.leave_if_idle(&self.uid, self.claimed_bucket.journal.id) {
+            if !queues.is_running(&self.uid) && self.shared.ingestors.get(&self.uid).is_none() {
+                self.shared.write_states.remove(&self.uid);
             }
             return true;
         }
@@ -93,16 +94,16 @@ impl IngestorQueue {
         if let Some(parked) = self.parked {
             return parked.until;
         }
-        let closes_at = match self.phase {
+        let flush_deadline = match self.phase {
             Phase::Flushing(until) => Some(until),
             Phase::Running | Phase::Closing => None,
         };
-        let lane_wakes_at = self.window.next_wake();
+        let next_write_at = self.buffer.next_wake();
         let times = [
-            lane_wakes_at,
+            next_write_at,
             self.throttled_until,
             self.retry_at,
-            closes_at,
+            flush_deadline,
         ];
         times.into_iter().flatten().min()
     }
@@ -110,24 +111,24 @@ impl IngestorQueue {
     /// Gives up the queue's memory reservation, so that it can wait for a new one without a deadlock. Its few buffered
     /// events then need an over-budget permit. Returns false if it has work, buffers too much, or gets none.
     pub(super) fn try_release_memory(&mut self, now: Instant) -> bool {
-        if self.is_busy() || self.window.has_ready(now) {
+        if self.is_busy() || self.buffer.has_ready(now) {
             return false;
         }
-        let ledger = self.account.lock();
-        self.window
-            .skip_held_events(|name| ledger.holds.failure_count(name) > 0);
-        drop(ledger);
-        if self.window.bytes() > MAX_KEPT_BYTES {
+        let state = self.write_state.lock();
+        self.buffer
+            .skip_held_events(|name| state.backoffs.failure_count(name) > 0);
+        drop(state);
+        if self.buffer.bytes() > MAX_KEPT_BYTES {
             return false;
         }
-        if self.unbudgeted_permit.is_none() {
-            let permits = Arc::clone(&self.claimed.log.unbudgeted_queues);
-            self.unbudgeted_permit = permits.try_acquire_owned().ok();
+        if self.over_budget_permit.is_none() {
+            let permits = Arc::clone(&self.claimed_bucket.journal.over_budget_permits);
+            self.over_budget_permit = permits.try_acquire_owned().ok();
         }
-        if self.unbudgeted_permit.is_some() {
+        if self.over_budget_permit.is_some() {
             self.memory = None;
         }
-        self.unbudgeted_permit.is_some()
+        self.over_budget_permit.is_some()
     }
 
     /// Parks (suspends) the queue if `maxPerMinute` is 0 or no write is possible soon. It drops its buffer and permits,
@@ -136,22 +137,31 @@ impl IngestorQueue {
         if self.is_busy() || self.parked.is_some() || self.is_draining() {
             return;
         }
-        let (is_paused, is_held) = {
-            let ledger = self.account.lock();
-            (ledger.pace.is_paused(), !ledger.holds.is_empty())
+        let (is_paused, has_backoff) = {
+            let state = self.write_state.lock();
+            (state.rate_limit.is_paused(), !state.backoffs.is_empty())
         };
-        let can_write = self.window.has_ready(now) && self.throttled_until.is_none();
-        let long_wait = if is_held { LONG_HELD_WAIT } else { LONG_WAIT };
+        let can_write = self.buffer.has_ready(now) && self.throttled_until.is_none();
+        let long_wait = if has_backoff {
+            LONG_HELD_WAIT
+        } else {
+            LONG_WAIT
+        };
         let wake_at = self.next_wake();
         let is_long_wait = wake_at.is_some_and(|at| at > now + long_wait);
         // Events of failing Observations were skipped. Keeping a small buffer avoids reading them all again.
-        let is_memory_short = self.claimed.log.memory_budget.available_permits() == 0;
-        let is_small = self.window.bytes() <= MAX_KEPT_BYTES;
-        let keeps_records = self.window.skipped_count() > 0 && is_small && !is_memory_short;
-        if is_paused || (!can_write && is_long_wait && !keeps_records) {
-            self.window.clear();
+        let is_memory_short = self
+            .claimed_bucket
+            .journal
+            .memory_budget
+            .available_permits()
+            == 0;
+        let is_small = self.buffer.bytes() <= MAX_KEPT_BYTES;
+        let keeps_events = self.buffer.skipped_count() > 0 && is_small && !is_memory_short;
+        if is_paused || (!can_write && is_long_wait && !keeps_events) {
+            self.buffer.clear();
             self.memory = None;
-            self.unbudgeted_permit = None;
+            self.over_budget_permit = None;
             self.permit_request = None;
             self.write_permit = None;
             self.cursor = None;

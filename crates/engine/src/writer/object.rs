@@ -6,7 +6,7 @@ use bytes::Bytes;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use serde_json::{Map, Value};
 
-use crate::queue::Work;
+use crate::queue::PendingItem;
 use api::{
     Observation, ObservationSpec,
     annotations::{EVENT_ID, EVENT_LABEL, INGESTOR_UID, PAYLOAD, RECEIVED_AT, RECORD, WINDOW_END},
@@ -20,10 +20,10 @@ use decide::{
 };
 
 /// Returns the JSON with which an item's Observation is created.
-pub(super) fn creation_body(work: &Work, spec: ObservationSpec) -> Bytes {
-    let item = &work.item;
+pub(super) fn creation_body(pending: &PendingItem, spec: ObservationSpec) -> Bytes {
+    let item = &pending.item;
     let mut object = Observation::new(&item.name, spec);
-    object.metadata.namespace = Some(work.home.namespace.to_string());
+    object.metadata.namespace = Some(pending.home.namespace.to_string());
     object.metadata.labels = Some(item.labels.clone());
     object.metadata.annotations = Some(item.annotations.clone());
     to_json(&object)
@@ -31,13 +31,13 @@ pub(super) fn creation_body(work: &Work, spec: ObservationSpec) -> Bytes {
 
 /// Returns the item under a new event id and Observation name, for an id that was used with another payload. Returns
 /// `None` if the sender has chosen or signed the id: reusing it is then the sender's mistake.
-pub(super) fn with_unique_id(work: &Work) -> Option<Work> {
-    let item = &work.item;
+pub(super) fn with_unique_id(pending: &PendingItem) -> Option<PendingItem> {
+    let item = &pending.item;
     let event_id = item.annotations.get(EVENT_ID)?;
     if !names::is_unsigned_provider_id(event_id) {
         return None;
     }
-    let event_id = names::with_payload_suffix(event_id, &work.payload.0);
+    let event_id = names::with_payload_suffix(event_id, &pending.payload.0);
     let ingestor = naming_identity(item)?;
     let mut renamed = Item {
         name: names::event(&ingestor, &event_id, item.index),
@@ -46,22 +46,22 @@ pub(super) fn with_unique_id(work: &Work) -> Option<Work> {
     let label = names::event_label(&ingestor, &event_id);
     renamed.labels.insert(EVENT_LABEL.to_owned(), label);
     renamed.annotations.insert(EVENT_ID.to_owned(), event_id);
-    Some(Work {
+    Some(PendingItem {
         item: Arc::new(renamed),
-        ..work.clone()
+        ..pending.clone()
     })
 }
 
 /// Renames an item to the Observation that follows the one with `previous_uid`, for an alert that resolves or fires
 /// again. Returns `None` if the item lacks the annotation with its Ingestor's UID.
-pub(super) fn with_next_name(work: &Work, previous_uid: &str) -> Option<Work> {
+pub(super) fn with_next_name(pending: &PendingItem, previous_uid: &str) -> Option<PendingItem> {
     let item = Item {
-        name: names::after(&naming_identity(&work.item)?, previous_uid),
-        ..work.item.as_ref().clone()
+        name: names::after(&naming_identity(&pending.item)?, previous_uid),
+        ..pending.item.as_ref().clone()
     };
-    Some(Work {
+    Some(PendingItem {
         item: Arc::new(item),
-        ..work.clone()
+        ..pending.clone()
     })
 }
 
@@ -89,7 +89,7 @@ pub(super) fn aggregate_update_body<'a>(
 
 /// Returns the name and JSON of a probe Observation, which is sent as a dry run after the item's real one was refused.
 /// It has the same namespace and labels, and plain, valid values. If it is refused too, the event isn't the cause.
-pub(super) fn dry_run_observation(work: &Work) -> (String, Bytes) {
+pub(super) fn dry_run_observation(pending: &PendingItem) -> (String, Bytes) {
     let epoch_time = Time(Timestamp::UNIX_EPOCH);
     let spec = ObservationSpec {
         source: "plain".to_owned(),
@@ -102,7 +102,7 @@ pub(super) fn dry_run_observation(work: &Work) -> (String, Bytes) {
         resource: Some(Resource {
             api_version: Some("v1".to_owned()),
             kind: Some("ConfigMap".to_owned()),
-            namespace: Some(work.home.namespace.to_string()),
+            namespace: Some(pending.home.namespace.to_string()),
             name: Some("plain".to_owned()),
         }),
         details: Map::from_iter([("plain".to_owned(), Value::Bool(true))]),
@@ -110,18 +110,18 @@ pub(super) fn dry_run_observation(work: &Work) -> (String, Bytes) {
         first_seen: Some(epoch_time.clone()),
         last_seen: Some(epoch_time),
         applied: vec![Applied {
-            log: work.id.record.log.to_string(),
+            log: pending.id.record.log.to_string(),
             position: 1,
             index: 0,
         }],
         ttl_seconds_after_creation: Some(3_600),
     };
-    let name = dry_run_name(&work.item.name);
+    let name = dry_run_name(&pending.item.name);
     let mut object = Observation::new(&name, spec);
-    object.metadata.namespace = Some(work.home.namespace.to_string());
-    object.metadata.labels = Some(work.item.labels.clone());
+    object.metadata.namespace = Some(pending.home.namespace.to_string());
+    object.metadata.labels = Some(pending.item.labels.clone());
     let kept_names = [RECORD, PAYLOAD, INGESTOR_UID, RECEIVED_AT, WINDOW_END];
-    let mut annotations = work.item.annotations.clone();
+    let mut annotations = pending.item.annotations.clone();
     annotations.retain(|name, _| kept_names.contains(&name.as_str()));
     object.metadata.annotations = Some(annotations);
     (name, to_json(&object))

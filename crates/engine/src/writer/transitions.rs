@@ -10,7 +10,7 @@ use ops::kube::failure::{Failure, Verb};
 
 use super::{Writer, item_outcome, object};
 use crate::{
-    queue::{ItemEnd, Work},
+    queue::{ItemOutcome, PendingItem},
     verdict::{Verdict, verdict},
 };
 
@@ -21,18 +21,21 @@ impl Writer {
     /// Writes an event that begins or ends an alert. The alert's Observations in one deduplication window form a chain,
     /// each named after the UID of the one before. This walks the chain, and appends the event if it is newer and
     /// changes `ended`. Otherwise the event is a duplicate.
-    pub(super) async fn write_transition(&self, event: &Work) -> Result<ItemEnd, Failure> {
-        let mut work = event.clone();
+    pub(super) async fn write_transition(
+        &self,
+        event: &PendingItem,
+    ) -> Result<ItemOutcome, Failure> {
+        let mut pending = event.clone();
         let mut changes_state = true;
         for _ in 0..MAX_TRANSITIONS {
             if changes_state {
-                match self.create(&work, work.item.spec.clone()).await {
+                match self.create(&pending, pending.item.spec.clone()).await {
                     // 409 `AlreadyExists`: the existing Observation is read below.
                     Err(failure) if verdict(&failure) == Verdict::Look => {}
-                    created => return created.map(|_| ItemEnd::Observed),
+                    created => return created.map(|_| ItemOutcome::Observed),
                 }
             }
-            let (namespace, name) = (&*work.home.namespace, work.item.name.as_str());
+            let (namespace, name) = (&*pending.home.namespace, pending.item.name.as_str());
             let read = self.observations.look(namespace, name);
             let stored = match self.call(Verb::Get, read).await {
                 // 404: the chain ends here, in the state that the event reports.
@@ -40,22 +43,22 @@ impl Writer {
                 read => read?,
             };
             let annotations = &stored.metadata.annotations;
-            if item_outcome(&work, annotations) == ItemEnd::Observed {
-                return Ok(ItemEnd::Observed);
+            if item_outcome(&pending, annotations) == ItemOutcome::Observed {
+                return Ok(ItemOutcome::Observed);
             }
-            changes_state = stored.spec.ended != work.item.spec.ended;
+            changes_state = stored.spec.ended != pending.item.spec.ended;
             let received_at = annotations.get(RECEIVED_AT);
             let received_at = received_at.and_then(|at| parse_time(at));
-            let is_stored_older = received_at.is_some_and(|at| at < work.accepted_at);
+            let is_stored_older = received_at.is_some_and(|at| at < pending.accepted_at);
             // A late event from another gateway must not undo a newer transition.
             if changes_state && !is_stored_older {
                 break;
             }
-            let Some(next) = object::with_next_name(&work, &stored.metadata.uid) else {
+            let Some(next) = object::with_next_name(&pending, &stored.metadata.uid) else {
                 break;
             };
-            work = next;
+            pending = next;
         }
-        Ok(ItemEnd::Deduplicated)
+        Ok(ItemOutcome::Deduplicated)
     }
 }

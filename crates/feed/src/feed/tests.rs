@@ -33,8 +33,8 @@ fn page(objects: Vec<Object>, version: Version, next: Option<&str>) -> Page {
     }
 }
 
-const fn following(initial: Initial) -> Following {
-    Following {
+const fn following(initial: Initial) -> FeedSettings {
+    FeedSettings {
         initial,
         scope: Scope::Namespace,
         deletions: false,
@@ -82,7 +82,7 @@ impl Bench {
         }
     }
 
-    fn next_request(&mut self) -> Option<Ask> {
+    fn next_request(&mut self) -> Option<ApiRequest> {
         self.feed.next_request(self.clock.instant())
     }
 
@@ -95,19 +95,20 @@ impl Bench {
     }
 
     fn answer_version(&mut self, version: Version) {
-        assert_eq!(self.next_request(), Some(Ask::Look));
+        assert_eq!(self.next_request(), Some(ApiRequest::Look));
         self.feed.on_current_version(self.now(), version);
     }
 
     /// Lets the requested watch begin. The source can't know yet that it is granted.
     fn begin_watch(&mut self, from: Version) {
-        assert_eq!(self.next_request(), Some(Ask::Watch(from)));
+        assert_eq!(self.next_request(), Some(ApiRequest::Watch(from)));
         self.feed.on_watch_opened(self.now().instant);
     }
 
     fn open_watch(&mut self, from: Version) {
         self.begin_watch(from);
-        self.feed.on_tick(self.clock.instant() + GRANTED_AFTER);
+        self.feed
+            .on_tick(self.clock.instant() + WATCH_ACCEPTED_AFTER);
         assert_eq!(self.feed.state(), FeedState::Follows);
     }
 
@@ -121,7 +122,7 @@ impl Bench {
     }
 
     fn answer_page(&mut self, token: Option<&str>, answer: Page) {
-        let Some(Ask::Page { token: asked, .. }) = self.next_request() else {
+        let Some(ApiRequest::Page { token: asked, .. }) = self.next_request() else {
             panic!("{:?}", self.feed)
         };
         assert_eq!(asked.as_deref(), token);
@@ -131,14 +132,14 @@ impl Bench {
     /// Answers the request for a page of the earlier list with a page, or with 410.
     fn answer_earlier_page(&mut self, version: Version, token: Option<&str>, page: Option<Page>) {
         let (limit, token) = (self.feed.page_limit, token.map(Into::into));
-        let expected = Ask::Past {
+        let expected = ApiRequest::Past {
             version,
             limit,
             token,
         };
         assert_eq!(self.next_request(), Some(expected));
         match page {
-            Some(page) => self.feed.on_earlier_page(self.now(), page, 100),
+            Some(page) => self.feed.on_snapshot_page(self.now(), page, 100),
             None => self.fail(EXPIRED),
         }
     }
@@ -150,12 +151,12 @@ impl Bench {
     /// Lets the journal store the next batch of objects. Returns their event ids without the prefix.
     fn append_batch(&mut self) -> Vec<String> {
         let batch = self.feed.take_batch().unwrap_or_default();
-        self.feed.on_appended(self.now(), 0);
+        self.feed.acknowledge_batch(self.now(), 0);
         let ids = batch.iter().map(Object::id);
         ids.map(|id| id.replace("object/", "")).collect()
     }
 
-    fn missed(&self) -> Option<Missed> {
+    fn missed(&self) -> Option<GapCause> {
         self.feed.progress().gap.map(|gap| gap.missed)
     }
 
@@ -191,14 +192,17 @@ fn initial_emit_lists_then_watches() {
     assert_eq!(bench.feed.take_batch().unwrap().len(), 2);
     bench.answer_page(Some("t1"), page(vec![object("c", 3)], 41, Some("t2")));
     assert_eq!(bench.feed.take_batch(), None, "one batch at a time");
-    bench.feed.on_appended(bench.now(), 0);
+    bench.feed.acknowledge_batch(bench.now(), 0);
     let Some(WatchPosition::Within(list)) = bench.position() else {
         panic!("{:?}", bench.feed)
     };
     assert_eq!((list.first, list.token.as_deref()), (Some(41), Some("t1")));
     assert_eq!(bench.append_batch(), ["c/3"]);
     // The list has become too old: later pages are newer, and the watch begins where the first was.
-    assert!(matches!(bench.next_request(), Some(Ask::Page { .. })));
+    assert!(matches!(
+        bench.next_request(),
+        Some(ApiRequest::Page { .. })
+    ));
     let token = Some("t3".into());
     bench.fail(Failure::Forgotten { token });
     bench.answer_page(Some("t3"), page(vec![object("d", 50)], 52, None));
@@ -212,7 +216,7 @@ fn page_size_follows_object_size() {
     for (bytes, limit) in [(16 * 2_048, 500), (16 * 4_096, 256), (16 * 1_500_000, 1)] {
         let mut bench = Bench::new(Initial::Emit, Progress::default());
         bench.answer_version(40);
-        let request = |limit, token| Some(Ask::Page { limit, token });
+        let request = |limit, token| Some(ApiRequest::Page { limit, token });
         assert_eq!(bench.next_request(), request(16, None));
         let objects = (1..=16).map(|version| object("a", version)).collect();
         let page = page(objects, 41, Some("t"));
@@ -227,12 +231,12 @@ fn oversized_page_is_retried_smaller() {
     let mut bench = Bench::new(Initial::Emit, Progress::default());
     bench.answer_version(40);
     let mut limits = Vec::new();
-    while let Some(Ask::Page { limit, token: None }) = bench.next_request() {
+    while let Some(ApiRequest::Page { limit, token: None }) = bench.next_request() {
         limits.push(limit);
         bench.fail(Failure::TooLong);
     }
     assert_eq!(limits, [16, 4, 1]);
-    let FeedState::Stands(Trouble::Refused(why)) = bench.feed.state() else {
+    let FeedState::Stands(SourceError::Refused(why)) = bench.feed.state() else {
         panic!("{:?}", bench.feed)
     };
     assert!(why.contains("more than 16777216 bytes"), "{why}");
@@ -244,14 +248,14 @@ fn expired_version_relists_newer_objects() {
         // With a stored position, even `Emit` begins with a watch.
         let mut bench = Bench::new(Initial::Emit, after(40));
         bench.answer_version(90);
-        assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
+        assert_eq!(bench.next_request(), Some(ApiRequest::Watch(40)));
         bench.fail(EXPIRED);
         let objects = vec![object("a", 12), object("b", version)];
         bench.answer_page(None, page(objects, 91, None));
         assert_eq!(bench.append_batch(), ids);
         bench.open_watch(91);
         assert_eq!(bench.feed.progress().gaps, ids.len() as u64);
-        assert_eq!(bench.missed(), ids.first().map(|_| Missed::Replaced));
+        assert_eq!(bench.missed(), ids.first().map(|_| GapCause::Replaced));
     }
 }
 
@@ -262,7 +266,7 @@ fn restored_server_is_noticed() {
     bench.open_watch(30);
     let now = Millis(1_000);
     let gap = Gap {
-        missed: Missed::Restored,
+        missed: GapCause::Restored,
         since: now,
         until: now,
     };
@@ -323,14 +327,14 @@ fn lasting_outage_backs_off_and_is_reported() {
     };
     let mut waits = Vec::new();
     for _ in 0..8 {
-        assert_eq!(bench.next_request(), Some(Ask::Look));
+        assert_eq!(bench.next_request(), Some(ApiRequest::Look));
         bench.fail(lost(None));
         waits.push(bench.skip_wait());
     }
     assert!(waits.is_sorted(), "{waits:?}");
     assert!(waits[0] < Duration::from_millis(200), "{waits:?}");
     assert_eq!(waits[7], API_BACKOFF.1.mul_f64(0.875));
-    let trouble = Trouble::Lost("refused".to_owned());
+    let trouble = SourceError::Lost("refused".to_owned());
     assert_eq!(bench.feed.state(), FeedState::Stands(trouble));
     bench.answer_version(40);
     bench.open_watch(40);
@@ -342,15 +346,21 @@ fn lasting_outage_backs_off_and_is_reported() {
 #[test]
 fn a_denial_is_explained_by_what_the_server_serves() {
     for (found, trouble) in [
-        (Found::Nothing, Trouble::NoKind),
-        (Found::Unwatchable, Trouble::Unwatchable),
-        (Found::Kind { namespaced: false }, Trouble::NoNamespace),
-        (Found::Kind { namespaced: true }, Trouble::Forbidden("list")),
+        (KindDiscovery::Nothing, SourceError::NoKind),
+        (KindDiscovery::Unwatchable, SourceError::Unwatchable),
+        (
+            KindDiscovery::Kind { namespaced: false },
+            SourceError::NoNamespace,
+        ),
+        (
+            KindDiscovery::Kind { namespaced: true },
+            SourceError::Forbidden("list"),
+        ),
     ] {
         let mut bench = Bench::new(Initial::Skip, Progress::default());
         bench.next_request();
         bench.fail(Failure::Denied { missing: "list" });
-        assert_eq!(bench.next_request(), Some(Ask::Find));
+        assert_eq!(bench.next_request(), Some(ApiRequest::Find));
         bench.feed.on_discovery(bench.now(), found);
         assert_eq!(bench.feed.state(), FeedState::Stands(trouble));
         assert!(bench.skip_wait() <= Duration::from_secs(20));
@@ -362,7 +372,7 @@ fn a_denial_is_explained_by_what_the_server_serves() {
 #[test]
 fn refusing_journal_closes_the_watch() {
     let mut bench = Bench::new(Initial::Skip, after(40));
-    let full = Trouble::Full("full".to_owned());
+    let full = SourceError::Full("full".to_owned());
     for round in 0..3 {
         bench.answer_version(50);
         bench.begin_watch(40);
@@ -389,8 +399,8 @@ fn oversized_object_is_a_gap() {
     let mut bench = Bench::watching(40);
     bench.receive(WatchEvent::Modified(object("a", 41)));
     bench.feed.take_batch();
-    bench.feed.on_appended(bench.now(), 1);
-    assert_eq!(bench.missed(), Some(Missed::TooLarge));
+    bench.feed.acknowledge_batch(bench.now(), 1);
+    assert_eq!(bench.missed(), Some(GapCause::TooLarge));
     assert_eq!(bench.position(), Some(&WatchPosition::After(41)));
 }
 
@@ -428,14 +438,14 @@ fn deletions_survive_an_expired_version() {
     assert_eq!(bench.append_batch(), ["d/deleted"]);
     bench.answer_page(Some("t"), page(Vec::new(), 60, None));
     bench.open_watch(60);
-    assert_eq!(bench.missed(), Some(Missed::Replaced));
+    assert_eq!(bench.missed(), Some(GapCause::Replaced));
     bench.receive(WatchEvent::Bookmark(60));
     // The server has forgotten the objects, too.
     bench.fail(EXPIRED);
     bench.answer_earlier_page(60, None, None);
     bench.answer_page(None, page(Vec::new(), 70, None));
     bench.open_watch(70);
-    assert_eq!(bench.missed(), Some(Missed::Deletions));
+    assert_eq!(bench.missed(), Some(GapCause::Deletions));
 }
 
 #[test]
@@ -444,12 +454,12 @@ fn repeated_list_counts_one_gap() {
     progress.time = Some(Millis(400));
     let mut bench = Bench::new(Initial::Skip, progress);
     bench.answer_version(90);
-    assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
+    assert_eq!(bench.next_request(), Some(ApiRequest::Watch(40)));
     bench.fail(EXPIRED);
     for _ in 0..3 {
         bench.answer_page(None, page(vec![object("a", 55)], 91, None));
         assert!(bench.feed.take_batch().is_some());
-        let full = Trouble::Full(String::new());
+        let full = SourceError::Full(String::new());
         bench.feed.on_append_failed(bench.now(), full, 0.5);
         assert_eq!(bench.feed.progress().time, Some(Millis(400)));
         bench.skip_wait();
@@ -460,7 +470,7 @@ fn repeated_list_counts_one_gap() {
     assert_eq!(bench.append_batch(), ["a/55"]);
     let progress = bench.feed.progress();
     let gap = Gap {
-        missed: Missed::Replaced,
+        missed: GapCause::Replaced,
         since: Millis(400),
         until: now.wall,
     };
@@ -472,12 +482,12 @@ fn repeated_list_counts_one_gap() {
 fn deletion_gap_outranks_replaced_versions() {
     let mut bench = Bench::with_deletions(after(40));
     bench.answer_version(90);
-    assert_eq!(bench.next_request(), Some(Ask::Watch(40)));
+    assert_eq!(bench.next_request(), Some(ApiRequest::Watch(40)));
     bench.fail(EXPIRED);
     bench.answer_earlier_page(40, None, None);
     bench.answer_page(None, page(vec![object("a", 55)], 91, None));
     assert_eq!(bench.append_batch(), ["a/55"]);
-    assert_eq!(bench.missed(), Some(Missed::Deletions));
+    assert_eq!(bench.missed(), Some(GapCause::Deletions));
     assert_eq!(bench.feed.progress().gaps, 1);
     // Another time is another gap.
     bench.open_watch(91);
@@ -486,5 +496,5 @@ fn deletion_gap_outranks_replaced_versions() {
     bench.fail(EXPIRED);
     bench.answer_earlier_page(95, None, Some(page(Vec::new(), 95, None)));
     bench.answer_page(None, page(vec![object("a", 99)], 99, None));
-    assert_eq!(bench.missed(), Some(Missed::Replaced));
+    assert_eq!(bench.missed(), Some(GapCause::Replaced));
 }

@@ -9,7 +9,7 @@ use crate::{Failure, Now, Version, WatchEvent, WatchPosition};
 const TIMEOUT_TOLERANCE: Duration = Duration::from_secs(5);
 
 /// Time after which a watch without events counts as accepted by the API server: a refusal comes sooner.
-pub(super) const GRANTED_AFTER: Duration = Duration::from_secs(2);
+pub(super) const WATCH_ACCEPTED_AFTER: Duration = Duration::from_secs(2);
 
 impl Feed {
     pub const fn on_watch_opened(&mut self, opened_at: Instant) {
@@ -22,7 +22,7 @@ impl Feed {
     /// Returns the version after which a watch has to continue.
     #[must_use]
     pub fn resume_version(&self) -> Version {
-        self.position
+        self.read_position
             .as_ref()
             .map_or(0, WatchPosition::newest_version)
     }
@@ -30,9 +30,9 @@ impl Feed {
     /// Treats a quiet watch as accepted after `WATCH_ACCEPTED_AFTER`: an error such as 410 Gone comes sooner.
     pub fn on_tick(&mut self, now: Instant) {
         if let Step::Watching { opened_at, .. } = self.step
-            && now.saturating_duration_since(opened_at) >= GRANTED_AFTER
+            && now.saturating_duration_since(opened_at) >= WATCH_ACCEPTED_AFTER
         {
-            self.mark_watch_granted();
+            self.mark_watch_accepted();
         }
     }
 
@@ -76,11 +76,11 @@ impl Feed {
             return;
         };
         let duration = now.instant.saturating_duration_since(opened_at);
-        if !has_events && duration < GRANTED_AFTER {
+        if !has_events && duration < WATCH_ACCEPTED_AFTER {
             self.on_failure(now, Failure::Forgotten { token: None }, jitter);
         } else if duration.abs_diff(WATCH_TIMEOUT) <= TIMEOUT_TOLERANCE {
             self.api_failures = 0;
-            self.step = Step::Continue;
+            self.step = Step::ListOrWatch;
             if !has_events {
                 // Nothing has changed up to the version that was current before the watch.
                 self.advance_watch(now, self.server_version);
@@ -94,9 +94,9 @@ impl Feed {
     }
 
     /// Records that the API server has accepted the watch, and clears earlier errors.
-    fn mark_watch_granted(&mut self) {
-        self.is_watch_granted = true;
-        (self.api_trouble, self.expirations) = (None, 0);
+    fn mark_watch_accepted(&mut self) {
+        self.is_watch_accepted = true;
+        (self.api_error, self.expirations) = (None, 0);
     }
 
     /// Records that the watch has sent every change up to `version`, which also shows that the API server accepted it.
@@ -104,7 +104,7 @@ impl Feed {
         if let Step::Watching { has_events, .. } = &mut self.step {
             *has_events = true;
         }
-        self.mark_watch_granted();
+        self.mark_watch_accepted();
         let before = self.resume_version();
         self.advance_to(now, WatchPosition::After(version.max(before)));
     }

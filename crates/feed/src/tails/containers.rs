@@ -3,8 +3,9 @@
 use base::Millis;
 
 use super::{
-    Container, ContainerLog, LineCursor, MAX_ENDED, MAX_FOLLOWED, MAX_KNOWN, Missed, Now,
-    REPORT_OVERFLOW_EVERY, Step, Tail, Tails, TailsProgress,
+    Container, ContainerStatus, GapCause, LineCursor, LogTailer, LogsProgress,
+    MAX_ENDED_CONTAINERS, MAX_FOLLOWED, MAX_TRACKED_CONTAINERS, Now, REPORT_OVERFLOW_EVERY, Step,
+    Tail,
 };
 use crate::Gap;
 
@@ -13,9 +14,9 @@ impl Tail {
     /// count. `last_stored` is the last line in the journal, and `fully_read_run` the last run that is there in full.
     fn new(
         pod: Box<str>,
-        status: ContainerLog,
+        status: ContainerStatus,
         mut last_stored: Option<LineCursor>,
-        completed_run: Option<u32>,
+        fully_read_run: Option<u32>,
     ) -> Self {
         // A line may have been stored under an outdated restart count. Its timestamp shows to which run it belongs.
         if let Some(last) = &mut last_stored
@@ -27,22 +28,22 @@ impl Tail {
             pod,
             status,
             is_followed: last_stored.is_some(),
-            is_listed: true,
+            is_in_pod_list: true,
             is_deleted: false,
             last_stored,
             last_read: last_stored,
-            completed_run,
-            followed_to_end: completed_run,
+            fully_read_run,
+            run_followed_to_end: fully_read_run,
             is_at_end: false,
             step: Step::Idle,
-            held_lines: Vec::new(),
+            possible_repeats: Vec::new(),
             failures: 0,
         }
     }
 
     /// Returns the restart count of the run that was last read; `None`: no log of the container was read yet.
     fn last_run_read(&self) -> Option<u32> {
-        self.completed_run
+        self.fully_read_run
             .max(self.last_read.map(|last| last.restarts))
     }
 
@@ -52,12 +53,12 @@ impl Tail {
         let current = self.status.restarts;
         if self.status.has_previous
             && let Some(previous) = current.checked_sub(1)
-            && self.completed_run < Some(previous)
+            && self.fully_read_run < Some(previous)
             && self.last_run_read() <= Some(previous)
         {
             return Some(previous);
         }
-        (self.completed_run != Some(current)).then_some(current)
+        (self.fully_read_run != Some(current)).then_some(current)
     }
 
     /// Returns since when lines may be missing if the log of a container instance (`unread_run`, its restart count) is
@@ -72,7 +73,7 @@ impl Tail {
 
     /// Returns whether all lines were read, so that none is missing if the log is gone.
     fn is_fully_read(&self) -> bool {
-        self.is_at_end || self.completed_run == Some(self.status.restarts)
+        self.is_at_end || self.fully_read_run == Some(self.status.restarts)
     }
 
     /// Returns whether lines are lost because a run before the one with this restart count wasn't read to its end.
@@ -80,15 +81,20 @@ impl Tail {
         let Some(last_run) = self.last_run_read() else {
             return false;
         };
-        let is_completed = self.completed_run == Some(last_run);
+        let is_completed = self.fully_read_run == Some(last_run);
         restarts > last_run + u32::from(is_completed)
     }
 }
 
-impl Tails {
+impl LogTailer {
     /// Marks all containers of a finished or deleted Pod as finished or deleted. The Pod's status doesn't always show
     /// that: an evicted Pod names no containers any more, and a Pod on a lost node still shows them as running.
-    pub(super) fn update_pod_phase(&mut self, uid: &str, is_finished: bool, is_deleted: bool) {
+    pub(super) fn mark_containers_of_ended_pod(
+        &mut self,
+        uid: &str,
+        is_finished: bool,
+        is_deleted: bool,
+    ) {
         if !is_finished && !is_deleted {
             return;
         }
@@ -101,7 +107,7 @@ impl Tails {
         let mut finished = Vec::new();
         for (container, tail) in tails.take_while(|(container, _)| *container.pod == *uid) {
             tail.is_deleted |= is_deleted;
-            tail.is_listed = true;
+            tail.is_in_pod_list = true;
             if is_finished && !tail.status.is_finished {
                 (tail.status.is_running, tail.status.is_finished) = (false, true);
                 if matches!(tail.step, Step::Waiting(_)) {
@@ -120,8 +126,8 @@ impl Tails {
     pub(super) fn update_container(
         &mut self,
         container: Container,
-        pod: &str,
-        status: ContainerLog,
+        pod_name: &str,
+        status: ContainerStatus,
         is_deleted: bool,
     ) {
         if let Some(tail) = self.tails.get_mut(&container) {
@@ -129,21 +135,21 @@ impl Tails {
                 tail.step = Step::Idle;
             }
             tail.is_at_end &= tail.status.restarts == status.restarts;
-            (tail.status, tail.is_deleted, tail.is_listed) = (status, is_deleted, true);
+            (tail.status, tail.is_deleted, tail.is_in_pod_list) = (status, is_deleted, true);
             self.unfollow_if_finished(&container);
-        } else if !is_deleted && self.tails.len() < MAX_KNOWN {
+        } else if !is_deleted && self.tails.len() < MAX_TRACKED_CONTAINERS {
             let last_stored = self.progress.last.get(&container).copied();
-            let completed_run = self.progress.ended.get(&container).copied();
-            let tail = Tail::new(pod.into(), status, last_stored, completed_run);
+            let fully_read_run = self.progress.ended.get(&container).copied();
+            let tail = Tail::new(pod_name.into(), status, last_stored, fully_read_run);
             self.tails.insert(container, tail);
         }
     }
 
-    /// Begins to list the Pods anew. Those that don't appear again until [`Tails::finish_pod_list`] were deleted.
+    /// Begins to list the Pods anew. Those that don't appear again until [`LogTailer::finish_pod_list`] were deleted.
     pub fn relist_pods(&mut self) {
         self.is_pod_list_complete = false;
         for tail in self.tails.values_mut() {
-            tail.is_listed = false;
+            tail.is_in_pod_list = false;
         }
     }
 
@@ -158,10 +164,10 @@ impl Tails {
         let lost_since = orphaned.map(|(_, last)| last.mark.millis()).min();
         self.prune_progress();
         if let Some(lost_since) = lost_since {
-            self.record_gap(now, Missed::Lines, lost_since);
+            self.record_gap(now, GapCause::Lines, lost_since);
         }
         for tail in self.tails.values_mut() {
-            tail.is_deleted |= !tail.is_listed;
+            tail.is_deleted |= !tail.is_in_pod_list;
         }
         self.drop_deleted_pods(now);
     }
@@ -169,9 +175,13 @@ impl Tails {
     /// Removes deleted containers from the stored progress, once the list of Pods is complete.
     pub(super) fn prune_progress(&mut self) {
         if self.is_pod_list_complete {
-            let TailsProgress { last, ended, .. } = &mut self.progress;
-            last.retain(|container, _| self.tails.contains_key(container));
-            ended.retain(|container, _| self.tails.contains_key(container));
+            let LogsProgress {
+                last: last_lines,
+                ended: ended_containers,
+                ..
+            } = &mut self.progress;
+            last_lines.retain(|container, _| self.tails.contains_key(container));
+            ended_containers.retain(|container, _| self.tails.contains_key(container));
         }
     }
 
@@ -191,11 +201,11 @@ impl Tails {
             return;
         };
         // A container that the limit `MAX_FOLLOWED` kept from being followed was already reported as missed.
-        let has_slot = tail.is_followed || self.overflow_since.is_none();
-        if has_slot && !tail.is_fully_read() {
+        let was_within_limit = tail.is_followed || self.over_limit_since.is_none();
+        if was_within_limit && !tail.is_fully_read() {
             let unread_run = tail.next_run_to_read().unwrap_or(tail.status.restarts);
             let since = tail.gap_start(unread_run, self.progress.since);
-            self.record_gap(now, Missed::Lines, since);
+            self.record_gap(now, GapCause::Lines, since);
         }
         self.tails.remove(container);
         self.cancel_reread(container);
@@ -209,29 +219,29 @@ impl Tails {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
-        let restarts = tail.status.restarts;
-        let mark = |last: Option<LineCursor>| last.map(|last| last.mark);
-        let is_stored = mark(tail.last_read) == mark(tail.last_stored);
+        let restart_count = tail.status.restarts;
+        let position_of = |last: Option<LineCursor>| last.map(|last| last.mark);
+        let is_stored = position_of(tail.last_read) == position_of(tail.last_stored);
         let is_finished =
-            tail.status.is_finished && tail.completed_run == Some(restarts) && is_stored;
-        if tail.is_followed && is_finished && self.progress.ended.len() < MAX_ENDED {
+            tail.status.is_finished && tail.fully_read_run == Some(restart_count) && is_stored;
+        if tail.is_followed && is_finished && self.progress.ended.len() < MAX_ENDED_CONTAINERS {
             tail.is_followed = false;
             self.progress.last.remove(container);
-            self.progress.ended.insert(container.clone(), restarts);
+            self.progress.ended.insert(container.clone(), restart_count);
             self.needs_scan = true;
         }
     }
 
     /// Reports again that containers exceed `MAX_FOLLOWED`, as a gap (a period of missed lines) that lasts until now.
     /// The Ingestor's status shows a gap for only ten minutes after its end.
-    pub(super) fn extend_overflow_gap(&mut self, now: Now) {
+    pub(super) fn renew_over_limit_gap(&mut self, now: Now) {
         // A gap ends when it is reported. The last one, whatever its cause, stays for a full interval.
         let reported_at = self.progress.gap.map_or(0, |gap| gap.until.0);
-        if let Some(since) = self.overflow_since
+        if let Some(since) = self.over_limit_since
             && now.wall.0.saturating_sub(reported_at) >= REPORT_OVERFLOW_EVERY
         {
             self.progress.gap = Some(Gap {
-                missed: Missed::Containers,
+                missed: GapCause::Containers,
                 since,
                 until: now.wall,
             });
@@ -266,11 +276,11 @@ impl Tails {
                 next = Some((container.clone(), restarts));
             }
         }
-        if overflows && self.overflow_since.is_none() {
-            self.record_gap(now, Missed::Containers, now.wall);
+        if overflows && self.over_limit_since.is_none() {
+            self.record_gap(now, GapCause::Containers, now.wall);
         }
-        let since = self.overflow_since.unwrap_or(now.wall);
-        self.overflow_since = overflows.then_some(since);
+        let since = self.over_limit_since.unwrap_or(now.wall);
+        self.over_limit_since = overflows.then_some(since);
         next
     }
 }

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 
 use super::{
-    Container, DENIED_WAIT, ENDED_BACKOFF, FAILURE_BACKOFF, Line, LogError, LogRequest,
-    MAX_HELD_BYTES, MAX_HELD_LINES, Mark, OpenLog, PROBE_EVERY, REORDER_NANOS,
-    REPORT_AFTER_FAILURES, Step, Tail, Tails,
+    Container, DENIED_WAIT, ENDED_BACKOFF, FAILURE_BACKOFF, Line, LinePosition, LogError,
+    LogRequest, LogTailer, MAX_HELD_BYTES, MAX_HELD_LINES, OpenLog, PROBE_EVERY, REORDER_NANOS,
+    REPORT_AFTER_FAILURES, Step, Tail,
 };
-use crate::{Missed, Now, backoff};
+use crate::{GapCause, Now, backoff};
 
 type BackoffBounds = (Duration, Duration);
 
@@ -22,7 +22,7 @@ impl Tail {
     }
 }
 
-impl Tails {
+impl LogTailer {
     /// Returns the request for the next container log that is due, and marks that log as being read. Each run (start)
     /// of a container has its own log, numbered by the restart count. An unfinished earlier run is reported as missed.
     pub fn next_log(&mut self, now: Now) -> Option<LogRequest> {
@@ -38,22 +38,22 @@ impl Tails {
             (self.needs_scan, self.scan_at) = (false, None);
             return None;
         }
-        let Some((container, restarts)) = self.next_container(now) else {
+        let Some((container, run)) = self.next_container(now) else {
             self.schedule_wakeup();
             return None;
         };
         let since_nanos = self.progress.since.0.saturating_mul(1_000_000);
         let tail = self.tails.get_mut(&container)?;
-        let gap_start = tail.gap_start(restarts.saturating_sub(1), self.progress.since);
-        let lost_since = tail.has_unread_run_before(restarts).then_some(gap_start);
-        let skip_until = tail.last_read.filter(|last| last.restarts == restarts);
+        let gap_start = tail.gap_start(run.saturating_sub(1), self.progress.since);
+        let lost_since = tail.has_unread_run_before(run).then_some(gap_start);
+        let skip_until = tail.last_read.filter(|last| last.restarts == run);
         let skip_until = skip_until.map(|last| last.mark);
-        let from_nanos = skip_until.map_or(since_nanos, |mark| mark.nanos);
-        let is_current = tail.status.restarts == restarts;
+        let from_nanos = skip_until.map_or(since_nanos, |position| position.nanos);
+        let is_current = tail.status.restarts == run;
         let follows = is_current && tail.status.is_running;
-        tail.held_lines.clear();
+        tail.possible_repeats.clear();
         tail.step = Step::Reading(OpenLog {
-            restarts,
+            run,
             follows,
             skip_until,
             last_received: None,
@@ -68,7 +68,7 @@ impl Tails {
             container,
         };
         if let Some(since) = lost_since {
-            self.record_gap(now, Missed::Lines, since);
+            self.record_gap(now, GapCause::Lines, since);
         }
         Some(log)
     }
@@ -124,39 +124,43 @@ impl Tails {
         // A line's position is its timestamp, and its `number` among the lines with that timestamp.
         let same_time = log.last_received.filter(|last| last.nanos == nanos);
         let number = same_time.map_or(0, |last| last.number.saturating_add(1));
-        let mark = Mark { nanos, number };
-        log.last_received = Some(mark);
+        let position = LinePosition { nanos, number };
+        log.last_received = Some(position);
         let line = Line {
             container: container.clone(),
             pod: tail.pod.clone(),
-            restarts: log.restarts,
-            mark,
+            restarts: log.run,
+            position,
             text,
             is_truncated,
         };
-        let Some(resume_mark) = log.skip_until else {
+        let Some(resume_at) = log.skip_until else {
             if nanos >= since_nanos {
                 self.buffer_line(now, line);
             }
             return;
         };
-        if mark <= resume_mark {
-            if mark == resume_mark {
+        if position <= resume_at {
+            if position == resume_at {
                 log.skip_until = None;
-                tail.held_lines.clear();
+                tail.possible_repeats.clear();
             }
             return;
         }
-        tail.held_lines.push(line);
+        tail.possible_repeats.push(line);
         // Lines of stdout and stderr may be slightly out of timestamp order, so the awaited line may still come.
-        let is_in_reorder_window = nanos.saturating_sub(resume_mark.nanos) < REORDER_NANOS;
-        let held_bytes: usize = tail.held_lines.iter().map(|line| line.text.len()).sum();
+        let is_in_reorder_window = nanos.saturating_sub(resume_at.nanos) < REORDER_NANOS;
+        let held_bytes: usize = tail
+            .possible_repeats
+            .iter()
+            .map(|line| line.text.len())
+            .sum();
         if !is_in_reorder_window
-            || tail.held_lines.len() >= MAX_HELD_LINES
+            || tail.possible_repeats.len() >= MAX_HELD_LINES
             || held_bytes >= MAX_HELD_BYTES
         {
             log.skip_until = None;
-            self.release_held_lines(now, container);
+            self.release_possible_repeats(now, container);
         }
     }
 
@@ -170,35 +174,41 @@ impl Tails {
         let Step::Reading(log) = &mut tail.step else {
             return;
         };
-        let restarts = tail.status.restarts;
-        if log.restarts >= restarts || !tail.status.is_from_current_run(nanos) {
+        let current_run = tail.status.restarts;
+        if log.run >= current_run || !tail.status.is_from_current_run(nanos) {
             return;
         }
-        let was_fully_read = tail.followed_to_end.max(tail.completed_run) >= Some(log.restarts);
+        let was_fully_read = tail.run_followed_to_end.max(tail.fully_read_run) >= Some(log.run);
         let last_line = tail.last_read.map(|last| last.mark.millis());
         let gap_start = last_line.unwrap_or(self.progress.since);
-        log.restarts = restarts;
+        log.run = current_run;
         // The last line that was read belongs to the previous run, so this log has no repeats to skip.
         log.skip_until = None;
-        for line in std::mem::take(&mut tail.held_lines) {
-            self.buffer_line(now, Line { restarts, ..line });
+        for line in std::mem::take(&mut tail.possible_repeats) {
+            self.buffer_line(
+                now,
+                Line {
+                    restarts: current_run,
+                    ..line
+                },
+            );
         }
         if !was_fully_read {
-            self.record_gap(now, Missed::Lines, gap_start);
+            self.record_gap(now, GapCause::Lines, gap_start);
         }
     }
 
     /// Buffers the lines that were held back as possible repeats, and records a gap. The reopened log no longer has
     /// the last line that was read, so the held lines are new, and lines before them may be missing.
-    fn release_held_lines(&mut self, now: Now, container: &Container) {
+    fn release_possible_repeats(&mut self, now: Now, container: &Container) {
         let Some(tail) = self.tails.get_mut(container) else {
             return;
         };
         let since = tail.gap_start(tail.status.restarts, self.progress.since);
-        for line in std::mem::take(&mut tail.held_lines) {
+        for line in std::mem::take(&mut tail.possible_repeats) {
             self.buffer_line(now, line);
         }
-        self.record_gap(now, Missed::Lines, since);
+        self.record_gap(now, GapCause::Lines, since);
     }
 
     /// Buffers a new log line for the journal. A truncated one is buffered too, and its rest is reported as missed.
@@ -208,7 +218,7 @@ impl Tails {
             tail.is_at_end = false;
         }
         if line.is_truncated {
-            self.record_gap(now, Missed::TooLarge, line.mark.millis());
+            self.record_gap(now, GapCause::TooLarge, line.position.millis());
         }
         self.buffer_bytes += line.text.len();
         self.buffer.push(line);
@@ -230,16 +240,16 @@ impl Tails {
             return;
         }
         if log.follows {
-            tail.is_at_end = log.skip_until.is_none() && log.restarts == tail.status.restarts;
+            tail.is_at_end = log.skip_until.is_none() && log.run == tail.status.restarts;
             if log.skip_until.is_none() {
-                tail.followed_to_end = Some(log.restarts);
+                tail.run_followed_to_end = Some(log.run);
             }
             // Only a read after the container has ended can show that no line is left.
             self.back_off(now, container, ENDED_BACKOFF, jitter);
             return;
         }
         if log.skip_until.is_some() {
-            self.release_held_lines(now, container);
+            self.release_possible_repeats(now, container);
         }
         let Some(tail) = self.tails.get_mut(container) else {
             return;
@@ -248,8 +258,8 @@ impl Tails {
         // If a node dies mid-stream, the API server ends the response without an error. So the log counts as
         // complete only if this read has brought no new line.
         if tail.last_read == log.last_read_at_open {
-            tail.is_at_end = log.restarts == tail.status.restarts;
-            tail.completed_run = Some(log.restarts);
+            tail.is_at_end = log.run == tail.status.restarts;
+            tail.fully_read_run = Some(log.run);
             if self.buffer.is_empty() && self.in_flight.is_none() {
                 self.cancel_reread(container);
             }
@@ -278,12 +288,12 @@ impl Tails {
                 self.cancel_reread(container);
             }
             LogError::Nothing if !log.follows && is_permanent => {
-                tail.completed_run = Some(log.restarts);
+                tail.fully_read_run = Some(log.run);
                 (tail.step, tail.failures) = (Step::Idle, 0);
                 // A log that vanishes after it was read to its end, as in every rollout, leaves no gap.
                 if !tail.is_at_end {
-                    let since = tail.gap_start(log.restarts, self.progress.since);
-                    self.record_gap(now, Missed::Lines, since);
+                    let since = tail.gap_start(log.run, self.progress.since);
+                    self.record_gap(now, GapCause::Lines, since);
                 }
                 self.cancel_reread(container);
                 self.unfollow_if_finished(container);
@@ -314,7 +324,7 @@ impl Tails {
         }
         self.probed_at = Some(now.instant);
         // This timer also repeats the warning in the status that there are more containers than can be followed.
-        self.extend_overflow_gap(now);
+        self.renew_over_limit_gap(now);
         let is_followed = |tail: &Tail| tail.open_log().is_some_and(|log| log.follows);
         let (container, tail) = self.tails.iter().find(|(_, tail)| is_followed(tail))?;
         Some((tail.pod.clone(), container.name.clone()))

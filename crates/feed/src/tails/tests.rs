@@ -58,7 +58,7 @@ fn container(name: &str) -> Container {
 }
 
 struct Bench {
-    tails: Tails,
+    tails: LogTailer,
     clock: ManualClock,
 }
 
@@ -66,7 +66,7 @@ impl Bench {
     /// Returns a source that has listed these Pods, and takes the lines from second 1 on.
     fn new(pods: &[Object]) -> Self {
         let mut bench = Self {
-            tails: Tails::new(None, initial_progress()),
+            tails: LogTailer::new(None, initial_progress()),
             clock: ManualClock::at(Millis(10_000)),
         };
         bench.list_pods(pods);
@@ -86,7 +86,7 @@ impl Bench {
         let mut bench = Self::new(&pods);
         bench.next().unwrap();
         bench.fail_log(names[0], LogError::Denied);
-        let forbidden = FeedState::Stands(Trouble::Forbidden("get"));
+        let forbidden = FeedState::Stands(SourceError::Forbidden("get"));
         assert_eq!(bench.tails.state(), forbidden);
         assert_eq!(bench.next(), None);
         bench
@@ -94,7 +94,7 @@ impl Bench {
 
     /// Lets another core continue from the stored progress, and see this Pod.
     fn take_over(&mut self, pod: Object) {
-        self.tails = Tails::new(None, self.tails.progress().clone());
+        self.tails = LogTailer::new(None, self.tails.progress().clone());
         self.update_pod(pod);
     }
 
@@ -141,21 +141,21 @@ impl Bench {
         self.tails.on_log_ended(self.now(), &container(name), 1.0);
     }
 
-    fn missed(&self) -> Option<Missed> {
+    fn missed(&self) -> Option<GapCause> {
         self.tails.progress().gap.map(|gap| gap.missed)
     }
 
     fn append_batch(&mut self) -> Vec<String> {
         let batch = self.tails.take_batch().unwrap_or_default();
-        self.tails.on_appended(self.now(), 0);
+        self.tails.acknowledge_batch(self.now(), 0);
         batch.iter().map(Line::id).collect()
     }
 }
 
-fn initial_progress() -> TailsProgress {
-    TailsProgress {
+fn initial_progress() -> LogsProgress {
+    LogsProgress {
         since: Millis(1_000),
-        ..TailsProgress::default()
+        ..LogsProgress::default()
     }
 }
 
@@ -206,7 +206,7 @@ fn a_line_that_was_rotated_away_is_a_gap() {
     bench.next().unwrap();
     bench.write_line("web", 3 * SECOND, "much later");
     assert_eq!(bench.append_batch(), ["line/web/a/3000000000/0"]);
-    assert_eq!(bench.missed(), Some(Missed::Lines));
+    assert_eq!(bench.missed(), Some(GapCause::Lines));
 }
 
 #[test]
@@ -224,7 +224,7 @@ fn failed_log_is_not_taken_as_empty() {
         bench.wait(20);
     }
     assert_eq!(bench.next(), None);
-    assert_eq!(bench.missed(), Some(Missed::Lines));
+    assert_eq!(bench.missed(), Some(GapCause::Lines));
     assert_eq!(bench.tails.state(), FeedState::Follows);
 }
 
@@ -264,7 +264,7 @@ fn finished_pod_is_deleted_without_gap() {
     bench.fail_log("broken", LogError::Lost);
     bench.update_pod(deleted(terminated("broken")));
     let gap = Gap {
-        missed: Missed::Lines,
+        missed: GapCause::Lines,
         since: Millis(2_000),
         until: bench.now().wall,
     };
@@ -284,7 +284,7 @@ fn deleted_unread_run_is_a_gap() {
     bench.end_log("web");
     assert_eq!(bench.missed(), None);
     bench.update_pod(deleted(pod("web", 1, "terminated")));
-    assert_eq!(bench.missed(), Some(Missed::Lines));
+    assert_eq!(bench.missed(), Some(GapCause::Lines));
 }
 
 #[test]
@@ -292,13 +292,13 @@ fn cut_and_oversized_lines_are_gaps() {
     let mut bench = Bench::reading();
     bench.write_line("web", 4 * SECOND, "too long");
     bench.tails.take_batch();
-    bench.tails.on_appended(bench.now(), 1);
+    bench.tails.acknowledge_batch(bench.now(), 1);
     let gap = bench.tails.progress().gap.unwrap();
-    assert_eq!((gap.missed, gap.since), (Missed::TooLarge, Millis(4_000)));
+    assert_eq!((gap.missed, gap.since), (GapCause::TooLarge, Millis(4_000)));
     bench.write_cut_line("web");
     assert!(bench.tails.take_batch().unwrap()[0].is_truncated);
     let gap = bench.tails.progress().gap.unwrap();
-    assert_eq!((gap.missed, gap.since), (Missed::TooLarge, Millis(2_000)));
+    assert_eq!((gap.missed, gap.since), (GapCause::TooLarge, Millis(2_000)));
 }
 
 #[test]
@@ -335,7 +335,7 @@ fn followed_containers_are_limited() {
     let mut bench = Bench::new(&too_many_pods());
     let opened = std::iter::from_fn(|| bench.next()).count();
     assert_eq!(opened, MAX_FOLLOWED);
-    assert_eq!(bench.missed(), Some(Missed::Containers));
+    assert_eq!(bench.missed(), Some(GapCause::Containers));
     let first = bench.tails.progress().gap.unwrap();
     bench.tails.container_to_probe(bench.now());
     bench.wait(6 * 60);
@@ -345,7 +345,7 @@ fn followed_containers_are_limited() {
     assert_eq!(bench.tails.progress().gaps, 1);
     // What is missed besides is shown for a while before that is told again.
     bench.write_cut_line("0000");
-    for (minutes, missed) in [(4, Missed::TooLarge), (2, Missed::Containers)] {
+    for (minutes, missed) in [(4, GapCause::TooLarge), (2, GapCause::Containers)] {
         bench.wait(minutes * 60);
         bench.tails.container_to_probe(bench.now());
         assert_eq!(bench.missed(), Some(missed));
@@ -420,7 +420,7 @@ fn evicted_pod_ends_its_containers() {
     assert_eq!(bench.next(), None, "it isn't asked for again");
     assert_eq!(bench.missed(), None);
     bench.update_pod(deleted(evicted));
-    let nothing_left = TailsProgress {
+    let nothing_left = LogsProgress {
         told: 1,
         ..initial_progress()
     };
@@ -476,7 +476,7 @@ fn revived_container_repeats_no_lines() {
     assert!(!bench.next().unwrap().previous);
     bench.write_line("web", 3 * SECOND, "not taken");
     bench.tails.take_batch();
-    let full = Trouble::Full(String::new());
+    let full = SourceError::Full(String::new());
     bench.tails.on_append_failed(bench.now(), full, 1.0);
     bench.wait(1);
     assert!(!bench.next().unwrap().previous, "all of it was sent");
@@ -485,7 +485,7 @@ fn revived_container_repeats_no_lines() {
 #[test]
 fn journal_refusal_clears_with_its_lines() {
     let mut bench = Bench::new(&[running("web")]);
-    let full = Trouble::Full("full".to_owned());
+    let full = SourceError::Full("full".to_owned());
     for _ in 0..2 {
         bench.next().unwrap();
         bench.write_line("web", 2 * SECOND, "last words");
@@ -496,7 +496,7 @@ fn journal_refusal_clears_with_its_lines() {
     assert_eq!(bench.tails.state(), FeedState::Stands(full));
     bench.update_pod(deleted(running("web")));
     assert_eq!(bench.tails.state(), FeedState::Follows);
-    assert_eq!(bench.missed(), Some(Missed::Lines));
+    assert_eq!(bench.missed(), Some(GapCause::Lines));
 }
 
 #[test]

@@ -128,8 +128,8 @@ impl World {
         }
     }
 
-    fn guard(&self, allowed: &[&str]) -> Guard {
-        Guard::new(Options {
+    fn guard(&self, allowed: &[&str]) -> SsrfGuard {
+        SsrfGuard::new(Options {
             allowed: allowed.iter().map(|text| text.parse().unwrap()).collect(),
             ca: Some(self.ca.path().to_owned()),
             resolver: Arc::clone(&self.resolver) as _,
@@ -141,7 +141,7 @@ impl World {
     }
 }
 
-async fn get(guard: &Guard, path: &str) -> Result<Bytes, Error> {
+async fn get(guard: &SsrfGuard, path: &str) -> Result<Bytes, Error> {
     guard.get(&format!("https://{HOST}{path}"), BOUNDS).await
 }
 
@@ -201,7 +201,7 @@ async fn changed_certificates_are_reloaded() {
         file.write_all(generated.cert.pem().as_bytes()).unwrap();
         file.path().to_owned()
     };
-    let trust = Trust::new(Some(generated()));
+    let trust = TrustStore::new(Some(generated()));
     let first = trust.config().await.unwrap();
     assert!(Arc::ptr_eq(&first, &trust.config().await.unwrap()));
     generated();
@@ -221,7 +221,7 @@ async fn keep_alive_reuses_a_connection_unless_the_host_closes_it() {
         for _ in 0..3 {
             let request = Request::post(format!("https://{HOST}/{path}"));
             let request = request.body(Full::default()).unwrap();
-            let response = guard.send_within(request, BOUNDS, &[], &mut keep_alive);
+            let response = guard.send(request, BOUNDS, &[], &mut keep_alive);
             assert_eq!(response.await.unwrap().status(), 200, "{path}");
         }
         assert_eq!(world.connections(), connections, "{path}");
@@ -235,7 +235,7 @@ async fn metadata_services_are_refused_in_open_networks() {
     let open = ["fd00::/8".parse().unwrap()];
     let permits = async |address: &str| {
         let address = SocketAddr::new(address.parse().unwrap(), 443);
-        let guard = Guard::new(Options {
+        let guard = SsrfGuard::new(Options {
             resolver: FixedResolver::new(address),
             ..Options::default()
         });

@@ -32,7 +32,7 @@ impl Net {
         };
         for n in 0..count {
             let id = identity(&net.holders[n]);
-            net.nodes[n].become_holder(net.now, id);
+            net.nodes[n].set_identity(net.now, id);
         }
         for n in 1..count {
             for m in 0..n {
@@ -145,7 +145,7 @@ fn new_incarnation_replaces_old() {
     let mut net = Net::converged(3);
     net.holders[0] = holder(0, 2);
     let id = identity(&net.holders[0]);
-    net.nodes[0].become_holder(net.now, id);
+    net.nodes[0].set_identity(net.now, id);
     net.until(ms(5_000), Net::is_converged);
     assert!(net.is_converged());
 }
@@ -166,7 +166,7 @@ fn traffic_stays_below_2_kb_per_member() {
 #[test]
 fn lone_member_sends_nothing() {
     let mut alone = Gossip::new(1);
-    alone.become_holder(Moment(0), identity(&holder(0, 1)));
+    alone.set_identity(Moment(0), identity(&holder(0, 1)));
     assert_eq!(alone.next_timeout(), None);
     assert!(alone.poll_packet().is_none());
 }

@@ -42,19 +42,22 @@ fn link_follows_latest_evidence() {
         last_heard: secs(10),
         ..Peer::default()
     };
-    assert_eq!(peer.link(secs(99), false), (Link::Reached, None));
+    assert_eq!(peer.reachability(secs(99), false), (Link::Reached, None));
     // Gossip says that it is silent, and it was heard half a second ago.
-    let link = peer.link(Moment(10_500_000), true);
+    let link = peer.reachability(Moment(10_500_000), true);
     assert_eq!(link, (Link::Reached, Some(secs(11))));
-    assert_eq!(peer.link(secs(11), true), (Link::Silent, None));
+    assert_eq!(peer.reachability(secs(11), true), (Link::Silent, None));
     peer.connection = None;
-    assert_eq!(peer.link(secs(11), false), (Link::Reached, Some(secs(13))));
-    assert_eq!(peer.link(secs(13), false), (Link::Silent, None));
-    peer.ports_refuse = true;
-    assert_eq!(peer.link(secs(10), false), (Link::Refused, None));
+    assert_eq!(
+        peer.reachability(secs(11), false),
+        (Link::Reached, Some(secs(13)))
+    );
+    assert_eq!(peer.reachability(secs(13), false), (Link::Silent, None));
+    peer.are_ports_closed = true;
+    assert_eq!(peer.reachability(secs(10), false), (Link::Refused, None));
     // A connection says more than what a look found before it.
     peer.connection = open();
-    assert_eq!(peer.link(secs(10), false), (Link::Reached, None));
+    assert_eq!(peer.reachability(secs(10), false), (Link::Reached, None));
 }
 
 #[test]
@@ -75,7 +78,7 @@ fn link_is_reported_until_acknowledged() {
             last_report: reported.map(|link| (holder.clone(), link, ms(4_900))),
             ..Peer::default()
         };
-        let report_at = peer.next_report(now, &holder, link, accepted);
+        let report_at = peer.next_report_at(now, &holder, link, accepted);
         assert_eq!(report_at, expected, "{reported:?} {link:?} {accepted:?}");
     }
 }

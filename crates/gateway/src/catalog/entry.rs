@@ -7,7 +7,7 @@ use std::sync::{
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::{Found, Name, claimed_path, key_objects::AllKeyObjects, name_of};
+use super::{Name, WatchedIngestor, claimed_path, key_objects::KeyCaches, name_of};
 use crate::secrets::{KeySource, SecretRead};
 use api::{
     DecisionSpec, Ingestor,
@@ -22,8 +22,8 @@ use endpoint::{
     routes::{self, Copies, Endpoint, InvalidEndpoint, Route, Spec, State, UnusableAuth},
     tenant::Tenant,
 };
-use journal::facts::{Facts, MAY_READ, Refusal, SecretState, Unused};
-use verify::{Descriptor, EndpointInfo, Source, Unusable, Verifier};
+use journal::facts::{IngestorState, MAY_READ, Refusal, SecretState, Unused};
+use verify::{AuthError, Descriptor, EndpointInfo, Source, Verifier};
 
 /// Entry of the gateway's catalog: an Ingestor, and everything from which the route to its endpoint is computed.
 #[derive(Debug)]
@@ -35,25 +35,25 @@ pub(super) struct Entry {
     ingestor: Ingestor,
     endpoint: Result<Arc<Endpoint>, InvalidEndpoint>,
     rate_limiter: Option<Arc<TokenBucket>>,
-    share_full: Arc<AtomicBool>,
+    is_quota_full: Arc<AtomicBool>,
     /// True if the Ingestor's `spec.source` has changed since the route to its endpoint was computed.
     is_source_edited: bool,
     is_path_changed: bool,
-    copies: Arc<Copies>,
+    region_copies: Arc<Copies>,
     /// Last decision spec that compiled and that the journal has stored.
-    spec_in_force: Option<Spec>,
+    active_spec: Option<Spec>,
     /// Newer decision spec, which is used as soon as the journal has stored it.
     pub(super) pending_spec: Option<Spec>,
     spec_refusal: Option<Refusal>,
     /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its rules are in use or refused.
     checked_generation: Option<i64>,
-    reported_facts: Option<Facts>,
+    reported_status: Option<IngestorState>,
 }
 
 impl Entry {
     /// Creates the catalog entry of an Ingestor, which resumes with the spec that the journal has stored (`in_force`).
     /// The empty `path` and the `Err` in `endpoint` are placeholders that `set_ingestor` replaces.
-    pub(super) fn new(uid: IngestorUid, found: Found) -> Self {
+    pub(super) fn new(uid: IngestorUid, watched: WatchedIngestor) -> Self {
         let mut entry = Self {
             uid,
             path: Arc::from(""),
@@ -61,20 +61,20 @@ impl Entry {
             route: None,
             endpoint: Err(InvalidEndpoint::default()),
             rate_limiter: None,
-            share_full: Arc::new(AtomicBool::new(false)),
+            is_quota_full: Arc::new(AtomicBool::new(false)),
             is_source_edited: false,
             is_path_changed: false,
-            copies: Arc::default(),
-            spec_in_force: found
+            region_copies: Arc::default(),
+            active_spec: watched
                 .in_force
                 .map(|stored| spec_from_text(stored.digest, &stored.text)),
             pending_spec: None,
             spec_refusal: None,
             checked_generation: None,
-            reported_facts: None,
-            ingestor: found.ingestor.clone(),
+            reported_status: None,
+            ingestor: watched.ingestor.clone(),
         };
-        entry.set_ingestor(found.ingestor);
+        entry.set_ingestor(watched.ingestor);
         entry
     }
 
@@ -128,7 +128,7 @@ impl Entry {
     /// Marks the Ingestor's decision spec (its mapping and filter rules) as pending, and returns the text to write to
     /// the journal. `None`: the spec is unchanged or invalid, the webhook settings are invalid, or a write is still
     /// running. Only one write runs at a time, so that the last text written is the newest.
-    pub(super) fn spec_to_store(&mut self, namespace_uid: &str) -> Option<Arc<str>> {
+    pub(super) fn begin_spec_write(&mut self, namespace_uid: &str) -> Option<Arc<str>> {
         if self.pending_spec.is_some() || (self.endpoint.is_err() && !self.has_cluster_source()) {
             return None;
         }
@@ -147,7 +147,7 @@ impl Entry {
     fn check_spec(&self, spec: DecisionSpec) -> Result<Option<String>, Refusal> {
         let text = spec.to_text();
         let text = text.map_err(|error| Refusal::Configuration(error.to_string()))?;
-        if self.is_in_force(&text) {
+        if self.is_active(&text) {
             return Ok(None);
         }
         // `dialect` is the version of the rules' semantics, and 0 that of the first releases. A spec that is active
@@ -159,7 +159,7 @@ impl Entry {
         let earlier_text = earlier_dialect.to_text();
         let errors: Vec<String> = match Compiled::new(spec) {
             Err(errors) => errors.iter().map(ToString::to_string).collect(),
-            Ok(_) if earlier_text.is_ok_and(|text| self.is_in_force(&text)) => Vec::new(),
+            Ok(_) if earlier_text.is_ok_and(|text| self.is_active(&text)) => Vec::new(),
             Ok(_) => mapping_lints::find(&self.ingestor, self.endpoint.as_deref().ok())
                 .into_iter()
                 .filter(|finding| finding.fatal)
@@ -172,9 +172,9 @@ impl Entry {
         Ok(Some(text))
     }
 
-    fn is_in_force(&self, spec_text: &str) -> bool {
-        let in_force = self.spec_in_force.as_ref();
-        in_force.is_some_and(|spec| spec.digest == SpecDigest::of(spec_text))
+    fn is_active(&self, spec_text: &str) -> bool {
+        let active = self.active_spec.as_ref();
+        active.is_some_and(|spec| spec.digest == SpecDigest::of(spec_text))
     }
 
     /// Activates the pending decision spec (the Ingestor's mapping and filter rules) if the journal has stored it.
@@ -182,7 +182,7 @@ impl Entry {
     pub(super) fn record_stored_spec(&mut self, stored_digest: Option<SpecDigest>) {
         let pending = self.pending_spec.take();
         if let Some(spec) = pending.filter(|spec| stored_digest == Some(spec.digest)) {
-            self.spec_in_force = Some(spec);
+            self.active_spec = Some(spec);
         }
     }
 
@@ -191,19 +191,19 @@ impl Entry {
     pub(super) fn rebuild(
         &mut self,
         owns_path: bool,
-        key_objects: &AllKeyObjects,
-        context: EndpointInfo<'_>,
+        key_objects: &KeyCaches,
+        info: EndpointInfo<'_>,
         tenant: &Arc<Tenant>,
-    ) -> Option<Facts> {
+    ) -> Option<IngestorState> {
         // `refused`: why the spec is invalid. `share_full`: the Ingestor's journal quota is used up. `single`: only one
         // of two regions stores its events. `writes_held`: why the core has paused writing its Observations.
-        let mut facts = Facts {
-            endpoint: owns_path.then(|| format!("{}{}", context.public_url, self.path)),
+        let mut status = IngestorState {
+            endpoint: owns_path.then(|| format!("{}{}", info.public_url, self.path)),
             refused: self.spec_refusal.clone(),
-            share_full: self.share_full.load(Ordering::Relaxed),
-            single: self.copies.is_single(),
+            share_full: self.is_quota_full.load(Ordering::Relaxed),
+            single: self.region_copies.is_single(),
             writes_held: writes_held_message(&self.ingestor),
-            ..Facts::default()
+            ..IngestorState::default()
         };
         let previous_route = self.route.take();
         let may_keep_route = self.is_source_edited && !self.is_path_changed;
@@ -211,48 +211,48 @@ impl Entry {
             .filter(|route| may_keep_route && matches!(route.state, State::Open { .. }));
         match (&self.endpoint, &self.rate_limiter) {
             _ if self.has_cluster_source() => {
-                facts.generation = self.checked_generation;
-                facts.serving = self.ingestor.spec.enabled && self.spec_in_force.is_some();
+                status.generation = self.checked_generation;
+                status.serving = self.ingestor.spec.enabled && self.active_spec.is_some();
             }
-            (Ok(endpoint), Some(bucket)) if owns_path && self.ingestor.spec.enabled => {
+            (Ok(endpoint), Some(rate_limiter)) if owns_path && self.ingestor.spec.enabled => {
                 let (state, all_keys_read) =
-                    self.route_state(endpoint, key_objects, tenant, context, &mut facts);
-                let previous = previous_route.zip(self.reported_facts.as_ref());
+                    self.route_state(endpoint, key_objects, tenant, info, &mut status);
+                let previous = previous_route.zip(self.reported_status.as_ref());
                 if let Some((route, reported)) = previous.filter(|_| !all_keys_read) {
                     // The previous route keeps serving until the keys of the edited source have been read.
-                    facts = Facts {
-                        endpoint: facts.endpoint,
+                    status = IngestorState {
+                        endpoint: status.endpoint,
                         refused: self.spec_refusal.clone(),
-                        share_full: facts.share_full,
-                        writes_held: facts.writes_held,
+                        share_full: status.share_full,
+                        writes_held: status.writes_held,
                         ..reported.clone()
                     };
                     self.route = Some(route);
                 } else {
                     // The status reports the last checked generation, even if the Ingestor has a newer one. Otherwise a
                     // user who waits for the newer one would send events too early.
-                    facts.generation = self.checked_generation;
-                    facts.serving = all_keys_read && matches!(state, State::Open { .. });
+                    status.generation = self.checked_generation;
+                    status.serving = all_keys_read && matches!(state, State::Open { .. });
                     self.is_source_edited = false;
                     self.route = Some(Arc::new(Route {
                         ingestor: self.uid.clone(),
                         endpoint: Arc::clone(endpoint),
                         state,
-                        bucket: Arc::clone(bucket),
-                        share_full: Arc::clone(&self.share_full),
-                        copies: Arc::clone(&self.copies),
+                        bucket: Arc::clone(rate_limiter),
+                        share_full: Arc::clone(&self.is_quota_full),
+                        copies: Arc::clone(&self.region_copies),
                     }));
                 }
             }
             (Err(refused), _) => {
-                facts.refused = Some(Refusal::Configuration(refused.to_string()));
+                status.refused = Some(Refusal::Configuration(refused.to_string()));
             }
             _ => {}
         }
         self.is_path_changed = false;
-        let changed = self.reported_facts.as_ref() != Some(&facts);
-        self.reported_facts = Some(facts.clone());
-        changed.then_some(facts)
+        let changed = self.reported_status.as_ref() != Some(&status);
+        self.reported_status = Some(status.clone());
+        changed.then_some(status)
     }
 
     /// Builds the endpoint's state: open with a verifier for each usable `auth` entry, or closed for now (`NotInSync`)
@@ -261,39 +261,39 @@ impl Entry {
     fn route_state(
         &self,
         endpoint: &Endpoint,
-        key_objects: &AllKeyObjects,
+        key_objects: &KeyCaches,
         tenant: &Arc<Tenant>,
-        context: EndpointInfo<'_>,
-        facts: &mut Facts,
+        info: EndpointInfo<'_>,
+        status: &mut IngestorState,
     ) -> (State, bool) {
         let (mut verifiers, mut unusable_auth) = (Vec::new(), UnusableAuth::default());
         let (mut secret_faults, mut all_keys_read) = (Vec::new(), true);
         // `remembered` is the idempotency window, in seconds.
-        let context = EndpointInfo {
+        let info = EndpointInfo {
             namespace: &endpoint.namespace,
             remembered: Some(endpoint.replay.window.as_secs()),
-            ..context
+            ..info
         };
         for auth in &endpoint.auth {
-            let reason = match build_verifier(context, auth, key_objects) {
-                Ok((verifier, unused, keys)) => {
+            let reason = match build_verifier(info, auth, key_objects) {
+                Ok((verifier, unused_values, keys_note)) => {
                     verifiers.push(verifier);
-                    facts.unused.extend(unused);
-                    facts.keys.extend(keys);
+                    status.unused.extend(unused_values);
+                    status.keys.extend(keys_note);
                     continue;
                 }
                 Err(reason) => reason,
             };
             unusable_auth.add(auth);
             match reason {
-                NoVerifier::Unread => all_keys_read = false,
+                NoVerifier::KeysNotRead => all_keys_read = false,
                 NoVerifier::Secret(state) => secret_faults.push(state),
                 NoVerifier::Configuration(why) => {
-                    facts.refused = Some(Refusal::Configuration(why));
+                    status.refused = Some(Refusal::Configuration(why));
                 }
             }
         }
-        facts.secret = SecretState::of_all(secret_faults, verifiers.is_empty());
+        status.secret = SecretState::of_all(secret_faults, verifiers.is_empty());
         let closed = |kind| (State::Closed(kind), all_keys_read);
         if verifiers.is_empty() && all_keys_read {
             return closed(Kind::Closed);
@@ -302,14 +302,14 @@ impl Entry {
             return closed(Kind::NotInSync);
         }
         let is_spec_coming = self.pending_spec.is_some() || self.spec_refusal.is_none();
-        let spec = match self.spec_in_force.clone() {
+        let spec = match self.active_spec.clone() {
             None if is_spec_coming => return closed(Kind::NotInSync),
             None => return closed(Kind::Closed),
             Some(spec) => spec,
         };
-        let security = verifiers.iter().flat_map(Verifier::security_headers);
+        let security_headers = verifiers.iter().flat_map(Verifier::security_headers);
         let open = State::Open {
-            security: security.collect(),
+            security: security_headers.collect(),
             verifiers,
             absent: unusable_auth,
             spec,
@@ -329,7 +329,7 @@ fn writes_held_message(ingestor: &Ingestor) -> Option<String> {
 
 /// Reason why an entry of `auth` has no verifier.
 enum NoVerifier {
-    Unread,
+    KeysNotRead,
     Secret(SecretState),
     Configuration(String),
 }
@@ -337,39 +337,39 @@ enum NoVerifier {
 /// Creates the verifier for one `auth` entry from the cached Secret, `ConfigMap` or URL with its keys. Also returns two
 /// notes for the Ingestor's status: how many of the Secret's values are unused, and which of several are keys.
 fn build_verifier(
-    context: EndpointInfo<'_>,
+    info: EndpointInfo<'_>,
     auth: &Auth,
-    key_objects: &AllKeyObjects,
+    key_objects: &KeyCaches,
 ) -> Result<(Verifier, Option<Unused>, Option<String>), NoVerifier> {
     let Some((kind, name)) = key_source(auth) else {
         // This entry references no keys, so its verifier is built from an empty list.
-        return Verifier::at(context, auth, &[])
+        return Verifier::at(info, auth, &[])
             .map(|verifier| (verifier, None, None))
             .map_err(|error| NoVerifier::Configuration(error.to_string()));
     };
-    let fault = |fault| NoVerifier::Secret(secret_state(kind, name, fault));
+    let fault = |fault| NoVerifier::Secret(key_fault_status(kind, name, fault));
     let contents = &key_objects.get(kind).contents;
-    let values_read = match contents.get(&(context.namespace.to_owned(), name.to_owned())) {
-        None => return Err(NoVerifier::Unread),
+    let values_read = match contents.get(&(info.namespace.to_owned(), name.to_owned())) {
+        None => return Err(NoVerifier::KeysNotRead),
         Some(SecretRead::Missing) => return Err(fault(KeyFault::Missing)),
         Some(SecretRead::Forbidden) => return Err(fault(KeyFault::Forbidden)),
         // `Away`: the keys couldn't be fetched from their URL.
-        Some(SecretRead::Away(why)) => return Err(fault(KeyFault::Unfit(why.clone()))),
+        Some(SecretRead::Away(why)) => return Err(fault(KeyFault::NoUsableKeys(why.clone()))),
         Some(SecretRead::Values(values)) => values,
     };
     let (verifier, key_usage) =
-        Verifier::with_held(context, auth, values_read).map_err(|error| match error {
-            Unusable::Secret { unfit, .. } => fault(KeyFault::Unfit(unfit.to_string())),
-            Unusable::Configuration(error) => NoVerifier::Configuration(error.to_string()),
+        Verifier::with_held(info, auth, values_read).map_err(|error| match error {
+            AuthError::Secret { unfit, .. } => fault(KeyFault::NoUsableKeys(unfit.to_string())),
+            AuthError::Configuration(error) => NoVerifier::Configuration(error.to_string()),
         })?;
     let unused = (key_usage.unused > 0 && kind == KeySource::Secret).then(|| Unused {
         secret: name.to_owned(),
         values: key_usage.unused,
     });
-    let keys_message = key_usage
+    let keys_note = key_usage
         .several
         .map(|several| format!("secret {name}: {several}"));
-    Ok((verifier, unused, keys_message))
+    Ok((verifier, unused, keys_note))
 }
 
 /// Returns the Secret, `ConfigMap` or URL that holds the keys of an `auth` entry, as its kind and name.
@@ -385,27 +385,29 @@ fn key_source(auth: &Auth) -> Option<(KeySource, &str)> {
 enum KeyFault {
     Missing,
     Forbidden,
-    Unfit(String),
+    NoUsableKeys(String),
 }
 
 /// Converts the reason why a Secret, `ConfigMap` or URL gives no verification keys to its form in the Ingestor's
 /// status. `MAY_READ` is a hint on the missing RBAC binding.
-fn secret_state(kind: KeySource, name: &str, fault: KeyFault) -> SecretState {
+fn key_fault_status(kind: KeySource, name: &str, fault: KeyFault) -> SecretState {
     let name = name.to_owned();
     let why = match (kind, fault) {
         (KeySource::Secret, KeyFault::Missing) => return SecretState::Missing { name },
         (KeySource::Secret, KeyFault::Forbidden) => return SecretState::Forbidden { name },
-        (KeySource::Secret, KeyFault::Unfit(why)) => return SecretState::Unfit { name, why },
+        (KeySource::Secret, KeyFault::NoUsableKeys(why)) => {
+            return SecretState::Unfit { name, why };
+        }
         (KeySource::ConfigMap, KeyFault::Missing) => {
             format!("ConfigMap {name} doesn't exist in the Ingestor's namespace")
         }
         (KeySource::ConfigMap, KeyFault::Forbidden) => {
             format!("the gateway may not read ConfigMap {name}: {MAY_READ}")
         }
-        (KeySource::ConfigMap, KeyFault::Unfit(why)) => {
+        (KeySource::ConfigMap, KeyFault::NoUsableKeys(why)) => {
             format!("ConfigMap {name} can't be used: {why}")
         }
-        (KeySource::Url, KeyFault::Unfit(why)) => format!("{name} gives no keys: {why}"),
+        (KeySource::Url, KeyFault::NoUsableKeys(why)) => format!("{name} gives no keys: {why}"),
         (KeySource::Url, KeyFault::Missing | KeyFault::Forbidden) => {
             format!("{name} gives no keys")
         }
@@ -417,11 +419,11 @@ fn secret_state(kind: KeySource, name: &str, fault: KeyFault) -> SecretState {
 /// Observation whose name can be predicted from the Ingestor's `identity`. Both are unset if `text` is invalid.
 fn spec_from_text(digest: SpecDigest, text: &str) -> Spec {
     let parsed: Option<DecisionSpec> = serde_json::from_str(text).ok();
-    let is_named =
+    let has_predictable_name =
         |spec: &DecisionSpec| spec.explode.is_none() && spec.dedup.strategy == Strategy::Event;
     Spec {
         digest,
-        named: parsed.as_ref().is_some_and(is_named),
+        named: parsed.as_ref().is_some_and(has_predictable_name),
         identity: parsed.map(|spec| Arc::new(spec.ingestor)),
     }
 }

@@ -7,10 +7,10 @@ use std::{
 
 use super::Name;
 use crate::secrets::{KeySource, SecretRead, WatchKey};
-use api::{Ingestor, tenant::Allowance};
+use api::{Ingestor, tenant::TenantLimits};
 use base::{IngestorUid, SpecDigest};
 use endpoint::{routes::Table, tenant::Tenant};
-use journal::{SpecText, facts::Facts};
+use journal::{SpecText, facts::IngestorState};
 
 /// Input of the gateway's catalog: a change that a Kubernetes watch has reported, or an answer of the journal.
 #[expect(
@@ -23,7 +23,7 @@ pub enum Input {
     IngestorsListed(Listing),
     /// All Ingestors of one namespace were listed. This happens if the gateway watches only some namespaces.
     IngestorsListedIn(String, Listing),
-    IngestorApplied(Found),
+    IngestorApplied(WatchedIngestor),
     /// An Ingestor was created or changed, and can't be parsed.
     IngestorUnreadable(Unreadable),
     IngestorDeleted(Name),
@@ -63,14 +63,14 @@ pub struct NamespaceRead {
     /// UID of the namespace, which tells it from a later one of the same name.
     pub uid: String,
     /// Limits that the operator has set for the namespace.
-    pub allowance: Allowance,
+    pub allowance: TenantLimits,
 }
 
 /// Ingestors from one list response of the API server, so all from the same moment.
 #[derive(Debug, Default)]
 pub struct Listing {
     /// Ingestors in the API server's response that this release can parse.
-    pub found: Vec<Found>,
+    pub found: Vec<WatchedIngestor>,
     /// Ingestors in the API server's response that this release can't parse, except for their metadata.
     pub unreadable: Vec<Unreadable>,
 }
@@ -85,7 +85,7 @@ pub struct Unreadable {
 
 /// An Ingestor as the API server shows it, with its decision spec from the journal.
 #[derive(Debug)]
-pub struct Found {
+pub struct WatchedIngestor {
     pub ingestor: Ingestor,
     /// Newest decision spec in the journal, if any. A restarted gateway continues with it without storing it again.
     pub in_force: Option<SpecText>,
@@ -114,7 +114,7 @@ pub struct Settled {
     /// Calls to the journal, in the order in which they must be made.
     pub actions: Vec<Action>,
     /// Changed states of Ingestors, which cores write into their statuses. `None`: the Ingestor was deleted.
-    pub facts: Vec<(IngestorUid, Option<Facts>)>,
+    pub facts: Vec<(IngestorUid, Option<IngestorState>)>,
     /// Tenant whose limits apply to each Ingestor's in-cluster source. `None`: it has no such source, or was deleted.
     pub sources: Vec<(IngestorUid, Option<Arc<Tenant>>)>,
     /// New routing table with the paths of all endpoints. `None`: no route has changed.

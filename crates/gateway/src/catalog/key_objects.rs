@@ -7,28 +7,28 @@ use crate::secrets::{KeySource, References, SecretRead, WatchKey};
 
 /// Cached verification keys of one kind of source: Secrets, `ConfigMap`s or URLs.
 #[derive(Debug)]
-pub(super) struct KeyObjects {
+pub(super) struct KeyCache {
     pub(super) references: References,
     pub(super) contents: HashMap<Name, SecretRead>,
     /// Objects that Ingestors reference and that haven't been read yet.
-    pub(super) unread: BTreeSet<Name>,
-    /// Objects that an Ingestor has begun or ceased to reference since [`KeyObjects::prune_and_take_unread`].
+    pub(super) not_yet_read: BTreeSet<Name>,
+    /// Objects that an Ingestor has begun or ceased to reference since [`KeyCache::prune_and_take_unread`].
     changed_references: BTreeSet<Name>,
 }
 
 /// Secrets, `ConfigMap`s and URLs with the keys that verify senders' requests, separately for each of these kinds.
 #[derive(Debug)]
-pub(super) struct AllKeyObjects(pub(super) [KeyObjects; 3]);
+pub(super) struct KeyCaches(pub(super) [KeyCache; 3]);
 
-impl Default for AllKeyObjects {
+impl Default for KeyCaches {
     fn default() -> Self {
-        Self(KeySource::ALL.map(KeyObjects::new))
+        Self(KeySource::ALL.map(KeyCache::new))
     }
 }
 
-impl AllKeyObjects {
+impl KeyCaches {
     /// Returns the cached verification keys of one kind of source.
-    pub(super) const fn get(&self, kind: KeySource) -> &KeyObjects {
+    pub(super) const fn get(&self, kind: KeySource) -> &KeyCache {
         let [secrets, config_maps, urls] = &self.0;
         match kind {
             KeySource::Secret => secrets,
@@ -37,7 +37,7 @@ impl AllKeyObjects {
         }
     }
 
-    pub(super) const fn get_mut(&mut self, kind: KeySource) -> &mut KeyObjects {
+    pub(super) const fn get_mut(&mut self, kind: KeySource) -> &mut KeyCache {
         let [secrets, config_maps, urls] = &mut self.0;
         match kind {
             KeySource::Secret => secrets,
@@ -47,13 +47,13 @@ impl AllKeyObjects {
     }
 }
 
-impl KeyObjects {
+impl KeyCache {
     /// Creates an empty cache for the Secrets, `ConfigMap`s or URLs (by `kind`) that hold verification keys.
     fn new(kind: KeySource) -> Self {
         Self {
             references: References::new(kind),
             contents: HashMap::new(),
-            unread: BTreeSet::new(),
+            not_yet_read: BTreeSet::new(),
             changed_references: BTreeSet::new(),
         }
     }
@@ -63,7 +63,7 @@ impl KeyObjects {
         let (namespace, name) = &object;
         self.references.add(namespace, name, ingestor);
         if !self.contents.contains_key(&object) {
-            self.unread.insert(object.clone());
+            self.not_yet_read.insert(object.clone());
         }
         self.changed_references.insert(object);
     }
@@ -73,7 +73,7 @@ impl KeyObjects {
         let (namespace, name) = &object;
         let was_last_reference = self.references.remove(namespace, name, ingestor);
         if was_last_reference {
-            self.unread.remove(&object);
+            self.not_yet_read.remove(&object);
         }
         self.changed_references.insert(object);
     }
@@ -85,21 +85,23 @@ impl KeyObjects {
     /// Caches the keys in a Secret, `ConfigMap` or URL if Ingestors reference it. Returns the names of these Ingestors.
     pub(super) fn put(&mut self, name: Name, content: SecretRead) -> Vec<Name> {
         let (namespace, object) = &name;
-        let users = self.references.users(namespace, object).cloned();
-        let users: Vec<_> = users.map(|user| (namespace.clone(), user)).collect();
-        if users.is_empty() {
+        let ingestors = self.references.users(namespace, object).cloned();
+        let ingestors: Vec<_> = ingestors
+            .map(|ingestor| (namespace.clone(), ingestor))
+            .collect();
+        if ingestors.is_empty() {
             // Nobody references the object. A stale value must not remain for an Ingestor that references it again.
             self.contents.remove(&name);
-            return users;
+            return ingestors;
         }
-        self.unread.remove(&name);
+        self.not_yet_read.remove(&name);
         self.contents.insert(name, content);
-        users
+        ingestors
     }
 
     /// Replaces the cached Secrets or `ConfigMap`s of a namespace by a full list from the API server. A referenced
     /// object that isn't listed is cached as missing. Returns the (namespace, name) of each referencing Ingestor.
-    pub(super) fn list(
+    pub(super) fn replace_namespace(
         &mut self,
         namespace: &str,
         mut listed: BTreeMap<String, SecretRead>,
@@ -111,21 +113,21 @@ impl KeyObjects {
             }
         }
         let names: Vec<_> = self.references.of_namespace(namespace).cloned().collect();
-        let mut users = Vec::new();
+        let mut ingestors = Vec::new();
         for name in names {
             let read = listed.remove(&name).unwrap_or(SecretRead::Missing);
-            users.extend(self.put((namespace.to_owned(), name), read));
+            ingestors.extend(self.put((namespace.to_owned(), name), read));
         }
-        users
+        ingestors
     }
 
     /// Handles a 403 for a watch of Secrets or `ConfigMap`s. A watch with a `name` marks that object as forbidden, and
     /// returns its Ingestors. A watch of a whole namespace is replaced by one watch per object (`only_by_name`).
-    pub(super) fn record_forbidden(&mut self, key: WatchKey) -> Vec<Name> {
-        if let Some(object) = key.name {
-            self.put((key.namespace, object), SecretRead::Forbidden)
+    pub(super) fn record_forbidden(&mut self, watch: WatchKey) -> Vec<Name> {
+        if let Some(object) = watch.name {
+            self.put((watch.namespace, object), SecretRead::Forbidden)
         } else {
-            self.references.only_by_name(&key.namespace);
+            self.references.only_by_name(&watch.namespace);
             Vec::new()
         }
     }

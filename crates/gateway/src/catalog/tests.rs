@@ -15,7 +15,7 @@ use endpoint::{
 };
 use journal::{
     SpecText,
-    facts::{Facts, Refusal, SecretState},
+    facts::{IngestorState, Refusal, SecretState},
 };
 
 /// Returns an Ingestor that takes its key from the Secret `hook`, changed by `patch`.
@@ -49,29 +49,29 @@ fn json_merge(into: &mut Value, patch: &Value) {
     }
 }
 
-fn found(name: &str, patch: Value) -> Found {
-    Found {
+fn found(name: &str, patch: Value) -> WatchedIngestor {
+    WatchedIngestor {
         ingestor: ingestor(name, patch),
         in_force: None,
     }
 }
 
 /// Returns an Ingestor whose decision spec the journal has already, in this dialect or in the present one.
-fn stored(name: &str, patch: Value, dialect: Option<u32>) -> Found {
+fn stored(name: &str, patch: Value, dialect: Option<u32>) -> WatchedIngestor {
     let ingestor = ingestor(name, patch);
     let mut spec = api::DecisionSpec::of(&ingestor, "ns-uid");
     spec.dialect = dialect.unwrap_or(spec.dialect);
     let text: Arc<str> = spec.to_text().unwrap().into();
     let digest = SpecDigest::of(&text);
     let in_force = Some(SpecText { digest, text });
-    Found { ingestor, in_force }
+    WatchedIngestor { ingestor, in_force }
 }
 
 fn applied(name: &str, patch: Value) -> Input {
     Input::IngestorApplied(found(name, patch))
 }
 
-fn listed(found: Found) -> Input {
+fn listed(found: WatchedIngestor) -> Input {
     Input::IngestorsListed(Listing {
         found: vec![found],
         ..Listing::default()
@@ -116,7 +116,7 @@ fn uid(name: &str) -> IngestorUid {
 struct World {
     catalog: Catalog,
     table: Table,
-    facts: HashMap<IngestorUid, Facts>,
+    facts: HashMap<IngestorUid, IngestorState>,
     /// For each Ingestor whose events come from inside the cluster: its namespace (tenant) with the limits.
     sources: HashMap<IngestorUid, Arc<Tenant>>,
     forgotten: Vec<IngestorUid>,
@@ -133,7 +133,7 @@ impl World {
         };
         let namespace = NamespaceRead {
             uid: "ns-uid".into(),
-            allowance: Allowance::default(),
+            allowance: TenantLimits::default(),
         };
         world.apply(Input::NamespacesListed(vec![("team".into(), namespace)]));
         world.apply(Input::IngestorsListed(Listing::default()));
@@ -156,7 +156,7 @@ impl World {
     fn settle(&mut self) {
         self.unread.clear();
         loop {
-            let settled = self.catalog.settle();
+            let settled = self.catalog.reconcile();
             let unread = settled.unread.into_iter();
             self.unread.extend(unread.map(|(_, name)| name));
             if let Some(table) = settled.table {
@@ -208,7 +208,7 @@ impl World {
         secrets.references.watches()
     }
 
-    fn facts(&self, name: &str) -> &Facts {
+    fn facts(&self, name: &str) -> &IngestorState {
         &self.facts[&uid(name)]
     }
 }
@@ -256,10 +256,10 @@ fn serves_once_secret_and_spec_are_there() {
 #[test]
 fn unknown_path_is_not_404_before_first_list() {
     let mut catalog = Catalog::new("http://x", &[]);
-    assert!(catalog.settle().table.is_none());
+    assert!(catalog.reconcile().table.is_none());
     assert_eq!(World::default().serves("a"), Err(Kind::NotInSync));
     catalog.apply(Input::IngestorsListed(Listing::default()));
-    let table = catalog.settle().table.unwrap();
+    let table = catalog.reconcile().table.unwrap();
     assert_eq!(table.find("/hooks/a/b").unwrap_err(), Kind::NotFound);
 }
 
@@ -334,9 +334,9 @@ fn disabled_ingestor_keeps_its_path() {
     world.apply(applied("other", webhook("path", "first")));
     assert_eq!(world.serves("first"), Err(Kind::NotFound));
     // What the status makes of exactly this is tested there.
-    let expected = Facts {
+    let expected = IngestorState {
         endpoint: Some("https://hooks.example.test/hooks/team/first".into()),
-        ..Facts::default()
+        ..IngestorState::default()
     };
     assert_eq!(world.facts("first"), &expected);
 }
@@ -397,16 +397,16 @@ fn only_new_spec_is_linted() {
 fn failed_spec_write_is_retried() {
     let mut world = World::with_secret();
     world.catalog.apply(applied("b", json!({})));
-    let actions = world.catalog.settle().actions;
+    let actions = world.catalog.reconcile().actions;
     assert!(matches!(*actions, [Action::PutSpec { .. }]));
     let waiting = world.catalog.waiting();
     assert_eq!(waiting, Some("decision specs are being recorded"));
     let (ingestor, put) = (uid("b"), None);
     world.catalog.apply(Input::SpecPut { ingestor, put });
-    assert_eq!(world.catalog.settle().actions, actions);
+    assert_eq!(world.catalog.reconcile().actions, actions);
 }
 
-fn recreated() -> Found {
+fn recreated() -> WatchedIngestor {
     found("first", json!({ "metadata": { "uid": "uid-again" } }))
 }
 
@@ -419,7 +419,7 @@ fn generation_is_served_once_spec_is_stored() {
         "spec": { "normalize": { "eventType": { "value": "another" } } },
     });
     world.catalog.apply(applied("first", edited.clone()));
-    let settled = world.catalog.settle();
+    let settled = world.catalog.reconcile();
     let [Action::PutSpec { ingestor, text }] = &*settled.actions else {
         panic!("{:?}", settled.actions);
     };
@@ -543,8 +543,8 @@ fn failed_forget_is_retried_only_for_deleted_ingestor() {
     }
     let ingestor = uid("gone");
     let again = Action::Forget { ingestor, attempt };
-    assert_eq!(world.catalog.settle().actions, [again]);
-    assert_eq!(world.catalog.settle().actions, []);
+    assert_eq!(world.catalog.reconcile().actions, [again]);
+    assert_eq!(world.catalog.reconcile().actions, []);
 }
 
 #[test]

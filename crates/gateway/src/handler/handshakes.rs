@@ -31,7 +31,7 @@ impl Shared {
             .and_then(|()| check_framing(head, connection.framing))
             .and_then(|()| self.check_client(route, client));
         if checked.is_ok() {
-            pending.is_in_metrics = true;
+            pending.is_counted = true;
             self.metrics.handshakes_answered.inc();
         }
         let refusal = |problem| Refusal::at_route(route, problem);
@@ -47,7 +47,7 @@ impl Shared {
         body: &[u8],
         pending: &mut PendingRequest<'_>,
     ) -> Option<HandshakeReply> {
-        let challenge = handshake::parse_question(route.endpoint.handshake?, &head.headers, body)?;
+        let challenge = handshake::parse_challenge(route.endpoint.handshake?, &head.headers, body)?;
         let signed_answer = || {
             let State::Open {
                 verifiers,
@@ -58,13 +58,13 @@ impl Shared {
                 return None;
             };
             // The signature's time may be valid by the API server's clock or by this machine's.
-            let mut requests = self.requests_by_clock(head, body);
+            let mut requests = self.request_for_each_clock(head, body);
             let is_signed =
                 |request: &Request<'_>| verify::verify(verifiers, security, *request).is_ok();
             challenge.answer(verifiers, requests.find(is_signed)?)
         };
         let reply = challenge.unsigned_answer().or_else(signed_answer)?;
-        pending.is_in_metrics = true;
+        pending.is_counted = true;
         self.metrics.handshakes_answered.inc();
         Some(reply)
     }

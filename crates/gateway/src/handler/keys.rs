@@ -16,10 +16,10 @@ use endpoint::{
     routes::{Route, State},
 };
 use peer::clients::{self, Chain};
-use verify::{Request, Wish};
+use verify::{ControlAction, Request};
 
 /// Limits for the request that confirms a subscription. Its response is small XML, and senders don't wait long.
-const CONFIRMATION_BOUNDS: Bounds = Bounds {
+const CONFIRMATION_LIMITS: Bounds = Bounds {
     bytes: 64 * 1_024,
     time: Duration::from_secs(8),
 };
@@ -101,7 +101,7 @@ impl Shared {
             return Ok(None);
         };
         // The signature's time may be valid by the API server's clock or by this machine's.
-        let mut requests = self.requests_by_clock(head, body);
+        let mut requests = self.request_for_each_clock(head, body);
         let action = requests.find_map(|request| {
             verifiers
                 .iter()
@@ -109,8 +109,8 @@ impl Shared {
         });
         match action {
             None => return Ok(None),
-            Some(Wish::Visit(url)) => {
-                let visiting = Box::pin(self.key_fetcher.visit(&url, CONFIRMATION_BOUNDS));
+            Some(ControlAction::Visit(url)) => {
+                let visiting = Box::pin(self.key_fetcher.visit(&url, CONFIRMATION_LIMITS));
                 if let Err(error) = visiting.await {
                     let why = error.with_causes();
                     warn!(ingestor = %route.ingestor, why, "subscription not confirmed");
@@ -121,18 +121,18 @@ impl Shared {
                 }
                 info!(ingestor = %route.ingestor, "subscription confirmed");
             }
-            Some(Wish::Ended(what)) => {
+            Some(ControlAction::Ended(what)) => {
                 warn!(ingestor = %route.ingestor, what, "somebody has ended this subscription: no events come any more");
             }
         }
-        pending.is_in_metrics = true;
+        pending.is_counted = true;
         self.metrics.handshakes_answered.inc();
         Ok(Some(HandshakeReply::text("")))
     }
 
     /// Returns the request as verifiers check it, with the API server's time as the current time. If this machine's
     /// clock shows another time, returns a second copy with that time, because either clock may be right.
-    pub(super) fn requests_by_clock<'a>(
+    pub(super) fn request_for_each_clock<'a>(
         &self,
         head: &'a Parts,
         body: &'a [u8],

@@ -10,7 +10,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tracing::{Instrument as _, Span, warn};
 
 use super::{
-    deliver::{Delivered, Verified},
+    deliver::{StoreOutcome, VerifiedRequest},
     region,
 };
 use crate::{
@@ -27,13 +27,13 @@ use endpoint::{
     replay,
     routes::{Route, State, location},
 };
-use journal::{AppendError, End};
+use journal::{AppendError, OutcomeKind};
 use ops::telemetry::context;
 use verify::{Accepted, Rejected, Rejection};
 
 /// Maximum growth of a body that is unpacked before its signature has been verified, as a factor. JSON shrinks to a
 /// tenth or so. A few bytes that unpack to megabytes are an attack, and cost the gateway more than the attacker.
-const MAX_UNSIGNED_GROWTH: usize = 100;
+const MAX_UNVERIFIED_DECOMPRESSION_RATIO: usize = 100;
 
 impl Intake {
     /// Verifies a request, applies the rate limits, and stores the event in another region or in the local journal. The
@@ -53,31 +53,34 @@ impl Intake {
         let is_slow_to_verify = is_large(head, &payload);
         let check = || self.check_request(head, route, &mut payload, client, &pending.span);
         let verified = run_blocking_if(is_slow_to_verify, check)?;
-        if let Some(answer) = self.hand_over(head, route, spec, &verified).await? {
-            pending.is_in_metrics = true;
+        if let Some(answer) = self
+            .forward_to_regions(head, route, spec, &verified)
+            .await?
+        {
+            pending.is_counted = true;
             return Ok(answer);
         }
         let format = verified.format;
         let started_at = self.clock.instant();
         // From here on, `deliver`, which writes to the journal, counts the request even if the sender hangs up.
-        pending.is_in_metrics = true;
-        let memory = payload.memory;
-        let appending = self.store.deliver(head, route, spec, verified, memory);
+        pending.is_counted = true;
+        let reservation = payload.memory;
+        let appending = self.store.deliver(head, route, spec, verified, reservation);
         let delivered = appending.instrument(context::append_span()).await;
         let elapsed = self.clock.instant().saturating_duration_since(started_at);
         self.metrics.append_seconds.observe(elapsed.as_secs_f64());
         let (record, id, location, is_replay) = match delivered {
-            Ok(Delivered::Stored(record, id)) => {
-                self.clear_share_full(route);
+            Ok(StoreOutcome::Stored(record, id)) => {
+                self.clear_quota_full(route);
                 let location = spec.location(&id);
                 (record, id, location, false)
             }
-            Ok(Delivered::Repeated(earlier)) => {
+            Ok(StoreOutcome::Repeated(earlier)) => {
                 // `named`: the Observation of the earlier delivery is named after the event's id.
                 let location = earlier.named.then(|| spec.observation(&earlier.event_id));
                 (earlier.record, earlier.event_id, location.flatten(), true)
             }
-            Err(error) => return Err(self.append_problem(route, error)),
+            Err(error) => return Err(self.problem_for_append_error(route, error)),
         };
         let mut answer = Answer {
             status: route.endpoint.accepted,
@@ -104,15 +107,16 @@ impl Intake {
         payload: &mut Payload,
         client: IpAddr,
         span: &Span,
-    ) -> Result<Verified, Problem> {
+    ) -> Result<VerifiedRequest, Problem> {
         let now = self.clock.now();
         let raw_body = std::mem::take(&mut payload.bytes);
         let mut verdict = self.verify(head, route, &raw_body, now);
-        let outcome = verdict
+        let first_verdict = verdict
             .as_ref()
             .map(drop)
             .map_err(|rejection| rejection.why);
-        let unpacked = self.unpack(head, route, &raw_body, &mut payload.memory, outcome)?;
+        let unpacked =
+            self.decompress(head, route, &raw_body, &mut payload.memory, first_verdict)?;
         let body = unpacked.as_ref().unwrap_or(&raw_body);
         let content_type = media::media_type(&head.headers).unwrap_or_default();
         // The signature may cover the received bytes, the decompressed bytes, or only the field `payload` of a form
@@ -148,7 +152,7 @@ impl Intake {
         )?;
         context::record_event(span, &route.ingestor.0, &delivery.event_id);
         let traceparent = context::traceparent_to_store(span, context::traceparent(head));
-        Ok(Verified {
+        Ok(VerifiedRequest {
             on_changed_body: replay::changed(&route.endpoint.replay, &accepted, &delivery),
             delivery,
             digest,
@@ -196,7 +200,7 @@ impl Intake {
 
     /// Decompresses the body if the request is verified, or if only its signature is wrong, which may be that of the
     /// decompressed body. Otherwise returns `None`. An unverified sender must not learn why decompression failed.
-    fn unpack(
+    fn decompress(
         &self,
         head: &Parts,
         route: &Route,
@@ -212,7 +216,11 @@ impl Intake {
         };
         let mut max = self.max_body(route);
         if verdict.is_err() {
-            max = max.min(raw_body.len().saturating_mul(MAX_UNSIGNED_GROWTH));
+            max = max.min(
+                raw_body
+                    .len()
+                    .saturating_mul(MAX_UNVERIFIED_DECOMPRESSION_RATIO),
+            );
         }
         let reserve = |bytes| match memory {
             Some(memory) => memory.reserve_at_least(bytes),
@@ -257,12 +265,12 @@ impl Intake {
 
     /// Converts a journal error to the response for the sender. If the Ingestor's disk quota in the journal (its share)
     /// is full, also reports that for the Ingestor's status.
-    pub(super) fn append_problem(&self, route: &Route, error: AppendError) -> Problem {
+    pub(super) fn problem_for_append_error(&self, route: &Route, error: AppendError) -> Problem {
         match error {
             AppendError::Conflict(_) => Kind::KeyConflict.because(region::KEY_CONFLICT_DETAIL),
             AppendError::ShareFull => {
                 if !route.share_full.swap(true, Ordering::Relaxed) {
-                    self.status_facts.set_share_full(&route.ingestor, true);
+                    self.statuses.set_quota_full(&route.ingestor, true);
                 }
                 Kind::BacklogFull
                     .because("events wait to be processed; try again later")
@@ -286,11 +294,11 @@ impl Intake {
     }
 
     /// Reports that the Ingestor's share of the journal has room again, if it was reported as full.
-    pub(super) fn clear_share_full(&self, route: &Route) {
+    pub(super) fn clear_quota_full(&self, route: &Route) {
         if route.share_full.load(Ordering::Relaxed)
             && route.share_full.swap(false, Ordering::Relaxed)
         {
-            self.status_facts.set_share_full(&route.ingestor, false);
+            self.statuses.set_quota_full(&route.ingestor, false);
         }
     }
 
@@ -303,7 +311,7 @@ impl Intake {
         record: RecordId,
         seconds: u64,
     ) {
-        let Ok(_permit) = self.limits.waiters.try_acquire() else {
+        let Ok(_permit) = self.limits.wait_permits.try_acquire() else {
             return;
         };
         answer.wait_seconds = Some(seconds);
@@ -317,7 +325,7 @@ impl Intake {
         };
         let counts = ended.items;
         let other_items = [counts.filtered, counts.deduplicated, counts.dead_lettered];
-        if ended.end != End::Observed || counts.observed != 1 || other_items != [0; 3] {
+        if ended.end != OutcomeKind::Observed || counts.observed != 1 || other_items != [0; 3] {
             return;
         }
         if let Some(name) = &ended.observation {
@@ -336,12 +344,12 @@ const LARGE_BODY: usize = 256 * 1_024;
 /// Returns whether the body is large enough to be slow to verify, assuming the worst case for a compressed one.
 fn is_large(head: &Parts, payload: &Payload) -> bool {
     let is_compressed = head.headers.contains_key(CONTENT_ENCODING);
-    let growth = if is_compressed {
-        MAX_UNSIGNED_GROWTH
+    let ratio = if is_compressed {
+        MAX_UNVERIFIED_DECOMPRESSION_RATIO
     } else {
         1
     };
-    payload.bytes.len().saturating_mul(growth) > LARGE_BODY
+    payload.bytes.len().saturating_mul(ratio) > LARGE_BODY
 }
 
 /// Runs a computation. If it is long, such as hashing a large body, another thread takes over the other tasks of

@@ -31,7 +31,7 @@ const MAX_SINGLE_REPLAYS: usize = 16;
 
 /// A verified request, ready to be stored in the journal as an event.
 #[derive(Debug)]
-pub(super) struct Verified {
+pub(super) struct VerifiedRequest {
     pub(super) delivery: Delivery,
     /// Meaning of a reused id with another body: the same event, another event, or a sender's mistake.
     pub(super) on_changed_body: Changed,
@@ -47,14 +47,14 @@ pub(super) struct Verified {
 
 /// Result of storing a delivered event in the journal.
 #[derive(Debug)]
-pub(super) enum Delivered {
+pub(super) enum StoreOutcome {
     /// The event is stored and will be processed. Contains the id of its record in the journal, and the event's id.
     Stored(RecordId, Arc<str>),
     /// The same event was delivered before. Contains the event's id and the id of its record in the journal.
     Repeated(EarlierDelivery),
 }
 
-impl Verified {
+impl VerifiedRequest {
     /// Returns the headers of the request that are stored in the journal.
     pub(super) fn headers<'a>(
         &self,
@@ -111,9 +111,9 @@ impl EventStore {
         head: &Parts,
         route: &Route,
         spec: &Spec,
-        verified: Verified,
+        verified: VerifiedRequest,
         memory: Option<BodyMemory>,
-    ) -> Result<Delivered, AppendError> {
+    ) -> Result<StoreOutcome, AppendError> {
         let headers = verified.headers(head, route);
         let append = |delivery: &Delivery, memory| {
             let event = verified.event(delivery, head, route, spec);
@@ -138,11 +138,11 @@ impl EventStore {
         event: Event,
         headers: &[(&str, Cow<'_, str>)],
         route: &Route,
-        verified: &Verified,
+        verified: &VerifiedRequest,
         memory: Option<BodyMemory>,
     ) -> AppendOutcome {
-        let ignores_body = verified.on_changed_body == Changed::Same;
-        let (ingestor, client) = (Arc::clone(&route.endpoint.title), verified.client);
+        let is_duplicate_despite_body = verified.on_changed_body == Changed::Same;
+        let (ingestor_name, client) = (Arc::clone(&route.endpoint.title), verified.client);
         let store = Arc::clone(self);
         let (id, spec) = (Arc::clone(&event.event_id), event.spec);
         let recent_copy = self.recent.copy(&event).map(|(event, has_payload)| {
@@ -152,23 +152,23 @@ impl EventStore {
         let storing = Arc::clone(&self.journal).append_with(event, headers);
         let appending = Box::pin(async move {
             let appended = match storing.await {
-                Ok(Appended::Accepted(record)) => Ok(Delivered::Stored(record, id)),
+                Ok(Appended::Accepted(record)) => Ok(StoreOutcome::Stored(record, id)),
                 // This future is boxed, because it is rarely needed and would enlarge the future of every append.
                 Ok(Appended::Replayed(earlier)) => {
                     Box::pin(store.replay_dead_letters(earlier, spec)).await
                 }
-                Err(AppendError::Conflict(earlier)) if ignores_body => {
+                Err(AppendError::Conflict(earlier)) if is_duplicate_despite_body => {
                     Box::pin(store.replay_dead_letters(earlier, spec)).await
                 }
                 Err(error) => Err(error),
             };
             let record = match &appended {
-                Ok(Delivered::Stored(record, _)) => {
+                Ok(StoreOutcome::Stored(record, _)) => {
                     store.metrics.accepted.inc();
                     Some((*record, false))
                 }
-                Ok(Delivered::Repeated(earlier)) => {
-                    store.metrics.replayed.inc();
+                Ok(StoreOutcome::Repeated(earlier)) => {
+                    store.metrics.duplicates.inc();
                     Some((earlier.record, true))
                 }
                 Err(_) => None,
@@ -177,7 +177,7 @@ impl EventStore {
                 let (event, has_payload) = *recent_copy;
                 store.recent.keep(RecentEvent {
                     record: Record { id, event },
-                    ingestor,
+                    ingestor: ingestor_name,
                     client,
                     has_payload,
                     is_repeat,
@@ -197,23 +197,23 @@ impl EventStore {
     async fn replay_dead_letters(
         &self,
         earlier: EarlierDelivery,
-        spec: SpecDigest,
-    ) -> Result<Delivered, AppendError> {
-        let letter_ids = self.dead_letters.unsettled(earlier.record);
+        spec_digest: SpecDigest,
+    ) -> Result<StoreOutcome, AppendError> {
+        let unreplayed_ids = self.dead_letters.unsettled(earlier.record);
         // Each replay stores the whole event again. So with many dead letters only the first is replayed, with the item
         // index `WHOLE`, which stands for all items of the event.
-        let replays_whole_event = letter_ids.len() > MAX_SINGLE_REPLAYS;
+        let replays_whole_event = unreplayed_ids.len() > MAX_SINGLE_REPLAYS;
         let count = if replays_whole_event {
             1
         } else {
-            letter_ids.len()
+            unreplayed_ids.len()
         };
         let mut first_record = None;
-        for id in letter_ids.into_iter().take(count) {
+        for id in unreplayed_ids.into_iter().take(count) {
             let Some(letter) = self.dead_letters.letter(id).await else {
                 continue;
             };
-            let mut event = replay_event(&letter, spec);
+            let mut event = replay_event(&letter, spec_digest);
             if replays_whole_event {
                 let letter = LetterId { index: WHOLE, ..id };
                 event.origin = Origin::Replay { letter };
@@ -228,14 +228,14 @@ impl EventStore {
             }
         }
         let Some(record) = first_record else {
-            return Ok(Delivered::Repeated(earlier));
+            return Ok(StoreOutcome::Repeated(earlier));
         };
         info!(event = %earlier.event_id, "a delivery that had ended as a dead letter is processed again");
-        Ok(Delivered::Stored(record, earlier.event_id))
+        Ok(StoreOutcome::Stored(record, earlier.event_id))
     }
 }
 
-type AppendOutcome = (Result<Delivered, AppendError>, Option<BodyMemory>);
+type AppendOutcome = (Result<StoreOutcome, AppendError>, Option<BodyMemory>);
 type Appending = Pin<Box<dyn Future<Output = AppendOutcome> + Send>>;
 
 /// Future that appends an event to the journal. If it is dropped before the append is done, because the sender has

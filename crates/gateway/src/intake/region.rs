@@ -7,7 +7,7 @@ use http::request::Parts;
 use sha2::{Digest as _, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use super::deliver::{Delivered, Verified};
+use super::deliver::{StoreOutcome, VerifiedRequest};
 use crate::{
     answer::{Answer, ResponseFormat},
     intake::Intake,
@@ -20,17 +20,17 @@ use endpoint::{
     routes::{Route, Spec, State},
 };
 use journal::{AppendError, port::owned};
-use region::{Availability, Handed, Outcome, Placed, Taker};
+use region::{Availability, ForwardedEvent, Outcome, Placed, Taker};
 
 /// Accepts events that other regions hand over to this gateway.
 #[derive(Debug)]
-pub(crate) struct RegionTaker {
+pub(crate) struct ForwardedEventSink {
     pub(crate) intake: Arc<Intake>,
     /// Cancelled when the gateway will stop soon.
     pub(crate) terminating: CancellationToken,
 }
 
-impl Taker for RegionTaker {
+impl Taker for ForwardedEventSink {
     /// Reports whether this gateway accepts events from other regions. `refuses` is the reason why it doesn't. `alone`
     /// says that only this gateway is stopping, so the caller should reconnect to reach another one.
     fn standing(&self) -> Availability {
@@ -41,27 +41,27 @@ impl Taker for RegionTaker {
         }
     }
 
-    fn take(&self, event: Handed) -> BoxFuture<'_, Outcome> {
-        self.intake.store_handed_over(event).boxed()
+    fn take(&self, event: ForwardedEvent) -> BoxFuture<'_, Outcome> {
+        self.intake.store_forwarded(event).boxed()
     }
 }
 
 impl Intake {
     /// Forwards the event to other regions if `spec.placement` says so, and returns the response for the sender, with
     /// the endpoint's success status (`accepted`). `None`: this region must store the event.
-    pub(super) async fn hand_over(
+    pub(super) async fn forward_to_regions(
         &self,
         head: &Parts,
         route: &Route,
         spec: &Spec,
-        verified: &Verified,
+        verified: &VerifiedRequest,
     ) -> Result<Option<Answer>, Problem> {
         let endpoint = &route.endpoint;
         let Some(placement) = &endpoint.placement else {
             return Ok(None);
         };
         let Some(regions) = &self.regions.others else {
-            self.check_without_other_regions(route, placement)?;
+            self.check_local_placement(route, placement)?;
             return Ok(None);
         };
         let plan = regions.plan_placement(placement, &endpoint.namespace, &endpoint.name);
@@ -82,7 +82,7 @@ impl Intake {
             headers: owned(&verified.headers(head, route)),
             ..verified.event(delivery, head, route, spec)
         };
-        let event = to_handed(event, route, verified.on_changed_body);
+        let event = to_forwarded(event, route, verified.on_changed_body);
         let placed = Box::pin(plan.hand_over(&event)).await;
         // `whole`: all wanted copies exist. `lacking`: for how long too few regions have been available. `again`
         // (below): the other region had this delivery already.
@@ -96,7 +96,7 @@ impl Intake {
             Placed::There {
                 event_id, again, ..
             } => {
-                self.metrics.handed_over.inc();
+                self.metrics.forwarded_to_region.inc();
                 Ok(Some(Answer {
                     status: endpoint.accepted,
                     id: event_id,
@@ -115,11 +115,7 @@ impl Intake {
     }
 
     /// Checks `spec.placement` on a gateway that knows no other region. The placement must allow this region.
-    fn check_without_other_regions(
-        &self,
-        route: &Route,
-        placement: &Placement,
-    ) -> Result<(), Problem> {
+    fn check_local_placement(&self, route: &Route, placement: &Placement) -> Result<(), Problem> {
         if !placement.allows_region(&self.regions.own_name) {
             let why = format!(
                 "spec.placement doesn't name this region, {}, and the gateway knows no other one: start it with --regions",
@@ -129,8 +125,8 @@ impl Intake {
         }
         if placement.copies > 1 {
             // A second region will never come, so a single copy is accepted without the grace period.
-            let (has_all_copies, shortage) = (false, Duration::MAX);
-            self.check_copies(route, has_all_copies, shortage)?;
+            let (has_all_copies, region_missing_for) = (false, Duration::MAX);
+            self.check_copies(route, has_all_copies, region_missing_for)?;
         }
         Ok(())
     }
@@ -141,31 +137,33 @@ impl Intake {
         &self,
         route: &Route,
         has_all_copies: bool,
-        shortage: Duration,
+        region_missing_for: Duration,
     ) -> Result<(), Problem> {
         let (copies, uid) = (&route.copies, &route.ingestor);
         if has_all_copies {
             let was_single_copy = copies.record_two_copies();
             if was_single_copy {
-                self.status_facts.set_single_copy(uid, false);
+                self.statuses.set_single_copy(uid, false);
             }
             return Ok(());
         }
-        let Some(is_first) = copies.admit_single_copy(self.uptime(), shortage) else {
+        let Some(is_first_single_copy) =
+            copies.admit_single_copy(self.uptime(), region_missing_for)
+        else {
             let why =
                 "only one region stores events at present, and this endpoint needs two; try again";
             let problem = Kind::JournalUnavailable.because(why);
             return Err(problem.with_operator_reason(NO_REGION, "fewer regions accept events than spec.placement.copies: `zen-fabric region status` says why"));
         };
         self.metrics.single_copies.inc();
-        if is_first {
-            self.status_facts.set_single_copy(uid, true);
+        if is_first_single_copy {
+            self.statuses.set_single_copy(uid, true);
         }
         Ok(())
     }
 
     /// Stores an event that another region has verified and forwarded. `again` in the result marks a duplicate.
-    async fn store_handed_over(&self, event: Handed) -> Outcome {
+    async fn store_forwarded(&self, event: ForwardedEvent) -> Outcome {
         let refused = |why: &str| Outcome::Refused(why.to_owned());
         if self.draining.is_cancelled() {
             return refused("the gateway is shutting down");
@@ -203,7 +201,7 @@ impl Intake {
             (false, true) => Changed::Other,
             (false, false) => Changed::Conflict,
         };
-        let verified = Verified {
+        let verified = VerifiedRequest {
             delivery: replay::handed_over_delivery(uid, &event.event_id, &head.headers),
             on_changed_body,
             digest: payload,
@@ -217,19 +215,19 @@ impl Intake {
         // The body needs no memory reservation, because the server for other regions holds its own.
         let appending = self.store.deliver(&head, &route, spec, verified, None);
         match appending.await {
-            Ok(Delivered::Stored(_, event_id)) => {
-                self.clear_share_full(&route);
+            Ok(StoreOutcome::Stored(_, event_id)) => {
+                self.clear_quota_full(&route);
                 Outcome::Stored {
                     event_id,
                     again: false,
                 }
             }
-            Ok(Delivered::Repeated(earlier)) => Outcome::Stored {
+            Ok(StoreOutcome::Repeated(earlier)) => Outcome::Stored {
                 event_id: earlier.event_id,
                 again: true,
             },
             Err(AppendError::Conflict(_)) => Outcome::Conflict,
-            Err(error) => refused(&self.append_problem(&route, error).detail),
+            Err(error) => refused(&self.problem_for_append_error(&route, error).detail),
         }
     }
 }
@@ -248,8 +246,8 @@ pub(super) const KEY_CONFLICT_DETAIL: &str =
 
 /// Converts an event for forwarding to another region. Two flags encode what a reused id with a different body means: a
 /// new event (`apart`, from `Other`), a duplicate (`rewritten`, from `Same`), or a conflict (neither).
-fn to_handed(event: Event, route: &Route, on_changed_body: Changed) -> Handed {
-    Handed {
+fn to_forwarded(event: Event, route: &Route, on_changed_body: Changed) -> ForwardedEvent {
+    ForwardedEvent {
         namespace: route.endpoint.namespace.clone(),
         name: route.endpoint.name.clone(),
         event_id: event.event_id,
@@ -263,7 +261,7 @@ fn to_handed(event: Event, route: &Route, on_changed_body: Changed) -> Handed {
 }
 
 /// Rebuilds the request head (query and headers) of an event from another region. `None`: they aren't valid HTTP.
-fn rebuild_head(event: &Handed) -> Option<Parts> {
+fn rebuild_head(event: &ForwardedEvent) -> Option<Parts> {
     let request = http::Request::builder().uri(format!("/?{}", event.query));
     let headers = event.headers.iter();
     let request = headers.fold(request, |request, (name, value)| {

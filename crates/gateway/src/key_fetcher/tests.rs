@@ -1,5 +1,4 @@
-//! Tests fetching keys from URLs whose host can't be resolved or doesn't answer. The time of the tests is
-//! simulated.
+//! Tests fetching keys from URLs whose host can't be resolved or doesn't answer. The time of the tests is simulated.
 
 use futures::{FutureExt as _, future::BoxFuture};
 use std::{
@@ -38,7 +37,7 @@ fn fetcher(silent: bool) -> (Arc<KeyFetcher>, Arc<Failing>) {
         resolver: Arc::clone(&resolver) as _,
         ..fetch::Options::default()
     };
-    let fetcher = KeyFetcher::new(Guard::new(options), Arc::new(SystemClock));
+    let fetcher = KeyFetcher::new(SsrfGuard::new(options), Arc::new(SystemClock));
     (Arc::new(fetcher), resolver)
 }
 
@@ -77,13 +76,13 @@ async fn unreachable_url_reports_reason() {
 #[tokio::test(start_paused = true)]
 async fn urls_beyond_limit_report_reason() {
     let (fetcher, resolver) = fetcher(false);
-    let slots = &fetcher.namespace_slots;
+    let slots = &fetcher.url_permits_by_namespace;
     let acquire = |_| slots.try_acquire("team".into(), usize::MAX);
     let _taken: Vec<_> = (0..MAX_URLS_PER_NAMESPACE).map(acquire).collect();
     let why = first_failure(&fetcher).await;
     assert!(why.contains("may name 64 URLs"), "{why}");
     let states: Vec<_> = (0..=MAX_URLS)
-        .map(|n| fetcher.url_state(&format!("https://{n}.example.test/"), None))
+        .map(|n| fetcher.get_or_insert_entry(&format!("https://{n}.example.test/"), None))
         .collect();
     assert_eq!(states.iter().flatten().count(), MAX_URLS);
     assert_eq!(resolver.asked.load(Ordering::Relaxed), 0);
@@ -111,7 +110,7 @@ async fn invented_urls_cause_few_fetches() {
 async fn certificate_is_shared_and_not_counted() {
     let (fetcher, resolver) = fetcher(false);
     for url in (0..MAX_URLS_PER_HOST).map(|n| format!("{URL}{n}")) {
-        let state = fetcher.url_state(&url, Some("team")).unwrap();
+        let state = fetcher.get_or_insert_entry(&url, Some("team")).unwrap();
         state.certificate.set(url.clone().into()).unwrap();
         assert_eq!(fetcher.fetch_for_request(&url, "shop").await.unwrap(), url);
     }

@@ -191,7 +191,7 @@ impl Watched {
             name: name.map(str::to_owned),
         };
         let queue = Arc::clone(&rereads);
-        task.spawn(keys::<Secret>(server.client(), key, sender, queue));
+        task.spawn(watch_keys::<Secret>(server.client(), key, sender, queue));
         Self {
             server,
             inputs,

@@ -15,10 +15,10 @@ use tokio::{
 /// Maximum time for which the gateway reads on, and drops the data, from a sender that was refused before its whole
 /// body came. Many clients, Python's among them, read the response only after they have written everything, and
 /// report a broken pipe if the connection is closed earlier. A body of 25 MiB takes 20 s at 10 Mbit/s.
-pub(crate) const LINGER: Duration = Duration::from_secs(30);
+pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Maximum time without data in a lingering close. After it, the sender has read the response or is gone.
-pub(crate) const LINGER_SILENCE: Duration = Duration::from_secs(2);
+pub(crate) const LINGER_IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Number of reads in a row (half a mebibyte) in a lingering close, before other connections have a turn.
 const LINGER_READS: usize = 64;
@@ -26,15 +26,15 @@ const LINGER_READS: usize = 64;
 /// Reader of a refused sender's remaining body, which stops when one of two time limits is over.
 pub(super) struct Linger {
     deadline: Pin<Box<Sleep>>,
-    silence_deadline: Pin<Box<Sleep>>,
+    idle_deadline: Pin<Box<Sleep>>,
 }
 
 impl Linger {
     /// Starts the total and the idle timeout of a lingering close, which discards a refused sender's remaining input.
     pub(super) fn new() -> Self {
         Self {
-            deadline: Box::pin(tokio::time::sleep(LINGER)),
-            silence_deadline: Box::pin(tokio::time::sleep(LINGER_SILENCE)),
+            deadline: Box::pin(tokio::time::sleep(LINGER_TIMEOUT)),
+            idle_deadline: Box::pin(tokio::time::sleep(LINGER_IDLE_TIMEOUT)),
         }
     }
 
@@ -56,10 +56,10 @@ impl Linger {
                 Poll::Ready(_) => return Poll::Ready(Ok(())),
                 Poll::Pending => {
                     if reads > 0 {
-                        self.silence_deadline
-                            .set(tokio::time::sleep(LINGER_SILENCE));
+                        self.idle_deadline
+                            .set(tokio::time::sleep(LINGER_IDLE_TIMEOUT));
                     }
-                    return self.silence_deadline.as_mut().poll(cx).map(Ok);
+                    return self.idle_deadline.as_mut().poll(cx).map(Ok);
                 }
             }
         }

@@ -6,12 +6,12 @@ use sha2::{Digest as _, Sha256};
 use super::{Bench, DAY, Limits, Subject, bodies, fetch_all, idempotency_key, uid};
 use crate::{
     Claim,
-    batch::{Batch, BatchCounts, NotTaken, Sourced},
+    batch::{Batch, BatchCounts, BatchError, SourceEvent},
 };
 use base::{Bucket, Epoch, Holder, IngestorUid, time::Clock as _};
 
-fn sourced(id: &str, body: &str) -> Sourced {
-    Sourced {
+fn sourced(id: &str, body: &str) -> SourceEvent {
+    SourceEvent {
         id: id.into(),
         key: idempotency_key(id, DAY),
         headers: vec![("content-type".into(), "application/json".into())],
@@ -46,7 +46,7 @@ pub(super) async fn events_of_a_source_are_known_when_they_come_again(subject: S
     let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
     let first = batch(&bench, &a, core, &ids[..200]);
     let refused = bench.source().await.append(first.clone()).await;
-    assert_eq!(refused, Err(NotTaken::NoSpec));
+    assert_eq!(refused, Err(BatchError::NoSpec));
     bench.ingestor("a").await;
     assert_eq!(bench.source().await.append(first).await, Ok(counts(200, 0)));
     bench.crash();
@@ -83,7 +83,8 @@ pub(super) async fn a_core_that_was_replaced_appends_nothing(subject: Subject<'_
     second.claim(vec![claim(6)]).await.unwrap();
     for by in [("core-0#1", 5), ("core-0#1", 6)] {
         let refused = append(by, &["2"]).await;
-        let fenced = matches!(&refused, Err(NotTaken::Fenced(fenced)) if fenced.epoch == Epoch(6));
+        let fenced =
+            matches!(&refused, Err(BatchError::Fenced(fenced)) if fenced.epoch == Epoch(6));
         assert!(fenced, "{by:?}: {refused:?}");
     }
     assert_eq!(append(("core-1#1", 6), &["1", "2"]).await, Ok(counts(1, 1)));
@@ -112,6 +113,6 @@ pub(super) async fn what_no_record_can_hold_is_left_out_of_a_batch(subject: Subj
         event.body = vec![b'x'; 4_000].into();
     }
     let full = source.append(more.clone()).await;
-    assert_matches!(full, Err(NotTaken::Full(_)));
+    assert_matches!(full, Err(BatchError::Full(_)));
     assert_eq!(bench.tally(&a).requests, 4, "as much as there was room for");
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::{FutureExt as _, future::join_all};
 
 use super::{Bench, Subject, assert_ready, bodies, claim_all, commit, ended, fetch_all, limit};
-use crate::{Claim, End, Ended, Fenced, Subscription, SubscriptionError, Tally};
+use crate::{Claim, EventOutcome, Fenced, OutcomeKind, Subscription, SubscriptionError, Tally};
 use base::{Bucket, Epoch, Holder, IngestorUid, Letter};
 
 fn claim(bucket: Bucket, epoch: u64) -> Claim {
@@ -107,7 +107,9 @@ pub(super) async fn a_bucket_is_released_and_claimed_again(subject: Subject<'_>)
     let fetched = core.fetch(&a, None, limit(1)).await;
     let is_fenced = |error: &SubscriptionError| matches!(error, SubscriptionError::Fenced(f) if f.bucket == of_a);
     assert!(fetched.as_ref().is_err_and(is_fenced), "{fetched:?}");
-    let committed = core.commit(&a, vec![ended(id, End::Observed)]).await;
+    let committed = core
+        .commit(&a, vec![ended(id, OutcomeKind::Observed)])
+        .await;
     assert!(committed.as_ref().is_err_and(is_fenced), "{committed:?}");
     let oldest = core.oldest(&a).await;
     assert!(oldest.as_ref().is_err_and(is_fenced), "{oldest:?}");
@@ -121,23 +123,23 @@ pub(super) async fn a_bucket_is_released_and_claimed_again(subject: Subject<'_>)
     named.sort();
     assert_eq!(named, [a.clone(), b.clone()]);
     assert_eq!(bodies(&fetch_all(core.as_ref(), &a).await), ["a0", "a1"]);
-    commit(&*core, &a, id, End::Observed).await;
+    commit(&*core, &a, id, OutcomeKind::Observed).await;
     bench.assert_counts(&a, |tally| tally.observed, 1);
 }
 
 pub(super) async fn an_epoch_rises_while_commits_are_in_flight(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
     let (a, b) = two_ingestors(&bench).await;
-    let mut ends: BTreeMap<&IngestorUid, Vec<Ended>> = BTreeMap::new();
+    let mut ends: BTreeMap<&IngestorUid, Vec<EventOutcome>> = BTreeMap::new();
     for n in 0..60 {
         for ingestor in [&a, &b] {
             let id = bench.append(ingestor, &n.to_string()).await;
-            let mut end = ended(id, End::Observed);
+            let mut end = ended(id, OutcomeKind::Observed);
             if n % 3 == 0 {
-                end = ended(id, End::Filtered);
+                end = ended(id, OutcomeKind::Filtered);
             }
             if n % 20 == 7 {
-                end = ended(id, End::DeadLettered);
+                end = ended(id, OutcomeKind::DeadLettered);
                 end.letters = vec![Letter {
                     index: 0,
                     reason: "KeyReused".into(),
@@ -202,11 +204,13 @@ pub(super) async fn one_bucket_is_fenced_and_the_others_flow(subject: Subject<'_
     let of_a_id = bench.append(&a, "a0").await;
     let of_b_id = bench.append(&b, "b0").await;
     assert_ready(&*core, &b).await;
-    let late = core.commit(&a, vec![ended(of_a_id, End::Filtered)]).await;
+    let late = core
+        .commit(&a, vec![ended(of_a_id, OutcomeKind::Filtered)])
+        .await;
     assert_eq!(late, Err(fenced_by(of_a, 7, "core-1#1").into()));
-    commit(&*core, &b, of_b_id, End::Observed).await;
+    commit(&*core, &b, of_b_id, OutcomeKind::Observed).await;
     assert_ready(&*other, &a).await;
-    commit(&*other, &a, of_a_id, End::Observed).await;
+    commit(&*other, &a, of_a_id, OutcomeKind::Observed).await;
     for ingestor in [&a, &b] {
         bench.assert_counts(ingestor, |tally| (tally.observed, tally.backlog), (1, 0));
     }
@@ -251,7 +255,7 @@ pub(super) async fn another_claims_after_a_crash(subject: Subject<'_>) {
     let bucket = Bucket::of(&a);
     let dead = bench.open("core-0#1").await;
     claim_all(&*dead, vec![claim(bucket, 1)]).await;
-    let first = ids[..4].iter().map(|id| ended(*id, End::Observed));
+    let first = ids[..4].iter().map(|id| ended(*id, OutcomeKind::Observed));
     dead.commit(&a, first.collect()).await.unwrap();
     drop(dead);
     bench.crash();
@@ -264,8 +268,10 @@ pub(super) async fn another_claims_after_a_crash(subject: Subject<'_>) {
     claim_all(&*third, vec![claim(bucket, 3)]).await;
     assert_ready(&*third, &a).await;
     let records = fetch_all(third.as_ref(), &a).await;
-    let rest = records.iter().map(|record| ended(record.id, End::Observed));
-    let rest: Vec<Ended> = rest.collect();
+    let rest = records
+        .iter()
+        .map(|record| ended(record.id, OutcomeKind::Observed));
+    let rest: Vec<EventOutcome> = rest.collect();
     assert_eq!(rest.len(), 6);
     third.commit(&a, rest[..3].to_vec()).await.unwrap();
     let late = paused.commit(&a, rest.clone()).await;

@@ -6,7 +6,9 @@ use super::{
     Bench, Subject, accepted, assert_ready, claim_all, commit, ended, fetch_all, limit,
     spec_digest, uid,
 };
-use crate::{Claim, End, Ended, Items, SubscriptionError, subscriber::everything};
+use crate::{
+    Claim, EventOutcome, ItemCounts, OutcomeKind, SubscriptionError, subscriber::everything,
+};
 use base::{BUCKETS, Bucket, Epoch};
 
 pub(super) async fn a_second_subscriber_fences_the_first(subject: Subject<'_>) {
@@ -30,11 +32,13 @@ pub(super) async fn a_second_subscriber_fences_the_first(subject: Subject<'_>) {
     assert!(first.ready().now_or_never().is_none(), "no more to tell");
     let fetched = first.fetch(&a, None, limit(1)).await;
     assert_matches!(fetched, Err(SubscriptionError::Fenced(_)));
-    let committed = first.commit(&a, vec![ended(id, End::Observed)]).await;
+    let committed = first
+        .commit(&a, vec![ended(id, OutcomeKind::Observed)])
+        .await;
     assert_matches!(committed, Err(SubscriptionError::Fenced(_)));
     assert_eq!(bench.log().stats().backlog, 1, "nothing was changed");
     assert_ready(&*second, &a).await;
-    commit(&*second, &a, id, End::Filtered).await;
+    commit(&*second, &a, id, OutcomeKind::Filtered).await;
     bench.assert_counts(&a, |tally| tally.filtered, 1);
 }
 
@@ -81,29 +85,29 @@ pub(super) async fn an_end_is_counted_once(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
     let a = bench.ingestor("a").await;
     let ids = bench.append_many(&a, 10).await;
-    let exploded = Items {
+    let exploded = ItemCounts {
         observed: 7,
         filtered: 2,
         deduplicated: 1,
         dead_lettered: 0,
     };
-    let ends: Vec<Ended> = vec![
-        Ended {
+    let ends: Vec<EventOutcome> = vec![
+        EventOutcome {
             items: exploded,
-            ..ended(ids[0], End::Observed)
+            ..ended(ids[0], OutcomeKind::Observed)
         },
-        ended(ids[1], End::Filtered),
-        ended(ids[2], End::Deduplicated),
-        Ended {
-            items: Items::default(),
-            ..ended(ids[3], End::Filtered)
+        ended(ids[1], OutcomeKind::Filtered),
+        ended(ids[2], OutcomeKind::Deduplicated),
+        EventOutcome {
+            items: ItemCounts::default(),
+            ..ended(ids[3], OutcomeKind::Filtered)
         },
     ];
     for round in 0..4 {
         let subscription = bench.subscribe().await;
         subscription.commit(&a, ends.clone()).await.unwrap();
         // The first end of a record stands: committing another one for it changes nothing.
-        commit(&*subscription, &a, ids[1], End::Observed).await;
+        commit(&*subscription, &a, ids[1], OutcomeKind::Observed).await;
         let tally = bench.tally(&a);
         assert_eq!((tally.requests, tally.backlog), (10, 6), "{round}");
         let events = (tally.observed, tally.filtered, tally.deduplicated);
@@ -127,9 +131,9 @@ pub(super) async fn who_waits_hears_of_the_end(subject: Subject<'_>) {
     let unkeyed = bench.append(&a, "two").await;
     let subscription = bench.subscribe().await;
     assert_eq!(bench.log().ended(id).now_or_never(), None, "it waits");
-    let with_name = Ended {
+    let with_name = EventOutcome {
         observation: Some("a-1".into()),
-        ..ended(id, End::Observed)
+        ..ended(id, OutcomeKind::Observed)
     };
     let waiting = bench.log().ended(id);
     let (outcome, committed) =
@@ -137,8 +141,11 @@ pub(super) async fn who_waits_hears_of_the_end(subject: Subject<'_>) {
     committed.unwrap();
     assert_eq!(outcome, Some(with_name));
     // The record's key is still remembered, and its end with it; the Observation's name is not.
-    assert_eq!(bench.log().ended(id).await, Some(ended(id, End::Observed)));
-    commit(&*subscription, &a, unkeyed, End::Filtered).await;
+    assert_eq!(
+        bench.log().ended(id).await,
+        Some(ended(id, OutcomeKind::Observed))
+    );
+    commit(&*subscription, &a, unkeyed, OutcomeKind::Filtered).await;
     assert_eq!(bench.log().ended(unkeyed).await, None, "no key, no memory");
 }
 
@@ -155,7 +162,7 @@ pub(super) async fn a_deleted_ingestors_backlog_is_finished(subject: Subject<'_>
     assert_eq!(fetch_all(subscription.as_ref(), &a).await.len(), 1);
     assert!(subscription.spec(spec_digest(&a)).await.unwrap().is_some());
     assert_eq!(bench.log().stats().backlog, 1);
-    commit(&*subscription, &a, id, End::Observed).await;
+    commit(&*subscription, &a, id, OutcomeKind::Observed).await;
     let stats = bench.log().stats();
     assert_eq!((stats.backlog, stats.keys), (0, 0));
     if let Some(journal) = &bench.journal {

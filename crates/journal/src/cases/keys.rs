@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::{Bench, DAY, Limits, Subject, accepted, commit, keyed, spec_digest, uid};
-use crate::{AppendError, Appended, EarlierDelivery, End};
+use crate::{AppendError, Appended, EarlierDelivery, OutcomeKind};
 
 pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
     let mut bench = Bench::new(subject);
@@ -31,7 +31,7 @@ pub(super) async fn a_repeated_delivery_is_a_replay(subject: Subject<'_>) {
         if round == 1 {
             // The end releases the record; its key must still be remembered.
             let subscription = bench.subscribe().await;
-            commit(&*subscription, &a, record, End::Observed).await;
+            commit(&*subscription, &a, record, OutcomeKind::Observed).await;
         }
         bench.crash();
     }

@@ -1,22 +1,22 @@
 use super::{Bench, DAY, Limits, Subject, accepted, ended, fetch_all, keyed};
-use crate::{AppendError, End, Ended, Items};
+use crate::{AppendError, EventOutcome, ItemCounts, OutcomeKind};
 use base::{Event, IngestorUid, Letter, LetterId, Origin, RecordId};
 
-fn dead_lettered(record: RecordId, indexes: &[u32]) -> Ended {
+fn dead_lettered(record: RecordId, indexes: &[u32]) -> EventOutcome {
     let letters = indexes.iter().map(|index| Letter {
         index: *index,
         reason: "KeyReused".into(),
         message: format!("item {index} is not like the first"),
     });
-    let items = Items {
+    let items = ItemCounts {
         dead_lettered: u32::try_from(indexes.len()).unwrap(),
         observed: 1,
-        ..Items::default()
+        ..ItemCounts::default()
     };
-    Ended {
+    EventOutcome {
         items,
         letters: letters.collect(),
-        ..ended(record, End::DeadLettered)
+        ..ended(record, OutcomeKind::DeadLettered)
     }
 }
 

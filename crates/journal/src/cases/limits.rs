@@ -1,7 +1,7 @@
 //! Test cases for the journal's size limits, and for closing the journal.
 
 use super::{Bench, Limits, Subject, commit, ended, fetch_all};
-use crate::{AppendError, End, SubscriptionError};
+use crate::{AppendError, OutcomeKind, SubscriptionError};
 
 pub(super) async fn a_full_share_closes_one_ingestor(subject: Subject<'_>) {
     let limits = Limits {
@@ -23,7 +23,7 @@ pub(super) async fn a_full_share_closes_one_ingestor(subject: Subject<'_>) {
         bench.crash();
     }
     let subscription = bench.subscribe().await;
-    commit(&*subscription, &a, ids[0], End::Observed).await;
+    commit(&*subscription, &a, ids[0], OutcomeKind::Observed).await;
     bench.append(&a, &body).await;
 }
 
@@ -45,7 +45,10 @@ pub(super) async fn a_full_journal_refuses_and_recovers(subject: Subject<'_>) {
     let records = fetch_all(subscription.as_ref(), &a).await;
     assert_eq!(records.len(), ids.len());
     for chunk in ids.chunks(20) {
-        let ends = chunk.iter().map(|id| ended(*id, End::Observed)).collect();
+        let ends = chunk
+            .iter()
+            .map(|id| ended(*id, OutcomeKind::Observed))
+            .collect();
         subscription.commit(&a, ends).await.unwrap();
     }
     // Each append frees a little more, because trimming goes on with every group commit.

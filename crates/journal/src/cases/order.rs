@@ -8,7 +8,7 @@ use super::{
     Bench, DAY, Subject, assert_ready, bodies, commit, ended, fetch_all, limit, spec_digest,
     spec_text, uid,
 };
-use crate::{AppendError, End, FetchLimit};
+use crate::{AppendError, FetchLimit, OutcomeKind};
 use base::{Event, SpecDigest};
 
 pub(super) async fn an_append_survives_a_power_cut(subject: Subject<'_>) {
@@ -53,7 +53,7 @@ pub(super) async fn records_come_in_order_also_again(subject: Subject<'_>) {
     }
     let subscription = bench.subscribe().await;
     // Records end in any order, which leaves holes in the queue.
-    let ends = [7, 3, 0, 39].map(|n: usize| ended(ids[n], End::Observed));
+    let ends = [7, 3, 0, 39].map(|n: usize| ended(ids[n], OutcomeKind::Observed));
     subscription.commit(&a, ends.to_vec()).await.unwrap();
     let left: Vec<String> = (0..40)
         .filter(|n| ![7, 3, 0, 39].contains(n))
@@ -85,7 +85,7 @@ pub(super) async fn a_stalled_queue_delays_no_other(subject: Subject<'_>) {
         let id = bench.append(&busy, &format!("b{n}")).await;
         let fetched = subscription.fetch(&busy, None, limit(10)).await.unwrap();
         assert_eq!(bodies(&fetched.records), [format!("b{n}")]);
-        commit(&*subscription, &busy, id, End::Observed).await;
+        commit(&*subscription, &busy, id, OutcomeKind::Observed).await;
     }
     bench.assert_counts(&busy, |tally| tally.observed, 100);
     assert_eq!(fetch_all(subscription.as_ref(), &stalled).await.len(), 20);
@@ -158,7 +158,7 @@ pub(super) async fn specs_are_kept_as_long_as_a_record_needs_them(subject: Subje
         bench.crash();
     }
     let subscription = bench.subscribe().await;
-    commit(&*subscription, &a, id, End::Filtered).await;
+    commit(&*subscription, &a, id, OutcomeKind::Filtered).await;
     subject.clock().advance(DAY);
     drop(subscription);
     bench.crash();

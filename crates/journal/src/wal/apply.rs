@@ -8,7 +8,7 @@ use super::{
     index::{DeadLetters, NewRecord},
     stage::{Effect, MovedEntry, StagedBatch, StagedCommit, StagedEntry, State, send_reply},
 };
-use crate::{Ended, SubscriptionError};
+use crate::{EventOutcome, SubscriptionError};
 use base::{Epoch, Millis};
 
 impl State {
@@ -18,7 +18,7 @@ impl State {
             let Effect::Event(record) = &entry.effect else {
                 continue;
             };
-            self.release_reservation(record, location.len);
+            self.release_reserved_space(record, location.len);
             self.index.add_record(&NewRecord {
                 location: *location,
                 ..*record
@@ -27,7 +27,7 @@ impl State {
                 self.index.evict_excess_keys(record.ingestor);
             }
             self.recent_events.push(record.position, record.ingestor);
-            self.appended += 1;
+            self.appended_events += 1;
             self.mark_queue_ready(record.ingestor);
         }
     }
@@ -64,9 +64,9 @@ impl State {
 
     /// Caches a just-written batch of events (`None`: the commit had none), because a core will soon fetch it. If that
     /// evicts an older batch, its buffer is kept for the next group commit.
-    pub(super) fn cache_events(&mut self, chunk: Option<CachedBatch>) {
-        if let Some(buffer) = chunk.and_then(|chunk| self.cache.push(chunk)) {
-            self.spare_buffer = buffer;
+    pub(super) fn cache_events(&mut self, batch: Option<CachedBatch>) {
+        if let Some(evicted_buffer) = batch.and_then(|batch| self.cache.push(batch)) {
+            self.spare_buffer = evicted_buffer;
         }
     }
 
@@ -89,8 +89,8 @@ impl State {
                     outcomes,
                     reply,
                 } => {
-                    let result = self.check_commit(ingestor, epoch);
-                    self.release_outcomes(&outcomes);
+                    let result = self.check_epoch(ingestor, epoch);
+                    self.unreserve_outcomes(&outcomes);
                     if result.is_ok() {
                         for outcome in outcomes {
                             self.apply_outcome(ingestor, outcome);
@@ -106,15 +106,15 @@ impl State {
                     failed_at,
                     reply,
                 } => {
-                    let result = self.check_commit(ingestor, epoch);
-                    self.release_outcomes([outcome.as_ref()]);
+                    let result = self.check_epoch(ingestor, epoch);
+                    self.unreserve_outcomes([outcome.as_ref()]);
                     if result.is_ok() {
                         let items = outcome.letters.iter().map(|letter| (letter.index, false));
                         let dead_letters = DeadLetters {
                             location,
                             failed_at,
                             ingestor,
-                            replayed_by_item: items.collect(),
+                            replay_marks: items.collect(),
                             replay_of,
                         };
                         let position = outcome.position.0;
@@ -143,7 +143,7 @@ impl State {
     }
 
     /// Checks that the Ingestor's bucket is still held under `epoch`, and counts a refusal.
-    fn check_commit(&mut self, ingestor: u32, epoch: Epoch) -> Result<(), SubscriptionError> {
+    fn check_epoch(&mut self, ingestor: u32, epoch: Epoch) -> Result<(), SubscriptionError> {
         let result = self.index.check_commit(ingestor, epoch);
         if result.is_err() {
             self.claim_stats.commits_refused += 1;
@@ -152,10 +152,10 @@ impl State {
     }
 
     /// Records an event's outcome in the index and sends it to waiting callers. Returns false if it had one already.
-    fn apply_outcome(&mut self, ingestor: u32, outcome: Ended) -> bool {
+    fn apply_outcome(&mut self, ingestor: u32, outcome: EventOutcome) -> bool {
         let summary = OutcomeSummary {
             position: outcome.position.0,
-            end: outcome.end,
+            kind: outcome.end,
             items: outcome.items,
         };
         let is_first_outcome = self.index.finish_record(ingestor, &summary);
@@ -180,11 +180,13 @@ impl State {
     /// Updates an entry's location in the index, after compaction has copied the entry out of an old segment.
     fn apply_move(&mut self, kind: MovedEntry, from: EntryLocation, to: EntryLocation) {
         match kind {
-            MovedEntry::Record { ingestor, position } => {
+            MovedEntry::Event { ingestor, position } => {
                 self.index.move_record(ingestor, position, from, to);
             }
             MovedEntry::Key { position } => self.index.move_key(position, from, to),
-            MovedEntry::Letter { position } => self.index.move_dead_letters(position, from, to),
+            MovedEntry::DeadLetters { position } => {
+                self.index.move_dead_letters(position, from, to);
+            }
             MovedEntry::Spec { digest } => self.index.move_spec(&digest, from, to),
         }
     }

@@ -8,16 +8,16 @@ use super::{
     commit_result::CommitResult,
     engine::Engine,
     entry::headers_of,
-    stage::{Admission, EncodedEvent},
+    stage::{EncodedEvent, StageResult},
 };
 use crate::{
     AppendError,
-    batch::{Batch, BatchCounts, NotTaken, Sourced},
+    batch::{Batch, BatchCounts, BatchError, SourceEvent},
 };
 use base::{Bucket, Event, Origin, PayloadDigest, SpecDigest};
 
 /// Stores a batch of events from a source inside the cluster, and waits until they are durable.
-pub(super) async fn append(engine: &Engine, batch: Batch) -> Result<BatchCounts, NotTaken> {
+pub(super) async fn append(engine: &Engine, batch: Batch) -> Result<BatchCounts, BatchError> {
     let mut commits = Vec::new();
     let counts = stage_events(engine, batch, &mut commits).await;
     // Wait even if an event was refused: the caller relies on the events before it being durable.
@@ -35,14 +35,14 @@ async fn stage_events(
     engine: &Engine,
     mut batch: Batch,
     commits: &mut Vec<Arc<CommitResult>>,
-) -> Result<BatchCounts, NotTaken> {
+) -> Result<BatchCounts, BatchError> {
     let events = std::mem::take(&mut batch.events);
     if events.is_empty() {
         check_owner(engine, &batch)?;
     }
     let mut counts = BatchCounts::default();
     for source_event in events {
-        let event = to_event(&batch, spec_in_force(engine, &batch)?, source_event);
+        let event = to_event(&batch, current_spec_digest(engine, &batch)?, source_event);
         let limit = engine.options.record_bytes;
         // `true` is `may_replay_again`, which matters only for replays of dead letters.
         let encoded = match EncodedEvent::new(&event, headers_of(&event), true, limit) {
@@ -54,7 +54,7 @@ async fn stage_events(
         };
         loop {
             match engine.admit(&encoded)? {
-                Admission::Staged(commit, _) => {
+                StageResult::Staged(commit, _) => {
                     counts.accepted += 1;
                     let last = commits.last();
                     if last.is_none_or(|last| !Arc::ptr_eq(last, &commit)) {
@@ -63,8 +63,8 @@ async fn stage_events(
                     break;
                 }
                 // The commit's result is ignored: the next attempt looks up the idempotency key again.
-                Admission::RetryAfter(commit) => drop(commit.wait().await),
-                Admission::KnownKey { .. } => {
+                StageResult::RetryAfter(commit) => drop(commit.wait().await),
+                StageResult::KnownKey { .. } => {
                     counts.known += 1;
                     break;
                 }
@@ -75,7 +75,7 @@ async fn stage_events(
 }
 
 /// Refuses a batch of events unless it comes from the core that owns the Ingestor's bucket.
-fn check_owner(engine: &Engine, batch: &Batch) -> Result<(), NotTaken> {
+fn check_owner(engine: &Engine, batch: &Batch) -> Result<(), BatchError> {
     let bucket = Bucket::of(&batch.ingestor).0;
     let index = &engine.state().index;
     Ok(index.check_claim(&batch.holder, batch.epoch, bucket)?)
@@ -83,19 +83,19 @@ fn check_owner(engine: &Engine, batch: &Batch) -> Result<(), NotTaken> {
 
 /// Returns the digest of the Ingestor's current decision spec (its mapping and filters), by which the batch's events
 /// will be processed. Fails unless the batch comes from the core that owns the Ingestor's bucket.
-fn spec_in_force(engine: &Engine, batch: &Batch) -> Result<SpecDigest, NotTaken> {
+fn current_spec_digest(engine: &Engine, batch: &Batch) -> Result<SpecDigest, BatchError> {
     check_owner(engine, batch)?;
     let state = engine.state();
     let spec = state.spec_in_force(&batch.ingestor);
-    spec.map(|spec| spec.digest).ok_or(NotTaken::NoSpec)
+    spec.map(|spec| spec.digest).ok_or(BatchError::NoSpec)
 }
 
 /// Builds a journal event from an event of a source inside the cluster. Its origin is `Request`, which stands for every
 /// event that is no replay of a dead letter. `key` is its idempotency key.
-fn to_event(batch: &Batch, spec: SpecDigest, source_event: Sourced) -> Event {
+fn to_event(batch: &Batch, spec_digest: SpecDigest, source_event: SourceEvent) -> Event {
     Event {
         ingestor: batch.ingestor.clone(),
-        spec,
+        spec: spec_digest,
         event_id: source_event.id,
         key: Some(source_event.key),
         payload: PayloadDigest(Sha256::digest(&source_event.body).into()),

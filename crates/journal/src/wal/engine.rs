@@ -30,7 +30,7 @@ use super::{
     stage::{StagedCommit, State},
     trim::TrimProgress,
 };
-use crate::Ended;
+use crate::EventOutcome;
 use base::{LogId, Millis, Position, RecordId, time::Clock};
 
 #[cfg(feature = "testing")]
@@ -63,13 +63,13 @@ pub(super) struct WriterState {
     /// Where the newest segment ends, once it is closed. `None` while a segment is open.
     pub(super) previous_end: Option<SegmentEnd>,
     pub(super) next_segment: SegmentId,
-    pub(super) trim: Option<TrimProgress>,
+    pub(super) trim_progress: Option<TrimProgress>,
     /// Time at which a segment could not be read or removed to free disk space. `None`: trimming may go on.
     pub(super) trim_failed_at: Option<Millis>,
     /// True if the last removal of a segment is not durable yet: the file may be back after a power cut.
     pub(super) removal_unsynced: bool,
-    last_probe_at: Option<Millis>,
-    last_expiry_at: Millis,
+    last_disk_probe_at: Option<Millis>,
+    last_expiry_sweep_at: Millis,
     /// Number of bytes that were written, or are no longer needed, since the last attempt to free disk space.
     pub(super) churn_bytes: u64,
     pub(super) last_live_bytes: u64,
@@ -125,12 +125,12 @@ impl Engine {
                 active: None,
                 previous_end: recovered.previous_end,
                 next_segment: recovered.next_segment,
-                trim: None,
+                trim_progress: None,
                 trim_failed_at: None,
                 // Recovery may have removed files without syncing the directory.
                 removal_unsynced: true,
-                last_probe_at: None,
-                last_expiry_at: now,
+                last_disk_probe_at: None,
+                last_expiry_sweep_at: now,
                 churn_bytes: 0,
                 last_live_bytes: recovered.index.live_bytes,
             }),
@@ -139,7 +139,7 @@ impl Engine {
             options,
         };
         // This creates the first segment. The journal opens even if that fails, so that cores can read its events.
-        engine.probe_disk(&mut lock(&engine.writer), now);
+        engine.try_new_segment(&mut lock(&engine.writer), now);
         engine
     }
 
@@ -159,17 +159,17 @@ impl Engine {
         let now = self.clock.now();
         // `abs_diff` also counts a clock that was set back as elapsed time, so that these retries aren't delayed.
         let has_elapsed = |since: Millis, wait: i64| now.0.abs_diff(since.0) >= wait.unsigned_abs();
-        if has_elapsed(writer.last_expiry_at, EXPIRY_INTERVAL_MS) {
-            writer.last_expiry_at = now;
+        if has_elapsed(writer.last_expiry_sweep_at, EXPIRY_INTERVAL_MS) {
+            writer.last_expiry_sweep_at = now;
             self.state().index.expire(now);
         }
         let is_refusing = writer.active.is_none() || self.state().write_failure.is_some();
         if is_refusing
             && writer
-                .last_probe_at
+                .last_disk_probe_at
                 .is_none_or(|last| has_elapsed(last, DISK_RETRY_MS))
         {
-            self.probe_disk(&mut writer, now);
+            self.try_new_segment(&mut writer, now);
         }
         if writer
             .trim_failed_at
@@ -193,8 +193,8 @@ impl Engine {
     }
 
     /// Tries to create a new segment. The journal accepts events if that succeeds, and refuses them otherwise.
-    fn probe_disk(&self, writer: &mut WriterState, now: Millis) {
-        writer.last_probe_at = Some(now);
+    fn try_new_segment(&self, writer: &mut WriterState, now: Millis) {
+        writer.last_disk_probe_at = Some(now);
         match self.rotate_segment(writer, now) {
             Ok(()) => {
                 if self.state().write_failure.take().is_some() {
@@ -243,7 +243,7 @@ impl Engine {
             };
             if !fits(writer, copies.len() + staged.len()) {
                 copies = StagedCommit::default();
-                writer.trim = None;
+                writer.trim_progress = None;
             }
             if !fits(writer, staged.len()) {
                 self.state().fail_commit(staged, &failure);
@@ -309,11 +309,11 @@ impl Engine {
                 let failure = to_failure(&error);
                 warn!(%error, segment = active.id, "can't write the journal; its segment is closed");
                 self.close_segment(writer, &active, durable_len, write_offset);
-                writer.trim = None;
+                writer.trim_progress = None;
                 self.refuse_appends(&failure);
                 // Before any caller gets the error, a new segment's header must cut off the failed write.
                 if writer.active.is_none() {
-                    self.probe_disk(writer, now);
+                    self.try_new_segment(writer, now);
                 }
                 self.state().fail_commit(staged, &failure);
             }
@@ -370,7 +370,7 @@ impl Engine {
     /// Applies a durable commit to the index: compaction's `copies`, the control entries (outcomes, claims, specs), and
     /// then the events. The lock is released in between, so that appends don't wait long. Appends are answered last.
     fn apply_in_steps(&self, staged: &mut StagedCommit, copies: StagedCommit, now: Millis) {
-        const PIECE: usize = 64;
+        const EVENTS_PER_LOCK: usize = 64;
         self.state().apply_copies(copies);
         let mut events = std::mem::take(&mut staged.events);
         self.state()
@@ -379,7 +379,7 @@ impl Engine {
         events.bytes.shrink_to(2 * events.bytes.len());
         let mut entries = events.take_entries();
         loop {
-            let remaining = entries.split_off(entries.len().min(PIECE));
+            let remaining = entries.split_off(entries.len().min(EVENTS_PER_LOCK));
             let mut state = self.state();
             state.apply_events(&entries);
             if remaining.is_empty() {
@@ -404,7 +404,7 @@ pub(super) fn to_failure(error: &io::Error) -> CommitFailure {
 }
 
 /// Callers that wait for the outcome of an event, by its position. Each has a token, by which it is removed.
-pub(super) type Waiters = HashMap<u64, Vec<(u64, oneshot::Sender<Ended>)>>;
+pub(super) type Waiters = HashMap<u64, Vec<(u64, oneshot::Sender<EventOutcome>)>>;
 
 /// Ingestors of recent events, by position. For an older event, the queues of all Ingestors are searched.
 #[derive(Debug, Default)]
@@ -423,7 +423,7 @@ impl RecentEvents {
     }
 
     /// Returns the id of the Ingestor of the event at the journal position `position`, if the event is recent.
-    pub(super) fn get(&self, position: u64) -> Option<u32> {
+    pub(super) fn ingestor_id_at(&self, position: u64) -> Option<u32> {
         let index = self
             .0
             .binary_search_by_key(&position, |(key, _)| *key)

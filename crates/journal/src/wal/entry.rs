@@ -9,7 +9,7 @@ mod letter;
 
 use std::sync::Arc;
 
-use crate::{End, Ended, ItemTally, Items, Tally};
+use crate::{EventOutcome, ItemCounts, ItemTally, OutcomeKind, Tally};
 use base::{Epoch, Holder, IngestorUid, LetterId, LogId, Position, RecordId, SpecDigest};
 
 pub(super) use event::{
@@ -22,14 +22,14 @@ pub(super) use letter::{
     DeadLetterEntry, put_dead_letters, read_dead_letters, read_head_and_body_len,
 };
 
-fn put_letter_id(out: &mut Vec<u8>, id: LetterId) {
+fn put_dead_letter_id(out: &mut Vec<u8>, id: LetterId) {
     put_u32(out, id.record.log.0);
     put_u64(out, id.record.position.0);
     put_u32(out, id.index);
 }
 
 /// Decodes a dead letter's id: the journal's id, the event's position, and the failed item's index in the event.
-fn read_letter_id(fields: &mut FieldReader<'_>) -> Option<LetterId> {
+fn read_dead_letter_id(fields: &mut FieldReader<'_>) -> Option<LetterId> {
     let log = LogId(fields.u32()?);
     let position = Position(fields.u64()?);
     Some(LetterId {
@@ -43,40 +43,40 @@ fn read_letter_id(fields: &mut FieldReader<'_>) -> Option<LetterId> {
 /// Flag of an event with exactly one item, which has the same outcome as the event.
 const SINGLE_ITEM_FLAG: u8 = 0x80;
 
-const OUTCOMES_BY_CODE: [End; 4] = [
-    End::Filtered,
-    End::Deduplicated,
-    End::Observed,
-    End::DeadLettered,
+const OUTCOMES_BY_CODE: [OutcomeKind; 4] = [
+    OutcomeKind::Filtered,
+    OutcomeKind::Deduplicated,
+    OutcomeKind::Observed,
+    OutcomeKind::DeadLettered,
 ];
 
-pub(super) const fn outcome_code(outcome: End) -> u8 {
+pub(super) const fn outcome_code(outcome: OutcomeKind) -> u8 {
     match outcome {
-        End::Filtered => 0,
-        End::Deduplicated => 1,
-        End::Observed => 2,
-        End::DeadLettered => 3,
+        OutcomeKind::Filtered => 0,
+        OutcomeKind::Deduplicated => 1,
+        OutcomeKind::Observed => 2,
+        OutcomeKind::DeadLettered => 3,
     }
 }
 
-pub(super) fn outcome_from_code(code: u8) -> Option<End> {
+pub(super) fn outcome_from_code(code: u8) -> Option<OutcomeKind> {
     OUTCOMES_BY_CODE.get(usize::from(code)).copied()
 }
 
 /// Returns the per-outcome counts of an event that wasn't split into several items: 1 for `outcome`, 0 otherwise.
-pub(super) fn single_item_counts(outcome: End) -> Items {
-    let mut items = Items::default();
+pub(super) fn single_item_counts(outcome: OutcomeKind) -> ItemCounts {
+    let mut counts = ItemCounts::default();
     match outcome {
-        End::Filtered => items.filtered = 1,
-        End::Deduplicated => items.deduplicated = 1,
-        End::Observed => items.observed = 1,
-        End::DeadLettered => items.dead_lettered = 1,
+        OutcomeKind::Filtered => counts.filtered = 1,
+        OutcomeKind::Deduplicated => counts.deduplicated = 1,
+        OutcomeKind::Observed => counts.observed = 1,
+        OutcomeKind::DeadLettered => counts.dead_lettered = 1,
     }
-    items
+    counts
 }
 
 /// Encodes an event's outcome. Its item counts are left out if it has exactly one item.
-fn put_outcome(out: &mut Vec<u8>, outcome: End, items: &Items) {
+fn put_outcome(out: &mut Vec<u8>, outcome: OutcomeKind, items: &ItemCounts) {
     if *items == single_item_counts(outcome) {
         out.push(outcome_code(outcome) | SINGLE_ITEM_FLAG);
         return;
@@ -93,27 +93,27 @@ fn put_outcome(out: &mut Vec<u8>, outcome: End, items: &Items) {
 }
 
 /// Decodes an event's outcome, and how many of its items (the parts into which it was split) had each outcome.
-fn read_outcome(fields: &mut FieldReader<'_>) -> Option<(End, Items)> {
+fn read_outcome(fields: &mut FieldReader<'_>) -> Option<(OutcomeKind, ItemCounts)> {
     let code = fields.u8()?;
     let outcome = outcome_from_code(code & !SINGLE_ITEM_FLAG)?;
     if code & SINGLE_ITEM_FLAG != 0 {
         return Some((outcome, single_item_counts(outcome)));
     }
-    let items = Items {
+    let counts = ItemCounts {
         observed: fields.u32()?,
         filtered: fields.u32()?,
         deduplicated: fields.u32()?,
         dead_lettered: fields.u32()?,
     };
-    Some((outcome, items))
+    Some((outcome, counts))
 }
 
 /// Outcome of one processed event without its dead letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OutcomeSummary {
     pub(super) position: u64,
-    pub(super) end: End,
-    pub(super) items: Items,
+    pub(super) kind: OutcomeKind,
+    pub(super) items: ItemCounts,
 }
 
 /// Encodes the outcomes of an Ingestor's events, with the epoch under which a core reported them.
@@ -121,14 +121,14 @@ pub(super) fn put_commit<'a>(
     out: &mut Vec<u8>,
     ingestor: &IngestorUid,
     epoch: Epoch,
-    outcomes: impl ExactSizeIterator<Item = &'a Ended>,
+    outcomes: impl ExactSizeIterator<Item = &'a EventOutcome>,
 ) {
     put_prefixed(out, ingestor.0.as_bytes());
     put_u64(out, epoch.0);
     put_count(out, outcomes.len());
-    for ended in outcomes {
-        put_u64(out, ended.position.0);
-        put_outcome(out, ended.end, &ended.items);
+    for outcome in outcomes {
+        put_u64(out, outcome.position.0);
+        put_outcome(out, outcome.end, &outcome.items);
     }
 }
 
@@ -145,7 +145,7 @@ pub(super) fn read_commit(payload: &[u8]) -> Option<(&str, Epoch, Vec<OutcomeSum
         let (outcome, items) = read_outcome(&mut fields)?;
         outcomes.push(OutcomeSummary {
             position,
-            end: outcome,
+            kind: outcome,
             items,
         });
     }

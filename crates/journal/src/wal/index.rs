@@ -12,7 +12,7 @@ use super::{
     format::{ENTRY_HEADER_LEN, EntryLocation, SegmentId},
     options::Options,
 };
-use crate::{End, Items, Tally, changes::Changes};
+use crate::{ItemCounts, OutcomeKind, Tally, changes::Changes};
 use base::{
     BUCKETS, Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, RecordId, SpecDigest,
 };
@@ -28,7 +28,7 @@ mod table;
 mod tally;
 mod tenants;
 
-use keys::{KeySlot, Keys, NewKey};
+use keys::{IdempotencyKeys, KeySlot, NewKey};
 use queue::{Queue, QueuedEvent};
 use tally::count_outcome;
 use tenants::Tenants;
@@ -62,7 +62,7 @@ pub(super) struct Spec {
     /// Number of unfinished events that must be processed by this decision spec.
     record_count: u64,
     /// Number of Ingestors whose new events are processed by this decision spec.
-    in_force_count: u32,
+    ingestor_count: u32,
     /// Time at which this decision spec last applied to new events of an Ingestor.
     last_used_at: Millis,
 }
@@ -74,7 +74,7 @@ pub(super) struct DeadLetters {
     pub(super) failed_at: Millis,
     pub(super) ingestor: u32,
     /// For each dead letter, the index of its item in the event, and whether it was replayed.
-    pub(super) replayed_by_item: Vec<(u32, bool)>,
+    pub(super) replay_marks: Vec<(u32, bool)>,
     /// If the event was itself created by a replay: position of the earlier event whose dead letter was replayed.
     pub(super) replay_of: Option<u64>,
 }
@@ -115,23 +115,23 @@ pub(super) struct Index {
     pub(super) ingestors: Vec<Ingestor>,
     ingestor_ids: FastMap<IngestorUid, u32>,
     /// Ingestors whose event counts may have changed, by their indexes in `ingestors`.
-    changed_tallies: Changes<u32>,
+    changed_counts: Changes<u32>,
     pub(super) specs: Vec<Option<Spec>>,
     /// Indexes of the free places in `specs`. New decision specs are put there first.
     free_spec_ids: Vec<u32>,
     spec_ids: FastMap<SpecDigest, u32>,
-    pub(super) keys: Keys,
+    pub(super) keys: IdempotencyKeys,
     pub(super) tenants: Tenants,
     pub(super) dead_letters: BTreeMap<u64, DeadLetters>,
-    letters_by_age: BTreeSet<(Millis, u64)>,
-    pub(super) letter_bytes: u64,
+    dead_letters_by_age: BTreeSet<(Millis, u64)>,
+    pub(super) dead_letter_bytes: u64,
     pub(super) letter_count: u64,
     pub(super) letters_evicted: u64,
-    epochs: Vec<Option<(Epoch, Holder)>>,
+    bucket_claims: Vec<Option<(Epoch, Holder)>>,
     pub(super) segments: BTreeMap<SegmentId, Segment>,
     pub(super) live_bytes: u64,
     pub(super) backlog: u64,
-    pub(super) damaged: u64,
+    pub(super) damaged_events: u64,
     letter_bytes_limit: u64,
     letter_age_ms: i64,
 }
@@ -143,22 +143,22 @@ impl Index {
             log,
             ingestors: Vec::new(),
             ingestor_ids: FastMap::default(),
-            changed_tallies: Changes::default(),
+            changed_counts: Changes::default(),
             specs: Vec::new(),
             free_spec_ids: Vec::new(),
             spec_ids: FastMap::default(),
-            keys: Keys::new(options.keys, options.keys_per_ingestor),
+            keys: IdempotencyKeys::new(options.keys, options.keys_per_ingestor),
             tenants: Tenants::default(),
             dead_letters: BTreeMap::new(),
-            letters_by_age: BTreeSet::new(),
-            letter_bytes: 0,
+            dead_letters_by_age: BTreeSet::new(),
+            dead_letter_bytes: 0,
             letter_count: 0,
             letters_evicted: 0,
-            epochs: vec![None; usize::from(BUCKETS)],
+            bucket_claims: vec![None; usize::from(BUCKETS)],
             segments: BTreeMap::new(),
             live_bytes: 0,
             backlog: 0,
-            damaged: 0,
+            damaged_events: 0,
             letter_bytes_limit: options.letter_bytes,
             letter_age_ms: i64::try_from(options.letter_age.as_millis()).unwrap_or(i64::MAX),
         }
@@ -200,7 +200,7 @@ impl Index {
     /// Returns an Ingestor for modification, and marks its event counts as changed for [`Index::tallies_since`].
     pub(super) fn ingestor_mut(&mut self, ingestor_id: u32) -> Option<&mut Ingestor> {
         let ingestor = self.ingestors.get_mut(usize::try_from(ingestor_id).ok()?)?;
-        self.changed_tallies.note(&ingestor_id);
+        self.changed_counts.note(&ingestor_id);
         Some(ingestor)
     }
 
@@ -217,13 +217,13 @@ impl Index {
     }
 
     /// Counts an entry of `bytes` bytes in `segment` as live (still needed), which keeps the segment on disk.
-    fn add_live(&mut self, segment: SegmentId, bytes: u32) {
+    fn add_live_bytes(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes += u64::from(bytes);
         self.segments.entry(segment).or_default().live_entries += 1;
     }
 
     /// Stops counting an entry of `bytes` bytes in `segment` as live (still needed).
-    fn remove_live(&mut self, segment: SegmentId, bytes: u32) {
+    fn remove_live_bytes(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes = self.live_bytes.saturating_sub(u64::from(bytes));
         if let Some(segment) = self.segments.get_mut(&segment) {
             segment.live_entries = segment.live_entries.saturating_sub(1);
@@ -234,9 +234,9 @@ impl Index {
 
     /// Adds a durable event to its Ingestor's queue, counts it, and remembers its idempotency key.
     pub(super) fn add_record(&mut self, record: &NewRecord) {
-        if let Some(slot) = self.queued_event(record.ingestor, record.position) {
+        if let Some(queued) = self.queued_event(record.ingestor, record.position) {
             // The event is queued already: this entry is a copy that compaction made, and the original still exists.
-            self.relocate_record(record.ingestor, record.position, &slot, record.location);
+            self.relocate_record(record.ingestor, record.position, &queued, record.location);
             return;
         }
         let spec = self.reference_spec(record.spec);
@@ -262,9 +262,9 @@ impl Index {
             }
         }
         self.backlog += 1;
-        self.add_live(location.segment, location.len);
-        if let StoredOrigin::Replay(letter) = record.origin {
-            self.mark_replayed(letter);
+        self.add_live_bytes(location.segment, location.len);
+        if let StoredOrigin::Replay(dead_letter_id) = record.origin {
+            self.mark_replayed(dead_letter_id);
         }
         if let Some(key) = &record.key {
             self.add_key(&NewKey {
@@ -286,11 +286,11 @@ impl Index {
         &mut self,
         ingestor_id: u32,
         position: u64,
-        slot: &QueuedEvent,
+        queued: &QueuedEvent,
         location: EntryLocation,
     ) {
-        self.remove_live(slot.location.segment, slot.location.len);
-        self.add_live(location.segment, location.len);
+        self.remove_live_bytes(queued.location.segment, queued.location.len);
+        self.add_live_bytes(location.segment, location.len);
         if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             ingestor.queue.relocate(position, location);
         }
@@ -302,13 +302,13 @@ impl Index {
     /// Removes a processed event from its queue, counts its outcome, and stores that with the event's idempotency key.
     /// Returns false and changes nothing if the event isn't queued.
     pub(super) fn finish_record(&mut self, ingestor_id: u32, outcome: &OutcomeSummary) -> bool {
-        let Some(slot) = self.remove_from_queue(ingestor_id, outcome.position) else {
+        let Some(queued) = self.remove_from_queue(ingestor_id, outcome.position) else {
             return false;
         };
         if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
-            count_outcome(&mut ingestor.tally, outcome.end, &outcome.items);
+            count_outcome(&mut ingestor.tally, outcome.kind, &outcome.items);
         }
-        self.set_key_outcome(slot.position, outcome.end, outcome.items);
+        self.set_key_outcome(queued.position, outcome.kind, outcome.items);
         true
     }
 
@@ -318,19 +318,19 @@ impl Index {
         // An event that is no longer queued, because compaction has removed it, is counted all the same.
         if !self.finish_record(ingestor_id, outcome) {
             if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
-                count_outcome(&mut ingestor.tally, outcome.end, &outcome.items);
+                count_outcome(&mut ingestor.tally, outcome.kind, &outcome.items);
             }
-            self.set_key_outcome(outcome.position, outcome.end, outcome.items);
+            self.set_key_outcome(outcome.position, outcome.kind, outcome.items);
         }
     }
 
     /// Stores an event's outcome with its idempotency key, if it has one. The finished event no longer keeps its
     /// segment from being removed, so the key is now counted as live (still needed) data in that segment.
-    fn set_key_outcome(&mut self, position: u64, outcome: End, items: Items) {
+    fn set_key_outcome(&mut self, position: u64, outcome: OutcomeKind, items: ItemCounts) {
         if self.keys.is_unfinished(position)
             && let Some(key) = self.keys.set_outcome(position, outcome, items)
         {
-            self.add_live(key.location.segment, key.disk_bytes);
+            self.add_live_bytes(key.location.segment, key.disk_bytes);
         }
     }
 
@@ -339,27 +339,27 @@ impl Index {
         if self.remove_from_queue(ingestor_id, position).is_none() {
             return;
         }
-        self.damaged += 1;
+        self.damaged_events += 1;
         if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             ingestor.tally.damaged += 1;
         }
         // Forget its idempotency key. Otherwise a redelivery would be dropped as a duplicate of the lost event.
-        self.forget_key(position);
+        self.forget_idempotency_key(position);
     }
 
     /// Takes an event out of its Ingestor's queue, and releases its disk space and its decision spec.
     fn remove_from_queue(&mut self, ingestor_id: u32, position: u64) -> Option<QueuedEvent> {
         let ingestor = self.ingestor_mut(ingestor_id)?;
-        let slot = ingestor.queue.finish(position)?;
-        let location = slot.location;
+        let queued = ingestor.queue.finish(position)?;
+        let location = queued.location;
         let backlog_bytes = &mut ingestor.tally.backlog_bytes;
         *backlog_bytes = backlog_bytes.saturating_sub(u64::from(location.len));
         self.backlog = self.backlog.saturating_sub(1);
-        self.remove_live(location.segment, location.len);
-        if let Some(spec) = self.spec_mut(slot.spec) {
+        self.remove_live_bytes(location.segment, location.len);
+        if let Some(spec) = self.spec_mut(queued.spec) {
             spec.record_count = spec.record_count.saturating_sub(1);
         }
-        Some(slot)
+        Some(queued)
     }
 
     // === Keys ===
@@ -370,11 +370,11 @@ impl Index {
         if let Some(existing) = self.keys.by_position(key.position).copied() {
             // The key is known already: this entry is a copy that compaction made.
             if existing.has_outcome() {
-                self.remove_live(existing.location.segment, existing.disk_bytes);
-                self.add_live(key.location.segment, existing.disk_bytes);
-            } else if let Some((end, items)) = key.outcome {
-                self.keys.set_outcome(key.position, end, items);
-                self.add_live(key.location.segment, existing.disk_bytes);
+                self.remove_live_bytes(existing.location.segment, existing.disk_bytes);
+                self.add_live_bytes(key.location.segment, existing.disk_bytes);
+            } else if let Some((outcome, items)) = key.outcome {
+                self.keys.set_outcome(key.position, outcome, items);
+                self.add_live_bytes(key.location.segment, existing.disk_bytes);
             }
             self.keys.relocate(key.position, key.location);
             return;
@@ -383,12 +383,12 @@ impl Index {
             self.release_key_space(&replaced);
         }
         if key.outcome.is_some() && self.keys.by_position(key.position).is_some() {
-            self.add_live(key.location.segment, key.disk_bytes);
+            self.add_live_bytes(key.location.segment, key.disk_bytes);
         }
     }
 
     /// Forgets an idempotency key whose entry on disk can't be read.
-    pub(super) fn forget_key(&mut self, position: u64) {
+    pub(super) fn forget_idempotency_key(&mut self, position: u64) {
         if let Some(key) = self.keys.forget(position) {
             self.release_key_space(&key);
         }
@@ -397,7 +397,7 @@ impl Index {
     /// Releases the disk space of a removed idempotency key. The key of an unfinished event has none of its own.
     fn release_key_space(&mut self, key: &KeySlot) {
         if key.has_outcome() {
-            self.remove_live(key.location.segment, key.disk_bytes);
+            self.remove_live_bytes(key.location.segment, key.disk_bytes);
         }
     }
 
@@ -425,12 +425,12 @@ impl Index {
         self.evict_excess_letters(now);
         let is_unused = |spec: &mut Spec| {
             let idle_ms = now.0.saturating_sub(spec.last_used_at.0);
-            spec.record_count == 0 && spec.in_force_count == 0 && idle_ms > SPEC_GRACE_MS
+            spec.record_count == 0 && spec.ingestor_count == 0 && idle_ms > SPEC_GRACE_MS
         };
         for index in 0..self.specs.len() {
             let slot = self.specs.get_mut(index);
             if let Some(spec) = slot.and_then(|slot| slot.take_if(is_unused)) {
-                self.remove_live(spec.location.segment, spec.location.len);
+                self.remove_live_bytes(spec.location.segment, spec.location.len);
                 self.spec_ids.remove(&spec.digest);
                 self.free_spec_ids.extend(u32::try_from(index).ok());
             }

@@ -9,15 +9,15 @@ use super::{
     engine::lock,
     index::Ingestor,
     read,
-    stage::{Admission, EncodedEvent},
+    stage::{EncodedEvent, StageResult},
     subscription,
 };
 use crate::{
-    AppendError, Appended, DeadLetter, Ended, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId,
-    LetterSummary, LogId, Millis, RecordId, Share, SpecDigest, SpecText, Stats, Subscription,
-    SubscriptionError, Tally,
-    batch::{Batch, BatchCounts, NotTaken},
-    changes::{Cursor, Since},
+    AppendError, Appended, DeadLetter, Epoch, Event, EventOutcome, Holder, IngestorUid, KeyHash,
+    LetterId, LetterSummary, LogId, Millis, RecordId, Share, SpecDigest, SpecText, Stats,
+    Subscription, SubscriptionError, Tally,
+    batch::{Batch, BatchCounts, BatchError},
+    changes::{ChangeSet, Cursor},
     port::{Endpoints, Intake, Letters, Log},
 };
 
@@ -57,20 +57,20 @@ impl Log for Wal {
         let headers = headers.iter().map(|(name, value)| (*name, &**value));
         // `true` is `may_replay_again`, which matters only for replays of dead letters.
         let encoded = EncodedEvent::new(&event, headers, true, self.engine.options.record_bytes);
-        let admitted = encoded.and_then(|encoded| {
-            let admission = self.engine.admit(&encoded)?;
-            Ok((encoded, admission))
+        let staging = encoded.and_then(|encoded| {
+            let attempt = self.engine.admit(&encoded)?;
+            Ok((encoded, attempt))
         });
-        match admitted {
+        match staging {
             Err(error) => future::ready(Err(error)).boxed(),
             // The usual case. The future doesn't keep the event, which saves memory while many requests wait.
-            Ok((_, Admission::Staged(commit, id))) => async move {
+            Ok((_, StageResult::Staged(commit, id))) => async move {
                 commit.wait().await?;
                 Ok(Appended::Accepted(id))
             }
             .boxed(),
-            Ok((encoded, admission)) => {
-                async move { self.finish_append(encoded, admission).await }.boxed()
+            Ok((encoded, attempt)) => {
+                async move { self.finish_append(encoded, attempt).await }.boxed()
             }
         }
     }
@@ -87,7 +87,7 @@ impl Log for Wal {
         self.engine.state().index.highest_epoch()
     }
 
-    fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<Ended>> {
+    fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<EventOutcome>> {
         self.wait_for_outcome(record).boxed()
     }
 
@@ -118,15 +118,15 @@ impl Endpoints for Wal {
     fn tally(&self, ingestor: &IngestorUid) -> Tally {
         let state = self.engine.state();
         let ingestor_id = state.index.ingestor_id(ingestor);
-        let known = ingestor_id.and_then(|ingestor_id| state.index.ingestor(ingestor_id));
-        known.map_or_else(Tally::default, Ingestor::current_tally)
+        let known_ingestor = ingestor_id.and_then(|ingestor_id| state.index.ingestor(ingestor_id));
+        known_ingestor.map_or_else(Tally::default, Ingestor::current_tally)
     }
 
     fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
         self.engine.state().index.tallies().collect()
     }
 
-    fn tallies_since(&self, cursor: Cursor) -> (Cursor, Since<(IngestorUid, Option<Tally>)>) {
+    fn tallies_since(&self, cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<Tally>)>) {
         self.engine.state().index.tallies_since(cursor)
     }
 
@@ -149,7 +149,7 @@ impl Endpoints for Wal {
 }
 
 impl Intake for Wal {
-    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         batch::append(&self.engine, batch).boxed()
     }
 }

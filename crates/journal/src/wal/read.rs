@@ -152,14 +152,14 @@ impl ReadResult {
     /// Decodes the details of an event's first delivery from its event entry or its idempotency key entry.
     /// `is_named_by_id` says whether the name of the event's Observation is derived from the event's id.
     pub(super) fn earlier_delivery(&self, record: RecordId) -> Option<EarlierDelivery> {
-        let (event_id, spec, named) = match self {
+        let (event_id, spec, is_named_by_id) = match self {
             Self::Payload(EntryKind::Event | EntryKind::CopiedEvent, payload) => {
                 let head = entry::read_event_head(payload)?;
-                (head.event_id, head.spec, head.named)
+                (head.event_id, head.spec_digest, head.is_named_by_id)
             }
             Self::Payload(EntryKind::Key, payload) => {
                 let key = entry::read_key(payload)?;
-                (key.event_id, key.spec, key.named)
+                (key.event_id, key.spec_digest, key.is_named_by_id)
             }
             Self::Payload(..) | Self::Damaged | Self::Failed(_) => return None,
         };
@@ -167,7 +167,7 @@ impl ReadResult {
             record,
             event_id: event_id.into(),
             spec,
-            named,
+            named: is_named_by_id,
         })
     }
 }
@@ -233,34 +233,34 @@ impl Engine {
 
     /// Reads the entry with one event's dead letters from disk, and adds their current replay marks from the index.
     /// `None`: the event has no dead letters, or the entry is damaged or can't be read.
-    fn read_letters_of_event(&self, position: u64) -> Option<StoredLetters> {
-        let (source, items) = {
+    fn read_letters_of_event(&self, position: u64) -> Option<StoredDeadLetters> {
+        let (source, replay_marks) = {
             let state = self.state();
             let letters = state.index.dead_letters.get(&position)?;
             (
                 state.entry_source(letters.location),
-                letters.replayed_by_item.clone(),
+                letters.replay_marks.clone(),
             )
         };
         match read_all(&[source], self.crc_seed).pop() {
-            Some(ReadResult::Payload(_, payload)) => Some(StoredLetters {
+            Some(ReadResult::Payload(_, payload)) => Some(StoredDeadLetters {
                 record: self.record_id(position),
                 payload,
-                replayed_by_item: items,
+                replay_marks,
             }),
             Some(ReadResult::Damaged | ReadResult::Failed(_)) | None => None,
         }
     }
 }
 
-struct StoredLetters {
+struct StoredDeadLetters {
     record: RecordId,
     payload: Bytes,
     /// For each dead letter, the index of its item in the event, and whether it was replayed.
-    replayed_by_item: Vec<(u32, bool)>,
+    replay_marks: Vec<(u32, bool)>,
 }
 
-impl StoredLetters {
+impl StoredDeadLetters {
     fn letter_id(&self, index: u32) -> LetterId {
         LetterId {
             record: self.record,
@@ -269,7 +269,7 @@ impl StoredLetters {
     }
 
     fn is_replayed(&self, index: u32) -> bool {
-        self.replayed_by_item.contains(&(index, true))
+        self.replay_marks.contains(&(index, true))
     }
 
     /// Decodes a summary of each dead letter of this event: one per failed item. `None`: the entry can't be decoded.

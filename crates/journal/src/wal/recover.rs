@@ -19,7 +19,7 @@ use base::{LogId, Millis};
 use super::options::Mutant;
 
 use self::entries::apply_entry;
-pub(super) use self::entries::{SPEC_IN_FORCE, digest_prefix};
+pub(super) use self::entries::{CURRENT_SPEC_FLAG, digest_prefix};
 
 /// Error of a journal that can't be read at start. Nothing that it holds was changed.
 #[derive(Debug, thiserror::Error)]
@@ -100,7 +100,7 @@ pub(super) fn recover(
     let chain = segment_chain(&found_files, newest, seed)?;
     let mut reader = LogReader {
         index: Index::new(newest.log, options),
-        seed,
+        crc_seed: seed,
         next_position: 1,
         torn_bytes: 0,
     };
@@ -139,9 +139,9 @@ pub(super) fn recover(
             "cut the torn tail of the journal"
         );
     }
-    if reader.index.damaged > 0 {
+    if reader.index.damaged_events > 0 {
         warn!(
-            records = reader.index.damaged,
+            records = reader.index.damaged_events,
             "records of the journal are damaged"
         );
     }
@@ -350,7 +350,7 @@ struct SegmentExtent {
 
 struct LogReader {
     index: Index,
-    seed: CrcSeed,
+    crc_seed: CrcSeed,
     next_position: u64,
     torn_bytes: u64,
 }
@@ -360,18 +360,18 @@ impl LogReader {
     fn read_segment(&mut self, segment: &ChainedSegment) -> io::Result<SegmentExtent> {
         self.next_position = self.next_position.max(segment.next_position);
         let file = segment.file.as_ref();
-        let len = file.len()?;
+        let file_len = file.len()?;
         // A closed segment's length is in the next segment's header. Otherwise the whole file is scanned, and the sync
         // marks in its batch headers say up to which offset it was durable.
-        let (end, durable_len) = match segment.closed_len {
-            Some(closed_len) => (closed_len.min(len), closed_len),
+        let (scan_end, durable_len) = match segment.closed_len {
+            Some(closed_len) => (closed_len.min(file_len), closed_len),
             None => (
-                len,
-                last_synced_offset(file, self.seed, segment.id)?.unwrap_or(0),
+                file_len,
+                last_synced_offset(file, self.crc_seed, segment.id)?.unwrap_or(0),
             ),
         };
         self.index.segments.entry(segment.id).or_default();
-        let mut scanner = Scanner::new(file, self.seed, segment.id, end, durable_len);
+        let mut scanner = Scanner::new(file, self.crc_seed, segment.id, scan_end, durable_len);
         let mut written_at = Millis(0);
         let mut valid_end = to_u64(SEGMENT_HEADER_LEN);
         let mut damaged = 0_u64;
@@ -407,8 +407,8 @@ impl LogReader {
             );
         }
         let end = segment.closed_len.map_or_else(
-            || valid_end.max(durable_len.min(len)),
-            |closed_len| closed_len.min(len),
+            || valid_end.max(durable_len.min(file_len)),
+            |closed_len| closed_len.min(file_len),
         );
         self.index.segments.insert(
             segment.id,

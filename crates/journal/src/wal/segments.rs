@@ -115,7 +115,7 @@ impl Engine {
             );
             self.close_segment(writer, &active, end.len, end.len);
             // The entries that trimming has read are not written in this round, so it must start over.
-            writer.trim = None;
+            writer.trim_progress = None;
         }
         if let Err(error) = self.disk.remove(name) {
             // The file is empty; the next start removes it.

@@ -12,7 +12,7 @@ use std::{
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
-pub(super) use self::admit::{Admission, EncodedEvent};
+pub(super) use self::admit::{EncodedEvent, StageResult};
 use super::{
     cache::{Cache, CachedBatch},
     claims::Subscribers,
@@ -24,7 +24,7 @@ use super::{
     index::{FastMap, Index, NewRecord, to_u64},
     recover::Recovered,
 };
-use crate::{AppendError, Ended, Fenced, SpecText, SubscriptionError};
+use crate::{AppendError, EventOutcome, Fenced, SpecText, SubscriptionError};
 use base::{Epoch, Holder, IngestorUid, KeyHash, LetterId, Millis, SpecDigest};
 
 pub(super) type Reply = oneshot::Sender<Result<(), SubscriptionError>>;
@@ -44,13 +44,13 @@ pub(super) enum Effect {
     Commit {
         ingestor: u32,
         epoch: Epoch,
-        outcomes: Vec<Ended>,
+        outcomes: Vec<EventOutcome>,
         reply: Reply,
     },
     DeadLetters {
         ingestor: u32,
         epoch: Epoch,
-        outcome: Box<Ended>,
+        outcome: Box<EventOutcome>,
         /// If the event is itself a replay: position of the event whose dead letter it replayed.
         replay_of: Option<u64>,
         failed_at: Millis,
@@ -76,9 +76,9 @@ pub(super) enum Effect {
 /// Identifies an entry that was copied from an old journal file, so that the file can be removed.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum MovedEntry {
-    Record { ingestor: u32, position: u64 },
+    Event { ingestor: u32, position: u64 },
     Key { position: u64 },
-    Letter { position: u64 },
+    DeadLetters { position: u64 },
     Spec { digest: SpecDigest },
 }
 
@@ -227,7 +227,7 @@ pub(super) struct State {
     pub(super) torn_bytes: u64,
     pub(super) snapshot_bytes: u64,
     pub(super) syncs: u64,
-    pub(super) appended: u64,
+    pub(super) appended_events: u64,
     pub(super) claim_stats: ClaimStats,
 }
 
@@ -265,7 +265,7 @@ impl State {
             torn_bytes: recovered.torn_bytes,
             snapshot_bytes: 0,
             syncs: 0,
-            appended: 0,
+            appended_events: 0,
             claim_stats: ClaimStats::default(),
         }
     }
@@ -319,7 +319,7 @@ impl State {
     }
 
     /// Releases what an event had reserved during its write: its room, its idempotency key and a replayed dead letter.
-    pub(super) fn release_reservation(&mut self, record: &NewRecord, len: u32) {
+    pub(super) fn release_reserved_space(&mut self, record: &NewRecord, len: u32) {
         let bytes = u64::from(len);
         self.pending_total_bytes = self.pending_total_bytes.saturating_sub(bytes);
         if let Some(pending) = self.pending_bytes.get_mut(&record.ingestor) {
@@ -344,11 +344,11 @@ impl State {
                 Effect::Commit {
                     reply, outcomes, ..
                 } => {
-                    self.release_outcomes(&outcomes);
+                    self.unreserve_outcomes(&outcomes);
                     send_reply(reply, Err(failure.clone().into()));
                 }
                 Effect::DeadLetters { reply, outcome, .. } => {
-                    self.release_outcomes([outcome.as_ref()]);
+                    self.unreserve_outcomes([outcome.as_ref()]);
                     send_reply(reply, Err(failure.clone().into()));
                 }
                 Effect::Claim { reply, .. } => send_reply(reply, Err(failure.clone().into())),
@@ -365,7 +365,7 @@ impl State {
     pub(super) fn fail_events(&mut self, staged: &mut StagedCommit, failure: &CommitFailure) {
         for (location, entry) in std::mem::take(&mut staged.events).take_entries() {
             if let Effect::Event(record) = &entry.effect {
-                self.release_reservation(record, location.len);
+                self.release_reserved_space(record, location.len);
             }
         }
         staged.events_result.complete(Err(failure.clone()));
@@ -373,23 +373,30 @@ impl State {
 
     /// Marks these events as having an outcome in the next group commit, so that none gets a second one. Each mark is a
     /// handle with which another caller can await that write.
-    pub(super) fn reserve_outcomes(&mut self, outcomes: &[Ended]) {
+    pub(super) fn reserve_outcomes(&mut self, outcomes: &[EventOutcome]) {
         for outcome in outcomes {
-            let commit = Arc::clone(&self.staged.control_result);
-            self.pending_outcomes.insert(outcome.position.0, commit);
+            let commit_handle = Arc::clone(&self.staged.control_result);
+            self.pending_outcomes
+                .insert(outcome.position.0, commit_handle);
         }
     }
 
     /// Clears the marks that [`State::reserve_outcomes`] has set, after the write has succeeded or failed.
-    pub(super) fn release_outcomes<'a>(&mut self, outcomes: impl IntoIterator<Item = &'a Ended>) {
+    pub(super) fn unreserve_outcomes<'a>(
+        &mut self,
+        outcomes: impl IntoIterator<Item = &'a EventOutcome>,
+    ) {
         for outcome in outcomes {
             self.pending_outcomes.remove(&outcome.position.0);
         }
     }
 
     /// Returns the group commit that is writing another outcome of one of these events, if there is one.
-    pub(super) fn conflicting_commit(&self, outcomes: &[Ended]) -> Option<Arc<CommitResult>> {
-        let commit_of = |outcome: &Ended| self.pending_outcomes.get(&outcome.position.0);
+    pub(super) fn conflicting_commit(
+        &self,
+        outcomes: &[EventOutcome],
+    ) -> Option<Arc<CommitResult>> {
+        let commit_of = |outcome: &EventOutcome| self.pending_outcomes.get(&outcome.position.0);
         outcomes.iter().find_map(commit_of).cloned()
     }
 

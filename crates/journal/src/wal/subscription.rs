@@ -14,7 +14,7 @@ use super::{
     read::{ReadResult, read_entries},
     stage::State,
 };
-use crate::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, SubscriptionError};
+use crate::{Claim, EventOutcome, Fenced, FetchLimit, Fetched, Subscription, SubscriptionError};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, Record, SpecDigest};
 
 #[derive(Debug)]
@@ -242,8 +242,9 @@ impl WalSubscription {
     ) -> Result<Option<Millis>, SubscriptionError> {
         let mut state = self.engine.state();
         let ingestor_id = self.claimed_queue(&state, ingestor)?.ingestor_id;
-        let known = ingestor_id.and_then(|ingestor_id| state.index.ingestor_mut(ingestor_id));
-        Ok(known.and_then(|ingestor| ingestor.queue.oldest_accepted_at()))
+        let known_ingestor =
+            ingestor_id.and_then(|ingestor_id| state.index.ingestor_mut(ingestor_id));
+        Ok(known_ingestor.and_then(|ingestor| ingestor.queue.oldest_accepted_at()))
     }
 }
 
@@ -298,8 +299,8 @@ impl Subscription for WalSubscription {
     fn commit(
         &self,
         ingestor: &IngestorUid,
-        ends: Vec<Ended>,
+        outcomes: Vec<EventOutcome>,
     ) -> BoxFuture<'_, Result<(), SubscriptionError>> {
-        self.commit_outcomes(ingestor.clone(), ends).boxed()
+        self.commit_outcomes(ingestor.clone(), outcomes).boxed()
     }
 }

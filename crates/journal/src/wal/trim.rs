@@ -90,39 +90,39 @@ impl Engine {
             self.remove_trimmed_segment(writer, now);
             self.remove_dead_segments(writer, now);
         }
-        let budget = self
+        let budget_bytes = self
             .trim_budget(writer)
             .or_else(|| self.budget_when_disk_full(writer));
         writer.churn_bytes = 0;
-        let Some(mut budget) = budget else {
+        let Some(mut budget_bytes) = budget_bytes else {
             return StagedCommit::default();
         };
         let mut copies = StagedCommit::default();
-        while budget > 0 && copies.control.bytes.len() < MAX_COPY_BYTES {
+        while budget_bytes > 0 && copies.control.bytes.len() < MAX_COPY_BYTES {
             let Some((id, _)) = self.oldest_closed_segment(writer) else {
                 break;
             };
-            let trim = writer
-                .trim
-                .filter(|trim| trim.segment == id)
+            let progress = writer
+                .trim_progress
+                .filter(|progress| progress.segment == id)
                 .unwrap_or(TrimProgress {
                     segment: id,
                     scan_position: None,
                     is_fully_read: false,
                 });
-            if trim.is_fully_read {
+            if progress.is_fully_read {
                 // The last entries of this segment are written in this round, so it is removed in the next one.
                 break;
             }
-            match self.copy_live_entries(trim, &mut copies.control, budget) {
+            match self.copy_live_entries(progress, &mut copies.control, budget_bytes) {
                 Ok((next, bytes_read)) => {
-                    writer.trim = Some(next);
-                    budget = budget.saturating_sub(bytes_read.max(1));
+                    writer.trim_progress = Some(next);
+                    budget_bytes = budget_bytes.saturating_sub(bytes_read.max(1));
                 }
                 Err(error) => {
                     // The segment stays. The next attempt skips the copied entries, because their locations differ.
                     warn!(%error, segment = id, "reading a segment to trim it failed");
-                    writer.trim = None;
+                    writer.trim_progress = None;
                     writer.trim_failed_at = Some(now);
                     break;
                 }
@@ -136,7 +136,7 @@ impl Engine {
         while let Some((id, true)) = self.oldest_closed_segment(writer)
             && self.remove_segment(writer, id, now)
         {
-            writer.trim = writer.trim.filter(|trim| trim.segment != id);
+            writer.trim_progress = writer.trim_progress.filter(|trim| trim.segment != id);
         }
     }
 
@@ -147,8 +147,8 @@ impl Engine {
             .active
             .as_ref()
             .filter(|_| writer.trim_failed_at.is_none())?;
-        let refusal = self.state().write_failure.clone();
-        (refusal == Some(CommitFailure::NoSpace)).then_some(self.options.segment_bytes)
+        let write_failure = self.state().write_failure.clone();
+        (write_failure == Some(CommitFailure::NoSpace)).then_some(self.options.segment_bytes)
     }
 
     /// Returns the oldest segment, and whether it has no live entries. `None`: it is also the newest segment.
@@ -161,33 +161,36 @@ impl Engine {
     /// Removes the old segment that compaction (trimming) has scanned to its end, whose live entries are now durable
     /// elsewhere. Entries that the index still has there were unreadable: specs are rewritten first, others dropped.
     fn remove_trimmed_segment(&self, writer: &mut WriterState, now: Millis) {
-        let Some(trim) = writer.trim.filter(|trim| trim.is_fully_read) else {
+        let Some(progress) = writer
+            .trim_progress
+            .filter(|progress| progress.is_fully_read)
+        else {
             return;
         };
         let mut state = self.state();
-        let lost = match state.index.segment(trim.segment).live_entries {
+        let lost = match state.index.segment(progress.segment).live_entries {
             0 => 0,
-            _ => state.index.drop_lost_entries(trim.segment),
+            _ => state.index.drop_lost_entries(progress.segment),
         };
         drop(state);
         if lost > 0 {
             warn!(
-                segment = trim.segment,
+                segment = progress.segment,
                 entries = lost,
                 "entries of the journal could not be read any more"
             );
         }
-        if self.restore_specs(trim.segment) {
+        if self.rewrite_damaged_specs(progress.segment) {
             return;
         }
-        if self.remove_segment(writer, trim.segment, now) {
-            writer.trim = None;
+        if self.remove_segment(writer, progress.segment, now) {
+            writer.trim_progress = None;
         }
     }
 
     /// Stages new entries, from the texts in memory, for the decision specs that are still in `segment`. Compaction has
     /// copied all readable entries, so these are damaged. Returns true if there are any: the segment must then stay.
-    fn restore_specs(&self, segment: SegmentId) -> bool {
+    fn rewrite_damaged_specs(&self, segment: SegmentId) -> bool {
         let State { index, staged, .. } = &mut *self.state();
         let mut has_lost_specs = false;
         let specs = index.specs.iter().flatten();
@@ -214,7 +217,7 @@ impl Engine {
         &self,
         trim: TrimProgress,
         out: &mut StagedBatch,
-        budget: u64,
+        budget_bytes: u64,
     ) -> io::Result<(TrimProgress, u64)> {
         let state = self.state();
         let file = state.files.get(&trim.segment).map(Arc::clone);
@@ -229,8 +232,8 @@ impl Engine {
         };
         // The segment is closed, so its end is also the offset up to which it is durable.
         let mut scanner = Scanner::new(file.as_ref(), self.crc_seed, trim.segment, end, end);
-        if let Some(progress) = trim.scan_position {
-            scanner = scanner.resume(progress);
+        if let Some(scan_position) = trim.scan_position {
+            scanner = scanner.resume(scan_position);
         }
         let start_offset = scanner.progress().0;
         loop {
@@ -253,13 +256,13 @@ impl Engine {
                     return Ok((done, scanner.progress().0.saturating_sub(start_offset)));
                 }
             }
-            let progress = scanner.progress();
-            let bytes_read = progress.0.saturating_sub(start_offset);
-            if bytes_read >= budget || out.bytes.len() >= MAX_COPY_BYTES {
-                let progress = Some(progress);
+            let scan_position = scanner.progress();
+            let bytes_read = scan_position.0.saturating_sub(start_offset);
+            if bytes_read >= budget_bytes || out.bytes.len() >= MAX_COPY_BYTES {
+                let scan_position = Some(scan_position);
                 return Ok((
                     TrimProgress {
-                        scan_position: progress,
+                        scan_position,
                         ..trim
                     },
                     bytes_read,
@@ -326,28 +329,28 @@ impl State {
         let head = entry::read_event_head(payload)?;
         let uid = IngestorUid(head.ingestor.into());
         let ingestor = self.index.ingestor_id(&uid)?;
-        let slot = self.index.queued_event(ingestor, position);
-        if slot.is_some_and(|slot| slot.location == location) {
+        let queued = self.index.queued_event(ingestor, position);
+        if queued.is_some_and(|queued| queued.location == location) {
             return Some(EntryCopy {
                 kind: EntryKind::CopiedEvent,
                 position,
                 payload: Cow::Borrowed(payload),
-                moved: MovedEntry::Record { ingestor, position },
+                moved: MovedEntry::Event { ingestor, position },
             });
         }
         if !self.is_key_live_at(position, location) {
             return None;
         }
-        let (hash, window_ms) = head.key?;
+        let (hash, window_ms) = head.key_and_window_ms?;
         let key = CompactKey {
             ingestor: head.ingestor,
             hash,
             payload_digest: head.payload_digest,
-            spec: head.spec,
+            spec_digest: head.spec_digest,
             accepted_at: head.accepted_at,
             window_ms,
             outcome: self.index.keys.outcome_of(position),
-            named: head.named,
+            is_named_by_id: head.is_named_by_id,
             event_id: head.event_id,
         };
         let mut compact = Vec::new();
@@ -368,13 +371,13 @@ impl State {
         location: EntryLocation,
         payload: &[u8],
     ) -> Option<EntryCopy<'static>> {
-        let letters = self.index.dead_letters.get(&position)?;
-        if letters.location != location {
+        let indexed = self.index.dead_letters.get(&position)?;
+        if indexed.location != location {
             return None;
         }
         let entry = entry::read_dead_letters(payload)?;
         let marked = entry.letters.into_iter().map(|(letter, _)| {
-            let replayed = letters.replayed_by_item.contains(&(letter.index, true));
+            let replayed = indexed.replay_marks.contains(&(letter.index, true));
             (letter, replayed)
         });
         let copy = DeadLetterEntry {
@@ -388,7 +391,7 @@ impl State {
             kind: EntryKind::DeadLetters,
             position,
             payload: Cow::Owned(encoded),
-            moved: MovedEntry::Letter { position },
+            moved: MovedEntry::DeadLetters { position },
         })
     }
 

@@ -3,12 +3,12 @@
 use tokio::sync::oneshot;
 
 use super::{Wal, engine::Engine, stage::State};
-use crate::Ended;
+use crate::EventOutcome;
 use base::{Position, RecordId};
 
 impl Wal {
     /// Waits until an event is processed and returns its outcome. `None`: it is forgotten, or the journal closes.
-    pub(super) async fn wait_for_outcome(&self, record: RecordId) -> Option<Ended> {
+    pub(super) async fn wait_for_outcome(&self, record: RecordId) -> Option<EventOutcome> {
         let position = record.position.0;
         let (waiter_id, answer) = {
             let mut state = self.engine.state();
@@ -58,9 +58,9 @@ impl Drop for WaiterGuard<'_> {
 impl State {
     /// Returns the outcome of an event, as long as the event's idempotency key is remembered. The key keeps neither the
     /// dead letters nor the Observation's name, so these are left empty.
-    fn known_outcome(&self, position: u64) -> Option<Ended> {
+    fn known_outcome(&self, position: u64) -> Option<EventOutcome> {
         let (outcome, items) = self.index.keys.outcome_of(position)?;
-        Some(Ended {
+        Some(EventOutcome {
             position: Position(position),
             end: outcome,
             items,
@@ -71,7 +71,7 @@ impl State {
 
     /// Returns whether the event at `position` is still queued. Searches all queues unless the event is recent.
     fn is_unfinished(&self, position: u64) -> bool {
-        if let Some(ingestor_id) = self.recent_events.get(position) {
+        if let Some(ingestor_id) = self.recent_events.ingestor_id_at(position) {
             return self.index.queued_event(ingestor_id, position).is_some();
         }
         let mut ingestors = self.index.ingestors.iter();

@@ -17,13 +17,13 @@ struct Pattern {
 
 /// Builds an Ingestor's `spec.source` from the `logs.*` fields of a legacy object, and removes them from `old`.
 pub(super) fn convert_source(old: &mut Fields) -> Value {
-    let mut new = Map::new();
+    let mut logs = Map::new();
     for field in ["podSelector", "container"] {
         if let Some(text) = old.take_text(&format!("logs.{field}")) {
-            set(&mut new, field, text);
+            set(&mut logs, field, text);
         }
     }
-    json!({ "logs": new })
+    json!({ "logs": logs })
 }
 
 /// Adds to an Ingestor's spec how log lines become Observations, and a filter for lines that match any pattern.
@@ -34,10 +34,10 @@ pub(super) fn add_mapping(old: &mut Fields, spec: &mut Map<String, Value>) {
     };
     if patterns.iter().any(|pattern| pattern.event_type.is_some()) {
         let type_of = |pattern: &Pattern| pattern.event_type.clone().unwrap_or_default();
-        let event_type = first_match(&patterns, type_of, "log_line");
+        let event_type = first_match_field(&patterns, type_of, "log_line");
         set(normalize, "eventType", event_type);
     }
-    let severity = first_match(&patterns, |pattern| pattern.severity.to_owned(), "medium");
+    let severity = first_match_field(&patterns, |pattern| pattern.severity.to_owned(), "medium");
     set(normalize, "severity", severity);
     let pod = json!({ "kind": { "value": "Pod" }, "name": { "expression": "headers.pod" } });
     set(normalize, "resource", pod);
@@ -75,13 +75,13 @@ fn take_patterns(old: &mut Fields) -> Vec<Pattern> {
 
 /// Generates a field of `normalize` as a chain of CEL conditionals: `condition ? value : … : fallback`. It evaluates to
 /// `value_of(p)` for the first pattern `p` that matches a log line.
-fn first_match(
+fn first_match_field(
     patterns: &[Pattern],
     value_of: impl Fn(&Pattern) -> String,
-    otherwise: &str,
+    fallback: &str,
 ) -> Value {
     if patterns.is_empty() {
-        return json!({ "value": otherwise });
+        return json!({ "value": fallback });
     }
     let branch = |pattern: &Pattern| {
         format!(
@@ -90,6 +90,6 @@ fn first_match(
             cel_literal(value_of(pattern))
         )
     };
-    let expression = patterns.iter().map(branch).collect::<String>() + &cel_literal(otherwise);
+    let expression = patterns.iter().map(branch).collect::<String>() + &cel_literal(fallback);
     json!({ "expression": expression })
 }

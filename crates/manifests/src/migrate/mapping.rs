@@ -52,7 +52,7 @@ pub(super) fn severity_by_priority(priority: f64) -> &'static str {
 }
 
 /// Converts a severity name of a legacy object to lower case. Observations have no `unknown`, so that becomes `info`.
-pub(super) fn severity_by_name(name: &str) -> String {
+pub(super) fn migrate_severity(name: &str) -> String {
     match &*name.to_lowercase() {
         "unknown" => "info".to_owned(),
         name => name.to_owned(),
@@ -60,7 +60,7 @@ pub(super) fn severity_by_name(name: &str) -> String {
 }
 
 /// Converts a legacy object's field `domain` to a category. There is no category `custom`, so `operations` replaces it.
-pub(super) fn category_by_domain(domain: String) -> String {
+pub(super) fn migrate_category(domain: String) -> String {
     match &*domain {
         "custom" => "operations".to_owned(),
         _ => domain,
@@ -153,7 +153,7 @@ fn convert_normalize(
     is_informer: bool,
 ) -> (Value, BTreeMap<String, String>) {
     let category = take_first(sections, "domain", |path| old.take_text(path));
-    let category = category.map(category_by_domain);
+    let category = category.map(migrate_category);
     let event_type = take_first(sections, "type", |path| old.take_text(path));
     let event_type = event_type.map(|event_type| event_type.replace('-', "_"));
     let constant = |value: Option<String>, default: &str| json!({ "value": value.unwrap_or_else(|| default.to_owned()) });
@@ -226,7 +226,7 @@ fn convert_severity(old: &mut Fields, sections: &[String]) -> Value {
     }
     let take = |path: &str| old.take_with(path, |value| value.as_object().cloned());
     for (text, name) in take_first(sections, "severityMap", take).unwrap_or_default() {
-        map.insert(text, severity_by_name(name.as_str().unwrap_or_default()));
+        map.insert(text, migrate_severity(name.as_str().unwrap_or_default()));
     }
     if map.is_empty() {
         return json!({ "expression": "body.?severity.or(body.?priority)", "default": "medium" });
@@ -252,7 +252,7 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
         |name: &str, keep_if: String| filters.push(json!({ "name": name, "keepIf": keep_if }));
     let by_priority = take_first(&sections, "minPriority", |path| old.take_number(path));
     let by_name = take_first(&sections, "minSeverity", |path| old.take_text(path));
-    let by_name = by_name.map(|name| severity_by_name(&name));
+    let by_name = by_name.map(|name| migrate_severity(&name));
     let by_priority = by_priority.map(severity_by_priority);
     if let Some(lowest) = by_name.as_deref().or(by_priority) {
         let names = SEVERITIES.map(|(name, _)| name);
@@ -278,7 +278,7 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
                 texts.extend(old.take_texts(&format!("{section}.{field}")));
             }
             if name == "severities" {
-                texts = texts.iter().map(|text| severity_by_name(text)).collect();
+                texts = texts.iter().map(|text| migrate_severity(text)).collect();
             }
             texts
         };
@@ -327,7 +327,7 @@ fn convert_dedup(
                 advice: "with this strategy Zen Watcher compares whole events, whatever stands here",
             });
         }
-        whole_event_fields(details, is_informer)
+        whole_event_dedup_fields(details, is_informer)
     };
     let window = window.and_then(|window| parse_duration(&window));
     let window = window.or_else(|| Some(Duration::from_secs(round_to_count(seconds?))));
@@ -338,7 +338,7 @@ fn convert_dedup(
 
 /// Returns the `dedup.fields` for a legacy object that found duplicates by comparing whole events. That is the `body`,
 /// or for an informer (a watch of Kubernetes objects) the fields that tell its Observations apart.
-fn whole_event_fields(details: &BTreeMap<String, String>, is_informer: bool) -> Vec<String> {
+fn whole_event_dedup_fields(details: &BTreeMap<String, String>, is_informer: bool) -> Vec<String> {
     if !is_informer {
         return vec!["body".to_owned()];
     }

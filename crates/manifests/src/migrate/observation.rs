@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::{
     Converted,
     fields::Fields,
-    mapping::{category_by_domain, severity_by_name, severity_by_priority},
+    mapping::{migrate_category, migrate_severity, severity_by_priority},
     user_metadata,
 };
 
@@ -18,7 +18,7 @@ pub(super) fn convert(object: &Value) -> Converted {
     let by_priority = old.take_number("priority").map(severity_by_priority);
     let by_name = old
         .take_text("severity")
-        .map(|name| severity_by_name(&name));
+        .map(|name| migrate_severity(&name));
     let old_type = old.take_text("type");
     let event_type = old.take_text("eventType").or(old_type);
     // Older ones may lack `detectedAt`.
@@ -43,7 +43,7 @@ pub(super) fn convert(object: &Value) -> Converted {
         details.entry("resources").or_insert(resources.into());
     }
     let mut spec = json!({
-        "category": category.map(category_by_domain),
+        "category": category.map(migrate_category),
         "severity": by_name.as_deref().or(by_priority),
         "eventType": event_type.map(|name| name.replace('-', "_")),
         "source": old.take("source"),

@@ -20,7 +20,7 @@ use api::{
 use cel::{Budget, Inputs, Program, Scope, Value, Variable};
 use decide::{pipeline::Compiled, vocabulary};
 use endpoint::routes::Endpoint;
-use verify::{Descriptor, SecretBytes, Several};
+use verify::{Descriptor, GuessedKeys, SecretBytes};
 
 /// Severity of a complaint about an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,7 +85,7 @@ fn lint_ingestor(ingestor: &Ingestor) -> Vec<Complaint> {
         complaints.push(warning("spec.explode", why));
     }
     complaints.extend(invalid_source(ingestor));
-    complaints.extend(invalid_endpoint(ingestor));
+    complaints.extend(lint_endpoint_and_mapping(ingestor));
     complaints.extend(auth_beside_none(ingestor));
     complaints.extend(token_without_claims(ingestor));
     complaints.extend(missing_ttl(ingestor));
@@ -114,7 +114,7 @@ fn invalid_source(ingestor: &Ingestor) -> Option<Complaint> {
 }
 
 /// Returns errors for webhook settings that a gateway would refuse, and errors or warnings from the mapping's lints.
-fn invalid_endpoint(ingestor: &Ingestor) -> Vec<Complaint> {
+fn lint_endpoint_and_mapping(ingestor: &Ingestor) -> Vec<Complaint> {
     let (refusals, lints) = match Endpoint::of(ingestor) {
         Ok(endpoint) => (
             endpoint.misconfigured().collect(),
@@ -338,7 +338,7 @@ fn secret_fault(
         return Some(error(format!("{field}.name"), message));
     }
     let Some(key) = &reference.key else {
-        let key_choice = Several::of(auth, values).filter(|several| several.left_out > 0)?;
+        let key_choice = GuessedKeys::of(auth, values).filter(|guess| guess.left_out > 0)?;
         let is_unusable = key_choice.keys.is_empty();
         let complaint = if is_unusable { error } else { warning };
         let message = format!("the Secret {name} in these files: {key_choice}");

@@ -71,14 +71,14 @@ pub(super) fn run(documents: &[Document], file: &Input) -> Result<String, String
     let texts = documents.iter().filter_map(|document| {
         let object = document.object.clone();
         match (kind(&document.object), &sample) {
-            ("Ingestor", _) => try_ingestor(&serde_json::from_value(object).ok()?, &sample),
+            ("Ingestor", _) => dry_run_ingestor(&serde_json::from_value(object).ok()?, &sample),
             ("Destination", Sample::Objects { observations, .. }) => {
                 let destination = serde_json::from_value(object).ok()?;
-                try_destination(document, &destination, observations)
+                dry_run_destination(document, &destination, observations)
             }
             ("RemediationRule", Sample::Objects { observations, .. }) => {
                 let rule = serde_json::from_value(object).ok()?;
-                try_rule(document, &rule, observations)
+                dry_run_rule(document, &rule, observations)
             }
             _ => None,
         }
@@ -90,7 +90,7 @@ pub(super) fn run(documents: &[Document], file: &Input) -> Result<String, String
 
 /// Returns the Observations that an Ingestor makes of the sample as YAML, with comments on errors and dropped events.
 /// `None`: the sample isn't meant for this Ingestor.
-fn try_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
+fn dry_run_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
     let events = match sample {
         Sample::Request(captured) => vec![request_event(ingestor, captured)?],
         Sample::Objects { others, .. } => informer_events(ingestor, others)?,
@@ -214,7 +214,7 @@ fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
 // === Destinations and rules ===
 
 /// Lists the Observations that a Destination would send, each with any error. `None`: its expressions don't compile.
-fn try_destination(
+fn dry_run_destination(
     document: &Document,
     destination: &Destination,
     observations: &[Item],
@@ -223,7 +223,7 @@ fn try_destination(
     let namespace = destination.metadata.namespace.as_ref();
     let namespace = namespace.filter(|_| !destination.spec.all_namespaces);
     // An Observation that would be sent without an error is listed with an empty note.
-    let choose = |item: &Item| match rules.choose(item) {
+    let note_if_matched = |item: &Item| match rules.choose(item) {
         (Choice::Skip, _) => None,
         (Choice::Send, error) => Some(error.map_or_else(String::new, |why| format!("# {why}"))),
         (Choice::Refuse(why), _) => Some(format!("# it can't be sent: {why}")),
@@ -233,12 +233,16 @@ fn try_destination(
         "sends",
         namespace,
         observations,
-        choose,
+        note_if_matched,
     ))
 }
 
 /// Lists the Observations that a remediation rule would act on, each with its target. `None`: the rule doesn't compile.
-fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) -> Option<String> {
+fn dry_run_rule(
+    document: &Document,
+    rule: &RemediationRule,
+    observations: &[Item],
+) -> Option<String> {
     let compiled = Rule::new(&rule.spec).ok()?;
     let ingestor = Identity {
         uid: String::new(),
@@ -255,7 +259,7 @@ fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) 
     let is_cluster_wide = rule.spec.action.run.is_some()
         || ["Node", "Namespace", "PersistentVolume"].contains(&kind)
         || kind.starts_with("Cluster");
-    let choose = |item: &Item| {
+    let target_if_matched = |item: &Item| {
         if names::beginning(&item.metadata.name) != names::beginning(&sample_name) {
             return None;
         }
@@ -269,7 +273,7 @@ fn try_rule(document: &Document, rule: &RemediationRule, observations: &[Item]) 
         "takes",
         namespace,
         observations,
-        choose,
+        target_if_matched,
     ))
 }
 

@@ -24,7 +24,7 @@ pub(super) struct Diagnosis<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
     /// The signature is right, but has this age in seconds: too old, or negative and from the future.
-    Time(i64),
+    SignatureAge(i64),
     /// Another body was signed; the text says how it differs.
     Body(String),
     /// The Secret's value is wrong; the text says how.
@@ -82,16 +82,18 @@ impl Diagnosis<'_> {
     /// Diagnoses a failed signature check. Tries the usual causes in turn, and returns the first that explains it: the
     /// signature's age, a changed body, a mistyped secret, another URL.
     pub(super) fn find_cause(&self, request: &Request<'_>) -> Option<Cause> {
-        let at_signing = self.at_signing_time(request);
-        let Err(refused) = verify_any_body(self.verifiers, &at_signing, &[]) else {
-            return Some(Cause::Time(request.now.saturating_sub(at_signing.now)));
+        let backdated = self.at_signing_time(request);
+        let Err(refused) = verify_any_body(self.verifiers, &backdated, &[]) else {
+            return Some(Cause::SignatureAge(
+                request.now.saturating_sub(backdated.now),
+            ));
         };
         if refused.why != Rejected::BadSignature {
             return None;
         }
-        self.changed_body(&at_signing)
-            .or_else(|| self.mistyped_secret(&at_signing))
-            .or_else(|| self.other_signed_url(&at_signing))
+        self.changed_body(&backdated)
+            .or_else(|| self.mistyped_secret(&backdated))
+            .or_else(|| self.other_signed_url(&backdated))
     }
 
     /// Returns how the body was changed in transit, if undoing a common change makes the signature valid.
@@ -101,8 +103,9 @@ impl Diagnosis<'_> {
         if !self.verifiers.iter().any(signs_body) {
             return None;
         }
-        let fits = |body: &[u8]| self.accepts_body(request, body);
-        body_changes::find_signed_body(request.body, fits).map(|(change, _)| Cause::Body(change))
+        let is_signed = |body: &[u8]| self.accepts_body(request, body);
+        body_changes::find_signed_body(request.body, is_signed)
+            .map(|(change, _)| Cause::Body(change))
     }
 
     /// Returns the usual mistake in the Secret's value whose correction makes the signature fit.
@@ -111,14 +114,14 @@ impl Diagnosis<'_> {
             let values = |keys: &AuthKeys| -> Vec<SecretBytes> {
                 let corrected = |value: &SecretBytes| correct(value.expose_secret()).map(secret);
                 match keys {
-                    AuthKeys::Object(values) => values.values().filter_map(corrected).collect(),
-                    AuthKeys::Values(values) => values.iter().filter_map(corrected).collect(),
+                    AuthKeys::SecretData(values) => values.values().filter_map(corrected).collect(),
+                    AuthKeys::List(values) => values.iter().filter_map(corrected).collect(),
                     AuthKeys::Missing(_) => Vec::new(),
                 }
             };
             let mut entries = self.entries.iter();
             entries.any(|(auth, keys)| {
-                entry_accepts(self.info, auth, &AuthKeys::Values(values(keys)), request)
+                auth_accepts(self.info, auth, &AuthKeys::List(values(keys)), request)
             })
         };
         let mistake = MISTAKES.iter().find(fixes_it);
@@ -140,14 +143,14 @@ impl Diagnosis<'_> {
                 ..self.info
             };
             let mut entries = self.entries.iter();
-            entries.any(|(auth, keys)| entry_accepts(info, auth, keys, request))
+            entries.any(|(auth, keys)| auth_accepts(info, auth, keys, request))
         };
         base_urls.find(is_signed).map(Cause::Url)
     }
 }
 
 /// Returns whether one entry of an Ingestor's `auth` would accept the request's signature with these keys.
-fn entry_accepts(
+fn auth_accepts(
     info: EndpointInfo<'_>,
     auth: &Auth,
     keys: &AuthKeys,

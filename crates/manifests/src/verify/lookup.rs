@@ -31,9 +31,9 @@ pub(super) enum ObjectSource {
 /// Keys with which an entry of an Ingestor's `auth` verifies requests.
 pub(super) enum AuthKeys {
     /// Values of the referenced Secret or `ConfigMap`.
-    Object(BTreeMap<String, SecretBytes>),
+    SecretData(BTreeMap<String, SecretBytes>),
     /// Secrets or public keys that the user has given, or that were downloaded.
-    Values(Vec<SecretBytes>),
+    List(Vec<SecretBytes>),
     /// The referenced Secret or `ConfigMap`, which the text names, doesn't exist.
     Missing(String),
 }
@@ -152,17 +152,17 @@ impl ObjectSource {
         auth: &Auth,
     ) -> Result<AuthKeys, Failure> {
         let Some(source) = Descriptor::find(auth).and_then(|scheme| scheme.source(auth)) else {
-            return Ok(AuthKeys::Values(Vec::new()));
+            return Ok(AuthKeys::List(Vec::new()));
         };
         let namespace = ingestor.namespace().unwrap_or_default();
         let (kind, name) = match source {
             Source::Secret(secret) => ("secret", &secret.name),
             Source::ConfigMap(map) => ("configmap", &map.name),
-            Source::Url(url) => return Ok(AuthKeys::Values(vec![secret(fetch_keys(url).await?)])),
+            Source::Url(url) => return Ok(AuthKeys::List(vec![secret(fetch_keys(url).await?)])),
         };
         let object_name = format!("{kind} {namespace}/{name}");
         match self.get_object(kind, &namespace, name).await? {
-            Some(object) => Ok(AuthKeys::Object(secret_data(&object))),
+            Some(object) => Ok(AuthKeys::SecretData(secret_data(&object))),
             // Manifests rarely contain their Secrets, so the user is asked for the value.
             None if matches!(self, Self::File(_)) => {
                 Err(Failure::usage(Error::Unreadable(object_name, None)))
@@ -173,7 +173,7 @@ impl ObjectSource {
 }
 
 async fn fetch_keys(url: &str) -> Result<Vec<u8>, Failure> {
-    let guard = fetch::Guard::new(fetch::Options::default());
+    let guard = fetch::SsrfGuard::new(fetch::Options::default());
     let answer = guard.get(url, FETCH_BOUNDS).await;
     let fetch_failed = |error| Failure::usage(Error::FetchFailed(url.to_owned(), Box::new(error)));
     Ok(answer.map_err(fetch_failed)?.to_vec())
@@ -184,23 +184,23 @@ async fn fetch_keys(url: &str) -> Result<Vec<u8>, Failure> {
 pub(super) async fn load_missing_keys(
     verifiers: &[Verifier],
     request: &Request<'_>,
-    given: &[SecretBytes],
+    user_keys: &[SecretBytes],
 ) -> Result<(), Failure> {
     use secrecy::ExposeSecret as _;
     for verifier in verifiers {
-        let Some(url) = verifier.lacks(request) else {
+        let Some(key_url) = verifier.lacks(request) else {
             continue;
         };
-        let mut texts: Vec<_> = given.iter().map(|text| text.expose_secret()).collect();
-        let fetched = if texts.is_empty() {
-            fetch_keys(&url).await?
+        let mut key_texts: Vec<_> = user_keys.iter().map(|text| text.expose_secret()).collect();
+        let fetched = if key_texts.is_empty() {
+            fetch_keys(&key_url).await?
         } else {
             Vec::new()
         };
-        texts.push(&fetched);
-        for text in texts {
+        key_texts.push(&fetched);
+        for text in key_texts {
             // A text without a new key, such as an empty one, changes nothing.
-            let _has_new_key = verifier.learn(&url, text);
+            let _has_new_key = verifier.learn(&key_url, text);
         }
     }
     Ok(())

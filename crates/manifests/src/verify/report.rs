@@ -18,13 +18,13 @@ pub(super) struct Report {
     ingestor: String,
     /// Time at which the request is assumed to have come, for checks of its age.
     at: String,
-    checks: Vec<Check>,
+    checks: Vec<CheckResult>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) notes: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Check {
+pub(super) struct CheckResult {
     pub(super) check: &'static str,
     pub(super) ok: bool,
     /// Reason why the request is refused, as the log, the metrics and the Ingestor's status name it.
@@ -53,14 +53,14 @@ impl Report {
         }
     }
 
-    pub(super) fn with(mut self, check: Check) -> Self {
+    pub(super) fn with(mut self, check: CheckResult) -> Self {
         self.accepted &= check.ok;
         self.checks.push(check);
         self
     }
 }
 
-impl Check {
+impl CheckResult {
     /// Creates the result of the check named `check`. `verdict` has the text of a success, or the kind of problem, the
     /// reason's label and the text of a refusal.
     fn new(check: &'static str, verdict: Result<String, (Kind, &'static str, String)>) -> Self {
@@ -96,7 +96,7 @@ impl Check {
     }
 
     /// Creates the failed result for an endpoint that accepts no requests at all.
-    pub(super) fn closed(why: String) -> Self {
+    pub(super) fn unusable(why: String) -> Self {
         let kind = Kind::Closed;
         Self::new("keys", Err((kind, kind.label(), why)))
     }
@@ -105,13 +105,13 @@ impl Check {
     pub(super) fn add_advice(&mut self, cause: Option<Cause>, has_time: bool) {
         let advice = match cause {
             None => return,
-            Some(Cause::Time(_)) if !has_time => {
+            Some(Cause::SignatureAge(_)) if !has_time => {
                 "nothing but the time is wrong, and that may be the capture's age: say with --at when the request came".to_owned()
             }
-            Some(Cause::Time(age)) if age < 0 => {
+            Some(Cause::SignatureAge(age)) if age < 0 => {
                 "nothing but the time is wrong: set the sender's clock, or the gateway's".to_owned()
             }
-            Some(Cause::Time(_)) => {
+            Some(Cause::SignatureAge(_)) => {
                 "only the time is wrong: the request was delayed, or the sender's clock is behind. Let the provider send it again with a new signature".to_owned()
             }
             Some(Cause::Body(how)) => format!(

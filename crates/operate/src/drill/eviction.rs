@@ -85,16 +85,16 @@ impl Eviction<'_> {
     /// Creates a test Ingestor whose events the chosen Pod handles, evicts that Pod, and measures the effect. Meanwhile
     /// a heartbeat on the Ingestor tells other drills that this one is running.
     async fn run(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
-        self.create_ingestor_on_target(streams).await?;
+        self.create_ingestor_for_pod(streams).await?;
         tokio::select! {
             report = self.measure(streams) => report,
-            () = self.fixture.heartbeat() => Err(Error::Removed.into()),
+            () = self.fixture.heartbeat_until_deleted() => Err(Error::IngestorDeleted.into()),
         }
     }
 
     /// Recreates the drill's Ingestor until its UID hashes to a bucket of the target: otherwise the eviction wouldn't
     /// affect its events. For a gateway, which has no buckets, the first Ingestor will do.
-    async fn create_ingestor_on_target(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
+    async fn create_ingestor_for_pod(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
         for _ in 0..MAX_ATTEMPTS {
             let uid = self.fixture.create_ingestor(streams).await?;
             let bucket = Bucket::of(&IngestorUid(uid.into()));
@@ -112,10 +112,10 @@ impl Eviction<'_> {
         let fixtures = slice::from_ref(&self.fixture);
         let endpoint = self.fixture.open_endpoint().await?;
         let traffic = drill.start_traffic(&endpoint, fixtures, streams).await?;
-        let warmed_up_at = traffic.now();
+        let warmed_up_at = traffic.elapsed();
         tokio::time::sleep(args.calm).await;
 
-        let disturbed_at = traffic.now();
+        let disturbed_at = traffic.elapsed();
         self.pods.evict(&self.target).await?;
         writeln!(streams.err, "{pod} is evicted")?;
         let recovery = self.await_recovery(&traffic, disturbed_at, streams).await;
@@ -138,7 +138,7 @@ impl Eviction<'_> {
             warmed_up_at,
             disturbed_at,
             recovered_at: recovery.ok(),
-            ended_at: traffic.now(),
+            ended_at: traffic.elapsed(),
         };
         let summary = format!("The {} {pod} was evicted.", args.kind.as_str());
         drill
@@ -155,14 +155,14 @@ impl Eviction<'_> {
     ) -> Result<Duration, String> {
         loop {
             // The check takes seconds, since it waits for the leader's next renewal.
-            let checked_at = traffic.now();
+            let checked_at = traffic.elapsed();
             let problems = match self.pods.recovery_problems(&self.target, streams).await {
                 Ok(problems) if problems.is_empty() => return Ok(checked_at),
                 Ok(problems) => problems.join("; "),
                 // The API server may be briefly unavailable, so the check is repeated.
                 Err(failure) => failure.in_one_line(),
             };
-            if traffic.now().saturating_sub(evicted_at) >= self.drill.args.timeout {
+            if traffic.elapsed().saturating_sub(evicted_at) >= self.drill.args.timeout {
                 return Err(problems);
             }
             tokio::time::sleep(POLL_INTERVAL).await;

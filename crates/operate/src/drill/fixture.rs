@@ -140,7 +140,7 @@ impl Fixture {
 
     /// Keeps raising a counter in an annotation of the Ingestor, which shows other drills that this one is alive.
     /// Returns only when the Ingestor was deleted; other errors are ignored.
-    pub(super) async fn heartbeat(&self) {
+    pub(super) async fn heartbeat_until_deleted(&self) {
         let uri = format!("{}/{NAME}", self.ingestors_path());
         for number in 1_u64.. {
             tokio::time::sleep(BEAT_INTERVAL).await;

@@ -43,7 +43,7 @@ pub(super) struct Limits {
 /// Effects on senders in one phase of a drill. Times are in milliseconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Figures {
+pub(super) struct PhaseStats {
     pub(super) sent: u64,
     pub(super) accepted: u64,
     /// Number of requests that weren't accepted, by the answer or the error.
@@ -59,10 +59,10 @@ pub(super) struct Figures {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Verdict {
-    pub(super) before: Figures,
-    pub(super) during: Figures,
+    pub(super) before: PhaseStats,
+    pub(super) during: PhaseStats,
     /// Measurements after the fleet's recovery. `None`: the fleet hasn't recovered in time.
-    pub(super) after: Option<Figures>,
+    pub(super) after: Option<PhaseStats>,
     pub(super) checks: Vec<Finding>,
 }
 
@@ -72,7 +72,7 @@ impl Verdict {
         self.checks.iter().all(|check| check.ok)
     }
 
-    fn phases(&self) -> impl Iterator<Item = &Figures> {
+    fn phases(&self) -> impl Iterator<Item = &PhaseStats> {
         [&self.before, &self.during].into_iter().chain(&self.after)
     }
 }
@@ -92,14 +92,14 @@ pub(super) fn judge(ledger: &Ledger, timeline: &Timeline, limits: &Limits) -> Ve
         check_none_doubled(ledger.events()),
         check_refusals(&verdict, limits.max_refused),
         check_longest_gap(&verdict, limits.max_gap),
-        check_longest_wait(&verdict, limits.max_wait),
+        check_max_latency(&verdict, limits.max_wait),
     ];
     verdict
 }
 
 /// Computes the counts and latencies of the events that were sent in `from..to`, measured from the drill's start.
-fn measure_phase(events: &[Event], from: Duration, to: Duration) -> Figures {
-    let mut figures = Figures::default();
+fn measure_phase(events: &[Event], from: Duration, to: Duration) -> PhaseStats {
+    let mut figures = PhaseStats::default();
     let (mut answer_times, mut observation_times) = (Samples::default(), Samples::default());
     for event in events {
         if event.sent_at < from || event.sent_at >= to {
@@ -192,9 +192,9 @@ fn check_longest_gap(verdict: &Verdict, limit: Option<Duration>) -> Finding {
 }
 
 /// Checks the highest latency from a request to its Observation, over all phases of the drill, against `limit`.
-fn check_longest_wait(verdict: &Verdict, limit: Option<Duration>) -> Finding {
-    let waits = verdict.phases().filter_map(|phase| phase.to_observation);
-    let longest = waits.map(|summary| summary.max).reduce(f64::max);
+fn check_max_latency(verdict: &Verdict, limit: Option<Duration>) -> Finding {
+    let latencies = verdict.phases().filter_map(|phase| phase.to_observation);
+    let longest = latencies.map(|summary| summary.max).reduce(f64::max);
     check_limit("the longest way to an Observation took", longest, limit)
 }
 

@@ -66,7 +66,7 @@ pub(super) enum Error {
     #[error(
         "a disruption budget doesn't allow the eviction of {0}: `kubectl get poddisruptionbudgets` shows it"
     )]
-    Budget(String, #[source] Box<Failure>),
+    DisruptionBudget(String, #[source] Box<Failure>),
     #[error("ask the API server")]
     Call(#[from] Failure),
     #[error(transparent)]
@@ -223,7 +223,7 @@ impl Pods<'_> {
 /// Converts a failed eviction request to an error. A 429 means that a `PodDisruptionBudget` has refused it.
 fn eviction_error(target: &Target, failure: Failure) -> Error {
     if failure.cause.code() == Some(429) {
-        return Error::Budget(target.name.clone(), Box::new(failure));
+        return Error::DisruptionBudget(target.name.clone(), Box::new(failure));
     }
     Error::Call(failure)
 }

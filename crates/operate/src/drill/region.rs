@@ -151,8 +151,8 @@ impl RegionDrill<'_> {
         other.create_ingestor(streams).await?;
         tokio::select! {
             report = self.measure(streams) => report,
-            () = home.heartbeat() => Err(super::Error::Removed.into()),
-            () = other.heartbeat() => Err(super::Error::Removed.into()),
+            () = home.heartbeat_until_deleted() => Err(super::Error::IngestorDeleted.into()),
+            () = other.heartbeat_until_deleted() => Err(super::Error::IngestorDeleted.into()),
         }
     }
 
@@ -167,10 +167,10 @@ impl RegionDrill<'_> {
         if !traffic.has_arrived(HOME, Duration::ZERO) {
             return Err(Error::Elsewhere { home, other }.into());
         }
-        let warmed_up_at = traffic.now();
+        let warmed_up_at = traffic.elapsed();
         tokio::time::sleep(calm_time).await;
 
-        let drained_at = traffic.now();
+        let drained_at = traffic.elapsed();
         if !self.drain.begin().await? {
             return Err(Error::Drained(home).into());
         }
@@ -179,7 +179,7 @@ impl RegionDrill<'_> {
         let failover = failover.await?;
         tokio::time::sleep(calm_time).await;
 
-        let undrained_at = traffic.now();
+        let undrained_at = traffic.elapsed();
         self.drain.end().await?;
         writeln!(streams.err, "{home} accepts events again")?;
         let failback = self.await_events(traffic, HOME, undrained_at, streams);
@@ -193,7 +193,7 @@ impl RegionDrill<'_> {
             warmed_up_at,
             disturbed_at: drained_at,
             recovered_at,
-            ended_at: traffic.now(),
+            ended_at: traffic.elapsed(),
         };
         let findings = vec![
             self.arrival_finding(&other, "the drain", failover),
@@ -219,7 +219,7 @@ impl RegionDrill<'_> {
         let RegionNames { home, other } = self.names;
         let name = if region == HOME { home } else { other };
         loop {
-            let waited = traffic.now().saturating_sub(since);
+            let waited = traffic.elapsed().saturating_sub(since);
             if traffic.has_arrived(region, since) {
                 let took = format_duration(waited);
                 writeln!(streams.err, "events come to {name} after {took}")?;

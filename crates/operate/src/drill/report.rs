@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::judge::{Figures, Verdict, format_millis};
+use super::judge::{PhaseStats, Verdict, format_millis};
 
 /// Report of a drill: what was done to the fleet, and how the fleet did.
 #[derive(Clone, Debug, Serialize)]
@@ -68,7 +68,7 @@ fn write_table(verdict: &Verdict, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     Ok(())
 }
 
-type Row = (&'static str, fn(&Figures) -> String);
+type Row = (&'static str, fn(&PhaseStats) -> String);
 
 const ROWS: [Row; 7] = [
     ("events sent", |phase| phase.sent.to_string()),
@@ -93,7 +93,7 @@ fn millis_or_dash(millis: Option<f64>) -> String {
 }
 
 /// Formats a cell of the Markdown table: the number of refused requests for each reason.
-fn refusals_cell(phase: &Figures) -> String {
+fn refusals_cell(phase: &PhaseStats) -> String {
     if phase.refused.is_empty() {
         return "0".to_owned();
     }
@@ -123,7 +123,7 @@ mod tests {
     use ops::samples::Samples;
 
     fn report() -> Report {
-        let part = |sent: u64, refused: BTreeMap<String, u64>| Figures {
+        let part = |sent: u64, refused: BTreeMap<String, u64>| PhaseStats {
             sent,
             accepted: sent - refused.values().sum::<u64>(),
             refused,

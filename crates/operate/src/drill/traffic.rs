@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     http::{Client as Http, Error as NoAnswer},
-    send::deliver::{self, Template},
+    send::deliver::{self, RequestTemplate},
 };
 use api::{Observation, annotations::EVENT_ID};
 use base::{
@@ -71,7 +71,7 @@ pub(super) struct Traffic {
 
 struct Shared {
     http: Http,
-    template: Template,
+    template: RequestTemplate,
     /// Prefix of the ids of the drill's events.
     run_id: String,
     started_at: Instant,
@@ -83,7 +83,7 @@ struct Shared {
 }
 
 impl Shared {
-    fn now(&self) -> Duration {
+    fn elapsed(&self) -> Duration {
         SystemClock
             .instant()
             .saturating_duration_since(self.started_at)
@@ -92,7 +92,7 @@ impl Shared {
     /// Sends one event and records the outcome. Returns the status and body of the response. `Err(None)`: the request
     /// timed out, or couldn't be built.
     async fn send(&self) -> Result<(StatusCode, String), Option<NoAnswer>> {
-        let number = self.ledger.lock().record_request(self.now());
+        let number = self.ledger.lock().record_request(self.elapsed());
         let id = format!("{}-{number}", self.run_id);
         let seconds = SystemClock.now().0.div_euclid(1_000);
         let Ok(request) = self.template.request(&id, seconds) else {
@@ -118,7 +118,7 @@ impl Shared {
         };
         self.ledger
             .lock()
-            .record_answer(number, self.now(), refusal);
+            .record_answer(number, self.elapsed(), refusal);
         outcome
     }
 
@@ -132,15 +132,15 @@ impl Shared {
     fn record_observation(&self, event_id: &str, uid: &str) {
         if let Some(number) = self.event_number(event_id) {
             let mut ledger = self.ledger.lock();
-            ledger.record_observation(number, uid, self.now());
+            ledger.record_observation(number, uid, self.elapsed());
         }
     }
 
     /// Raises a cluster's high-water mark: the highest number of an event that has become an Observation there.
-    fn record_arrival(&self, cluster: usize, event_id: &str) {
+    fn record_arrival(&self, cluster_index: usize, event_id: &str) {
         if let Some(number) = self.event_number(event_id) {
             let mut newest = self.newest_observed.lock();
-            let newest = newest.entry(cluster).or_default();
+            let newest = newest.entry(cluster_index).or_default();
             *newest = number.max(*newest);
         }
     }
@@ -193,7 +193,7 @@ fn error_kind(error: &NoAnswer) -> &'static str {
 
 impl Traffic {
     /// Creates the sender, which sends nothing yet. The events' ids will begin with `run_id`.
-    pub(super) fn new(http: Http, template: Template, run_id: &str) -> Self {
+    pub(super) fn new(http: Http, template: RequestTemplate, run_id: &str) -> Self {
         Self {
             stop_sending: CancellationToken::new(),
             shared: Arc::new(Shared {
@@ -210,8 +210,8 @@ impl Traffic {
     }
 
     /// Returns the time since the drill's sender was created. All times in the `Ledger` count from there.
-    pub(super) fn now(&self) -> Duration {
-        self.shared.now()
+    pub(super) fn elapsed(&self) -> Duration {
+        self.shared.elapsed()
     }
 
     pub(super) fn url(&self) -> String {
@@ -230,7 +230,7 @@ impl Traffic {
                 Ok((status, _)) if status.is_success() => return Ok(()),
                 // This gateway doesn't know the endpoint yet.
                 Ok((StatusCode::NOT_FOUND | StatusCode::SERVICE_UNAVAILABLE, _))
-                    if self.now() < WARM_UP_TIMEOUT =>
+                    if self.elapsed() < WARM_UP_TIMEOUT =>
                 {
                     tokio::time::sleep(POLL_INTERVAL).await;
                     continue;
@@ -252,9 +252,9 @@ impl Traffic {
     /// Starts to send events and to watch for their Observations. Each fixture is the drill's test Ingestor in one
     /// cluster. Returns once Observations appear and no event has been refused for [`QUIET_PERIOD`].
     pub(super) async fn warm_up(&self, fixtures: &[Fixture], per_second: u32) -> Result<(), Error> {
-        for (cluster, fixture) in fixtures.iter().enumerate() {
+        for (index, fixture) in fixtures.iter().enumerate() {
             let (shared, stop) = (Arc::clone(&self.shared), self.tasks.token());
-            let watching = shared.watch(cluster, fixture.client.clone(), fixture.namespace.clone());
+            let watching = shared.watch(index, fixture.client.clone(), fixture.namespace.clone());
             self.tasks.spawn("observations", async move {
                 stop.run_until_cancelled(watching).await;
             });
@@ -265,13 +265,13 @@ impl Traffic {
         self.tasks.spawn("senders", async move {
             stop.run_until_cancelled(sending).await;
         });
-        let deadline = self.now() + WARM_UP_TIMEOUT;
-        while self.now() < deadline {
+        let deadline = self.elapsed() + WARM_UP_TIMEOUT;
+        while self.elapsed() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
             let mut events = ledger.events().iter();
             let has_observation = events.any(|event| !event.observations.is_empty());
-            if has_observation && ledger.time_since_refusal(self.now()) >= QUIET_PERIOD {
+            if has_observation && ledger.time_since_refusal(self.elapsed()) >= QUIET_PERIOD {
                 return Ok(());
             }
         }
@@ -283,7 +283,7 @@ impl Traffic {
         let ledger = self.shared.ledger.lock();
         let mut newest_first = ledger.events().iter().rev();
         match newest_first.find_map(|event| event.refusal()) {
-            Some(why) if ledger.time_since_refusal(self.now()) < QUIET_PERIOD => {
+            Some(why) if ledger.time_since_refusal(self.elapsed()) < QUIET_PERIOD => {
                 Error::NeverQuiet(why.to_owned())
             }
             Some(_) | None => Error::NoObservation(self.shared.watch_error.lock().clone()),
@@ -306,8 +306,8 @@ impl Traffic {
         max_wait: Duration,
     ) -> Result<(), Failure> {
         self.stop_sending.cancel();
-        let deadline = self.now() + ANSWER_TIMEOUT + max_wait;
-        while self.now() < deadline {
+        let deadline = self.elapsed() + ANSWER_TIMEOUT + max_wait;
+        while self.elapsed() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();
             let mut events = ledger.events().iter();

@@ -107,14 +107,14 @@ pub(super) async fn run(
         streams.out,
         "the region is drained: new events go to other regions if spec.placement allows it"
     )?;
-    if region.is_alone {
+    if region.no_other_accepts {
         writeln!(
             streams.err,
             "no other region accepts events at present, so they stay here: `zen-fabric region status` says why"
         )?;
     }
     streams.out.flush()?;
-    let (mut counts, timeout) = (AcceptedCounts::default(), args.timeout.max(MIN_TIMEOUT));
+    let (mut counts, timeout) = (AcceptedHistory::default(), args.timeout.max(MIN_TIMEOUT));
     let started_at = SystemClock.instant();
     let (deadline, mut reported_at) = (started_at + timeout, started_at);
     loop {
@@ -140,7 +140,8 @@ pub(super) async fn run(
 
 /// Prints that the region is empty, and names the Ingestors whose events no other region may store.
 fn print_summary(ingestors: &[IngestorEvents], streams: &mut Streams<'_>) -> Result<(), Failure> {
-    let (movable, pinned): (Vec<_>, Vec<_>) = ingestors.iter().partition(|events| events.can_move);
+    let (movable, pinned): (Vec<_>, Vec<_>) =
+        ingestors.iter().partition(|events| events.can_fail_over);
     writeln!(
         streams.out,
         "no events are left of the {} Ingestors that other regions serve; `zen-fabric region undrain` ends the drain",
@@ -166,7 +167,7 @@ struct Region {
     /// Number of all regions, as far as is known.
     region_count: usize,
     /// True if no other region accepts events, so that they stay in this one.
-    is_alone: bool,
+    no_other_accepts: bool,
     /// True if the command may see whether cores run. Only they write the statuses that show waiting events.
     can_check_cores: bool,
 }
@@ -181,7 +182,7 @@ impl Region {
         let fleet_client = flags.connect(environment).await?;
         let fleet = match fleet_client.read(streams).await {
             // Without a fleet, no gateway would notice the drain.
-            Err(error @ FleetError::NoMap(..)) => return Err(error.into()),
+            Err(error @ FleetError::NoShardMap(..)) => return Err(error.into()),
             // The API server doesn't answer, so the `ConfigMap` that starts the drain couldn't be created either.
             Err(FleetError::Call(failure)) if failure.cause.code().is_none() => {
                 return Err((*failure).into());
@@ -211,7 +212,8 @@ impl Region {
             name,
             // If no gateway could be asked, it is assumed that there are enough other regions.
             region_count: count.unwrap_or(usize::MAX),
-            is_alone: regions.is_some_and(|regions| !gateways::other_region_accepts(&regions)),
+            no_other_accepts: regions
+                .is_some_and(|regions| !gateways::other_region_accepts(&regions)),
             can_check_cores,
             fleet_client,
         })
@@ -222,7 +224,7 @@ impl Region {
     /// don't run, or gateways that contradict them.
     async fn check_progress(
         &self,
-        counts: &mut AcceptedCounts,
+        accepted_history: &mut AcceptedHistory,
         streams: &mut Streams<'_>,
     ) -> Result<Progress, Failure> {
         let parse =
@@ -235,8 +237,8 @@ impl Region {
             Err(failure) => return Err(failure.into()),
         };
         let now = SystemClock.instant();
-        counts.record(now, &ingestors);
-        let undrained = counts.undrained_ingestors(now, &ingestors);
+        accepted_history.record(now, &ingestors);
+        let undrained = accepted_history.undrained_ingestors(now, &ingestors);
         if !undrained.is_empty() {
             return Ok(Progress::EventsLeft(undrained));
         }
@@ -245,8 +247,8 @@ impl Region {
             let stale = check::why_statuses_may_be_stale(&self.fleet_client, streams).await;
             doubts.extend(stale.unwrap_or_else(|failure| Some(failure.in_one_line())));
         }
-        let pinned_backlog = counts.pinned_backlog(now, &ingestors);
-        doubts.extend(gateways::reasons_to_doubt(&self.fleet_client, pinned_backlog).await);
+        let expected_backlog = accepted_history.unmovable_backlog(now, &ingestors);
+        doubts.extend(gateways::signs_of_events_left(&self.fleet_client, expected_backlog).await);
         Ok(if doubts.is_empty() {
             Progress::Empty(ingestors)
         } else {
@@ -267,7 +269,7 @@ struct IngestorEvents {
     /// Namespace and name of the Ingestor, as `namespace/name`.
     name: String,
     /// True if the Ingestor's events go to another region while this one is drained.
-    can_move: bool,
+    can_fail_over: bool,
     accepted: i64,
     backlog: i64,
 }
@@ -298,7 +300,7 @@ fn ingestor_events(
     let (namespace, name) = (text("/metadata/namespace")?, text("/metadata/name")?);
     Some(IngestorEvents {
         name: format!("{namespace}/{name}"),
-        can_move: others.is_some_and(|others| others >= copies),
+        can_fail_over: others.is_some_and(|others| others >= copies),
         accepted: number("/status/counters/accepted").unwrap_or(0),
         backlog: number("/status/backlog").unwrap_or(0),
     })
@@ -306,11 +308,11 @@ fn ingestor_events(
 
 /// Number of events that each Ingestor had accepted at the last check, and since when that hasn't changed.
 #[derive(Debug, Default)]
-struct AcceptedCounts {
+struct AcceptedHistory {
     by_ingestor: BTreeMap<String, (i64, Instant)>,
 }
 
-impl AcceptedCounts {
+impl AcceptedHistory {
     /// Stores each Ingestor's count of accepted events, and the time at which that count last changed.
     fn record(&mut self, now: Instant, ingestors: &[IngestorEvents]) {
         for ingestor in ingestors {
@@ -331,16 +333,16 @@ impl AcceptedCounts {
 
     /// Returns the Ingestors whose events should go to other regions, but still wait or arrive here.
     fn undrained_ingestors(&self, now: Instant, ingestors: &[IngestorEvents]) -> Vec<String> {
-        let movable = ingestors.iter().filter(|events| events.can_move);
+        let movable = ingestors.iter().filter(|events| events.can_fail_over);
         let undrained = movable.filter(|events| events.backlog > 0 || !self.is_quiet(now, events));
         undrained.map(|events| events.name.clone()).collect()
     }
 
     /// Returns the total backlog of the Ingestors that can't fail over to another region. Returns `None` if one of them
     /// has accepted an event within [`QUIET_PERIOD`], because its status may then lag.
-    fn pinned_backlog(&self, now: Instant, ingestors: &[IngestorEvents]) -> Option<u64> {
-        let pinned = ingestors.iter().filter(|ingestor| !ingestor.can_move);
-        let backlogs = pinned.map(|ingestor| {
+    fn unmovable_backlog(&self, now: Instant, ingestors: &[IngestorEvents]) -> Option<u64> {
+        let unmovable = ingestors.iter().filter(|ingestor| !ingestor.can_fail_over);
+        let backlogs = unmovable.map(|ingestor| {
             let backlog = self.is_quiet(now, ingestor).then_some(ingestor.backlog);
             backlog.map(|backlog| u64::try_from(backlog).unwrap_or(0))
         });
@@ -372,10 +374,10 @@ mod tests {
             fleet_client,
             name: None,
             region_count: 2,
-            is_alone: false,
+            no_other_accepts: false,
             can_check_cores: true,
         };
-        let mut counts = AcceptedCounts::default();
+        let mut counts = AcceptedHistory::default();
         let before = SystemClock.instant().checked_sub(QUIET_PERIOD).unwrap();
         counts.record(before, &[events("a", json!({}), 0, 0)]);
         let mut streams = Streams {
@@ -405,7 +407,7 @@ mod tests {
     #[test]
     fn empty_after_quiet_period_without_backlog() {
         let start = SystemClock.instant();
-        let mut counts = AcceptedCounts::default();
+        let mut counts = AcceptedHistory::default();
         let mut check_progress = |second: i64, accepted, backlog, staying| {
             let all = [
                 events("a", json!({ "regions": ["eu", "us"] }), accepted, backlog),
@@ -414,7 +416,7 @@ mod tests {
             let now = start + Duration::from_secs(second.unsigned_abs());
             counts.record(now, &all);
             let is_empty = counts.undrained_ingestors(now, &all).is_empty();
-            (is_empty, counts.pinned_backlog(now, &all))
+            (is_empty, counts.unmovable_backlog(now, &all))
         };
         assert_eq!(check_progress(0, 5, 0, 1), (false, None), "more may come");
         assert_eq!(check_progress(9, 6, 0, 1), (false, None));
@@ -426,7 +428,7 @@ mod tests {
 
     #[test]
     fn placement_decides_whether_events_move() {
-        let moves = |placement| events("a", placement, 0, 0).can_move;
+        let moves = |placement| events("a", placement, 0, 0).can_fail_over;
         assert!(moves(json!({})));
         assert!(moves(json!({ "regions": ["eu", "us"] })));
         assert!(!moves(json!({ "regions": ["eu"] })));
@@ -436,8 +438,11 @@ mod tests {
         assert!(!moves(json!({ "regions": ["eu", "us"], "copies": 2 })));
         assert!(!moves(json!({ "copies": 2 })));
         assert!(moves(json!({ "regions": ["eu", "us", "ap"], "copies": 2 })));
-        let moves_from_unknown_region =
-            |object| ingestor_events(&object, None, usize::MAX).unwrap().can_move;
+        let moves_from_unknown_region = |object| {
+            ingestor_events(&object, None, usize::MAX)
+                .unwrap()
+                .can_fail_over
+        };
         let unplaced = json!({ "metadata": { "namespace": "a", "name": "b" } });
         assert!(!moves_from_unknown_region(unplaced));
         let pinned = manifest("a", json!({ "regions": ["eu"] }));

@@ -58,7 +58,7 @@ enum Error {
 }
 
 /// Regions that each gateway knows, by its name or URL; none if it was started without `--regions`.
-pub(super) type KnownRegions = BTreeMap<String, Vec<Region>>;
+pub(super) type RegionsByGateway = BTreeMap<String, Vec<Region>>;
 
 /// Prints which regions accept events. Succeeds only if every gateway answers, and says that all regions do.
 pub(super) async fn status(
@@ -69,7 +69,7 @@ pub(super) async fn status(
     let (known, failures) = if args.admin_url.is_empty() && args.data_dir.is_none() {
         match ask_pods(&args.flags.connect(environment).await?).await {
             Err(Error::NoRegions(gateway)) => {
-                (KnownRegions::from([(gateway, Vec::new())]), Vec::new())
+                (RegionsByGateway::from([(gateway, Vec::new())]), Vec::new())
             }
             asked => asked?,
         }
@@ -78,7 +78,7 @@ pub(super) async fn status(
     };
     match args.output {
         Format::Json => streams.print_json(&known)?,
-        Format::Text => write!(streams.out, "{}", table(&known))?,
+        Format::Text => write!(streams.out, "{}", regions_table(&known))?,
     }
     for failure in &failures {
         writeln!(streams.err, "a gateway doesn't answer: {failure}")?;
@@ -89,7 +89,9 @@ pub(super) async fn status(
 
 /// Returns the regions that the fleet's gateways know; `None`: no gateway could be asked. Fails if they know no
 /// regions, so that they can't forward events.
-pub(super) async fn known_regions(fleet: &FleetClient) -> Result<Option<KnownRegions>, Failure> {
+pub(super) async fn known_regions(
+    fleet: &FleetClient,
+) -> Result<Option<RegionsByGateway>, Failure> {
     match ask_pods(fleet).await {
         Ok((known, _)) => Ok(Some(known)),
         Err(error @ Error::NoRegions(_)) => Err(error.into()),
@@ -99,32 +101,34 @@ pub(super) async fn known_regions(fleet: &FleetClient) -> Result<Option<KnownReg
 }
 
 /// Returns whether any other region accepts events, as the gateways know.
-pub(super) fn other_region_accepts(known: &KnownRegions) -> bool {
+pub(super) fn other_region_accepts(known: &RegionsByGateway) -> bool {
     let mut others = known.values().flatten().filter(|region| !region.own);
     others.any(|region| region.takes)
 }
 
 /// Returns the name that the gateways have for the region in which they run.
-pub(super) fn own_region(known: &KnownRegions) -> Option<Arc<str>> {
+pub(super) fn own_region(known: &RegionsByGateway) -> Option<Arc<str>> {
     let mut regions = known.values().flatten().filter(|region| region.own);
     regions.next().map(|region| region.name.as_str().into())
 }
 
 /// Returns the number of regions that the gateways know.
-pub(super) fn region_count(known: &KnownRegions) -> usize {
+pub(super) fn region_count(known: &RegionsByGateway) -> usize {
     known.values().map(Vec::len).max().unwrap_or(0)
 }
 
 /// Returns signs that the drained region isn't empty: a gateway still accepts events, or the gateways' backlogs exceed
 /// `expected_backlog`, that of Ingestors that can't fail over (`None`: unknown). Unreachable gateways are skipped.
-pub(super) async fn reasons_to_doubt(
+pub(super) async fn signs_of_events_left(
     fleet: &FleetClient,
-    pinned_backlog: Option<u64>,
+    expected_backlog: Option<u64>,
 ) -> Vec<String> {
     let gateways = admin_pods::list_running(fleet, "gateway").await;
     let gateways = gateways.unwrap_or_default();
     let requests = gateways.iter().map(|gateway| async move {
-        let regions = ask_pod(&fleet.client, gateway).await.unwrap_or_default();
+        let regions = fetch_regions(&fleet.client, gateway)
+            .await
+            .unwrap_or_default();
         let status = gateway.get_via_proxy(&fleet.client, "/gateway").await.ok();
         (gateway, regions, status)
     });
@@ -141,8 +145,7 @@ pub(super) async fn reasons_to_doubt(
         let status = status.and_then(|text| serde_json::from_slice::<Status>(&text).ok());
         backlog += status.map_or(0, |status| status.waiting);
     }
-    if let Some(unreported) =
-        pinned_backlog.and_then(|pinned_backlog| backlog.checked_sub(pinned_backlog))
+    if let Some(unreported) = expected_backlog.and_then(|expected| backlog.checked_sub(expected))
         && unreported > 0
     {
         doubts.push(format!(
@@ -153,7 +156,7 @@ pub(super) async fn reasons_to_doubt(
 }
 
 /// Asks the gateways of `--admin-url`, or else the one of the data directory, which regions they know.
-async fn ask_urls(args: &Args, environment: &Environment) -> Result<KnownRegions, Failure> {
+async fn ask_urls(args: &Args, environment: &Environment) -> Result<RegionsByGateway, Failure> {
     let mut urls = args.admin_url.clone();
     if urls.is_empty() {
         let path = replicas::data_dir(args.data_dir.as_deref(), environment)?.join(URL_FILE);
@@ -161,7 +164,7 @@ async fn ask_urls(args: &Args, environment: &Environment) -> Result<KnownRegions
         urls.push(url.map_err(|source| Error::Url(path, source))?);
     }
     let client = web::Client::new(None)?;
-    let mut known = KnownRegions::new();
+    let mut known = RegionsByGateway::new();
     for url in urls {
         let gateway = url.trim().trim_end_matches('/').to_owned();
         let request = Request::get(format!("{gateway}/regions")).body(Full::new(Bytes::new()))?;
@@ -177,18 +180,18 @@ async fn ask_urls(args: &Args, environment: &Environment) -> Result<KnownRegions
 }
 
 /// Asks the fleet's gateways which regions they know. Returns the answers, at least one, and the others' failures.
-async fn ask_pods(fleet: &FleetClient) -> Result<(KnownRegions, Vec<ApiFailure>), Error> {
+async fn ask_pods(fleet: &FleetClient) -> Result<(RegionsByGateway, Vec<ApiFailure>), Error> {
     let gateways = match admin_pods::list_running(fleet, "gateway").await {
         // The API of `dev` has no Pods.
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
         listed => listed?,
     };
-    let (mut known, mut failures) = (KnownRegions::new(), Vec::new());
+    let (mut known, mut failures) = (RegionsByGateway::new(), Vec::new());
     // The requests run concurrently, because each silent gateway costs a timeout of seconds.
     let answers = join_all(
         gateways
             .iter()
-            .map(|gateway| ask_pod(&fleet.client, gateway)),
+            .map(|gateway| fetch_regions(&fleet.client, gateway)),
     )
     .await;
     for (gateway, answer) in gateways.into_iter().zip(answers) {
@@ -209,7 +212,7 @@ async fn ask_pods(fleet: &FleetClient) -> Result<(KnownRegions, Vec<ApiFailure>)
     Ok((known, failures))
 }
 
-async fn ask_pod(client: &Client, gateway: &AdminPod) -> Result<Vec<Region>, ApiFailure> {
+async fn fetch_regions(client: &Client, gateway: &AdminPod) -> Result<Vec<Region>, ApiFailure> {
     let text = gateway.get_via_proxy(client, "/regions").await?;
     serde_json::from_slice(&text).map_err(|error| ApiFailure {
         verb: Verb::Get,
@@ -225,7 +228,7 @@ fn is_without_regions(failure: &ApiFailure) -> bool {
 }
 
 /// Formats a row for each gateway and region: whether that region accepts ("takes") events, or why not.
-fn table(known: &KnownRegions) -> String {
+fn regions_table(known: &RegionsByGateway) -> String {
     if known.values().all(Vec::is_empty) {
         return "there is only this region: its gateways run without --regions\n".to_owned();
     }
@@ -236,7 +239,7 @@ fn table(known: &KnownRegions) -> String {
             let accepts = match &region.why {
                 None if region.takes => "yes".to_owned(),
                 None => "not yet: it has only just come back".to_owned(),
-                Some(why) => format!("no: {why}"),
+                Some(refusal_reason) => format!("no: {refusal_reason}"),
             };
             [gateway.clone(), format!("{}{suffix}", region.name), accepts]
         }));
@@ -312,7 +315,7 @@ mod tests {
         let doubts = async |takes: bool, pinned_backlog| {
             let regions = json!([{ "name": "eu", "own": true, "takes": takes }]);
             let fleet = fleet(&json!([pod("gw-0"), pod("gw-1")]), &regions);
-            reasons_to_doubt(&fleet, pinned_backlog).await
+            signs_of_events_left(&fleet, pinned_backlog).await
         };
         let none = Vec::<String>::new();
         assert_eq!(doubts(false, Some(5)).await, none);
@@ -336,11 +339,11 @@ mod tests {
             region("eu", true, None),
             region("us", false, Some("it is drained")),
         ];
-        let only = KnownRegions::from([("gw-0".to_owned(), Vec::new())]);
-        assert!(table(&only).starts_with("there is only this region"));
-        let known = KnownRegions::from([("gw-0".to_owned(), regions)]);
+        let only = RegionsByGateway::from([("gw-0".to_owned(), Vec::new())]);
+        assert!(regions_table(&only).starts_with("there is only this region"));
+        let known = RegionsByGateway::from([("gw-0".to_owned(), regions)]);
         assert_eq!(
-            table(&known),
+            regions_table(&known),
             "\
 GATEWAY  REGION        TAKES EVENTS
 gw-0     ap            not yet: it has only just come back

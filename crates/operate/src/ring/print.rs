@@ -34,30 +34,30 @@ struct Row<'a> {
 }
 
 /// Prints the result of `ring show`: the buckets that each core owns, also for cores that have only just started.
-pub(super) fn show(
+pub(super) fn ownership(
     fleet: &Fleet,
     output: Format,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
-    let projected = fleet.projected_map();
-    let rows = rows(fleet, &projected);
+    let next_map = fleet.next_map();
+    let rows = core_rows(fleet, &next_map);
     match output {
-        Format::Json => streams.print_json(&show_json(fleet, &rows)),
-        Format::Text => show_text(fleet, &rows, streams),
+        Format::Json => streams.print_json(&ownership_json(fleet, &rows)),
+        Format::Text => print_ownership_table(fleet, &rows, streams),
     }
 }
 
 /// Returns a row of `ring show` for each core that owns buckets or is in `next_map`, the `ShardMap` as the leader will
 /// soon write it. A row has the core's current buckets and load, and for how many buckets it would be the standby.
-fn rows<'a>(fleet: &'a Fleet, projected: &'a ShardMapSpec) -> Vec<Row<'a>> {
+fn core_rows<'a>(fleet: &'a Fleet, next_map: &'a ShardMapSpec) -> Vec<Row<'a>> {
     let mut input = fleet.assignment_input();
-    let layout = assign(&input);
+    let planned = assign(&input);
     // Each replica is shown with what it owns today: a bucket that moves is still its old owner's.
     input.current = fleet.current_owners();
-    let mut accounts = accounts(&input);
-    let holders = accounts.keys().map(|holder| (holder.clone(), None));
+    let mut load_by_core = accounts(&input);
+    let holders = load_by_core.keys().map(|holder| (holder.clone(), None));
     let mut members: BTreeMap<Holder, Option<&Member>> = holders.collect();
-    for (holder, member) in projected.holders() {
+    for (holder, member) in next_map.holders() {
         members.insert(holder, Some(member));
     }
     let row = |(holder, member): (Holder, Option<&'a Member>)| {
@@ -68,8 +68,8 @@ fn rows<'a>(fleet: &'a Fleet, projected: &'a ShardMapSpec) -> Vec<Row<'a>> {
         let lease = fleet.leases.iter().find(|lease| lease.holder == holder);
         Row {
             member,
-            assigned: accounts.remove(&holder).unwrap_or_default(),
-            standby_for: layout.values().filter(is_standby).count(),
+            assigned: load_by_core.remove(&holder).unwrap_or_default(),
+            standby_for: planned.values().filter(is_standby).count(),
             epoch_count: epochs.len(),
             build: lease.map(|lease| &*lease.build),
             state: member.map(|member| match fleet.map.state(&holder) {
@@ -84,7 +84,11 @@ fn rows<'a>(fleet: &'a Fleet, projected: &'a ShardMapSpec) -> Vec<Row<'a>> {
 
 /// Prints the `ShardMap` as a table of cores, and then the buckets that are moving. A core's load is its number of
 /// Ingestors, and AT MOST the limit (`bound`) of that. STANDBY FOR counts the buckets that it would take over.
-fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Result<(), Failure> {
+fn print_ownership_table(
+    fleet: &Fleet,
+    rows: &[Row<'_>],
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
     let map = &fleet.map;
     writeln!(
         streams.out,
@@ -117,8 +121,12 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
             row.state.as_deref().unwrap_or("gone").to_owned(),
             or_dash(row.build.filter(non_empty)),
             row.assigned.buckets.len().to_string(),
-            or_dash(fleet.known_load(row.assigned.load)),
-            or_dash(row.assigned.bound.and_then(|bound| fleet.known_load(bound))),
+            or_dash(fleet.if_load_known(row.assigned.load)),
+            or_dash(
+                row.assigned
+                    .bound
+                    .and_then(|bound| fleet.if_load_known(bound)),
+            ),
             row.standby_for.to_string(),
             row.epoch_count.to_string(),
         ]
@@ -140,7 +148,7 @@ fn show_text(fleet: &Fleet, rows: &[Row<'_>], streams: &mut Streams<'_>) -> Resu
 
 /// Returns the `ShardMap` and its cores as JSON. `holder` is a core's `pod#incarnation`. Its load is its number of
 /// Ingestors, and `bound` the limit of that. Both are null if the Ingestors couldn't be listed.
-fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
+fn ownership_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
     let map = &fleet.map;
     let replica = |row: &Row<'_>| {
         json!({
@@ -150,8 +158,8 @@ fn show_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
             "state": row.state,
             "build": row.build,
             "buckets": row.assigned.buckets.to_string(),
-            "ingestors": fleet.known_load(row.assigned.load),
-            "bound": row.assigned.bound.and_then(|bound| fleet.known_load(bound)),
+            "ingestors": fleet.if_load_known(row.assigned.load),
+            "bound": row.assigned.bound.and_then(|bound| fleet.if_load_known(bound)),
             "standbyFor": row.standby_for,
             "epochs": row.epoch_count,
         })
@@ -228,7 +236,7 @@ pub(super) fn diff(
     if output == Format::Json {
         return streams.print_json(&diff_json(fleet, diff));
     }
-    let load = |load: u64| or_dash(fleet.known_load(load));
+    let load = |load: u64| or_dash(fleet.if_load_known(load));
     if diff.shifts.is_empty() {
         writeln!(streams.out, "Nothing moves.\n")?;
     } else {
@@ -267,7 +275,7 @@ pub(super) fn diff(
 /// Returns the difference between two assignments of buckets as JSON: the moves between cores (`shifts`), and each
 /// core's buckets and load before and after (`shares`). A load is a number of Ingestors, or null if that is unknown.
 fn diff_json(fleet: &Fleet, diff: &Diff) -> Value {
-    let load = |load: u64| fleet.known_load(load);
+    let load = |load: u64| fleet.if_load_known(load);
     let share = |share: &Share| json!({ "buckets": share.buckets, "ingestors": load(share.load) });
     let shift = |shift: &Shift| {
         json!({

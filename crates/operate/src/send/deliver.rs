@@ -19,7 +19,7 @@ const MAX_IN_FLIGHT: usize = 32;
 
 /// Parts that all events which a command sends have in common.
 #[derive(Debug)]
-pub(crate) struct Template {
+pub(crate) struct RequestTemplate {
     pub(crate) method: Method,
     pub(crate) uri: Uri,
     pub(crate) content_type: HeaderValue,
@@ -30,7 +30,7 @@ pub(crate) struct Template {
     pub(crate) body: Bytes,
 }
 
-impl Template {
+impl RequestTemplate {
     /// Creates the request for one event. Headers that the user has given replace those of the signature scheme.
     pub(crate) fn request(
         &self,
@@ -88,7 +88,7 @@ fn send_offset(number: u64, rate: Option<f64>) -> Duration {
 /// Sends all events, prints the answers, and succeeds when every one of them is a 2xx.
 pub(super) async fn send_all(
     client: &Client,
-    template: &Template,
+    template: &RequestTemplate,
     args: &Args,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {

@@ -9,7 +9,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use api::ingestor::{Auth, SecretAuth, SecretRef};
-use verify::{Descriptor, GITHUB, Outgoing, SCHEMES, Signed, Verifier};
+use verify::{Descriptor, GITHUB, HeadersResult, Outgoing, SCHEMES, Verifier};
 
 /// Command-line options of the signature schemes that have some. Each stands for a field of an Ingestor's `auth`.
 #[derive(clap::Args, Debug)]
@@ -187,7 +187,7 @@ impl Scheme {
     }
 
     /// Returns the headers that sign an event on its way to an endpoint.
-    pub(super) fn headers(&self, outgoing: &Outgoing<'_>) -> Signed {
+    pub(super) fn headers(&self, outgoing: &Outgoing<'_>) -> HeadersResult {
         let secret = self.secret.expose_secret().as_bytes();
         self.descriptor.sign(&self.auth, secret, outgoing)
     }

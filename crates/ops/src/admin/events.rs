@@ -43,7 +43,7 @@ pub struct Events {
 /// Returns the admin port's routes for event counts and dead letters. All of them need `token`.
 pub fn routes(events: Events, token: Token) -> Router {
     Router::new()
-        .route("/tallies", get(tallies))
+        .route("/tallies", get(event_counts))
         .route("/events", get(list_dead_letters))
         .route("/events/{log}/{position}/{index}", get(show_dead_letter))
         .route("/events/{log}/{position}/{index}/replay", post(replay))
@@ -126,18 +126,18 @@ impl Events {
 }
 
 /// Answers `GET /tallies` with each Ingestor's event counters (`tally`), and the bytes used of its journal quota.
-async fn tallies(State(events): State<Events>) -> Json<wire::Tallies> {
+async fn event_counts(State(events): State<Events>) -> Json<wire::Tallies> {
     let tallies = events.journal.tallies();
     let total = total(tallies.iter().map(|(_, tally)| *tally));
     let items = tallies
         .into_iter()
         .map(|(uid, tally)| {
-            let share = events.journal.share(&uid);
+            let quota = events.journal.share(&uid);
             wire::IngestorTally {
                 ingestor: events.identify_ingestor(&uid),
                 tally,
-                share_used: share.used,
-                share_limit: share.limit,
+                share_used: quota.used,
+                share_limit: quota.limit,
             }
         })
         .collect();
@@ -229,9 +229,9 @@ async fn replay(
     let name = format!("{log}/{position}/{index}");
     let dead_letter = events.find_dead_letter(&name).await?;
     let uid = &dead_letter.event.ingestor;
-    let facts = events.facts.facts(uid);
+    let ingestor_state = events.facts.facts(uid);
     // The gateway reports a generation only for Ingestors whose endpoint it serves.
-    let has_endpoint = facts.is_some_and(|facts| facts.generation.is_some());
+    let has_endpoint = ingestor_state.is_some_and(|state| state.generation.is_some());
     let spec = events.journal.spec_in_force(uid).filter(|_| has_endpoint);
     let Some(spec) = spec else {
         let detail = format!(

@@ -26,10 +26,10 @@ pub trait Regions: Send + Sync + fmt::Debug + 'static {
 /// Builds the router of the open (unauthenticated) route `/regions`, which lists the state of all regions.
 pub fn open(regions: Arc<dyn Regions>) -> Router {
     Router::new()
-        .route("/regions", get(all))
+        .route("/regions", get(list_regions))
         .with_state(regions)
 }
 
-async fn all(State(regions): State<Arc<dyn Regions>>) -> Json<Vec<Region>> {
+async fn list_regions(State(regions): State<Arc<dyn Regions>>) -> Json<Vec<Region>> {
     Json(regions.all())
 }

@@ -33,7 +33,7 @@ pub const PAGE_FILE: &str = "page-token";
 pub struct Token {
     secret: SecretString,
     /// A second token that is accepted, too.
-    alternative: Option<SecretString>,
+    second_secret: Option<SecretString>,
 }
 
 /// Error when a file with the admin port's token or URL could not be written or read.
@@ -86,7 +86,7 @@ impl Token {
     fn from_text(text: String) -> Self {
         Self {
             secret: SecretString::from(text),
-            alternative: None,
+            second_secret: None,
         }
     }
 
@@ -94,7 +94,7 @@ impl Token {
     #[must_use]
     pub fn or(self, other: &Self) -> Self {
         Self {
-            alternative: Some(other.secret.clone()),
+            second_secret: Some(other.secret.clone()),
             ..self
         }
     }
@@ -138,7 +138,7 @@ impl Token {
 
     /// Returns whether an `Authorization` header has this token or its alternative. Compares in constant time.
     fn accepts(&self, authorization: &[u8]) -> bool {
-        let mut tokens = std::iter::once(&self.secret).chain(&self.alternative);
+        let mut tokens = std::iter::once(&self.secret).chain(&self.second_secret);
         tokens.any(|token| {
             let bearer = format!("Bearer {}", token.expose_secret());
             bearer.as_bytes().ct_eq(authorization).into()
@@ -191,7 +191,7 @@ fn refuse_unless_loopback(request: &Request) -> Option<Response> {
 }
 
 /// Refuses a request with 403 unless it comes from a loopback address. This is an axum middleware.
-pub async fn from_here(request: Request, next: Next) -> Response {
+pub async fn require_loopback(request: Request, next: Next) -> Response {
     match refuse_unless_loopback(&request) {
         Some(refusal) => refusal,
         None => next.run(request).await,
@@ -239,9 +239,9 @@ pub async fn guard(State(token): State<Token>, request: Request, next: Next) -> 
     next.run(request).await
 }
 
-/// Name of [`refuse_dns_rebinding`] in earlier releases.
+/// Names of earlier releases.
 #[doc(hidden)]
-pub use refuse_dns_rebinding as to_known_host;
+pub use self::{refuse_dns_rebinding as to_known_host, require_loopback as from_here};
 
 /// Names of earlier releases.
 #[doc(hidden)]

@@ -44,7 +44,7 @@ impl CoreAccount {
     /// Returns the name of the service account that a core impersonates when it acts for `namespace` outside of that
     /// namespace, such as `zen-source.team-a`. This account is in the core's own namespace.
     #[must_use]
-    pub fn elsewhere(account: &str, namespace: &str) -> String {
+    pub fn cross_namespace_name(account: &str, namespace: &str) -> String {
         format!("{account}.{namespace}")
     }
 }
@@ -58,11 +58,19 @@ pub fn users(core: Option<&CoreAccount>, account: &str, namespace: &str) -> Vec<
     let user_name =
         |namespace: &str, name: &str| format!("system:serviceaccount:{namespace}:{name}");
     let preferred = core.map(|core| {
-        let name = CoreAccount::elsewhere(account, namespace);
+        let name = CoreAccount::cross_namespace_name(account, namespace);
         user_name(&core.namespace, &name)
     });
     preferred
         .into_iter()
         .chain([user_name(namespace, account)])
         .collect()
+}
+
+/// Names of earlier releases.
+#[doc(hidden)]
+impl CoreAccount {
+    pub fn elsewhere(account: &str, namespace: &str) -> String {
+        Self::cross_namespace_name(account, namespace)
+    }
 }

@@ -31,13 +31,13 @@ pub async fn ask(client: &Client, clock: &dyn Clock) -> Option<Reading> {
         .header(header::CACHE_CONTROL, "no-cache")
         .body(Body::empty())
         .ok()?;
-    let asked_at = clock.own();
+    let local_before = clock.own();
     let answer = tokio::time::timeout(TIME_LIMIT, client.send(request)).await;
-    let answered_at = clock.own();
+    let local_after = clock.own();
     let server_time = of(answer.ok()?.ok()?.headers())?;
     Some(Reading {
-        asked: asked_at,
-        answered: answered_at,
+        asked: local_before,
+        answered: local_after,
         server: server_time,
     })
 }

@@ -31,10 +31,10 @@ impl Collector for Gates {
 
     /// Sets each readiness check's series to 1 if it passes, else to 0.
     fn collect(&self) -> Vec<MetricFamily> {
-        for (gate, shut_reason) in self.readiness.gates() {
+        for (check_name, failure_reason) in self.readiness.gates() {
             self.ready
-                .with_label_values(&[gate])
-                .set(shut_reason.is_none().into());
+                .with_label_values(&[check_name])
+                .set(failure_reason.is_none().into());
         }
         self.ready.collect()
     }

@@ -14,14 +14,14 @@ use journal::{Journal, Tally, totals};
 #[derive(Debug)]
 pub struct JournalMetrics {
     journal: Arc<dyn Journal>,
-    accepted: GaugeVec,
-    ended: GaugeVec,
-    plain_gauges: Vec<Gauge>,
-    available: Gauge,
+    by_origin: GaugeVec,
+    by_outcome: GaugeVec,
+    unlabelled_gauges: Vec<Gauge>,
+    is_writable: Gauge,
 }
 
 /// Names and descriptions of gauges without labels, in the order in which they are set.
-const PLAIN_GAUGES: [(&str, &str); 17] = [
+const UNLABELLED_GAUGES: [(&str, &str); 17] = [
     ("journal_backlog_records", "Accepted events without an end"),
     (
         "journal_backlog_bytes",
@@ -76,21 +76,21 @@ impl JournalMetrics {
         let ended = Opts::new("events_ended", "Events that have an end, by end");
         Ok(Self {
             journal,
-            accepted: GaugeVec::new(accepted, &["origin"])?,
-            ended: GaugeVec::new(ended, &["end"])?,
-            plain_gauges: PLAIN_GAUGES
+            by_origin: GaugeVec::new(accepted, &["origin"])?,
+            by_outcome: GaugeVec::new(ended, &["end"])?,
+            unlabelled_gauges: UNLABELLED_GAUGES
                 .iter()
                 .map(|(name, help)| Gauge::new(*name, *help))
                 .collect::<Result<_, _>>()?,
-            available: Gauge::new("journal_available", "Whether appends work: 1 or 0")?,
+            is_writable: Gauge::new("journal_available", "Whether appends work: 1 or 0")?,
         })
     }
 
     /// Iterates over all of the journal's metrics.
     fn collectors(&self) -> impl Iterator<Item = &dyn Collector> {
-        let others: [&dyn Collector; 3] = [&self.accepted, &self.ended, &self.available];
-        others.into_iter().chain(
-            self.plain_gauges
+        let named: [&dyn Collector; 3] = [&self.by_origin, &self.by_outcome, &self.is_writable];
+        named.into_iter().chain(
+            self.unlabelled_gauges
                 .iter()
                 .map(|gauge| gauge as &dyn Collector),
         )
@@ -106,7 +106,7 @@ impl Collector for JournalMetrics {
     fn collect(&self) -> Vec<MetricFamily> {
         let sum = total(self.journal.tallies().into_iter().map(|(_, tally)| tally));
         for (origin, count) in [("request", sum.requests), ("replay", sum.replays)] {
-            self.accepted
+            self.by_origin
                 .with_label_values(&[origin])
                 .set(to_f64(count));
         }
@@ -118,7 +118,9 @@ impl Collector for JournalMetrics {
             ("damaged", sum.damaged),
         ];
         for (outcome, count) in outcomes {
-            self.ended.with_label_values(&[outcome]).set(to_f64(count));
+            self.by_outcome
+                .with_label_values(&[outcome])
+                .set(to_f64(count));
         }
         let stats = self.journal.stats();
         // The order is that of the names in `UNLABELLED_GAUGES`.
@@ -141,10 +143,10 @@ impl Collector for JournalMetrics {
             to_f64(stats.commits_refused),
             to_f64(self.journal.highest_epoch().0),
         ];
-        for (gauge, value) in self.plain_gauges.iter().zip(values) {
+        for (gauge, value) in self.unlabelled_gauges.iter().zip(values) {
             gauge.set(value);
         }
-        self.available.set(f64::from(stats.unavailable.is_none()));
+        self.is_writable.set(f64::from(stats.unavailable.is_none()));
         self.collectors().flat_map(Collector::collect).collect()
     }
 }

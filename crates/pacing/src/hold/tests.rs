@@ -56,7 +56,7 @@ fn the_table_of_names_is_bounded() {
         holds.name_failed(now, &name, failed(HoldReason::ServerError), 1.0);
         holds.succeeded("good");
     }
-    assert!(holds.name_holds.len() <= MAX_HELD_NAMES);
+    assert!(holds.by_observation.len() <= MAX_HELD_NAMES);
 }
 
 #[test]

@@ -84,14 +84,14 @@ proptest! {
             }
         }
         let spent = (MINUTE / per_minute).saturating_mul(written.saturating_sub(1));
-        prop_assert!(spent <= (now - from) + burst_capacity(per_minute));
+        prop_assert!(spent <= (now - from) + burst_duration(per_minute));
     }
 
     #[test]
     fn the_width_stays_within_its_bounds(signals in prop::collection::vec(
         (0_u64..20_000, 0_usize..300, any::<bool>()), 1..500,
     )) {
-        let (mut width, mut now) = (Width::new(), start());
+        let (mut width, mut now) = (ConcurrencyLimit::new(), start());
         for (millis, in_use, overloaded) in signals {
             now += Duration::from_millis(millis / 10);
             let signal = if overloaded {
@@ -107,7 +107,7 @@ proptest! {
 
 #[test]
 fn width_grows_under_quick_answers() {
-    let (mut width, now) = (Width::new(), start());
+    let (mut width, now) = (ConcurrencyLimit::new(), start());
     for _ in 0..5_000 {
         width.learn(now, 0, Signal::Answered(Duration::from_millis(10)));
     }
@@ -121,7 +121,7 @@ fn width_grows_under_quick_answers() {
 
 #[test]
 fn one_burst_of_429_is_one_step_back() {
-    let (mut width, now) = (Width::new(), start());
+    let (mut width, now) = (ConcurrencyLimit::new(), start());
     for _ in 0..32 {
         width.learn(now, 32, Signal::Overloaded);
     }
@@ -132,7 +132,7 @@ fn one_burst_of_429_is_one_step_back() {
 
 #[test]
 fn a_slow_server_gets_less_at_once() {
-    let (mut width, mut now) = (Width::new(), start());
+    let (mut width, mut now) = (ConcurrencyLimit::new(), start());
     for _ in 0..200 {
         now += Duration::from_millis(50);
         width.learn(now, 32, Signal::Answered(Duration::from_millis(400)));

@@ -12,7 +12,7 @@ use base::Record;
 use ops::{admin::wire::LetterName, recent::Entry};
 use serde::{Deserialize, Serialize};
 
-use super::{MAX_MAPPING_BYTES, Page, json_in_background};
+use super::{MAX_MAPPING_BYTES, PageServer, json_in_background};
 use crate::trial;
 
 /// Maximum number of events on which a changed mapping is tried.
@@ -45,7 +45,7 @@ struct DryRunResponse {
 /// Answers `POST /page/try`: dry-runs the mapping that the user has edited on a sample of the Ingestor's events, and
 /// compares it with the mapping in force. Only one dry run takes place at a time.
 pub(super) async fn dry_run(
-    State(page): State<Arc<Page>>,
+    State(page): State<Arc<PageServer>>,
     Json(request): Json<DryRunRequest>,
 ) -> Response {
     if request
@@ -61,36 +61,35 @@ pub(super) async fn dry_run(
     let mappings = page.journal.tallies().into_iter();
     let mut mappings = mappings.filter_map(|(uid, _)| page.current_mapping(&uid));
     let wanted = mappings.find(|mapping| *mapping.name == *request.ingestor);
-    let Some(in_force) = wanted.and_then(|mapping| mapping.compiled) else {
+    let Some(active) = wanted.and_then(|mapping| mapping.compiled) else {
         let name = request.ingestor;
         let why = format!("no mapping of an Ingestor {name} is in force here\n");
         return (StatusCode::NOT_FOUND, why).into_response();
     };
     drop(mappings);
-    let chosen_id = page.id_with_payload(request.chosen.unwrap_or_default());
-    let (dead_letter_ids, events) = page.sample_events(&request.ingestor, &chosen_id).await;
-    let current_text = trial::mapping_text(in_force.spec());
+    let selected_id = page.resolve_payload_id(request.chosen.unwrap_or_default());
+    let (dead_letter_ids, events) = page.sample_events(&request.ingestor, &selected_id).await;
+    let current_text = trial::mapping_text(active.spec());
     let text = request.text.unwrap_or_else(|| current_text.clone());
     let clock = Arc::clone(&page.clock);
     json_in_background("try the mapping", move || DryRunResponse {
         in_force: current_text,
         letters: dead_letter_ids,
-        outcome: trial::dry_run(&text, &in_force, &events, &chosen_id, &*clock),
+        outcome: trial::dry_run(&text, &active, &events, &selected_id, &*clock),
     })
     .await
 }
 
-impl Page {
+impl PageServer {
     /// Returns an id by which the selected event's payload can be loaded. That is `selected_id` itself, unless it names
     /// a recent event that is in memory without its payload and has an unreplayed dead letter: then it is that one's
     /// id.
-    fn id_with_payload(&self, chosen: String) -> String {
-        let recent = chosen.parse().ok().and_then(|id| self.recent.get(id));
+    fn resolve_payload_id(&self, selected_id: String) -> String {
+        let recent = selected_id.parse().ok().and_then(|id| self.recent.get(id));
         let without_payload = recent.filter(|entry| !entry.kept.has_payload);
-        let dead_letters =
-            without_payload.map(|entry| self.journal.unsettled(entry.kept.record.id));
-        let dead_letter = dead_letters.into_iter().flatten().next();
-        dead_letter.map_or(chosen, |id| LetterName(id).to_string())
+        let unreplayed = without_payload.map(|entry| self.journal.unsettled(entry.kept.record.id));
+        let dead_letter = unreplayed.into_iter().flatten().next();
+        dead_letter.map_or(selected_id, |id| LetterName(id).to_string())
     }
 
     /// Selects events of an Ingestor for a dry run of a mapping: up to half are dead letters, the rest recent events.
@@ -100,7 +99,7 @@ impl Page {
     async fn sample_events(
         &self,
         ingestor: &str,
-        chosen: &str,
+        selected_id: &str,
     ) -> (Vec<String>, Vec<(String, Record)>) {
         self.scan_dead_letters().await;
         let dead_letters = self
@@ -115,13 +114,13 @@ impl Page {
             .collect();
         let mut recent = self.recent.newest(ingestor, usize::MAX);
         recent.retain(|entry| entry.kept.has_payload);
-        let chosen_letter = chosen.parse::<LetterName>().ok().map(|name| name.0);
+        let chosen_letter = selected_id.parse::<LetterName>().ok().map(|name| name.0);
         // This stable sort moves the chosen event to the front, so that `truncate` below keeps it.
-        recent.sort_by_key(|entry| entry.id.to_string() != chosen);
-        let is_chosen = |entry: &&Entry| entry.id.to_string() == chosen;
+        recent.sort_by_key(|entry| entry.id.to_string() != selected_id);
+        let is_chosen = |entry: &&Entry| entry.id.to_string() == selected_id;
         let chosen_entry = recent.first().filter(is_chosen);
         let chosen_record = chosen_entry.map(|entry| entry.kept.record.id);
-        let mut events = Vec::new();
+        let mut sample = Vec::new();
         let other_letters = dead_letters.iter().filter(|letter| {
             let is_chosen =
                 Some(letter.id.record) == chosen_record || Some(letter.id) == chosen_letter;
@@ -140,18 +139,18 @@ impl Page {
             if let Some(letter) = letter {
                 let (name, event) = (LetterName(id).to_string(), letter.event);
                 let id = id.record;
-                events.push((name, Record { id, event }));
+                sample.push((name, Record { id, event }));
             }
         }
-        let dead_ids: Vec<_> = events.iter().map(|(_, record)| record.id).collect();
-        recent.retain(|entry| !dead_ids.contains(&entry.kept.record.id));
-        recent.truncate(MAX_SAMPLES - events.len());
+        let sampled_records: Vec<_> = sample.iter().map(|(_, record)| record.id).collect();
+        recent.retain(|entry| !sampled_records.contains(&entry.kept.record.id));
+        recent.truncate(MAX_SAMPLES - sample.len());
         for entry in recent {
-            events.push((entry.id.to_string(), entry.kept.record.clone()));
+            sample.push((entry.id.to_string(), entry.kept.record.clone()));
         }
         let names = dead_letters
             .iter()
             .map(|letter| LetterName(letter.id).to_string());
-        (names.collect(), events)
+        (names.collect(), sample)
     }
 }

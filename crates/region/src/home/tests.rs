@@ -39,10 +39,10 @@ fn regions_are_asked_by_health_then_order() {
     ];
     for (own, states, expected) in cases {
         let health: BTreeMap<_, _> = order.into_iter().zip(*states).collect();
-        let steps = steps(&order[..states.len()], own, |region| *health[region]);
+        let steps = regions_to_try(&order[..states.len()], own, |region| *health[region]);
         let names = steps.iter().map(|step| match step {
-            Step::Remote(region) => *region,
-            Step::Local => "keep",
+            Candidate::Remote(region) => *region,
+            Candidate::Local => "keep",
         });
         let names = Vec::from_iter(names).join(" ");
         assert_eq!(names, *expected, "{own} {states:?}");
@@ -124,8 +124,8 @@ impl World {
         }
     }
 
-    fn steps(&self, from: usize, order: &[&'static str]) -> Vec<Step<'static>> {
-        steps(order, REGIONS[from], |region| {
+    fn steps(&self, from: usize, order: &[&'static str]) -> Vec<Candidate<'static>> {
+        regions_to_try(order, REGIONS[from], |region| {
             let to = index(region);
             if to == from {
                 return RegionHealth::Accepting;
@@ -168,11 +168,11 @@ fn random_histories_agree_on_one_home() {
                 let own = REGIONS[from];
                 let steps = world.steps(from, &order);
                 let context = format!("seed {seed}, {} ms, {own}: {steps:?}", world.now);
-                let keeps = steps.contains(&Step::Local);
+                let keeps = steps.contains(&Candidate::Local);
                 assert_eq!(keeps, order.contains(&own), "{context}");
-                assert!(!steps.contains(&Step::Remote(own)), "{context}");
+                assert!(!steps.contains(&Candidate::Remote(own)), "{context}");
                 let mut first_steps = steps.iter();
-                while let Some(Step::Remote(region)) = first_steps.next() {
+                while let Some(Candidate::Remote(region)) = first_steps.next() {
                     let (last, since) = world.answers[&(from, index(region))];
                     let silence = world.now - last;
                     assert!(silence <= millis(PROBE_TIMEOUT) + slack, "{context}");
@@ -182,8 +182,8 @@ fn random_histories_agree_on_one_home() {
                 }
                 if settled {
                     let chosen = steps.first().map(|step| match step {
-                        Step::Remote(region) => *region,
-                        Step::Local => own,
+                        Candidate::Remote(region) => *region,
+                        Candidate::Local => own,
                     });
                     assert_eq!(chosen, home, "{context}");
                     agreed += 1;

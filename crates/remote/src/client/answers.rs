@@ -212,7 +212,7 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
-    use crate::{MAX_RESPONSE_BYTES, PIECE_BYTES, codec::arbitrary, split};
+    use crate::{CHUNK_BYTES, MAX_RESPONSE_BYTES, codec::arbitrary, split};
     use base::{Event, Position, RecordId};
 
     const LOG: LogId = LogId(7);
@@ -263,12 +263,12 @@ mod tests {
         /// into messages.
         #[test]
         fn split_fetch_is_reassembled(
-            events in vec((arbitrary(), 0..4_usize, 0..PIECE_BYTES), 0..12),
+            events in vec((arbitrary(), 0..4_usize, 0..CHUNK_BYTES), 0..12),
             end: bool,
         ) {
             let grown = events.into_iter().map(|(mut event, pieces, more)| {
                 if pieces > 0 {
-                    event.body = Bytes::from(vec![b'x'; pieces * PIECE_BYTES + more - PIECE_BYTES]);
+                    event.body = Bytes::from(vec![b'x'; pieces * CHUNK_BYTES + more - CHUNK_BYTES]);
                 }
                 event
             });

@@ -24,7 +24,7 @@ use crate::{
     pb::{self, ask::What as CoreMessage, tell::What as GatewayMessage},
 };
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, SpecDigest};
-use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, Subscription, SubscriptionError};
+use journal::{Claim, EventOutcome, Fenced, FetchLimit, Fetched, Subscription, SubscriptionError};
 
 /// Maximum number of Ingestors with unfetched events. No gateway has so many, so one that reports more is dropped.
 const MAX_READY_INGESTORS: usize = 100_000;
@@ -111,7 +111,7 @@ impl Connection {
             };
             drop(queue);
             let error = unreachable_error(&reason);
-            debug!(log = %self.shared.log, %error, "a subscription's connection ended");
+            debug!(log = %self.shared.journal_id, %error, "a subscription's connection ended");
             self.disconnect(&error);
             let has_never_opened = first_attempt.borrow().is_none();
             if has_never_opened {
@@ -145,7 +145,7 @@ impl Connection {
                     "a subscription begins with `opened`",
                 )));
             };
-            if LogId(opened.log) != self.shared.log {
+            if LogId(opened.log) != self.shared.journal_id {
                 self.shared.on_journal_replaced(LogId(opened.log));
                 return Err(Status::unavailable("the gateway has another log"));
             }
@@ -255,7 +255,7 @@ async fn next_message(
 
 impl Subscription for RemoteSubscription {
     fn log(&self) -> LogId {
-        self.connection.shared.log
+        self.connection.shared.journal_id
     }
 
     fn claim(&self, claims: Vec<Claim>) -> BoxFuture<'_, Result<Vec<Fenced>, SubscriptionError>> {
@@ -273,7 +273,7 @@ impl Subscription for RemoteSubscription {
                     epoch,
                     holder: self.connection.holder.clone(),
                 };
-                state.owned_by_others.insert(*bucket, fenced);
+                state.fenced_buckets.insert(*bucket, fenced);
             }
         }
         let is_kept = |uid: &IngestorUid| !buckets.contains(&Bucket::of(uid));
@@ -326,8 +326,8 @@ impl Subscription for RemoteSubscription {
     fn commit(
         &self,
         ingestor: &IngestorUid,
-        ends: Vec<Ended>,
+        outcomes: Vec<EventOutcome>,
     ) -> BoxFuture<'_, Result<(), SubscriptionError>> {
-        self.connection.commit(ingestor.clone(), ends).boxed()
+        self.connection.commit(ingestor.clone(), outcomes).boxed()
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     pb,
 };
 use base::IngestorUid;
-use journal::{Tally, changes::Changes, facts::Facts};
+use journal::{Tally, changes::Changes, facts::IngestorState};
 
 /// Maximum number of Ingestors of one gateway that a core accepts: ten times what the product is built for.
 const MAX_INGESTORS: usize = 100_000;
@@ -15,7 +15,7 @@ const MAX_INGESTORS: usize = 100_000;
 #[derive(Debug, Default)]
 pub(super) struct StateTable {
     pub(super) tallies: HashMap<IngestorUid, Tally>,
-    pub(super) facts: HashMap<IngestorUid, Facts>,
+    pub(super) facts: HashMap<IngestorUid, IngestorState>,
     /// Ingestors whose event counts or state have changed. Readers look only at these, and not at all Ingestors.
     pub(super) changes: Changes<IngestorUid>,
 }
@@ -57,7 +57,7 @@ impl StateTable {
     }
 
     /// Returns whether a message from the gateway changes the state of an Ingestor.
-    pub(super) fn changes_facts(update: &pb::Standing) -> bool {
+    pub(super) fn changes_states(update: &pb::Standing) -> bool {
         let has_facts = |ingestor: &pb::Ingestor| ingestor.facts.is_some();
         !update.without_facts.is_empty() || update.ingestors.iter().any(has_facts)
     }

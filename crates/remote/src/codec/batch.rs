@@ -7,12 +7,12 @@ use super::{
     Malformed, event, from_fenced, parse_epoch, parse_fenced, parse_holder, parse_ingestor_uid,
 };
 use crate::{
-    PIECE_BYTES,
+    CHUNK_BYTES,
     pb::{self, append_request::What, append_response::Outcome},
     split,
 };
 use base::Millis;
-use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
+use journal::batch::{Batch, BatchCounts, BatchError, SourceEvent};
 
 /// Maximum bytes of an event body: several times the 1.5 MiB that an API server stores per object, as JSON is longer.
 pub const MAX_SOURCE_BODY: usize = 8 * 1024 * 1024;
@@ -31,10 +31,10 @@ pub fn batch(batch: pb::Batch) -> Result<Batch, Malformed> {
 /// An event from inside the cluster that a gateway receives in one or several messages. It may be incomplete.
 #[derive(Debug)]
 pub struct Incoming {
-    event: Sourced,
+    event: SourceEvent,
     missing_bytes: usize,
     /// The part of the event's body that has come so far.
-    received_body: BytesMut,
+    joined_body: BytesMut,
 }
 
 impl Incoming {
@@ -49,13 +49,13 @@ impl Incoming {
         let key = event.key.ok_or(no_key)?;
         Ok(Self {
             missing_bytes: missing.ok_or(Malformed("a body is longer than it says"))?,
-            event: Sourced {
+            event: SourceEvent {
                 id: event.id.into(),
                 key: event::parse_key(key)?,
                 headers: event::parse_headers(event.headers),
                 body: event.body,
             },
-            received_body: BytesMut::new(),
+            joined_body: BytesMut::new(),
         })
     }
 
@@ -64,23 +64,23 @@ impl Incoming {
     }
 
     /// Appends a further chunk to the event's body. Fails if the chunk is empty or longer than the missing rest.
-    pub fn add(&mut self, part: &Bytes) -> Result<(), Malformed> {
-        if part.is_empty() || part.len() > self.missing_bytes {
+    pub fn add(&mut self, chunk: &Bytes) -> Result<(), Malformed> {
+        if chunk.is_empty() || chunk.len() > self.missing_bytes {
             return Err(Malformed("a part is no part of the body before it"));
         }
         // The first chunk came with the event itself, and is still in `event.body`.
-        if self.received_body.is_empty() {
-            self.received_body.extend_from_slice(&self.event.body);
+        if self.joined_body.is_empty() {
+            self.joined_body.extend_from_slice(&self.event.body);
         }
-        self.received_body.extend_from_slice(part);
-        self.missing_bytes -= part.len();
+        self.joined_body.extend_from_slice(chunk);
+        self.missing_bytes -= chunk.len();
         Ok(())
     }
 
     /// Returns the event, once its whole body has arrived. `joined_body` is empty if the body came in one message.
-    pub fn into_event(mut self) -> Sourced {
-        if !self.received_body.is_empty() {
-            self.event.body = self.received_body.freeze();
+    pub fn into_event(mut self) -> SourceEvent {
+        if !self.joined_body.is_empty() {
+            self.event.body = self.joined_body.freeze();
         }
         self.event
     }
@@ -108,7 +108,7 @@ pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
         messages.extend(lists.into_iter().map(events_message));
         while !body_rest.is_empty() {
             messages.push(What::Part(
-                body_rest.split_to(body_rest.len().min(PIECE_BYTES)),
+                body_rest.split_to(body_rest.len().min(CHUNK_BYTES)),
             ));
         }
     }
@@ -119,10 +119,10 @@ pub fn from_batch(batch: Batch) -> Vec<pb::AppendRequest> {
 }
 
 /// Encodes an event, with its idempotency key and the first chunk of its body. Also returns the rest of the body.
-fn encode_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
+fn encode_event(event: SourceEvent) -> (pb::SourcedEvent, Bytes) {
     let length = u64::try_from(event.body.len()).unwrap_or(u64::MAX);
     let mut body = event.body;
-    let rest = body.split_off(body.len().min(PIECE_BYTES));
+    let rest = body.split_off(body.len().min(CHUNK_BYTES));
     let event = pb::SourcedEvent {
         id: event.id.as_ref().to_owned(),
         key: Some(event::encode_key(event.key)),
@@ -135,19 +135,19 @@ fn encode_event(event: Sourced) -> (pb::SourcedEvent, Bytes) {
 
 /// Encodes the result of appending a batch as a protobuf response. `Taken` means stored, and `known` counts the
 /// duplicates. `None`: the protocol has no variant for the error (journal unreachable, or batches unsupported).
-pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::AppendResponse> {
+pub fn from_outcome(outcome: Result<BatchCounts, BatchError>) -> Option<pb::AppendResponse> {
     let outcome = match outcome {
         Ok(counts) => Outcome::Taken(pb::Taken {
             accepted: counts.accepted,
             known: counts.known,
             too_large: counts.too_large,
         }),
-        Err(NotTaken::Fenced(fenced)) => Outcome::Fenced(from_fenced(&fenced)),
-        Err(NotTaken::NoSpec) => Outcome::NoSpec(true),
-        Err(NotTaken::Full(why)) => Outcome::Full(why),
-        Err(NotTaken::Disk(why)) => Outcome::Disk(why),
-        Err(NotTaken::Closing) => Outcome::Closing(true),
-        Err(NotTaken::Unreachable(_) | NotTaken::Unsupported) => return None,
+        Err(BatchError::Fenced(fenced)) => Outcome::Fenced(from_fenced(&fenced)),
+        Err(BatchError::NoSpec) => Outcome::NoSpec(true),
+        Err(BatchError::Full(why)) => Outcome::Full(why),
+        Err(BatchError::Disk(why)) => Outcome::Disk(why),
+        Err(BatchError::Closing) => Outcome::Closing(true),
+        Err(BatchError::Unreachable(_) | BatchError::Unsupported) => return None,
     };
     let outcome = Some(outcome);
     Some(pb::AppendResponse { outcome })
@@ -155,8 +155,8 @@ pub fn from_outcome(outcome: Result<BatchCounts, NotTaken>) -> Option<pb::Append
 
 /// Parses a gateway's response to a batch of events: the numbers of new, duplicate (`known`) and oversized events, or
 /// why the batch was refused. `NoSpec`: the Ingestor has no mapping there. An empty response is malformed.
-pub fn parse_append_response(response: pb::AppendResponse) -> Result<BatchCounts, NotTaken> {
-    let malformed = |error: Malformed| NotTaken::Unreachable(error.to_string());
+pub fn parse_append_response(response: pb::AppendResponse) -> Result<BatchCounts, BatchError> {
+    let malformed = |error: Malformed| BatchError::Unreachable(error.to_string());
     match response.outcome {
         Some(Outcome::Taken(counts)) => Ok(BatchCounts {
             accepted: counts.accepted,
@@ -164,10 +164,10 @@ pub fn parse_append_response(response: pb::AppendResponse) -> Result<BatchCounts
             too_large: counts.too_large,
         }),
         Some(Outcome::Fenced(owner)) => Err(parse_fenced(owner).map_err(malformed)?.into()),
-        Some(Outcome::NoSpec(_)) => Err(NotTaken::NoSpec),
-        Some(Outcome::Full(why)) => Err(NotTaken::Full(why)),
-        Some(Outcome::Disk(why)) => Err(NotTaken::Disk(why)),
-        Some(Outcome::Closing(_)) => Err(NotTaken::Closing),
+        Some(Outcome::NoSpec(_)) => Err(BatchError::NoSpec),
+        Some(Outcome::Full(why)) => Err(BatchError::Full(why)),
+        Some(Outcome::Disk(why)) => Err(BatchError::Disk(why)),
+        Some(Outcome::Closing(_)) => Err(BatchError::Closing),
         None => Err(malformed(Malformed(
             "an answer says what became of a batch",
         ))),

@@ -16,7 +16,7 @@ const MAX_WINDOW_MS: u64 = 100 * 366 * 24 * 3_600 * 1_000;
 /// Parses a stored event (record) of `ingestor` from protobuf. `spec` and `payload` are digests, and `key` is the
 /// idempotency key. Also returns how many bytes of the body are still to come in later messages.
 pub fn record(
-    log: LogId,
+    journal_id: LogId,
     ingestor: &IngestorUid,
     record: pb::Record,
 ) -> Result<(Record, usize), Malformed> {
@@ -35,7 +35,7 @@ pub fn record(
         origin: match record.replay_of {
             None => Origin::Request,
             Some(id) => Origin::Replay {
-                letter: parse_letter_id(id)?,
+                letter: parse_dead_letter_id(id)?,
             },
         },
         traceparent: record.traceparent.map(Into::into),
@@ -44,7 +44,7 @@ pub fn record(
         body: record.body,
     };
     let id = RecordId {
-        log,
+        log: journal_id,
         position: parse_position(record.position)?,
     };
     Ok((Record { id, event }, missing))
@@ -67,7 +67,7 @@ pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
         accepted_at: event.accepted_at.0,
         replay_of: match event.origin {
             Origin::Request => None,
-            Origin::Replay { letter } => Some(encode_letter_id(letter)),
+            Origin::Replay { letter } => Some(encode_dead_letter_id(letter)),
         },
         traceparent: event.traceparent.map(Into::into),
         headers: encode_headers(event.headers),
@@ -114,7 +114,7 @@ pub(super) fn encode_key(key: Key) -> pb::Key {
 }
 
 /// Parses a dead letter's id: the journal's id (`log`), the event's position, and the failed item's index in it.
-fn parse_letter_id(id: pb::LetterId) -> Result<LetterId, Malformed> {
+fn parse_dead_letter_id(id: pb::LetterId) -> Result<LetterId, Malformed> {
     Ok(LetterId {
         record: RecordId {
             log: LogId(id.log),
@@ -124,7 +124,7 @@ fn parse_letter_id(id: pb::LetterId) -> Result<LetterId, Malformed> {
     })
 }
 
-const fn encode_letter_id(id: LetterId) -> pb::LetterId {
+const fn encode_dead_letter_id(id: LetterId) -> pb::LetterId {
     pb::LetterId {
         log: id.record.log.0,
         position: id.record.position.0,

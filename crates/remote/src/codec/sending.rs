@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::{Malformed, from_fenced, parse_epoch, parse_fenced, parse_holder, parse_ingestor_uid};
 use crate::pb::{self, send_response::Outcome};
-use journal::outgoing::{Answer, NotSent, Sending};
+use journal::outgoing::{Answer, NotSent, SendRequest};
 
 /// Parses a core's request to send Observations to a Destination, whose UID has the same form as an Ingestor's.
 /// `others` has the number of omitted Observations for each severity; the receiver is only told how many there are.
-pub fn sending(request: pb::SendRequest) -> Result<Sending, Malformed> {
+pub fn sending(request: pb::SendRequest) -> Result<SendRequest, Malformed> {
     let others = <[u64; 5]>::try_from(request.others);
-    Ok(Sending {
+    Ok(SendRequest {
         destination: parse_ingestor_uid(request.destination)?,
         namespace: request.namespace.into(),
         name: request.name.into(),
@@ -25,24 +25,24 @@ pub fn sending(request: pb::SendRequest) -> Result<Sending, Malformed> {
 /// Encodes the request of the core `holder` to send Observations to a Destination. `others` has the number of omitted
 /// Observations for each severity.
 #[must_use]
-pub fn from_sending(sending: Sending) -> pb::SendRequest {
+pub fn from_sending(request: SendRequest) -> pb::SendRequest {
     pb::SendRequest {
-        destination: sending.destination.0.as_ref().to_owned(),
-        namespace: sending.namespace.into(),
-        name: sending.name.into(),
-        generation: sending.generation,
-        holder: sending.holder.0.as_ref().to_owned(),
-        epoch: sending.epoch.0,
-        observations: sending.observations,
-        others: sending.others.to_vec(),
+        destination: request.destination.0.as_ref().to_owned(),
+        namespace: request.namespace.into(),
+        name: request.name.into(),
+        generation: request.generation,
+        holder: request.holder.0.as_ref().to_owned(),
+        epoch: request.epoch.0,
+        observations: request.observations,
+        others: request.others.to_vec(),
     }
 }
 
 /// Encodes the result of sending to a Destination as protobuf. `Held` means that sending is blocked for now, as by an
 /// unusable Secret. `None`: the protocol has no variant for the error (unreachable, or sending unsupported).
 #[must_use]
-pub fn from_sent(outcome: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
-    let outcome = match outcome {
+pub fn from_sent(result: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
+    let outcome = match result {
         Ok(answer) => Outcome::Answered(pb::Answered {
             status: answer.status.into(),
             retry_after: answer.retry_after.map(|wait| wait.as_secs()),

@@ -4,7 +4,7 @@ use crate::pb;
 use base::Millis;
 use journal::{
     ItemTally, Tally,
-    facts::{Facts, Refusal, RefusedRequests, SecretState, Unused},
+    facts::{IngestorState, Refusal, RefusedRequests, SecretState, Unused},
 };
 
 use super::Malformed;
@@ -37,36 +37,36 @@ pub fn tally(tally: &pb::Tally) -> Tally {
 /// Encodes an Ingestor's event counts as protobuf. `items` are the parts into which events were split, `replays` are
 /// retried dead letters, and `damaged` are events lost on disk.
 #[must_use]
-pub fn from_tally(tally: &Tally) -> pb::Tally {
+pub fn from_tally(counts: &Tally) -> pb::Tally {
     pb::Tally {
-        requests: tally.requests,
-        replays: tally.replays,
+        requests: counts.requests,
+        replays: counts.replays,
         events: Some(pb::Counts {
-            observed: tally.observed,
-            filtered: tally.filtered,
-            deduplicated: tally.deduplicated,
-            dead_lettered: tally.dead_lettered,
+            observed: counts.observed,
+            filtered: counts.filtered,
+            deduplicated: counts.deduplicated,
+            dead_lettered: counts.dead_lettered,
         }),
-        damaged: tally.damaged,
+        damaged: counts.damaged,
         items: Some(pb::Counts {
-            observed: tally.items.observed,
-            filtered: tally.items.filtered,
-            deduplicated: tally.items.deduplicated,
-            dead_lettered: tally.items.dead_lettered,
+            observed: counts.items.observed,
+            filtered: counts.items.filtered,
+            deduplicated: counts.items.deduplicated,
+            dead_lettered: counts.items.dead_lettered,
         }),
-        backlog: tally.backlog,
-        backlog_bytes: tally.backlog_bytes,
-        last_accepted_at: tally.last_accepted_at.map(|at| at.0),
+        backlog: counts.backlog,
+        backlog_bytes: counts.backlog_bytes,
+        last_accepted_at: counts.last_accepted_at.map(|at| at.0),
     }
 }
 
 /// Parses an Ingestor's state at a gateway from protobuf. Fails, naming the broken rule, if mutually exclusive fields
 /// are set. `unused` and `keys` say which values of Secrets are ignored and used. `share_full`: the Ingestor's storage
 /// quota is full. `single`: its last event was stored in one region instead of two.
-pub fn facts(facts: pb::Facts) -> Result<Facts, Malformed> {
-    let secret = match (facts.secret_missing, facts.secret_forbidden, facts.no_keys) {
+pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
+    let secret = match (state.secret_missing, state.secret_forbidden, state.no_keys) {
         (None, None, None) => SecretState::Usable,
-        (Some(name), None, None) => match facts.secret_unfit {
+        (Some(name), None, None) => match state.secret_unfit {
             Some(why) => SecretState::Unfit { name, why },
             None => SecretState::Missing { name },
         },
@@ -74,7 +74,7 @@ pub fn facts(facts: pb::Facts) -> Result<Facts, Malformed> {
         (None, None, Some(why)) => SecretState::NoKeys { why },
         _ => return Err(Malformed("keys are unusable for one reason")),
     };
-    let refused = match (facts.refused_expression, facts.refused_configuration) {
+    let refused = match (state.refused_expression, state.refused_configuration) {
         (None, None) => None,
         (Some(why), None) => Some(Refusal::Expression(why)),
         (None, Some(why)) => Some(Refusal::Configuration(why)),
@@ -86,21 +86,21 @@ pub fn facts(facts: pb::Facts) -> Result<Facts, Malformed> {
         let secret = unused.secret;
         Ok(Unused { secret, values })
     };
-    let unused = facts.unused.into_iter().map(to_unused);
-    let requests = facts
+    let unused = state.unused.into_iter().map(to_unused);
+    let requests = state
         .refused_requests
         .into_iter()
         .map(parse_refused_requests);
-    Ok(Facts {
-        generation: facts.generation,
-        serving: facts.serving,
+    Ok(IngestorState {
+        generation: state.generation,
+        serving: state.serving,
         secret,
         unused: unused.collect::<Result<_, _>>()?,
-        keys: facts.keys,
-        share_full: facts.share_full,
-        single: facts.single,
+        keys: state.keys,
+        share_full: state.share_full,
+        single: state.single,
         refused,
-        endpoint: facts.endpoint,
+        endpoint: state.endpoint,
         refused_requests: requests.collect(),
         writes_held: None,
     })
@@ -133,15 +133,15 @@ fn encode_refused_requests(requests: &RefusedRequests) -> pb::RefusedRequests {
 /// (`Unfit`) Secret has its name in `secret_missing` too. `share_full`: the Ingestor's storage quota is full. `single`:
 /// its last event was stored in one region instead of two.
 #[must_use]
-pub fn from_facts(facts: &Facts) -> pb::Facts {
-    let (missing, forbidden, unfit, no_keys) = match &facts.secret {
+pub fn from_facts(state: &IngestorState) -> pb::Facts {
+    let (missing, forbidden, unfit, no_keys) = match &state.secret {
         SecretState::Usable => (None, None, None, None),
         SecretState::Missing { name } => (Some(name.clone()), None, None, None),
         SecretState::Forbidden { name } => (None, Some(name.clone()), None, None),
         SecretState::Unfit { name, why } => (Some(name.clone()), None, Some(why.clone()), None),
         SecretState::NoKeys { why } => (None, None, None, Some(why.clone())),
     };
-    let (expression, configuration) = match &facts.refused {
+    let (expression, configuration) = match &state.refused {
         None => (None, None),
         Some(Refusal::Expression(why)) => (Some(why.clone()), None),
         Some(Refusal::Configuration(why)) => (None, Some(why.clone())),
@@ -150,21 +150,21 @@ pub fn from_facts(facts: &Facts) -> pb::Facts {
         secret: unused.secret.clone(),
         values: u64::try_from(unused.values).unwrap_or(u64::MAX),
     };
-    let requests = facts.refused_requests.iter().map(encode_refused_requests);
+    let requests = state.refused_requests.iter().map(encode_refused_requests);
     pb::Facts {
-        generation: facts.generation,
-        serving: facts.serving,
+        generation: state.generation,
+        serving: state.serving,
         secret_missing: missing,
         secret_forbidden: forbidden,
         secret_unfit: unfit,
-        unused: facts.unused.iter().map(encode_unused).collect(),
-        keys: facts.keys.clone(),
-        share_full: facts.share_full,
+        unused: state.unused.iter().map(encode_unused).collect(),
+        keys: state.keys.clone(),
+        share_full: state.share_full,
         refused_expression: expression,
         refused_configuration: configuration,
-        endpoint: facts.endpoint.clone(),
+        endpoint: state.endpoint.clone(),
         no_keys,
         refused_requests: requests.collect(),
-        single: facts.single,
+        single: state.single,
     }
 }

@@ -8,7 +8,7 @@ use super::*;
 use base::{Event, Key, KeyHash, LetterId, LogId, Millis, Origin, PayloadDigest, Record, RecordId};
 use journal::{
     ItemTally, Tally,
-    facts::{Facts, Refusal, RefusedRequests, SecretState, Unused},
+    facts::{IngestorState, Refusal, RefusedRequests, SecretState, Unused},
 };
 
 const LOG: LogId = LogId(0x00c0_ffee);
@@ -59,12 +59,12 @@ pub(crate) fn event() -> impl Strategy<Value = Event> {
     })
 }
 
-fn an_end() -> impl Strategy<Value = Ended> {
+fn an_end() -> impl Strategy<Value = EventOutcome> {
     let ends = [
-        End::Filtered,
-        End::Deduplicated,
-        End::Observed,
-        End::DeadLettered,
+        OutcomeKind::Filtered,
+        OutcomeKind::Deduplicated,
+        OutcomeKind::Observed,
+        OutcomeKind::DeadLettered,
     ];
     let letter =
         (any::<u32>(), "[A-Za-z]{1,20}", ".{0,200}").prop_map(|(index, reason, message)| Letter {
@@ -72,7 +72,7 @@ fn an_end() -> impl Strategy<Value = Ended> {
             reason: reason.into(),
             message,
         });
-    let items = any::<[u32; 4]>().prop_map(|[a, b, c, d]| Items {
+    let items = any::<[u32; 4]>().prop_map(|[a, b, c, d]| ItemCounts {
         observed: a,
         filtered: b,
         deduplicated: c,
@@ -80,16 +80,18 @@ fn an_end() -> impl Strategy<Value = Ended> {
     });
     let observation = option::of("[a-z-]{1,63}");
     let of = (0..=MOST, prop::sample::select(ends.to_vec()), items);
-    (of, vec(letter, 0..4), observation).prop_map(|((position, end, items), letters, made)| Ended {
-        position: Position(position),
-        end,
-        items,
-        letters,
-        observation: made.map(Into::into),
+    (of, vec(letter, 0..4), observation).prop_map(|((position, end, items), letters, made)| {
+        EventOutcome {
+            position: Position(position),
+            end,
+            items,
+            letters,
+            observation: made.map(Into::into),
+        }
     })
 }
 
-fn some_facts() -> impl Strategy<Value = Facts> {
+fn some_facts() -> impl Strategy<Value = IngestorState> {
     let secret = prop_oneof![
         Just(SecretState::Usable),
         "[a-z]{1,9}".prop_map(|name| SecretState::Missing { name }),
@@ -123,7 +125,7 @@ fn some_facts() -> impl Strategy<Value = Facts> {
     parts.prop_map(|(flags, lists, secret, refused, endpoint)| {
         let (generation, serving, share_full) = flags;
         let (unused, refused_requests) = lists;
-        Facts {
+        IngestorState {
             generation,
             serving,
             secret,
@@ -275,10 +277,10 @@ fn many_dead_letters_fit_one_message() {
         reason: "FieldMissing".into(),
         message: "ä".repeat(2_000),
     };
-    let end = Ended {
+    let end = EventOutcome {
         position: Position(1),
-        end: End::DeadLettered,
-        items: Items::default(),
+        end: OutcomeKind::DeadLettered,
+        items: ItemCounts::default(),
         letters: (0..4_096).map(letter).collect(),
         observation: None,
     };

@@ -13,7 +13,7 @@ use crate::{
     view,
 };
 use base::Bucket;
-use journal::batch::{Batch, BatchCounts, NotTaken, Sourced};
+use journal::batch::{Batch, BatchCounts, BatchError, SourceEvent};
 use peer::PeerIdentity;
 
 /// Maximum time between two messages of a batch.
@@ -79,7 +79,7 @@ pub(super) async fn run(
 }
 
 /// Removes and returns the event that is being received, if all of its body has come.
-fn take_if_complete(incoming: &mut Option<Incoming>) -> Option<Sourced> {
+fn take_if_complete(incoming: &mut Option<Incoming>) -> Option<SourceEvent> {
     let whole = incoming.take_if(|event| event.is_whole());
     whole.map(Incoming::into_event)
 }
@@ -98,25 +98,25 @@ async fn next_message(messages: &mut Streaming<pb::AppendRequest>) -> Result<Opt
 /// gives the bucket to another core, or the rate limit for sources inside the cluster is reached.
 async fn append(
     shared: &Shared,
-    batch: &Batch,
-    events: Vec<Sourced>,
-) -> Result<BatchCounts, NotTaken> {
-    let bucket = Bucket::of(&batch.ingestor);
+    header: &Batch,
+    events: Vec<SourceEvent>,
+) -> Result<BatchCounts, BatchError> {
+    let bucket = Bucket::of(&header.ingestor);
     let owner = shared.shard_map.bucket(bucket);
-    if let Some(fenced) = view::fenced_by_shard_map(owner, &batch.holder, bucket, batch.epoch) {
+    if let Some(fenced) = view::fenced_by_shard_map(owner, &header.holder, bucket, header.epoch) {
         return Err(fenced.into());
     }
-    let checked = shared.source_limit.check(&batch.ingestor);
-    checked.map_err(NotTaken::Full)?;
+    let checked = shared.source_limit.check(&header.ingestor);
+    checked.map_err(BatchError::Full)?;
     let partial_batch = Batch {
         events,
-        ..batch.clone()
+        ..header.clone()
     };
     let counts = shared.journal.append(partial_batch).await?;
-    shared.source_limit.spend(&batch.ingestor, counts.accepted);
+    shared.source_limit.spend(&header.ingestor, counts.accepted);
     Ok(counts)
 }
 
-fn to_response(outcome: Result<BatchCounts, NotTaken>) -> Result<pb::AppendResponse, Status> {
+fn to_response(outcome: Result<BatchCounts, BatchError>) -> Result<pb::AppendResponse, Status> {
     codec::from_outcome(outcome).ok_or_else(|| Status::unavailable("the log can't be reached"))
 }

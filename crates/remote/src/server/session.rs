@@ -229,7 +229,7 @@ impl Session<'_> {
         for _ in 0..CLAIM_ATTEMPTS {
             match self.subscription.claim(to_claim).await {
                 Ok(newly_refused) => refused.extend(newly_refused),
-                Err(error) => return self.answer(call, Err(error)).await,
+                Err(error) => return self.send_response(call, Err(error)).await,
             }
             // Claim a bucket again if another core took it right after the grant. The refusal then names the new owner.
             let is_lost = |claim: &Claim| {
@@ -340,7 +340,7 @@ impl Session<'_> {
 
     /// Sends the response to the request with the id `call`, or why it failed. If the journal is closing, `from_error`
     /// returns `None`, and the whole session ends instead.
-    async fn answer(&self, call: u64, answer: Answer) -> Result<(), Status> {
+    async fn send_response(&self, call: u64, answer: Answer) -> Result<(), Status> {
         let message = match answer {
             Ok(message) => message,
             Err(error) => {
@@ -374,7 +374,7 @@ impl Session<'_> {
                 self.shared.metrics.records.inc_by(count);
                 Ok(())
             }
-            Err(error) => self.answer(call, Err(error)).await,
+            Err(error) => self.send_response(call, Err(error)).await,
         }
     }
 
@@ -388,7 +388,7 @@ impl Session<'_> {
         let ingestor = ingestor.map_err(|error| self.reject_malformed(error))?;
         let result = self.subscription.commit(&ingestor, outcomes).await;
         let committed = GatewayMessage::Committed(pb::Committed { call });
-        self.answer(call, result.map(|()| committed)).await
+        self.send_response(call, result.map(|()| committed)).await
     }
 
     /// Answers a core's request for the text of the decision spec with a given digest.
@@ -405,7 +405,7 @@ impl Session<'_> {
             let text = text.as_deref().map(str::to_owned);
             Ok(GatewayMessage::Spec(pb::Spec { call, text }))
         });
-        self.answer(call, answer).await
+        self.send_response(call, answer).await
     }
 
     /// Answers a core's question when the oldest unfinished event of an Ingestor was accepted.
@@ -417,6 +417,6 @@ impl Session<'_> {
             let accepted_at = oldest.map(|at| at.0);
             GatewayMessage::Oldest(pb::Oldest { call, accepted_at })
         });
-        self.answer(call, answer).await
+        self.send_response(call, answer).await
     }
 }

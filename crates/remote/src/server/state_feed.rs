@@ -9,7 +9,7 @@ use self::change_tracker::{ChangeTracker, WatcherPosition};
 use super::{super::split, Outbox};
 use crate::{codec, pb};
 use base::IngestorUid;
-use journal::{NewsCursor, Source, Tally, facts::Facts};
+use journal::{NewsCursor, Source, Tally, facts::IngestorState};
 use parking_lot::Mutex;
 
 /// How often changed event counts and states of Ingestors are sent to each watching core.
@@ -17,7 +17,7 @@ const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug)]
 pub(super) struct StateFeed {
-    source: Arc<dyn Source>,
+    journal: Arc<dyn Source>,
     cache: Mutex<CachedStates>,
 }
 
@@ -28,7 +28,7 @@ struct CachedStates {
     fresh_until: Option<tokio::time::Instant>,
     cursor: NewsCursor,
     tallies: ChangeTracker<Tally>,
-    facts: ChangeTracker<Facts>,
+    facts: ChangeTracker<IngestorState>,
 }
 
 /// Event counts and states of Ingestors that one core has already received.
@@ -39,9 +39,9 @@ struct Watcher {
 }
 
 impl StateFeed {
-    pub(super) fn new(source: Arc<dyn Source>) -> Self {
+    pub(super) fn new(journal: Arc<dyn Source>) -> Self {
         Self {
-            source,
+            journal,
             cache: Mutex::default(),
         }
     }
@@ -52,22 +52,22 @@ impl StateFeed {
         &self,
         outbox: &Outbox<pb::Standing>,
     ) -> Result<(), tonic::Status> {
-        let log = self.source.log();
+        let journal_id = self.journal.log();
         let mut ticks = tokio::time::interval(UPDATE_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let (mut watcher, mut is_first) = (Watcher::default(), true);
         loop {
             let now = ticks.tick().await;
-            if self.source.log() != log {
+            if self.journal.log() != journal_id {
                 return Err(tonic::Status::unavailable("the log is another one now"));
             }
-            let mut messages = self.unsent_messages(now, &mut watcher);
+            let mut messages = self.take_unsent_messages(now, &mut watcher);
             // The first update is sent even if it is empty, and has the name of the gateway's Pod.
             if std::mem::take(&mut is_first) {
                 if messages.is_empty() {
                     messages.push(pb::Standing::default());
                 }
-                if let (Some(message), Some(pod)) = (messages.first_mut(), self.source.gateway()) {
+                if let (Some(message), Some(pod)) = (messages.first_mut(), self.journal.gateway()) {
                     pod.as_ref().clone_into(&mut message.gateway);
                 }
             }
@@ -75,7 +75,7 @@ impl StateFeed {
                 last.complete = true;
             }
             for mut message in messages {
-                message.log = log.0;
+                message.log = journal_id.0;
                 outbox.send(message).await?;
             }
         }
@@ -83,39 +83,39 @@ impl StateFeed {
 
     /// Returns messages (`pb::Standing`) with the changed event counts (`tally`) and states (`facts`) of Ingestors that
     /// a watching core has not been sent yet, and marks these changes as sent.
-    fn unsent_messages(
+    fn take_unsent_messages(
         &self,
         now: tokio::time::Instant,
         watcher: &mut Watcher,
     ) -> Vec<pb::Standing> {
         let mut cache = self.cache.lock();
         if cache.fresh_until.is_none_or(|fresh| fresh <= now) {
-            cache.refresh(&*self.source);
+            cache.refresh(&*self.journal);
             // Other watchers reuse this snapshot for half an interval.
             cache.fresh_until = Some(now + UPDATE_INTERVAL / 2);
         }
         let CachedStates { tallies, facts, .. } = &mut *cache;
-        let (tallies, removed_tallies) = tallies.unsent(&mut watcher.tallies);
-        let (facts, removed_facts) = facts.unsent(&mut watcher.facts);
-        let mut changed: HashMap<&IngestorUid, pb::Ingestor> = HashMap::new();
+        let (tallies, removed_tallies) = tallies.take_unsent(&mut watcher.tallies);
+        let (facts, removed_facts) = facts.take_unsent(&mut watcher.facts);
+        let mut updates: HashMap<&IngestorUid, pb::Ingestor> = HashMap::new();
         for (uid, tally) in tallies {
-            message_for(&mut changed, uid).tally = Some(codec::from_tally(tally));
+            update_for(&mut updates, uid).tally = Some(codec::from_tally(tally));
         }
         for (uid, facts) in facts {
-            message_for(&mut changed, uid).facts = Some(codec::from_facts(facts));
+            update_for(&mut updates, uid).facts = Some(codec::from_facts(facts));
         }
-        to_messages(changed.into_values(), removed_tallies, removed_facts)
+        to_messages(updates.into_values(), removed_tallies, removed_facts)
     }
 }
 
 impl CachedStates {
     /// Updates the cached event counts and states of Ingestors with the journal's changes (`news`) since the last call.
     /// The result's `heard` is the cursor for the next call.
-    fn refresh(&mut self, source: &dyn Source) {
-        let changes = source.news(self.cursor);
+    fn refresh(&mut self, journal: &dyn Source) {
+        let changes = journal.news(self.cursor);
         self.cursor = changes.heard;
-        self.tallies.update(changes.tallies, || source.tallies());
-        self.facts.update(changes.facts, || source.all_facts());
+        self.tallies.update(changes.tallies, || journal.tallies());
+        self.facts.update(changes.facts, || journal.all_facts());
     }
 }
 
@@ -145,11 +145,11 @@ fn to_messages(
 }
 
 /// Returns the pending update for an Ingestor. Inserts one without event counts or state if there is none.
-fn message_for<'a, 'b>(
-    changed: &'a mut HashMap<&'b IngestorUid, pb::Ingestor>,
+fn update_for<'a, 'b>(
+    updates: &'a mut HashMap<&'b IngestorUid, pb::Ingestor>,
     uid: &'b IngestorUid,
 ) -> &'a mut pb::Ingestor {
-    changed.entry(uid).or_insert_with(|| pb::Ingestor {
+    updates.entry(uid).or_insert_with(|| pb::Ingestor {
         uid: uid.0.as_ref().to_owned(),
         tally: None,
         facts: None,

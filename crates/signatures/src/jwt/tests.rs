@@ -17,7 +17,7 @@ fn rules() -> Rules {
         issuer: "https://issuer.example.test".to_owned(),
         audiences: vec!["zen-fabric".to_owned()],
         algorithms: vec![Algorithm::Rs256, Algorithm::Es256, Algorithm::EdDsa],
-        skew: 120,
+        skew_seconds: 120,
         ..Rules::default()
     }
 }
@@ -175,17 +175,17 @@ fn claims_and_type_are_required() {
         let refused = judged(&claim("repository", "octo/hello"), "JWT", more).unwrap_err();
         assert_eq!(refused, TokenError::BadClaim);
     }
-    let typed = |rules: &mut Rules| rules.kind = Some("at+jwt".into());
+    let typed = |rules: &mut Rules| rules.token_type = Some("at+jwt".into());
     assert!(judged(&typed, "application/AT+JWT", json!({})).is_ok());
     assert_eq!(judged(&typed, "JWT", json!({})), Err(TokenError::BadHeader));
-    let tenant = |rules: &mut Rules| rules.tenant = Some("team".into());
+    let tenant = |rules: &mut Rules| rules.tenant_claim = Some("team".into());
     let token = judged(&tenant, "JWT", json!({ "team": "a" })).unwrap();
     assert_eq!(token.tenant.as_deref(), Some("a"));
     assert_eq!(
         judged(&tenant, "JWT", json!({ "team": 7 })),
         Err(TokenError::BadClaim)
     );
-    let once = |rules: &mut Rules| rules.id = true;
+    let once = |rules: &mut Rules| rules.requires_jti = true;
     assert_eq!(judged(&once, "JWT", json!({})), Err(TokenError::BadClaim));
     assert_eq!(
         judged(&once, "JWT", json!({ "jti": "a b" })),

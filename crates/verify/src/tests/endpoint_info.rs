@@ -1,5 +1,4 @@
-//! Tests verification that depends on the endpoint's URL, and on the time for which the endpoint remembers
-//! deliveries.
+//! Tests verification that depends on the endpoint's URL, and on the time for which the endpoint remembers deliveries.
 
 use http::{Method, Uri, header::HOST};
 

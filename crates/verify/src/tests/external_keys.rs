@@ -15,7 +15,7 @@ pub(super) fn verifier(
     scheme: &str,
     case: &Case,
     certificates: &Value,
-) -> Option<Result<Verifier, Unusable>> {
+) -> Option<Result<Verifier, AuthError>> {
     let config = Value::from(case.config.clone());
     let own = |text: &Value| text.as_str().unwrap().to_owned();
     let (entry, values) = match scheme {

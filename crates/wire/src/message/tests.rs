@@ -186,6 +186,6 @@ fn largest_messages_fit_into_half_a_frame() {
         map: Some(Arc::new(map())),
     };
     for body in [released, remember] {
-        assert!(encode(&message(MOST, body)).encoded_len() < MOST_FRAME / 2);
+        assert!(encode(&message(MOST, body)).encoded_len() < MAX_FRAME_BYTES / 2);
     }
 }

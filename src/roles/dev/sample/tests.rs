@@ -38,14 +38,17 @@ impl World {
     }
 
     async fn stored_secret(&self) -> String {
-        let data = self.secrets().get(SECRET).await.unwrap().data.unwrap();
+        let data = self.secrets().get(SECRET_NAME).await.unwrap().data.unwrap();
         String::from_utf8(data[SECRET_KEY].0.clone()).unwrap()
     }
 
     async fn put_secret(&self, value: &str) {
         let value = json!({ "stringData": { SECRET_KEY: value } });
         let (params, patch) = (PatchParams::default(), Patch::Merge(value));
-        self.secrets().patch(SECRET, &params, &patch).await.unwrap();
+        self.secrets()
+            .patch(SECRET_NAME, &params, &patch)
+            .await
+            .unwrap();
     }
 }
 
@@ -59,12 +62,30 @@ async fn user_changes_are_kept() {
     world.put_secret(&secret_value).await;
     assert_eq!(world.seed().await, Some(secret_value));
     let delete = DeleteParams::default();
-    world.secrets().delete(SECRET, &delete).await.unwrap();
+    world.secrets().delete(SECRET_NAME, &delete).await.unwrap();
     assert_eq!(world.seed().await, None);
-    assert!(world.secrets().get_opt(SECRET).await.unwrap().is_none());
-    world.ingestors().delete(NAME, &delete).await.unwrap();
+    assert!(
+        world
+            .secrets()
+            .get_opt(SECRET_NAME)
+            .await
+            .unwrap()
+            .is_none()
+    );
+    world
+        .ingestors()
+        .delete(INGESTOR_NAME, &delete)
+        .await
+        .unwrap();
     assert_eq!(world.seed().await, None);
-    assert!(world.ingestors().get_opt(NAME).await.unwrap().is_none());
+    assert!(
+        world
+            .ingestors()
+            .get_opt(INGESTOR_NAME)
+            .await
+            .unwrap()
+            .is_none()
+    );
 }
 
 #[tokio::test]
@@ -81,7 +102,14 @@ async fn partial_sample_is_completed() {
         assert_eq!(secret_value, world.stored_secret().await);
         let made = secret.string_data.unwrap()[SECRET_KEY] == secret_value;
         assert_eq!(made, secret_made, "what was there stays");
-        assert!(world.ingestors().get_opt(NAME).await.unwrap().is_some());
+        assert!(
+            world
+                .ingestors()
+                .get_opt(INGESTOR_NAME)
+                .await
+                .unwrap()
+                .is_some()
+        );
     }
 }
 
@@ -93,8 +121,22 @@ async fn foreign_namespace_is_left_alone() {
     namespace.metadata.annotations = None;
     world.namespaces().create(&post, &namespace).await.unwrap();
     assert_eq!(world.seed().await, None);
-    assert!(world.secrets().get_opt(SECRET).await.unwrap().is_none());
-    assert!(world.ingestors().get_opt(NAME).await.unwrap().is_none());
+    assert!(
+        world
+            .secrets()
+            .get_opt(SECRET_NAME)
+            .await
+            .unwrap()
+            .is_none()
+    );
+    assert!(
+        world
+            .ingestors()
+            .get_opt(INGESTOR_NAME)
+            .await
+            .unwrap()
+            .is_none()
+    );
     world.secrets().create(&post, &new_secret()).await.unwrap();
     let foreign = new_ingestor().unwrap();
     world.ingestors().create(&post, &foreign).await.unwrap();
@@ -116,12 +158,16 @@ async fn older_sample_is_updated() {
     };
     for (path, is_ours) in [(None, true), (Some("mine"), false)] {
         let delete = DeleteParams::default();
-        world.ingestors().delete(NAME, &delete).await.unwrap();
+        world
+            .ingestors()
+            .delete(INGESTOR_NAME, &delete)
+            .await
+            .unwrap();
         let stored = earlier(path);
         let post = PostParams::default();
         world.ingestors().create(&post, &stored).await.unwrap();
         world.seed().await;
-        let now = world.ingestors().get(NAME).await.unwrap();
+        let now = world.ingestors().get(INGESTOR_NAME).await.unwrap();
         let wanted = if is_ours {
             new_ingestor().unwrap()
         } else {

@@ -8,7 +8,7 @@ use std::sync::{
 use tonic::service::Routes;
 use zen_fabric::journal::{
     Holder, IngestorUid, Source as _,
-    batch::{BatchCounts, NotTaken},
+    batch::{BatchCounts, BatchError},
     remote::{limit::SourceLimit, server::Service},
 };
 
@@ -57,7 +57,7 @@ async fn repeats_spend_no_limit() {
     // A batch is taken whole.
     assert_eq!(remote.append(batch(&uid(0), 3)).await, taken(3, 0));
     let refused = remote.append(batch(&uid(0), 4)).await;
-    assert_eq!(refused, Err(NotTaken::Full("too many".to_owned())));
+    assert_eq!(refused, Err(BatchError::Full("too many".to_owned())));
     limit.max_events.store(4, Ordering::Relaxed);
     assert_eq!(remote.append(batch(&uid(0), 4)).await, taken(1, 3));
     assert_eq!(limit.spent.load(Ordering::Relaxed), 4);
@@ -98,6 +98,6 @@ async fn older_gateway_takes_no_batches() {
     let gateway = fleet.gateway_with(local(&journal(1)), setup).await;
     let remote = fleet.connect(None, &gateway).await;
     let refused = remote.append(batch(&uid(0), 0)).await;
-    assert_eq!(refused, Err(NotTaken::Unsupported));
+    assert_eq!(refused, Err(BatchError::Unsupported));
     remote.open(Holder("core-0#1".into())).await.unwrap();
 }

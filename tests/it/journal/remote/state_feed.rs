@@ -5,14 +5,14 @@ use std::{sync::Arc, time::Duration};
 
 use zen_fabric::{
     api::SpecDigest,
-    journal::{Local, Source as _, facts::Facts, remote::pb},
+    journal::{Local, Source as _, facts::IngestorState, remote::pb},
 };
 
 use super::world::{Fleet, append, commit, journal, local, subscribe, uid};
 use crate::common::{self, journal::FakeFacts, soon, until};
 
-fn serving(generation: i64) -> Facts {
-    Facts {
+fn serving(generation: i64) -> IngestorState {
+    IngestorState {
         endpoint: Some("https://in.example/hooks/a".to_owned()),
         ..common::journal::serving(generation)
     }

@@ -15,9 +15,9 @@ use zen_fabric::{
     journal::{
         Bucket, Claim, Epoch, Holder, IngestorUid, Journal, Local, LogId, RecordId, Source,
         SpecText, Subscription, SubscriptionError, Tally,
-        batch::{Batch, BatchCounts, NotTaken},
+        batch::{Batch, BatchCounts, BatchError},
         cases::Nothing,
-        facts::Facts,
+        facts::IngestorState,
         remote::{
             client::{self, Remote},
             limit::{SourceLimit, Unlimited},
@@ -28,7 +28,7 @@ use zen_fabric::{
         wal::{Options, Wal},
     },
     ops::tasks::Tasks,
-    peer::{self, Bounds, Credentials, Expected, Role},
+    peer::{self, Bounds, Credentials, ExpectedPeer, Role},
     testing::disk::SimDisk,
 };
 
@@ -112,7 +112,7 @@ impl Fleet {
         let address = listener.local_addr().unwrap();
         let service = server::service_within(setup.limit, source, setup.map, &registry, &tasks);
         let routes = (setup.routes)(service.unwrap());
-        let (cores, bounds) = (Expected::role(Role::Core), Bounds::default());
+        let (cores, bounds) = (ExpectedPeer::role(Role::Core), Bounds::default());
         peer::serve(listener, credentials, cores, routes, &tasks, bounds);
         Gateway {
             address,
@@ -157,7 +157,7 @@ impl Gateway {
 
 impl Core {
     pub(super) fn channel(&self, address: SocketAddr) -> Channel {
-        let gateway = Expected::role(Role::Gateway);
+        let gateway = ExpectedPeer::role(Role::Gateway);
         peer::connect(&address.to_string(), &self.credentials, &gateway)
     }
 
@@ -216,11 +216,11 @@ impl Source for RestartableSource {
         tallies.unwrap_or_default()
     }
 
-    fn facts(&self, _: &IngestorUid) -> Option<Facts> {
+    fn facts(&self, _: &IngestorUid) -> Option<IngestorState> {
         None
     }
 
-    fn all_facts(&self) -> Vec<(IngestorUid, Facts)> {
+    fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)> {
         Vec::new()
     }
 
@@ -232,9 +232,9 @@ impl Source for RestartableSource {
         unreachable!("no case asks for it")
     }
 
-    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, NotTaken>> {
+    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         let current = self.current();
-        async move { current.ok_or(NotTaken::Closing)?.append(batch).await }.boxed()
+        async move { current.ok_or(BatchError::Closing)?.append(batch).await }.boxed()
     }
 
     fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>> {

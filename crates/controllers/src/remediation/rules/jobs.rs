@@ -9,7 +9,7 @@ use crate::{
     conditions::{ConditionState, created_at},
     remediation::{
         remediator,
-        target::{StepError, missing_right, require_approval_policy, retry_delay},
+        target::{StepError, rbac_refusal, require_approval_policy, retry_delay},
     },
     rights,
 };
@@ -42,7 +42,7 @@ impl RuleLoop {
             let (condition, wait) = match self.try_start_job(observation, cron_job, run).await {
                 Ok(true) => {
                     self.status.made += 1;
-                    self.job_blocker = None;
+                    self.job_wait_reason = None;
                     return;
                 }
                 Ok(false) => {
@@ -52,7 +52,7 @@ impl RuleLoop {
                 }
                 Err(StepError::Permanent(refusal)) => {
                     self.record_failure(observation, &refusal.message);
-                    self.job_blocker = None;
+                    self.job_wait_reason = None;
                     return;
                 }
                 Err(StepError::Blocked(refusal)) if refusal.reason == LIMIT_REACHED => {
@@ -69,11 +69,11 @@ impl RuleLoop {
                     (condition, retry_delay(&failure))
                 }
             };
-            self.job_blocker = Some(condition);
+            self.job_wait_reason = Some(condition);
             self.write_status_if_due().await;
             tokio::time::sleep(wait).await;
         }
-        self.job_blocker = None;
+        self.job_wait_reason = None;
         self.status.passed_over += 1;
     }
 
@@ -161,7 +161,7 @@ fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
             "  - { apiGroups: [batch], resources: [cronjobs], verbs: [get] }\n  - { apiGroups: [batch], resources: [jobs], verbs: [create, list] }\n",
         )
     };
-    if let Some(refusal) = missing_right(&failure, grant) {
+    if let Some(refusal) = rbac_refusal(&failure, grant) {
         return StepError::Blocked(refusal);
     }
     match failure.cause.code() {

@@ -170,7 +170,7 @@ impl World {
         if self.random.random_ratio(1, 5) {
             self.save();
         }
-        self.may_miss_deletions |= self.bench.missed() == Some(Missed::Deletions);
+        self.may_miss_deletions |= self.bench.missed() == Some(GapCause::Deletions);
         self.bench.clock.advance(Duration::from_millis(300));
     }
 
@@ -231,25 +231,25 @@ impl World {
             self.server.page(version, limit, token.as_deref())
         };
         match ask {
-            Ask::Look => feed.on_current_version(now, newest),
-            Ask::Page { limit, token } => match list(newest, limit, token) {
+            ApiRequest::Look => feed.on_current_version(now, newest),
+            ApiRequest::Page { limit, token } => match list(newest, limit, token) {
                 Ok(page) => feed.on_page(now, page, 100),
                 Err(failure) => self.bench.fail(failure),
             },
-            Ask::Past {
+            ApiRequest::Past {
                 version,
                 limit,
                 token,
             } => match list(version, limit, token) {
-                Ok(page) => feed.on_earlier_page(now, page, 100),
+                Ok(page) => feed.on_snapshot_page(now, page, 100),
                 Err(failure) => self.bench.fail(failure),
             },
-            Ask::Watch(from) => {
+            ApiRequest::Watch(from) => {
                 feed.on_watch_opened(now.instant);
                 self.server.watch = Some(from);
                 self.server.watch_ends_at = Some(now.instant + WATCH_TIMEOUT);
             }
-            Ask::Find => panic!("nothing was denied"),
+            ApiRequest::Find => panic!("nothing was denied"),
         }
     }
 
@@ -267,10 +267,10 @@ impl World {
             .extend(batch.iter().take(taken).map(Object::id));
         let now = self.bench.now();
         if is_lost {
-            let trouble = Trouble::NoGateway(String::new());
+            let trouble = SourceError::NoGateway(String::new());
             self.bench.feed.on_append_failed(now, trouble, 0.5);
         } else {
-            self.bench.feed.on_appended(now, 0);
+            self.bench.feed.acknowledge_batch(now, 0);
         }
     }
 
@@ -326,7 +326,11 @@ fn changes_after_a_restore_are_sent() {
         let version = world.server.version.saturating_sub(behind);
         world.server.restore(version);
         world.missing_in_journal();
-        assert_eq!(world.bench.missed(), Some(Missed::Restored), "seed {seed}");
+        assert_eq!(
+            world.bench.missed(),
+            Some(GapCause::Restored),
+            "seed {seed}"
+        );
         world.since = Some(version);
         world.journal.clear();
         for _ in 0..20 {

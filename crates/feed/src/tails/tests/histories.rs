@@ -35,7 +35,7 @@ struct World {
     /// lines read so far, and whether more lines are awaited at the end of the log.
     open: BTreeMap<Container, (usize, usize, bool)>,
     journal: BTreeSet<String>,
-    saved: TailsProgress,
+    saved: LogsProgress,
     nanos: i64,
 }
 
@@ -93,7 +93,7 @@ impl World {
                 pod.is_running = true;
             }
             36 => {
-                self.bench.tails = Tails::new(None, self.saved.clone());
+                self.bench.tails = LogTailer::new(None, self.saved.clone());
                 self.open.clear();
             }
             37 => self.open.clear(),
@@ -166,11 +166,11 @@ impl World {
         };
         self.journal.extend(batch.iter().take(taken).map(Line::id));
         if lost {
-            let trouble = Trouble::NoGateway(String::new());
+            let trouble = SourceError::NoGateway(String::new());
             self.bench.tails.on_append_failed(now, trouble, 0.5);
             self.open.clear();
         } else {
-            self.bench.tails.on_appended(now, 0);
+            self.bench.tails.acknowledge_batch(now, 0);
         }
         if self.random.random_ratio(1, 2) {
             self.saved = self.bench.tails.progress().clone();

@@ -62,7 +62,7 @@ fn incremental_state_equals_recomputed_state() {
         if random.random_ratio(1, 3) {
             continue;
         }
-        let settled = world.catalog.settle();
+        let settled = world.catalog.reconcile();
         for action in settled.actions {
             if let Action::PutSpec { ingestor, text } = action {
                 pending_specs.push((ingestor, SpecDigest::of(&text)));
@@ -76,14 +76,14 @@ fn incremental_state_equals_recomputed_state() {
         let catalog = &world.catalog;
         let entries = || catalog.entries.values();
         let is_storing = entries().any(|entry| entry.pending_spec.is_some());
-        assert_eq!(!catalog.storing_spec.is_empty(), is_storing);
+        assert_eq!(!catalog.pending_spec_writes.is_empty(), is_storing);
         let secrets = catalog.key_objects.get(KeySource::Secret);
         let references = entries().flat_map(Entry::key_references);
         let names = references.map(|(_, name)| name);
         let unread = names.filter(|name| !secrets.contents.contains_key(name));
-        assert_eq!(secrets.unread, unread.collect());
+        assert_eq!(secrets.not_yet_read, unread.collect());
         let living = entries().map(|entry| &entry.uid);
-        let living: BTreeSet<_> = living.chain(catalog.unreadable.values()).collect();
+        let living: BTreeSet<_> = living.chain(catalog.unparsable.values()).collect();
         assert_eq!(world.catalog.by_uid.len(), living.len());
         assert!(living.into_iter().all(|uid| world.catalog.knows(uid)));
     }

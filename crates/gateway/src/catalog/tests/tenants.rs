@@ -7,14 +7,14 @@ use api::tenant;
 
 const NOW: Duration = Duration::from_secs(100);
 
-fn allowance(rate: u32, window_hours: u64) -> Allowance {
-    Allowance {
+fn allowance(rate: u32, window_hours: u64) -> TenantLimits {
+    TenantLimits {
         rate: tenant::rate(rate, 2),
         window: Duration::from_hours(window_hours),
     }
 }
 
-fn namespace(uid: &str, allowance: Allowance) -> Input {
+fn namespace(uid: &str, allowance: TenantLimits) -> Input {
     let uid = uid.to_owned();
     Input::NamespaceApplied("team".into(), NamespaceRead { uid, allowance })
 }

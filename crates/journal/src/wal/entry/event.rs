@@ -2,7 +2,7 @@ use bytes::Bytes;
 
 use super::{
     fields::{FieldReader, put_count, put_prefixed, put_u64},
-    put_letter_id, read_letter_id,
+    put_dead_letter_id, read_dead_letter_id,
 };
 use base::{Event, IngestorUid, Key, KeyHash, LetterId, Millis, Origin, PayloadDigest, SpecDigest};
 
@@ -10,17 +10,17 @@ const HAS_KEY: u8 = 1;
 pub(super) const HAS_TRACEPARENT: u8 = 2;
 const IS_REPLAY: u8 = 4;
 /// Flag of an event that becomes one Observation whose name is computed from the event's id, as in [`Key::named`].
-const IS_NAMED: u8 = 8;
+const IS_NAMED_BY_ID: u8 = 8;
 
 /// Fields of a stored event that the journal's index needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::wal) struct EventHead<'a> {
     pub(in crate::wal) ingestor: &'a str,
-    pub(in crate::wal) spec: SpecDigest,
+    pub(in crate::wal) spec_digest: SpecDigest,
     pub(in crate::wal) payload_digest: PayloadDigest,
     pub(in crate::wal) accepted_at: Millis,
-    pub(in crate::wal) key: Option<(KeyHash, u64)>,
-    pub(in crate::wal) named: bool,
+    pub(in crate::wal) key_and_window_ms: Option<(KeyHash, u64)>,
+    pub(in crate::wal) is_named_by_id: bool,
     pub(in crate::wal) origin: StoredOrigin,
     pub(in crate::wal) event_id: &'a str,
 }
@@ -81,7 +81,7 @@ pub(in crate::wal) fn put_event<'a>(out: &mut Vec<u8>, event: &Event, headers: i
         flags |= HAS_KEY;
     }
     if event.key.as_ref().is_some_and(|key| key.named) {
-        flags |= IS_NAMED;
+        flags |= IS_NAMED_BY_ID;
     }
     if event.traceparent.is_some() {
         flags |= HAS_TRACEPARENT;
@@ -95,7 +95,7 @@ pub(in crate::wal) fn put_event<'a>(out: &mut Vec<u8>, event: &Event, headers: i
         put_u64(out, window_millis(key));
     }
     if let Origin::Replay { letter } = &event.origin {
-        put_letter_id(out, *letter);
+        put_dead_letter_id(out, *letter);
     }
     put_prefixed(out, event.event_id.as_bytes());
     if let Some(traceparent) = &event.traceparent {
@@ -118,11 +118,11 @@ pub(in crate::wal) fn window_millis(key: &Key) -> u64 {
 /// `is_named_by_id` means that the name of the event's Observation is derived from the event's id.
 pub(super) fn parse_event_head<'a>(fields: &mut FieldReader<'a>) -> Option<(EventHead<'a>, u8)> {
     let ingestor = fields.text()?;
-    let spec = SpecDigest(fields.array()?);
+    let spec_digest = SpecDigest(fields.array()?);
     let payload_digest = PayloadDigest(fields.array()?);
     let accepted_at = fields.millis()?;
     let flags = fields.u8()?;
-    let key = if flags & HAS_KEY == 0 {
+    let key_and_window_ms = if flags & HAS_KEY == 0 {
         None
     } else {
         Some((KeyHash(fields.array()?), fields.u64()?))
@@ -130,16 +130,16 @@ pub(super) fn parse_event_head<'a>(fields: &mut FieldReader<'a>) -> Option<(Even
     let origin = if flags & IS_REPLAY == 0 {
         StoredOrigin::Request
     } else {
-        StoredOrigin::Replay(read_letter_id(fields)?)
+        StoredOrigin::Replay(read_dead_letter_id(fields)?)
     };
     let event_id = fields.text()?;
     let head = EventHead {
         ingestor,
-        spec,
+        spec_digest,
         payload_digest,
         accepted_at,
-        key,
-        named: flags & IS_NAMED != 0,
+        key_and_window_ms,
+        is_named_by_id: flags & IS_NAMED_BY_ID != 0,
         origin,
         event_id,
     };
@@ -166,12 +166,12 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
     }
     Some(Event {
         ingestor: IngestorUid(head.ingestor.into()),
-        spec: head.spec,
+        spec: head.spec_digest,
         event_id: head.event_id.into(),
-        key: head.key.map(|(hash, window_ms)| Key {
+        key: head.key_and_window_ms.map(|(hash, window_ms)| Key {
             hash,
             window: std::time::Duration::from_millis(window_ms),
-            named: head.named,
+            named: head.is_named_by_id,
         }),
         payload: head.payload_digest,
         accepted_at: head.accepted_at,

@@ -3,7 +3,7 @@ use super::{
     event::{EventHead, HAS_TRACEPARENT, parse_event_head},
     put_count, put_outcome, put_prefixed, put_u32, put_u64, read_outcome,
 };
-use crate::{End, Items};
+use crate::{ItemCounts, OutcomeKind};
 use base::{Epoch, Letter, Millis};
 
 /// A wholly or partly failed event as it is stored: its outcome, a dead letter per failed item, and the event.
@@ -12,8 +12,8 @@ pub(in crate::wal) struct DeadLetterEntry<'a> {
     /// Epoch under which a core stored the outcome. Recovery ignores outcomes of cores that had lost the bucket.
     /// `None`: the entry is a copy that compaction made, and the outcome is counted already.
     pub(in crate::wal) epoch: Option<Epoch>,
-    pub(in crate::wal) outcome: End,
-    pub(in crate::wal) items: Items,
+    pub(in crate::wal) outcome: OutcomeKind,
+    pub(in crate::wal) item_counts: ItemCounts,
     pub(in crate::wal) failed_at: Millis,
     pub(in crate::wal) letters: Vec<(Letter, bool)>,
     /// The encoded event.
@@ -30,7 +30,7 @@ const MESSAGES_MAX: usize = 4 * 1024 * 1024;
 /// Encodes an event with its dead letters. Long messages are cut.
 pub(in crate::wal) fn put_dead_letters(out: &mut Vec<u8>, entry: &DeadLetterEntry<'_>) {
     put_u64(out, entry.epoch.map_or(u64::MAX, |epoch| epoch.0));
-    put_outcome(out, entry.outcome, &entry.items);
+    put_outcome(out, entry.outcome, &entry.item_counts);
     out.extend_from_slice(&entry.failed_at.0.to_le_bytes());
     put_count(out, entry.letters.len());
     let max_message = MESSAGE_MAX.min(MESSAGES_MAX / entry.letters.len().max(1));
@@ -51,7 +51,7 @@ pub(in crate::wal) fn put_dead_letters(out: &mut Vec<u8>, entry: &DeadLetterEntr
 pub(in crate::wal) fn read_dead_letters(payload: &[u8]) -> Option<DeadLetterEntry<'_>> {
     let mut fields = FieldReader(payload);
     let epoch = Some(Epoch(fields.u64()?)).filter(|epoch| epoch.0 != u64::MAX);
-    let (outcome, items) = read_outcome(&mut fields)?;
+    let (outcome, item_counts) = read_outcome(&mut fields)?;
     let failed_at = fields.millis()?;
     // A dead letter takes at least 13 bytes: an index, a flag and two lengths.
     let count = fields.list_len(13)?;
@@ -73,7 +73,7 @@ pub(in crate::wal) fn read_dead_letters(payload: &[u8]) -> Option<DeadLetterEntr
     Some(DeadLetterEntry {
         epoch,
         outcome,
-        items,
+        item_counts,
         failed_at,
         letters,
         event: fields.0,

@@ -8,12 +8,12 @@ use base::{BUCKETS, Bucket, Epoch, Holder};
 
 impl Index {
     pub(in crate::wal) fn stored_claim(&self, bucket: u16) -> Option<&(Epoch, Holder)> {
-        self.epochs.get(usize::from(bucket))?.as_ref()
+        self.bucket_claims.get(usize::from(bucket))?.as_ref()
     }
 
     /// Returns the highest epoch of any bucket, or 0 if no core ever claimed one.
     pub(in crate::wal) fn highest_epoch(&self) -> Epoch {
-        let epochs = self.epochs.iter().flatten().map(|(epoch, _)| *epoch);
+        let epochs = self.bucket_claims.iter().flatten().map(|(epoch, _)| *epoch);
         epochs.max().unwrap_or_default()
     }
 
@@ -50,7 +50,7 @@ impl Index {
         for bucket in buckets {
             if let Err(fenced) = self.check_claim(holder, epoch, *bucket) {
                 refused.push(fenced);
-            } else if let Some(stored) = self.epochs.get_mut(usize::from(*bucket)) {
+            } else if let Some(stored) = self.bucket_claims.get_mut(usize::from(*bucket)) {
                 *stored = Some((epoch, holder.clone()));
             }
         }
@@ -79,7 +79,7 @@ impl Index {
     /// Returns all buckets by their owner and the epoch of its claim, for the snapshot at the beginning of a segment.
     pub(in crate::wal) fn buckets_by_holder(&self) -> BTreeMap<(Epoch, Holder), Vec<u16>> {
         let mut buckets: BTreeMap<_, Vec<u16>> = BTreeMap::new();
-        for (bucket, claim) in (0..BUCKETS).zip(&self.epochs) {
+        for (bucket, claim) in (0..BUCKETS).zip(&self.bucket_claims) {
             if let Some(claim) = claim {
                 buckets.entry(claim.clone()).or_default().push(bucket);
             }

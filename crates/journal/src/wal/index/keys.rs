@@ -12,7 +12,7 @@ use super::{
     tenants::Tenants,
 };
 use crate::{
-    End, Items,
+    ItemCounts, OutcomeKind,
     wal::{
         entry,
         format::{EntryLocation, SegmentId},
@@ -68,7 +68,7 @@ pub(in crate::wal) struct NewKey {
     pub(in crate::wal) ingestor: u32,
     pub(in crate::wal) location: EntryLocation,
     pub(in crate::wal) disk_bytes: u32,
-    pub(in crate::wal) outcome: Option<(End, Items)>,
+    pub(in crate::wal) outcome: Option<(OutcomeKind, ItemCounts)>,
 }
 
 /// The idempotency keys of one Ingestor, oldest first, as a list that is linked by indexes into `slots`.
@@ -80,23 +80,23 @@ struct KeyList {
 }
 
 #[derive(Debug)]
-pub(in crate::wal) struct Keys {
+pub(in crate::wal) struct IdempotencyKeys {
     slots: ChunkedVec<KeySlot>,
     free_slots: Vec<u32>,
     by_hash: ShardedTable,
     by_position: ShardedTable,
     hasher: RandomState,
     by_ingestor: FastMap<u32, KeyList>,
-    /// The Ingestor that loses keys now, and how many more it loses before [`Keys::ingestor_to_evict`] searches again.
+    /// The Ingestor that loses keys now, and how many more it loses before [`IdempotencyKeys::ingestor_to_evict`] searches again.
     current_victim: Option<(u32, usize)>,
     /// Item counts of events, by position. Events with exactly one item are left out: their own outcome says it.
-    item_counts: HashMap<u64, Items>,
+    item_counts: HashMap<u64, ItemCounts>,
     max_per_ingestor: usize,
     max_total: usize,
     pub(in crate::wal) evicted: u64,
 }
 
-impl Keys {
+impl IdempotencyKeys {
     pub(in crate::wal) fn new(max_total: usize, max_per_ingestor: usize) -> Self {
         Self {
             slots: ChunkedVec::new(),
@@ -152,7 +152,7 @@ impl Keys {
     }
 
     /// Returns the outcome of an event whose idempotency key is remembered.
-    pub(in crate::wal) fn outcome_of(&self, position: u64) -> Option<(End, Items)> {
+    pub(in crate::wal) fn outcome_of(&self, position: u64) -> Option<(OutcomeKind, ItemCounts)> {
         let outcome = entry::outcome_from_code(self.by_position(position)?.outcome_code)?;
         let items = self.item_counts.get(&position).copied();
         Some((
@@ -271,8 +271,8 @@ impl Keys {
     pub(in crate::wal) fn set_outcome(
         &mut self,
         position: u64,
-        outcome: End,
-        items: Items,
+        outcome: OutcomeKind,
+        items: ItemCounts,
     ) -> Option<KeySlot> {
         let index = self.find_slot_by_position(position)?;
         let slot = self.slots.get_mut(index)?;
@@ -418,7 +418,7 @@ mod tests {
             let text = format!(r#"{{"ingestor":{{"namespace":"{namespace}"}}}}"#);
             tenants.add_ingestor(ingestor, &text);
         }
-        let mut keys = Keys::new(9, 9);
+        let mut keys = IdempotencyKeys::new(9, 9);
         // The first Ingestor has the most, and its tenant has the fewest.
         for (position, ingestor) in [0, 0, 0, 0, 1, 1, 2, 2, 3, 3].into_iter().enumerate() {
             let position = u64::try_from(position).unwrap();
@@ -431,7 +431,7 @@ mod tests {
 
     #[test]
     fn key_expires_after_its_window() {
-        let mut keys = Keys::new(10, 10);
+        let mut keys = IdempotencyKeys::new(10, 10);
         keys.insert(&key(1, 0, 1000));
         let hash = key(1, 0, 0).hash;
         assert!(keys.get(0, &hash, Millis(1099)).is_some());
@@ -450,15 +450,15 @@ mod tests {
 
     #[test]
     fn end_is_kept_with_its_key() {
-        let mut keys = Keys::new(10, 10);
+        let mut keys = IdempotencyKeys::new(10, 10);
         keys.insert(&key(1, 0, 0));
         assert_eq!(keys.outcome_of(1), None);
-        let items = Items {
+        let items = ItemCounts {
             observed: 3,
             filtered: 1,
-            ..Items::default()
+            ..ItemCounts::default()
         };
-        keys.set_outcome(1, End::Observed, items);
-        assert_eq!(keys.outcome_of(1), Some((End::Observed, items)));
+        keys.set_outcome(1, OutcomeKind::Observed, items);
+        assert_eq!(keys.outcome_of(1), Some((OutcomeKind::Observed, items)));
     }
 }

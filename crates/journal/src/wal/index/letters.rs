@@ -14,45 +14,47 @@ impl Index {
         let ingestor_id = letters.ingestor;
         let location = letters.location;
         self.drop_dead_letters(position);
-        self.letter_bytes += u64::from(location.len);
-        self.letter_count += to_u64(letters.replayed_by_item.len());
-        self.add_live(location.segment, location.len);
+        self.dead_letter_bytes += u64::from(location.len);
+        self.letter_count += to_u64(letters.replay_marks.len());
+        self.add_live_bytes(location.segment, location.len);
         if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             ingestor.letter_entries += 1;
         }
-        self.letters_by_age.insert((letters.failed_at, position));
+        self.dead_letters_by_age
+            .insert((letters.failed_at, position));
         self.dead_letters.insert(position, letters);
     }
 
     /// Removes the dead letters of the event at `position`, and frees their disk space. They share one journal entry,
     /// and `replay_marks` has one element for each of them.
     pub(super) fn drop_dead_letters(&mut self, position: u64) {
-        let Some(letters) = self.dead_letters.remove(&position) else {
+        let Some(entry) = self.dead_letters.remove(&position) else {
             return;
         };
-        self.letters_by_age.remove(&(letters.failed_at, position));
-        let bytes = u64::from(letters.location.len);
-        self.letter_bytes = self.letter_bytes.saturating_sub(bytes);
+        self.dead_letters_by_age
+            .remove(&(entry.failed_at, position));
+        let bytes = u64::from(entry.location.len);
+        self.dead_letter_bytes = self.dead_letter_bytes.saturating_sub(bytes);
         self.letter_count = self
             .letter_count
-            .saturating_sub(to_u64(letters.replayed_by_item.len()));
-        self.remove_live(letters.location.segment, letters.location.len);
-        if let Some(ingestor) = self.ingestor_mut(letters.ingestor) {
+            .saturating_sub(to_u64(entry.replay_marks.len()));
+        self.remove_live_bytes(entry.location.segment, entry.location.len);
+        if let Some(ingestor) = self.ingestor_mut(entry.ingestor) {
             ingestor.letter_entries = ingestor.letter_entries.saturating_sub(1);
         }
     }
 
     /// Drops the oldest dead letters while there are too many, or they are too old.
     pub(in crate::wal) fn evict_excess_letters(&mut self, now: Millis) {
-        while let Some((failed_at, position)) = self.letters_by_age.first().copied() {
+        while let Some((failed_at, position)) = self.dead_letters_by_age.first().copied() {
             let is_expired = now.0.saturating_sub(failed_at.0) > self.letter_age_ms;
-            if !is_expired && self.letter_bytes <= self.letter_bytes_limit {
+            if !is_expired && self.dead_letter_bytes <= self.letter_bytes_limit {
                 return;
             }
             if let Some(letters) = self.dead_letters.get(&position) {
-                self.letters_evicted += to_u64(letters.replayed_by_item.len());
+                self.letters_evicted += to_u64(letters.replay_marks.len());
             }
-            self.letters_by_age.pop_first();
+            self.dead_letters_by_age.pop_first();
             self.drop_dead_letters(position);
         }
     }
@@ -63,7 +65,7 @@ impl Index {
             return;
         }
         if let Some(letters) = self.dead_letters.get_mut(&id.record.position.0) {
-            for (index, replayed) in &mut letters.replayed_by_item {
+            for (index, replayed) in &mut letters.replay_marks {
                 *replayed |= *index == id.index || id.index == WHOLE_EVENT;
             }
         }
@@ -74,7 +76,7 @@ impl Index {
         let Some(letters) = self.dead_letters.get(&id.record.position.0) else {
             return false;
         };
-        let mut items = letters.replayed_by_item.iter();
+        let mut items = letters.replay_marks.iter();
         if id.index == WHOLE_EVENT {
             return items.all(|(_, replayed)| *replayed);
         }
@@ -96,7 +98,7 @@ impl Index {
             }
             related_positions.insert(*position);
             let not_replayed = letters
-                .replayed_by_item
+                .replay_marks
                 .iter()
                 .filter(|(_, replayed)| !replayed);
             unreplayed.extend(not_replayed.map(|(index, _)| LetterId {

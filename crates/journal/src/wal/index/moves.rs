@@ -13,9 +13,9 @@ impl Index {
         from: EntryLocation,
         to: EntryLocation,
     ) {
-        let slot = self.queued_event(ingestor_id, position);
-        if let Some(slot) = slot.filter(|slot| slot.location == from) {
-            self.relocate_record(ingestor_id, position, &slot, to);
+        let queued = self.queued_event(ingestor_id, position);
+        if let Some(queued) = queued.filter(|queued| queued.location == from) {
+            self.relocate_record(ingestor_id, position, &queued, to);
         }
     }
 
@@ -28,8 +28,8 @@ impl Index {
     ) {
         let key = self.keys.by_position(position).copied();
         if let Some(key) = key.filter(|key| key.location == from) {
-            self.remove_live(from.segment, key.disk_bytes);
-            self.add_live(to.segment, key.disk_bytes);
+            self.remove_live_bytes(from.segment, key.disk_bytes);
+            self.add_live_bytes(to.segment, key.disk_bytes);
             self.keys.relocate(position, to);
         }
     }
@@ -46,10 +46,10 @@ impl Index {
             return;
         };
         letters.location = to;
-        self.letter_bytes =
-            (self.letter_bytes + u64::from(to.len)).saturating_sub(u64::from(from.len));
-        self.remove_live(from.segment, from.len);
-        self.add_live(to.segment, to.len);
+        self.dead_letter_bytes =
+            (self.dead_letter_bytes + u64::from(to.len)).saturating_sub(u64::from(from.len));
+        self.remove_live_bytes(from.segment, from.len);
+        self.add_live_bytes(to.segment, to.len);
     }
 
     /// Updates a decision spec's location after compaction copies it. Does nothing unless it is still at `from`.
@@ -63,8 +63,8 @@ impl Index {
         let spec = spec_id.and_then(|spec_id| self.spec_mut(spec_id));
         if let Some(spec) = spec.filter(|spec| spec.location == from) {
             spec.location = to;
-            self.remove_live(from.segment, from.len);
-            self.add_live(to.segment, to.len);
+            self.remove_live_bytes(from.segment, from.len);
+            self.add_live_bytes(to.segment, to.len);
         }
     }
 

@@ -43,11 +43,11 @@ impl Index {
             self.evict_excess_keys(ingestor_id);
         }
         let mut damaged = 0;
-        self.changed_tallies.note_all();
+        self.changed_counts.note_all();
         for ingestor in &mut self.ingestors {
             ingestor.queue.sort_after_recovery();
             damaged += reconcile_after_loss(&mut ingestor.tally, to_u64(ingestor.queue.len()));
         }
-        self.damaged += damaged;
+        self.damaged_events += damaged;
     }
 }

@@ -51,7 +51,7 @@ impl Index {
             location: EntryLocation::default(),
             ingestor: 0,
             record_count: 0,
-            in_force_count: 0,
+            ingestor_count: 0,
             last_used_at: Millis(i64::MAX),
         };
         let next_id = u32::try_from(self.specs.len()).unwrap_or(u32::MAX);
@@ -83,9 +83,9 @@ impl Index {
         (spec.text, spec.location, spec.ingestor, spec.last_used_at) =
             (text, location, ingestor, now);
         if old_location.len > 0 {
-            self.remove_live(old_location.segment, old_location.len);
+            self.remove_live_bytes(old_location.segment, old_location.len);
         }
-        self.add_live(location.segment, location.len);
+        self.add_live_bytes(location.segment, location.len);
     }
 
     /// Sets the decision spec by which an Ingestor's new events are processed. `None`: it has none any more.
@@ -104,10 +104,10 @@ impl Index {
             ingestor.is_deleted = false;
         }
         if let Some(spec) = new_spec_id.and_then(|new_spec_id| self.spec_mut(new_spec_id)) {
-            spec.in_force_count += 1;
+            spec.ingestor_count += 1;
         }
         if let Some(spec) = old_spec_id.and_then(|old_spec_id| self.spec_mut(old_spec_id)) {
-            spec.in_force_count = spec.in_force_count.saturating_sub(1);
+            spec.ingestor_count = spec.ingestor_count.saturating_sub(1);
             spec.last_used_at = now;
         }
     }

@@ -2,8 +2,8 @@
 
 use super::{Index, Ingestor, to_u64};
 use crate::{
-    End, Items, Tally,
-    changes::{Cursor, Since},
+    ItemCounts, OutcomeKind, Tally,
+    changes::{ChangeSet, Cursor},
 };
 use base::IngestorUid;
 
@@ -38,27 +38,27 @@ impl Index {
     pub(in crate::wal) fn tallies_since(
         &mut self,
         cursor: Cursor,
-    ) -> (Cursor, Since<(IngestorUid, Option<Tally>)>) {
-        let (cursor, since) = self.changed_tallies.since(cursor);
-        let Since::These(ingestor_ids) = since else {
-            return (cursor, Since::All);
+    ) -> (Cursor, ChangeSet<(IngestorUid, Option<Tally>)>) {
+        let (cursor, since) = self.changed_counts.since(cursor);
+        let ChangeSet::These(ingestor_ids) = since else {
+            return (cursor, ChangeSet::All);
         };
         let changed = ingestor_ids.into_iter().filter_map(|ingestor_id| {
             let ingestor = self.ingestor(ingestor_id)?;
             let tally = (!ingestor.is_obsolete()).then(|| ingestor.current_tally());
             Some((ingestor.uid.clone(), tally))
         });
-        (cursor, Since::These(changed.collect()))
+        (cursor, ChangeSet::These(changed.collect()))
     }
 }
 
 /// Adds one event's outcome, and the outcomes of the items into which it was split, to an Ingestor's counts.
-pub(super) fn count_outcome(tally: &mut Tally, outcome: End, items: &Items) {
+pub(super) fn count_outcome(tally: &mut Tally, outcome: OutcomeKind, items: &ItemCounts) {
     match outcome {
-        End::Filtered => tally.filtered += 1,
-        End::Deduplicated => tally.deduplicated += 1,
-        End::Observed => tally.observed += 1,
-        End::DeadLettered => tally.dead_lettered += 1,
+        OutcomeKind::Filtered => tally.filtered += 1,
+        OutcomeKind::Deduplicated => tally.deduplicated += 1,
+        OutcomeKind::Observed => tally.observed += 1,
+        OutcomeKind::DeadLettered => tally.dead_lettered += 1,
     }
     tally.items.observed += u64::from(items.observed);
     tally.items.filtered += u64::from(items.filtered);
@@ -142,11 +142,11 @@ mod tests {
                 _ => {
                     let (ingestor, position) =
                         unfinished.swap_remove(random.random_range(0..unfinished.len()));
-                    let end = End::Observed;
+                    let end = OutcomeKind::Observed;
                     let items = single_item_counts(end);
                     let ended = OutcomeSummary {
                         position,
-                        end,
+                        kind: end,
                         items,
                     };
                     assert!(index.finish_record(ingestor, &ended));
@@ -159,8 +159,8 @@ mod tests {
             let (now, since) = index.tallies_since(cursor);
             cursor = now;
             match since {
-                Since::All => followed.clone_from(&all),
-                Since::These(changed) => {
+                ChangeSet::All => followed.clone_from(&all),
+                ChangeSet::These(changed) => {
                     for (uid, tally) in changed {
                         match tally {
                             Some(tally) => drop(followed.insert(uid, tally)),

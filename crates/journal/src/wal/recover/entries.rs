@@ -19,7 +19,7 @@ pub(super) fn apply_entry(
         EntryKind::Event | EntryKind::CopiedEvent => {
             let head = entry::read_event_head(payload)?;
             let ingestor = index.intern_uid(head.ingestor);
-            let key = head.key.map(|(hash, window_ms)| RecordKey {
+            let key = head.key_and_window_ms.map(|(hash, window_ms)| RecordKey {
                 hash,
                 window_ms,
                 digest_prefix: digest_prefix(&head.payload_digest.0),
@@ -28,7 +28,7 @@ pub(super) fn apply_entry(
             index.add_record(&NewRecord {
                 position: header.position,
                 ingestor,
-                spec: head.spec,
+                spec: head.spec_digest,
                 accepted_at: head.accepted_at,
                 origin: head.origin,
                 key,
@@ -42,7 +42,7 @@ pub(super) fn apply_entry(
             let digest = SpecDigest::of(text);
             index.put_spec(ingestor_id, digest, text.into(), location, now);
             // A spec entry has no position. The field is a flag instead: whether the spec becomes the current one.
-            if header.position == SPEC_IN_FORCE {
+            if header.position == CURRENT_SPEC_FLAG {
                 index.set_current_spec(ingestor_id, Some(digest), now);
             }
         }
@@ -76,8 +76,8 @@ pub(super) fn apply_entry(
             });
         }
         EntryKind::DeadLetters => {
-            let letter = entry::read_dead_letters(payload)?;
-            apply_dead_letters(index, header.position, location, &letter)?;
+            let dead_letters = entry::read_dead_letters(payload)?;
+            apply_dead_letters(index, header.position, location, &dead_letters)?;
         }
         EntryKind::Snapshot => index.restore_snapshot(&entry::read_snapshot(payload)?, now),
         EntryKind::Deletion => {
@@ -90,7 +90,7 @@ pub(super) fn apply_entry(
 
 /// Value of the otherwise unused `position` in the header of a spec entry that becomes the Ingestor's current spec. A
 /// copy that compaction makes has 0 there, because a newer spec may apply by then.
-pub(in crate::wal) const SPEC_IN_FORCE: u64 = 1;
+pub(in crate::wal) const CURRENT_SPEC_FLAG: u64 = 1;
 
 /// Applies an entry with an event's dead letters during recovery. Also applies the event's outcome, unless the entry
 /// has no epoch: then it is compaction's copy of an entry that was counted. `None`: the event can't be decoded.
@@ -105,8 +105,8 @@ fn apply_dead_letters(
     if let Some(epoch) = stored.epoch {
         let outcome = entry::OutcomeSummary {
             position,
-            end: stored.outcome,
-            items: stored.items,
+            kind: stored.outcome,
+            items: stored.item_counts,
         };
         if index.check_commit(ingestor, epoch).is_err() {
             // The core had lost the bucket. This commit was refused when it was written, too.
@@ -114,7 +114,7 @@ fn apply_dead_letters(
         }
         index.recover_outcome(ingestor, &outcome);
     }
-    let items = stored
+    let replay_marks = stored
         .letters
         .iter()
         .map(|(letter, replayed)| (letter.index, *replayed))
@@ -125,7 +125,7 @@ fn apply_dead_letters(
             location,
             failed_at: stored.failed_at,
             ingestor,
-            replayed_by_item: items,
+            replay_marks,
             replay_of: head.origin.replayed_position(),
         },
     );

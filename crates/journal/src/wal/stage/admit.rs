@@ -34,19 +34,19 @@ pub(in crate::wal) struct EncodedEvent {
     key: Option<RecordKey>,
     payload: Vec<u8>,
     crc: u32,
-    force: bool,
+    may_replay_again: bool,
 }
 
 /// Result of an attempt to add an event to the next group commit.
 #[derive(Debug)]
-pub(in crate::wal) enum Admission {
+pub(in crate::wal) enum StageResult {
     /// The event is accepted, and waits for this group commit.
     Staged(Arc<CommitResult>, RecordId),
     /// This group commit writes the same idempotency key, or is full.
     RetryAfter(Arc<CommitResult>),
     /// The event's idempotency key is remembered.
     KnownKey {
-        slot: KeySlot,
+        known_key: KeySlot,
         is_same_payload: bool,
     },
 }
@@ -57,7 +57,7 @@ impl EncodedEvent {
     pub(in crate::wal) fn new<'a>(
         event: &Event,
         headers: impl Headers<'a>,
-        force: bool,
+        may_replay_again: bool,
         max_bytes: usize,
     ) -> Result<Self, AppendError> {
         let size = entry::event_size(event, headers.clone());
@@ -87,7 +87,7 @@ impl EncodedEvent {
             }),
             crc: crc32c::crc32c(&payload),
             payload,
-            force,
+            may_replay_again,
         })
     }
 }
@@ -105,7 +105,7 @@ impl Drop for EncodedEvent {
 impl Engine {
     /// Adds an event to the next group commit. It isn't added if its idempotency key came before, if the journal
     /// doesn't have its decision spec, or if there is no room for it.
-    pub(in crate::wal) fn admit(&self, encoded: &EncodedEvent) -> Result<Admission, AppendError> {
+    pub(in crate::wal) fn admit(&self, encoded: &EncodedEvent) -> Result<StageResult, AppendError> {
         let len = encoded.payload.len() + ENTRY_HEADER_LEN;
         let mut guard = self.state();
         let state = &mut *guard;
@@ -114,20 +114,20 @@ impl Engine {
         if let Some(key) = &encoded.key {
             let keys = &state.index.keys;
             if let Some(slot) = keys.get(ingestor, &key.hash, encoded.accepted_at) {
-                return Ok(Admission::KnownKey {
-                    slot: *slot,
+                return Ok(StageResult::KnownKey {
+                    known_key: *slot,
                     is_same_payload: slot.digest_prefix == key.digest_prefix,
                 });
             }
             if let Some(commit) = state.pending_keys.get(&(ingestor, key.hash)) {
-                return Ok(Admission::RetryAfter(Arc::clone(commit)));
+                return Ok(StageResult::RetryAfter(Arc::clone(commit)));
             }
         }
         if !state.index.spec(&encoded.spec).is_some_and(Spec::has_text) {
             return Err(AppendError::UnknownSpec(encoded.spec));
         }
         if let StoredOrigin::Replay(letter) = encoded.origin
-            && !encoded.force
+            && !encoded.may_replay_again
             && (state.pending_replays.contains(&letter) || state.index.is_replayed(letter))
         {
             return Err(AppendError::AlreadyReplayed);
@@ -136,7 +136,7 @@ impl Engine {
             && !state.staged.events.entries.is_empty()
         {
             let commit = Arc::clone(&state.staged.events_result);
-            return Ok(Admission::RetryAfter(commit));
+            return Ok(StageResult::RetryAfter(commit));
         }
         if state.backlog_bytes(ingestor) + to_u64(len) > self.options.share_bytes {
             return Err(AppendError::ShareFull);
@@ -201,7 +201,7 @@ impl Engine {
 
     /// Gives an event its position, and adds it to the next group commit. Its room, its idempotency key and the dead
     /// letter that it replays are reserved until that commit ends.
-    fn stage_event(&self, state: &mut State, encoded: &EncodedEvent, ingestor: u32) -> Admission {
+    fn stage_event(&self, state: &mut State, encoded: &EncodedEvent, ingestor: u32) -> StageResult {
         let position = state.next_position;
         state.next_position += 1;
         let header = EntryHeader {
@@ -243,7 +243,7 @@ impl Engine {
         if let StoredOrigin::Replay(letter) = encoded.origin {
             state.pending_replays.insert(letter);
         }
-        Admission::Staged(commit, self.record_id(position))
+        StageResult::Staged(commit, self.record_id(position))
     }
 
     /// Adds a control entry (any kind but an event) to the next group commit, and returns a handle to await the commit.

@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 
 use super::{FLAKY_READ, WalSubscription};
 use crate::{
-    Ended, Subscription as _, SubscriptionError,
+    EventOutcome, Subscription as _, SubscriptionError,
     wal::{
         commit_result::CommitResult,
         entry::{self, DeadLetterEntry},
@@ -20,7 +20,7 @@ use base::{Bucket, IngestorUid};
 /// Result of an attempt to add outcomes of events to the next group commit.
 enum Staging {
     /// There is nothing to store: all events whose outcomes the core reports have outcomes already.
-    Nothing,
+    NothingToStore,
     Staged(oneshot::Receiver<Result<(), SubscriptionError>>),
     /// This group commit is writing another outcome of one of the events.
     RetryAfter(Arc<CommitResult>),
@@ -31,9 +31,9 @@ impl WalSubscription {
     pub(super) async fn commit_outcomes(
         &self,
         ingestor: IngestorUid,
-        outcomes: Vec<Ended>,
+        outcomes: Vec<EventOutcome>,
     ) -> Result<(), SubscriptionError> {
-        let (without_letters, with_letters): (Vec<Ended>, Vec<Ended>) = outcomes
+        let (without_letters, with_letters): (Vec<EventOutcome>, Vec<EventOutcome>) = outcomes
             .into_iter()
             .partition(|outcome| outcome.letters.is_empty());
         for outcome in with_letters {
@@ -49,12 +49,12 @@ impl WalSubscription {
     async fn stage_and_wait(
         &self,
         ingestor: &IngestorUid,
-        stage: impl Fn() -> Result<Staging, SubscriptionError>,
+        try_stage: impl Fn() -> Result<Staging, SubscriptionError>,
     ) -> Result<(), SubscriptionError> {
         let dropped_error = |_dropped| SubscriptionError::Disk("the commit was lost".to_owned());
         loop {
-            match stage()? {
-                Staging::Nothing => return Ok(()),
+            match try_stage()? {
+                Staging::NothingToStore => return Ok(()),
                 Staging::Staged(answer) => match answer.await.map_err(dropped_error)? {
                     // The epoch was stale, but this core has since claimed the bucket under a higher one: retry.
                     Err(SubscriptionError::Fenced(_))
@@ -72,32 +72,32 @@ impl WalSubscription {
     fn stage_outcomes(
         &self,
         ingestor: &IngestorUid,
-        outcomes: &[Ended],
+        outcomes: &[EventOutcome],
     ) -> Result<Staging, SubscriptionError> {
         let mut state = self.engine.state();
-        let claimed = self.claimed_queue(&state, ingestor)?;
-        let Some(ingestor_id) = claimed.ingestor_id else {
-            return Ok(Staging::Nothing);
+        let queue = self.claimed_queue(&state, ingestor)?;
+        let Some(ingestor_id) = queue.ingestor_id else {
+            return Ok(Staging::NothingToStore);
         };
         if let Some(commit) = state.conflicting_commit(outcomes) {
             return Ok(Staging::RetryAfter(commit));
         }
         let mut seen = HashSet::new();
-        let is_new = |outcome: &&Ended| {
+        let is_new = |outcome: &&EventOutcome| {
             let position = outcome.position.0;
             state.index.queued_event(ingestor_id, position).is_some() && seen.insert(position)
         };
-        let outcomes: Vec<Ended> = outcomes.iter().filter(is_new).cloned().collect();
+        let outcomes: Vec<EventOutcome> = outcomes.iter().filter(is_new).cloned().collect();
         if outcomes.is_empty() {
-            return Ok(Staging::Nothing);
+            return Ok(Staging::NothingToStore);
         }
         state.reserve_outcomes(&outcomes);
         let mut payload = Vec::with_capacity(64 + 32 * outcomes.len());
-        entry::put_commit(&mut payload, ingestor, claimed.epoch, outcomes.iter());
+        entry::put_commit(&mut payload, ingestor, queue.epoch, outcomes.iter());
         let (reply, answer) = oneshot::channel();
         let effect = Effect::Commit {
             ingestor: ingestor_id,
-            epoch: claimed.epoch,
+            epoch: queue.epoch,
             outcomes,
             reply,
         };
@@ -111,7 +111,7 @@ impl WalSubscription {
     async fn commit_dead_letters(
         &self,
         ingestor: &IngestorUid,
-        outcome: Ended,
+        outcome: EventOutcome,
     ) -> Result<(), SubscriptionError> {
         let position = outcome.position.0;
         let (ingestor_id, source) = {
@@ -119,10 +119,10 @@ impl WalSubscription {
             let Some(ingestor_id) = self.claimed_queue(&state, ingestor)?.ingestor_id else {
                 return Ok(());
             };
-            let Some(slot) = state.index.queued_event(ingestor_id, position) else {
+            let Some(queued) = state.index.queued_event(ingestor_id, position) else {
                 return Ok(());
             };
-            (ingestor_id, state.entry_source(slot.location))
+            (ingestor_id, state.entry_source(queued.location))
         };
         let event = match read_entries(vec![source], self.engine.crc_seed).await.pop() {
             Some(ReadResult::Payload(_, payload)) => payload,
@@ -136,8 +136,8 @@ impl WalSubscription {
                 return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
         };
-        let stage = || self.stage_dead_letters(ingestor, ingestor_id, &outcome, &event);
-        self.stage_and_wait(ingestor, stage).await
+        let try_stage = || self.stage_dead_letters(ingestor, ingestor_id, &outcome, &event);
+        self.stage_and_wait(ingestor, try_stage).await
     }
 
     /// Adds an event's outcome, its dead letters and the encoded `event` to the next group commit (batched disk write),
@@ -146,25 +146,25 @@ impl WalSubscription {
         &self,
         ingestor: &IngestorUid,
         ingestor_id: u32,
-        outcome: &Ended,
+        outcome: &EventOutcome,
         event: &[u8],
     ) -> Result<Staging, SubscriptionError> {
         let position = outcome.position.0;
         let mut state = self.engine.state();
-        let claimed = self.claimed_queue(&state, ingestor)?;
+        let queue = self.claimed_queue(&state, ingestor)?;
         if let Some(commit) = state.conflicting_commit(slice::from_ref(outcome)) {
             return Ok(Staging::RetryAfter(commit));
         }
         if state.index.queued_event(ingestor_id, position).is_none() {
-            return Ok(Staging::Nothing);
+            return Ok(Staging::NothingToStore);
         }
         state.reserve_outcomes(slice::from_ref(outcome));
         let failed_at = self.engine.clock.now();
         let letters = outcome.letters.iter().map(|letter| (letter.clone(), false));
         let entry = DeadLetterEntry {
-            epoch: Some(claimed.epoch),
+            epoch: Some(queue.epoch),
             outcome: outcome.end,
-            items: outcome.items,
+            item_counts: outcome.items,
             failed_at,
             letters: letters.collect(),
             event,
@@ -174,7 +174,7 @@ impl WalSubscription {
         let (reply, answer) = oneshot::channel();
         let effect = Effect::DeadLetters {
             ingestor: ingestor_id,
-            epoch: claimed.epoch,
+            epoch: queue.epoch,
             outcome: Box::new(outcome.clone()),
             replay_of: entry::read_event_head(event)
                 .and_then(|head| head.origin.replayed_position()),

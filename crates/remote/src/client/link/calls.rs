@@ -18,7 +18,7 @@ use crate::{
     split,
 };
 use base::{IngestorUid, Millis, Position, SpecDigest};
-use journal::{Claim, Ended, Fenced, FetchLimit, Fetched, SubscriptionError};
+use journal::{Claim, EventOutcome, Fenced, FetchLimit, Fetched, SubscriptionError};
 
 impl Connection {
     /// Sends a request to the gateway, and waits for the answer. `make_request` builds the request from its call id.
@@ -50,7 +50,7 @@ impl Connection {
         let answer = tokio::time::timeout(CALL_TIMEOUT, answer).await;
         drop(guard);
         match answer {
-            Ok(Ok(answer)) => answer.map_err(|error| self.retry_if_own_epoch(error)),
+            Ok(Ok(answer)) => answer.map_err(|error| self.retryable_if_fenced_by_self(error)),
             Ok(Err(_gone)) => Err(stopped_error()),
             Err(_elapsed) => {
                 // Force a reconnect, which claims all buckets anew. Otherwise the gateway might still grant a timed-out
@@ -64,7 +64,10 @@ impl Connection {
 
     /// Turns a `Fenced` error into a retryable one if it names this same core as the bucket's owner. The request then
     /// only had an outdated epoch, and the core is about to learn the new one.
-    pub(super) fn retry_if_own_epoch(&self, error: SubscriptionError) -> SubscriptionError {
+    pub(super) fn retryable_if_fenced_by_self(
+        &self,
+        error: SubscriptionError,
+    ) -> SubscriptionError {
         match error {
             SubscriptionError::Fenced(fenced)
                 if fenced.holder == self.holder
@@ -115,7 +118,7 @@ impl Connection {
             bytes: limit.bytes.min(FETCH_BYTES),
         };
         let _permit = self.fetch_permits.acquire().await.ok();
-        let partial = PartialFetch::new(self.shared.log, ingestor.clone(), limit);
+        let partial = PartialFetch::new(self.shared.journal_id, ingestor.clone(), limit);
         let answer = self.call(Some(partial), |call| {
             CoreMessage::Fetch(pb::Fetch {
                 call,
@@ -135,7 +138,7 @@ impl Connection {
     pub(super) async fn commit(
         &self,
         ingestor: IngestorUid,
-        outcomes: Vec<Ended>,
+        outcomes: Vec<EventOutcome>,
     ) -> Result<(), SubscriptionError> {
         self.state.lock().ensure_not_lost(&ingestor)?;
         let mut chunks = split::split_outcomes(outcomes);

@@ -22,7 +22,7 @@ use journal::{Fenced, SubscriptionError};
 pub(super) struct State {
     pub(super) held_buckets: BTreeMap<Bucket, Epoch>,
     /// Buckets that this core has released, or that the gateway has reported as owned by others, with their owners.
-    pub(super) owned_by_others: BTreeMap<Bucket, Fenced>,
+    pub(super) fenced_buckets: BTreeMap<Bucket, Fenced>,
     pub(super) lost_buckets: VecDeque<Fenced>,
     /// Ingestors with new events that the core wasn't told of yet. It is told once the gateway has confirmed its claim.
     pub(super) ready_ingestors: BTreeSet<IngestorUid>,
@@ -39,16 +39,16 @@ impl State {
     /// no longer wants are released again. Responses must be processed in the order in which the gateway sends them.
     pub(super) fn handle_claimed(
         &mut self,
-        claimed: pb::Claimed,
+        response: pb::Claimed,
         holder: &Holder,
     ) -> Result<(), Malformed> {
-        let held = codec::parse_claims(claimed.held)?;
-        let refused = claimed.refused.into_iter().map(codec::parse_fenced);
+        let held = codec::parse_claims(response.held)?;
+        let refused = response.refused.into_iter().map(codec::parse_fenced);
         let refused: Vec<Fenced> = refused.collect::<Result<_, _>>()?;
         // `reclaim` is the request that restores the claims after a reconnect. Its response activates the new `outbox`.
-        let reclaim = self.reclaim.take_if(|(call, _)| *call == claimed.call);
+        let reclaim = self.reclaim.take_if(|(call, _)| *call == response.call);
         // Only a claim whose caller still waits may add buckets. Any other merely confirms those that are held.
-        let is_new_claim = reclaim.is_none() && self.pending_calls.is_pending(claimed.call);
+        let is_new_claim = reclaim.is_none() && self.pending_calls.is_pending(response.call);
         let mut unwanted = Vec::new();
         for claim in &held {
             if !is_new_claim && !self.held_buckets.contains_key(&claim.bucket) {
@@ -61,11 +61,11 @@ impl State {
             // An unreported loss of this bucket is outdated now.
             self.lost_buckets
                 .retain(|fenced| fenced.bucket != claim.bucket);
-            self.owned_by_others.remove(&claim.bucket);
+            self.fenced_buckets.remove(&claim.bucket);
         }
         for fenced in &refused {
             if !self.held_buckets.contains_key(&fenced.bucket) {
-                self.owned_by_others.insert(fenced.bucket, fenced.clone());
+                self.fenced_buckets.insert(fenced.bucket, fenced.clone());
             }
         }
         if let Some((_, outbox)) = reclaim {
@@ -79,7 +79,7 @@ impl State {
             outbox.release(&unwanted);
         }
         self.pending_calls
-            .complete(claimed.call, Ok(Answer::Claimed { held, refused }));
+            .complete(response.call, Ok(Answer::Claimed { held, refused }));
         Ok(())
     }
 
@@ -100,7 +100,7 @@ impl State {
             }
         }
         if self.held_buckets.remove(&fenced.bucket).is_some() {
-            self.owned_by_others.insert(fenced.bucket, fenced.clone());
+            self.fenced_buckets.insert(fenced.bucket, fenced.clone());
             self.lost_buckets.push_back(fenced);
         }
     }
@@ -109,7 +109,7 @@ impl State {
     /// accept it, because it may not know of the release yet. In all other cases the gateway decides.
     pub(super) fn ensure_not_lost(&self, ingestor: &IngestorUid) -> Result<(), SubscriptionError> {
         let bucket = Bucket::of(ingestor);
-        match self.owned_by_others.get(&bucket) {
+        match self.fenced_buckets.get(&bucket) {
             Some(owner) if !self.held_buckets.contains_key(&bucket) => Err(owner.clone().into()),
             Some(_) | None => Ok(()),
         }

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use base::IngestorUid;
-use journal::changes::{Changes, Cursor, Since};
+use journal::changes::{ChangeSet, Changes, Cursor};
 
 #[derive(Debug)]
 pub(super) struct ChangeTracker<T> {
@@ -33,16 +33,16 @@ impl<T: PartialEq> ChangeTracker<T> {
     /// means that any value may have changed, so all are read with `read_all` and compared.
     pub(super) fn update(
         &mut self,
-        changed: Since<(IngestorUid, Option<T>)>,
+        changed: ChangeSet<(IngestorUid, Option<T>)>,
         read_all: impl FnOnce() -> Vec<(IngestorUid, T)>,
     ) {
         match changed {
-            Since::These(changed) => {
+            ChangeSet::These(changed) => {
                 for (uid, value) in changed {
                     self.put(uid, value);
                 }
             }
-            Since::All => {
+            ChangeSet::All => {
                 let all_values: HashMap<_, _> = read_all().into_iter().collect();
                 let gone = self
                     .values
@@ -70,7 +70,7 @@ impl<T: PartialEq> ChangeTracker<T> {
     }
 
     /// Returns the changed values and the removed Ingestors that a core wasn't sent yet, and advances its `position`.
-    pub(super) fn unsent(
+    pub(super) fn take_unsent(
         &mut self,
         position: &mut WatcherPosition,
     ) -> (Vec<(&IngestorUid, &T)>, Vec<IngestorUid>) {
@@ -78,14 +78,14 @@ impl<T: PartialEq> ChangeTracker<T> {
         position.cursor = cursor;
         let values = &self.values;
         let (changed, gone): (Vec<_>, Vec<_>) = match since {
-            Since::All => {
+            ChangeSet::All => {
                 let gone = position
                     .known
                     .iter()
                     .filter(|uid| !values.contains_key(*uid));
                 (values.iter().collect(), gone.cloned().collect())
             }
-            Since::These(uids) => {
+            ChangeSet::These(uids) => {
                 let changed = uids.iter().filter_map(|uid| values.get_key_value(uid));
                 let gone = uids.iter().filter(|uid| !values.contains_key(*uid));
                 let gone = gone.filter(|uid| position.known.contains(*uid));
@@ -133,14 +133,14 @@ mod tests {
             }
             let all = || source.clone().into_iter().collect();
             if random.random_ratio(1, 10) {
-                tracker.update(Since::All, all);
+                tracker.update(ChangeSet::All, all);
             } else {
-                tracker.update(Since::These(changed.into_iter().collect()), all);
+                tracker.update(ChangeSet::These(changed.into_iter().collect()), all);
             }
             assert_eq!(tracker.values, source);
             let one = random.random_range(0..watchers.len());
             let (position, known) = &mut watchers[one];
-            let (changed, gone) = tracker.unsent(position);
+            let (changed, gone) = tracker.take_unsent(position);
             for (uid, value) in changed {
                 known.insert(uid.clone(), *value);
             }
@@ -148,7 +148,7 @@ mod tests {
                 assert!(known.remove(&uid).is_some(), "it knew of it");
             }
             assert_eq!(*known, source);
-            assert_eq!(tracker.unsent(position), (Vec::new(), Vec::new()));
+            assert_eq!(tracker.take_unsent(position), (Vec::new(), Vec::new()));
         }
     }
 }
