@@ -23,8 +23,7 @@ use zen_fabric::{
     testing::cluster::{EtcdSync, Options, RealCluster, User},
 };
 
-/// Namespace in which the gateways and cores of a chaos test run. The shipped roles and the admission policy name
-/// it.
+/// Namespace in which the gateways and cores of a chaos test run. The shipped roles and the admission policy name it.
 pub const SYSTEM: &str = "zen-system";
 
 /// Name of the fleet, the group of cores and gateways, that a chaos test starts.
@@ -95,8 +94,7 @@ impl Bed {
         self.until_fenced().await
     }
 
-    /// Waits until the API server enforces the project's admission policy, which happens a moment after its
-    /// creation.
+    /// Waits until the API server enforces the project's admission policy, which happens a moment after its creation.
     async fn until_fenced(&self) -> Result<()> {
         let probe = ingestor("probe", Dedup::PerEvent);
         self.load.create(INGESTORS, &probe).await?;

@@ -50,9 +50,8 @@ impl Answer {
         }
     }
 
-    /// Returns the object in the API server's answer, or `None` if the server refused the request with the HTTP
-    /// status `status`. The caller expects this refusal, for example a 404 when it deletes an object, so it is no
-    /// error.
+    /// Returns the object in the API server's answer, or `None` if the server refused the request with the HTTP status
+    /// `status`. The caller expects this refusal, for example a 404 when it deletes an object, so it is no error.
     fn allow_status(self, status: u16, attempt: String) -> Result<Option<Value>> {
         match self {
             Self::Rejected(code, _) if code == status => Ok(None),

@@ -47,8 +47,7 @@ impl Default for HttpClient {
 }
 
 impl HttpClient {
-    /// Sends the signed event with this number to a webhook URL. Returns why it was not accepted, or `None` if it
-    /// was.
+    /// Sends the signed event with this number to a webhook URL. Returns why it was not accepted, or `None` if it was.
     pub async fn send(&self, url: &str, number: u64) -> Option<String> {
         let request = Request::post(url)
             .header(header::CONTENT_TYPE, "application/json")

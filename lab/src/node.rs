@@ -42,8 +42,7 @@ pub(crate) async fn start(site: &Site, plan: &Plan) -> Result<Process> {
         site.api.kubeconfig(&User::admin()).into(),
         kubelet.into(),
     ];
-    // The image of this release comes last, so that its tag is its own even if another release was given the
-    // same one.
+    // The image of this release comes last, so that its tag is its own even if another release was given the same one.
     let own = (version(&plan.binary).await?, plan.binary.clone());
     for (tag, binary) in plan.others.iter().chain([&own]) {
         let archive = site.dir.join(format!("{tag}.tar"));

@@ -16,8 +16,7 @@ use serde_json::{Value, value::RawValue};
 use api::Ingestor;
 use base::testing::provided;
 
-/// Names of the files in `examples/` with an Ingestor for which the tests have an event and the expected
-/// Observation.
+/// Names of the files in `examples/` with an Ingestor for which the tests have an event and the expected Observation.
 pub const SAMPLES: [&str; 17] = [
     "alertmanager",
     "amazon-sns",
@@ -133,8 +132,7 @@ pub fn event(name: &str) -> Event {
     events(name).swap_remove(0)
 }
 
-/// Returns all webhook payloads that GitHub publishes as examples, in the order in which their npm package has
-/// them.
+/// Returns all webhook payloads that GitHub publishes as examples, in the order in which their npm package has them.
 #[must_use]
 pub fn github_payloads() -> Vec<GithubPayload> {
     #[derive(Deserialize)]

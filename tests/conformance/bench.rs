@@ -91,8 +91,7 @@ impl Bench {
                     text(&version["name"]),
                     text(&stored["spec"]["names"]["plural"]),
                 );
-                // A real server reports the definition as established a moment before
-                // it serves the kind.
+                // A real server reports the definition as established a moment before it serves the kind.
                 self.until_code(&list, 200).await;
             }
         }

@@ -138,8 +138,7 @@ async fn stale_owner_writes_nothing() {
     // Two takes over at the next epoch.
     let theirs = json!({ "owner": two.owner(6), "backlog": 3 });
     two.write(&ingestor, &theirs).await.ok();
-    // Late writes of one are refused: with `owner` at the old epoch, without it,
-    // and with its removal.
+    // Late writes of one are refused: with `owner` at the old epoch, without it, and with its removal.
     one.write(&ingestor, &mine)
         .await
         .invalid("its epoch never falls");

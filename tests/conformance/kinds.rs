@@ -258,8 +258,7 @@ pub(crate) async fn observations_are_selectable(t: &Bench) {
     }
 }
 
-/// The API server stores the default values of an Ingestor's fields in the object, so that a reader sees what
-/// applies.
+/// The API server stores the default values of an Ingestor's fields in the object, so that a reader sees what applies.
 pub(crate) async fn ingestor_defaults(t: &Bench) {
     install(t).await;
     let table: Value = from_yaml(INGESTOR_TABLE);

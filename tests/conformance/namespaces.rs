@@ -43,8 +43,7 @@ pub(crate) async fn goes_with_its_contents(t: &Bench) {
         .about("namespaces", "", &name);
 }
 
-/// While an object in a deleted namespace waits for a finalizer, the namespace is Terminating and takes no new
-/// objects.
+/// While an object in a deleted namespace waits for a finalizer, the namespace is Terminating and takes no new objects.
 pub(crate) async fn takes_nothing_while_it_goes(t: &Bench) {
     let name = unique("going");
     t.new_namespace(&name).await;

@@ -81,8 +81,7 @@ pub(crate) async fn merge_of_a_stale_version_conflicts(t: &Bench) {
         .mentioning("the object has been modified");
 }
 
-/// A patch can't change an object's UID. So a patch with a UID can't change another object of the same name by
-/// mistake.
+/// A patch can't change an object's UID. So a patch with a UID can't change another object of the same name by mistake.
 pub(crate) async fn merge_of_another_uid_is_refused(t: &Bench) {
     t.make("a", 1).await;
     let patch = json!({
@@ -104,8 +103,7 @@ pub(crate) async fn is_validated(t: &Bench) {
     ]);
 }
 
-/// A strategic merge patch is refused for custom resources, because it needs a type that says
-/// how to merge lists.
+/// A strategic merge patch is refused for custom resources, because it needs a type that says how to merge lists.
 pub(crate) async fn strategic_of_a_custom_resource_is_unsupported(t: &Bench) {
     t.make("a", 1).await;
     t.patch(&t.widget("a"), Patch::Strategic, &json!({}))

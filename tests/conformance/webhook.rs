@@ -185,8 +185,7 @@ async fn works_with_shipped_roles() {
     create_ingestor(t).await;
     let fabric = Fabric::start(&cluster).await;
 
-    // The gateway may not read this namespace's Secrets yet, so the endpoint stays
-    // closed and says why.
+    // The gateway may not read this namespace's Secrets yet, so the endpoint stays closed and says why.
     assert_eq!(
         fabric.send(&t.namespace, "d-0").await,
         StatusCode::SERVICE_UNAVAILABLE

@@ -76,8 +76,7 @@ impl Charts {
         command
     }
 
-    /// Renders the chart as the release `zen-fabric` in the namespace `zen-system`, without the CRDs; returns the
-    /// YAML.
+    /// Renders the chart as the release `zen-fabric` in the namespace `zen-system`, without the CRDs; returns the YAML.
     fn template(&self, arguments: &[&str]) -> Result<String, String> {
         let mut command = self.command(&["template", "zen-fabric"]);
         command.arg(self.chart());

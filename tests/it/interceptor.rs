@@ -57,8 +57,7 @@ pub(crate) trait Interceptor: fmt::Debug + Send + Sync + 'static {
         None
     }
 
-    /// Returns whether the gateway is of an earlier release, which accepts events only from webhooks, not from
-    /// watches.
+    /// Returns whether the gateway is of an earlier release, which accepts events only from webhooks, not from watches.
     fn is_old(&self) -> bool {
         false
     }

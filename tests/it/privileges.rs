@@ -9,8 +9,7 @@ use crate::{
     repository::read,
 };
 
-/// Fields with which other kinds define Pods: what runs, as whom, and with what. An Ingestor must have none of
-/// them.
+/// Fields with which other kinds define Pods: what runs, as whom, and with what. An Ingestor must have none of them.
 const POD_FIELDS: [&str; 9] = [
     "args",
     "command",

@@ -74,8 +74,7 @@ impl Fields {
     }
 }
 
-/// Returns the schema of the elements of a list or map, and the sign for an element in a field's path: `[]` or
-/// `.*`.
+/// Returns the schema of the elements of a list or map, and the sign for an element in a field's path: `[]` or `.*`.
 fn item(schema: &Value) -> Option<(&Value, &'static str)> {
     let of =
         |keyword: &str, sign| Some((schema.get(keyword)?, sign)).filter(|(it, _)| it.is_object());

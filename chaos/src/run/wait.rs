@@ -35,8 +35,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(2);
 /// Time that a kubelet takes to restart a dead container.
 const RESTART_AFTER: Duration = Duration::from_secs(2);
 
-/// Pause between two faults of a scenario. In it, renewals of Leases and other consequences of the last fault
-/// finish.
+/// Pause between two faults of a scenario. In it, renewals of Leases and other consequences of the last fault finish.
 const PAUSE_BETWEEN_FAULTS: Duration = Duration::from_secs(1);
 
 impl Run {

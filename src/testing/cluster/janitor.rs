@@ -51,8 +51,7 @@ impl Janitor {
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
-            // A signal to the test's process group, such as Ctrl-C, must not reach the one that
-            // cleans up after it.
+            // A signal to the test's process group, such as Ctrl-C, must not reach the one that cleans up after it.
             .process_group(0)
             .spawn()
             .map_err(Error::io("start /bin/sh to clean up after the test bed"))?;

@@ -92,8 +92,7 @@ impl Process {
         Ok(())
     }
 
-    /// Ends the program at once by SIGKILL and reaps it, also if it is paused. Does nothing if the program doesn't
-    /// run.
+    /// Ends the program at once by SIGKILL and reaps it, also if it is paused. Does nothing if the program doesn't run.
     pub fn kill(&self) -> Result<(), Error> {
         self.reap(&mut self.child())
     }

@@ -22,9 +22,8 @@ fn name(object: &Value) -> String {
     }
 }
 
-/// Returns one line for each value in rendered YAML: the object, the path, the value. Items of a list are
-/// identified by name and not by index, so that a new item adds only its own lines. The labels that every object
-/// has are left out.
+/// Returns one line for each value in rendered YAML: the object, the path, the value. Items of a list are identified by
+/// name and not by index, so that a new item adds only its own lines. The labels that every object has are left out.
 pub(super) fn lines(text: &str) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for mut object in objects(text) {

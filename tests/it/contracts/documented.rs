@@ -28,8 +28,7 @@ pub(crate) fn assert_answer(status: u16, headers: &[(String, String)], body: &[u
     );
 }
 
-/// Asserts that a `CloudEvent` with an Observation names the schema of its data, and that the data matches that
-/// schema.
+/// Asserts that a `CloudEvent` with an Observation names the schema of its data, and that the data matches that schema.
 #[track_caller]
 pub(crate) fn assert_observation(event: &Value) {
     assert_eq!(event["dataschema"], OBSERVATION_SCHEMA);

@@ -20,8 +20,7 @@ fn unpack(archive: &str, into: &Path) {
     stdout_of(tar.arg("-xzf").arg(archive).arg("-C").arg(into));
 }
 
-/// Returns the number of Observations for each Ingestor, with the number of accepted events in the Ingestor's
-/// status.
+/// Returns the number of Observations for each Ingestor, with the number of accepted events in the Ingestor's status.
 async fn stored(dev: &Dev) -> BTreeMap<String, (usize, Option<i64>)> {
     let client = dev.client().await;
     let observations: Vec<Observation> = Api::all(client.clone()).items().await;

@@ -20,8 +20,7 @@ use crate::common::{found, tls::tls_acceptor};
 /// Bytes that the test's OpenTelemetry collectors have received.
 type Received = Arc<Mutex<Vec<u8>>>;
 
-/// Starts an OpenTelemetry collector for gRPC with TLS, and writes the CA of its certificate to the file
-/// `authority`.
+/// Starts an OpenTelemetry collector for gRPC with TLS, and writes the CA of its certificate to the file `authority`.
 async fn collector(authority: &Path) -> (String, Received) {
     let (acceptor, certificate) = tls_acceptor(&["localhost"], b"h2");
     fs::write(authority, certificate).unwrap();

@@ -98,8 +98,7 @@ async fn run_with_power_cuts(seed: u64, mistake: Option<LogMistake>) {
         disk.set_faults(Faults {
             crash_after: Some(choices.below(90)),
             sync: if choices.chance(20) { 5 } else { 0 },
-            // While the API runs it creates only the new file of a compaction, so this makes
-            // compactions fail.
+            // While the API runs it creates only the new file of a compaction, so this makes compactions fail.
             create: if choices.chance(30) { 50 } else { 0 },
             ..Faults::default()
         });

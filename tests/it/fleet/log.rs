@@ -95,8 +95,7 @@ impl Log {
     }
 
     /// Asserts that no two replicas ever owned a bucket with the same epoch, and that the epoch never fell when a
-    /// bucket got an owner. The second rule doesn't apply to the Pods in `cut_off`, which the test has
-    /// disconnected.
+    /// bucket got an owner. The second rule doesn't apply to the Pods in `cut_off`, which the test has disconnected.
     pub(super) fn check(&self, cut_off: &[&str]) {
         let mut issued: BTreeMap<(Bucket, Epoch), Holder> = BTreeMap::new();
         let mut newest: BTreeMap<Bucket, Epoch> = BTreeMap::new();

@@ -62,8 +62,7 @@ async fn earlier_secret_is_read() {
     for name in &names {
         last = Some(world.serve(name, webhook(name)).await);
     }
-    // Nine other Ingestors stay, and the watch with them. The Secret of the tenth is let go, and
-    // read again later.
+    // Nine other Ingestors stay, and the watch with them. The Secret of the tenth is let go, and read again later.
     let (name, uid) = (&names[9], last.unwrap());
     world.ingestors().delete_named(name).await;
     until("it is gone", || world.gateway.facts().facts(&uid).is_none()).await;
@@ -84,8 +83,7 @@ async fn replay_keeps_its_location() {
     for n in 0..9 {
         change(json!({ "normalize": { "eventType": { "value": format!("test_{n}") } } })).await;
     }
-    // Under this spec an Observation's name isn't known beforehand, and the answer to a new event
-    // has no `Location`.
+    // Under this spec an Observation's name isn't known beforehand, and the answer to a new event has no `Location`.
     change(json!({ "dedup": { "strategy": "fingerprint", "fields": ["eventType"] } })).await;
     let unnamed = found("the new spec is served", async || {
         let id = uuid::Uuid::new_v4().to_string();

@@ -73,9 +73,8 @@ impl SpanCollector {
         let layer = tracing_opentelemetry::layer()
             .with_tracer(provider.tracer("test"))
             .with_filter(Targets::new().with_target(TRACES, LevelFilter::INFO));
-        // `tracing` remembers whether anybody wants a span. With one subscriber in the process it
-        // asks only the thread that meets the span first, which may be another test's; with two it
-        // asks all.
+        // `tracing` remembers whether anybody wants a span. With one subscriber in the process it asks only the thread
+        // that meets the span first, which may be another test's; with two it asks all.
         let second = Dispatch::new(Registry::default());
         Self {
             spans,

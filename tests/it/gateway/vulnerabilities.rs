@@ -16,8 +16,7 @@ use super::{
     world::{BODY, GITHUB, World, loopback},
 };
 
-/// The gateway refuses a signature of which only the beginning is right. In CVE-2024-21491, that passed for the
-/// whole.
+/// The gateway refuses a signature of which only the beginning is right. In CVE-2024-21491, that passed for the whole.
 #[tokio::test(flavor = "multi_thread")]
 async fn truncated_signature_is_refused() {
     let world = World::new().await;

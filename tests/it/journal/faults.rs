@@ -344,10 +344,9 @@ async fn failed_sync_is_never_served() {
     }
 }
 
-/// If the disk fails to sync an event and the process restarts, the journal can still read the event, though
-/// perhaps only from the operating system's memory. It writes the event to disk again before it confirms it to a
-/// sender. Another sync without a new write would do nothing, since the operating system believes that the data is
-/// on disk.
+/// If the disk fails to sync an event and the process restarts, the journal can still read the event, though perhaps
+/// only from the operating system's memory. It writes the event to disk again before it confirms it to a sender.
+/// Another sync without a new write would do nothing, since the operating system believes that the data is on disk.
 #[tokio::test]
 async fn failed_sync_is_rewritten_on_start() {
     let keyed = || Event {

@@ -25,8 +25,7 @@ async fn append(journal: &Wal, namespace: &str, ingestor: &str) -> Result<(), Ap
     journal.append(event).await.map(drop)
 }
 
-/// Appends events of three Ingestors in the namespace `busy` to the journal until it refuses one; returns the
-/// error.
+/// Appends events of three Ingestors in the namespace `busy` to the journal until it refuses one; returns the error.
 async fn fill(journal: &Wal) -> AppendError {
     for ingestor in ["a", "b", "c"].iter().cycle() {
         if let Err(error) = append(journal, "busy", ingestor).await {

@@ -246,8 +246,7 @@ async fn deaf_client_is_bounded() {
         };
         soon("a record passes", working).await;
     }
-    // Each peer is served until its windows and its few waiting messages are full; then none of its
-    // fetches goes on.
+    // Each peer is served until its windows and its few waiting messages are full; then none of its fetches goes on.
     let mut before = bytes.load(Ordering::SeqCst);
     loop {
         tokio::time::sleep(Duration::from_millis(300)).await;

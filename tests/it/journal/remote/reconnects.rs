@@ -34,8 +34,7 @@ async fn subscription_survives_restart() {
     let unreached = source.highest_epoch().await;
     assert!(is_unreachable(&unreached), "{unreached:?}");
     assert_eq!(subscription.epoch(Bucket::of(&uid(0))), Some(Epoch(5)));
-    // A bucket that is released now isn't claimed again after the break, and records that come now
-    // are reported then.
+    // A bucket that is released now isn't claimed again after the break, and records that come now are reported then.
     subscription.release(&[Bucket::of(&uid(1))]);
     append(&journal, 0, b"second".to_vec()).await;
 
@@ -114,8 +113,7 @@ async fn another_log_is_another_source() {
     assert_eq!(next.log(), new.log());
 }
 
-/// An event is counted once even if it is marked as processed repeatedly, over a connection that breaks all the
-/// time.
+/// An event is counted once even if it is marked as processed repeatedly, over a connection that breaks all the time.
 #[tokio::test(flavor = "multi_thread")]
 async fn breaks_lose_nothing_and_double_nothing() {
     const RECORDS: usize = 300;

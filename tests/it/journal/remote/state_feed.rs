@@ -85,7 +85,6 @@ async fn changes_are_batched() {
             break;
         }
     }
-    // Changes are sent at most every 200 ms, and 200 appends to a disk in memory take far less
-    // than 40 times that.
+    // Changes are sent at most every 200 ms, and 200 appends to a disk in memory take far less than 40 times that.
     assert!(messages < 40, "{messages}");
 }
