@@ -70,7 +70,7 @@ pub struct Catalog {
     /// Deleted Ingestors whose data the journal must still remove, each with the number of failed attempts.
     to_forget: Vec<(IngestorUid, u32)>,
     /// Namespaces whose initial list of Ingestors hasn't come yet. `None`: one cluster-wide list is awaited.
-    awaiting_initial_list: Option<BTreeSet<String>>,
+    pending_initial_list: Option<BTreeSet<String>>,
     namespaces_listed: bool,
     is_table_synced: bool,
 }
@@ -82,7 +82,7 @@ impl Catalog {
     pub fn new(public_url: &str, scope: &[String]) -> Self {
         Self {
             public_url: public_url.trim_end_matches('/').to_owned(),
-            awaiting_initial_list: (!scope.is_empty()).then(|| scope.iter().cloned().collect()),
+            pending_initial_list: (!scope.is_empty()).then(|| scope.iter().cloned().collect()),
             ..Self::default()
         }
     }
@@ -107,11 +107,11 @@ impl Catalog {
     pub fn apply(&mut self, input: Input) {
         match input {
             Input::IngestorsListed(listed) => {
-                self.awaiting_initial_list = Some(BTreeSet::new());
+                self.pending_initial_list = Some(BTreeSet::new());
                 self.replace_ingestors(None, listed);
             }
             Input::IngestorsListedIn(namespace, listed) => {
-                if let Some(unlisted) = &mut self.awaiting_initial_list {
+                if let Some(unlisted) = &mut self.pending_initial_list {
                     unlisted.remove(&namespace);
                 }
                 self.replace_ingestors(Some(&namespace), listed);
@@ -279,7 +279,7 @@ impl Catalog {
 
     /// Returns whether every initial list of Ingestors has come. The set is `None` until a cluster-wide list has.
     fn has_synced_ingestors(&self) -> bool {
-        self.awaiting_initial_list
+        self.pending_initial_list
             .as_ref()
             .is_some_and(BTreeSet::is_empty)
     }
