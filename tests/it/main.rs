@@ -43,6 +43,7 @@ mod peer;
 mod privileges;
 mod reference;
 mod released_paths;
+mod released_servers;
 mod remediation;
 mod repository;
 mod ring;

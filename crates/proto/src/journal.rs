@@ -1076,7 +1076,9 @@ pub mod journal_server {
         async fn in_force(
             &self,
             request: tonic::Request<super::InForceRequest>,
-        ) -> std::result::Result<tonic::Response<super::InForceResponse>, tonic::Status>;
+        ) -> std::result::Result<tonic::Response<super::InForceResponse>, tonic::Status> {
+            Err(tonic::Status::unimplemented("this server lacks the method"))
+        }
         /// The highest epoch under which any bucket was ever claimed.
         async fn highest_epoch(
             &self,
@@ -1084,19 +1086,25 @@ pub mod journal_server {
         ) -> std::result::Result<
             tonic::Response<super::HighestEpochResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("this server lacks the method"))
+        }
         /// Makes events of a source inside the cluster durable, for the core that runs the source. The first
         /// message is `batch`. Gateways of earlier releases answer UNIMPLEMENTED.
         async fn append(
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendRequest>>,
-        ) -> std::result::Result<tonic::Response<super::AppendResponse>, tonic::Status>;
+        ) -> std::result::Result<tonic::Response<super::AppendResponse>, tonic::Status> {
+            Err(tonic::Status::unimplemented("this server lacks the method"))
+        }
         /// Sends Observations to the receiver of a Destination, for the core that follows them. Gateways of earlier
         /// releases answer UNIMPLEMENTED.
         async fn send(
             &self,
             request: tonic::Request<super::SendRequest>,
-        ) -> std::result::Result<tonic::Response<super::SendResponse>, tonic::Status>;
+        ) -> std::result::Result<tonic::Response<super::SendResponse>, tonic::Status> {
+            Err(tonic::Status::unimplemented("this server lacks the method"))
+        }
         /// Tells how many Observations the cluster has, for the gateway's page. Gateways of earlier releases answer
         /// UNIMPLEMENTED.
         async fn report_stored(
@@ -1105,7 +1113,9 @@ pub mod journal_server {
         ) -> std::result::Result<
             tonic::Response<super::ReportStoredResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("this server lacks the method"))
+        }
     }
     /// A gateway's journal.
     #[derive(Debug)]

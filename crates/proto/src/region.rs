@@ -267,7 +267,9 @@ pub mod region_server {
         async fn stand(
             &self,
             request: tonic::Request<super::StandRequest>,
-        ) -> std::result::Result<tonic::Response<super::StandResponse>, tonic::Status>;
+        ) -> std::result::Result<tonic::Response<super::StandResponse>, tonic::Status> {
+            Err(tonic::Status::unimplemented("this server lacks the method"))
+        }
         /// Hands one event over: its head and its body, in one piece or several. An event that was handed over is
         /// stored or refused here, and never handed on.
         async fn hand_over(
@@ -276,7 +278,9 @@ pub mod region_server {
         ) -> std::result::Result<
             tonic::Response<super::HandOverResponse>,
             tonic::Status,
-        >;
+        > {
+            Err(tonic::Status::unimplemented("this server lacks the method"))
+        }
     }
     #[derive(Debug)]
     pub struct RegionServer<T> {
