@@ -22,6 +22,7 @@ use super::{
 };
 
 pub use convert::scalar_text;
+pub use encode::json_text;
 
 type EvalResult = Result<Value, Fault>;
 type Implementation = fn(&[Value], &mut Budget) -> EvalResult;
@@ -180,9 +181,11 @@ fn unknown_function_message(style: CallStyle, name: &str) -> String {
     if super::macros::from_name(name).is_some() {
         return format!("{name}() is a method: write list.{name}(x, …)");
     }
-    // Other languages have it as parseJson, fromJson or JSON.parse.
+    // Other languages have it as parseJson, toJson or JSON.parse.
     if name.to_ascii_lowercase().contains("json") {
-        return format!("there is no function {name}(); write json.decode(text)");
+        return format!(
+            "there is no function {name}(); write json.decode(text) or json.encode(value)"
+        );
     }
     let similar = TABLES
         .into_iter()

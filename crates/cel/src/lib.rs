@@ -35,7 +35,7 @@ mod value;
 use std::sync::Arc;
 
 pub use budget::{Budget, Fault};
-pub use functions::scalar_text;
+pub use functions::{json_text, scalar_text};
 pub use json::{DEPTH, check_json, from_json, to_json};
 pub use lookups::Lookup;
 pub use types::{Schema, Type};

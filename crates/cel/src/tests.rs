@@ -133,6 +133,19 @@ fn computes_as_cel_does() {
 }
 
 #[test]
+fn json_encode_writes_text() {
+    let body = r#"{"a":[1,2.5,null,{"b\"":"x\n\u0000"}],"c":true}"#;
+    assert_eq!(json("json.encode(body)", body), body);
+    assert_eq!(json("json.encode([body.?c, body.?d])", body), "[true,null]");
+    holds("json.encode('a') == '\"a\"'");
+    holds("json.encode({1: b'a', 2: duration('1m')}) == '{\"1\":\"YQ==\",\"2\":\"60s\"}'");
+    // The parts of this value are shared, so that it is small in memory, and 10 GB as text.
+    let large = format!("\"{}\"", "x".repeat(1_000_000));
+    let error = eval_with("json.encode(lists.range(10000).map(n, body))", &large).unwrap_err();
+    assert!(error.contains("operations"), "{error}");
+}
+
+#[test]
 fn json_decode_reads_text() {
     let body =
         r#"{"text":"{\"Type\":\"Notification\",\"n\":[1,2.5]}","empty":"","twice":"\"[7]\""}"#;

@@ -199,6 +199,16 @@ impl Value {
         Self::map(entries.into_iter().map(keyed).collect())
     }
 
+    /// Returns the content of an optional value, or null if it is absent. Any other value is returned as it is.
+    #[must_use]
+    pub fn content(&self) -> &Self {
+        match self {
+            Self::Optional(Some(inner)) => inner.content(),
+            Self::Optional(None) => &Self::Null,
+            other => other,
+        }
+    }
+
     /// Returns the name of the value's type, as `type()` and errors show it.
     #[must_use]
     pub fn type_name(&self) -> &'static str {

@@ -124,7 +124,7 @@ impl Rules {
     pub fn incident_key(&self, item: &Item) -> String {
         let key = self.key_expression.as_ref();
         let value = key.and_then(|key| evaluate(key, item).ok());
-        let key_text = value.and_then(|value| cel::scalar_text(&value));
+        let key_text = value.and_then(|value| cel::scalar_text(value.content()));
         key_text.filter(|name| !name.is_empty()).unwrap_or_else(|| {
             let Ok(Observation { spec, .. }) = item.observation() else {
                 return item.namespaced_name();
@@ -203,6 +203,14 @@ mod tests {
         assert!(!rules.resolves(&firing) && rules.resolves(&resolved));
         assert_eq!(rules.incident_key(&firing), "Down/10.0.0.7:9100");
         assert_eq!(rules.incident_key(&resolved), "Down/10.0.0.7:9100");
+        let details = json!({ "/spec/details": { "fingerprint": "f1" } });
+        assert_eq!(rules.incident_key(&sample_item(details)), "f1");
+    }
+
+    #[test]
+    fn optional_key_counts_as_its_content() {
+        let pager = json!({ "secretRef": { "name": "a" }, "key": "event.details.?fingerprint" });
+        let rules = rules(json!({ "pagerDuty": pager })).unwrap();
         let details = json!({ "/spec/details": { "fingerprint": "f1" } });
         assert_eq!(rules.incident_key(&sample_item(details)), "f1");
     }

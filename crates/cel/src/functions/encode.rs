@@ -1,4 +1,4 @@
-//! CEL's functions `base64.*` and `json.decode`.
+//! CEL's functions `base64.*` and `json.*`.
 
 use std::sync::Arc;
 
@@ -29,6 +29,9 @@ pub(super) const TABLE: &[FunctionDef] = &[
         }
     }),
     global("json.decode", 1, 1, decode),
+    global("json.encode", 1, 1, |args, budget| {
+        Ok(Value::text(&json_text(arg(args, 0), budget)?))
+    }),
 ];
 
 /// Decodes a JSON text. It accepts bytes, too, since `base64.decode` returns them.
@@ -48,4 +51,56 @@ fn decode(args: &[Value], budget: &mut Budget) -> EvalResult {
         },
         other => wrong_argument("json.decode", "a JSON text", other),
     }
+}
+
+/// Writes a value as compact JSON text, with the conversions of [`json::to_json`]. It builds no tree, so the memory
+/// that it takes is that of the text.
+///
+/// # Errors
+/// The budget is spent.
+pub fn json_text(value: &Value, budget: &mut Budget) -> Result<String, Fault> {
+    let mut text = String::new();
+    write_json(value, budget, &mut text)?;
+    Ok(text)
+}
+
+fn write_json(value: &Value, budget: &mut Budget, out: &mut String) -> Result<(), Fault> {
+    budget.charge(1)?;
+    match value {
+        Value::Optional(Some(inner)) => write_json(inner, budget, out)?,
+        Value::String(text) => write_json_string(text, budget, out)?,
+        Value::List(items) => {
+            out.push('[');
+            for (index, item) in items.iter().enumerate() {
+                if index > 0 {
+                    out.push(',');
+                }
+                write_json(item, budget, out)?;
+            }
+            out.push(']');
+        }
+        Value::Map(map) => {
+            out.push('{');
+            for (index, (key, item)) in map.iter().enumerate() {
+                if index > 0 {
+                    out.push(',');
+                }
+                write_json_string(&key.to_string(), budget, out)?;
+                out.push(':');
+                write_json(item, budget, out)?;
+            }
+            out.push('}');
+        }
+        scalar => out.push_str(&json::to_json(scalar, budget)?.to_string()),
+    }
+    Ok(())
+}
+
+fn write_json_string(text: &str, budget: &mut Budget, out: &mut String) -> Result<(), Fault> {
+    // An escaped byte takes up to six.
+    let is_escaped = |byte: &u8| *byte < b' ' || matches!(byte, b'"' | b'\\');
+    budget.charge_bytes(text.len())?;
+    budget.charge_bytes(5 * text.bytes().filter(is_escaped).count())?;
+    out.push_str(&serde_json::Value::from(text).to_string());
+    Ok(())
 }
