@@ -26,6 +26,27 @@ const PUBLIC_FIELDS: [&str; 16] = [
     "type",
 ];
 
+/// Shortest value of a variable that is redacted in a message, in bytes. Shorter ones, such as `true`, are also words.
+const MIN_SECRET_BYTES: usize = 6;
+
+/// Redacts the values of an object's environment variables in a message. An admission webhook may quote them in any
+/// form.
+#[must_use]
+pub fn redact_env_values(message: &str, object: &Value) -> String {
+    let (mut values, mut unvisited) = (Vec::new(), vec![object]);
+    while let Some(node) = unvisited.pop() {
+        let env = node.get("env").and_then(Value::as_array).into_iter();
+        values.extend(env.flatten().filter_map(|it| it.get("value")?.as_str()));
+        unvisited.extend(node.as_object().into_iter().flat_map(|it| it.values()));
+        unvisited.extend(node.as_array().into_iter().flatten());
+    }
+    values.retain(|value| value.len() >= MIN_SECRET_BYTES);
+    // One value may be a part of another, so the longer one goes first.
+    values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+    let redact_one = |message: String, value| message.replace(value, REDACTED);
+    values.into_iter().fold(message.to_owned(), redact_one)
+}
+
 /// Redacts changes for a remediation's status. Numbers and booleans stay. Strings stay only in labels and in the
 /// `PUBLIC_FIELDS` of `spec` and `metadata`.
 #[must_use]
@@ -181,5 +202,14 @@ mod tests {
             unredacted_changes("u", secret.clone(), &json!({})),
             Some(secret)
         );
+    }
+
+    #[test]
+    fn a_message_loses_the_values_of_variables() {
+        let env = ["true", "hunter2", "db://hunter2@a"].map(|value| json!({ "value": value }));
+        let pod = json!({ "spec": { "containers": [{ "image": "web:1.27", "env": env }] } });
+        let message = "web:1.27: true secrets are hunter2 and db://hunter2@a";
+        let redacted = redact_env_values(message, &pod);
+        assert_eq!(redacted, "web:1.27: true secrets are … and …");
     }
 }

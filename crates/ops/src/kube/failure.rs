@@ -135,14 +135,30 @@ fn redact_values(message: &str) -> String {
         rest = tail;
     }
     redacted.push_str(rest);
-    // Admission webhooks quote objects in forms of their own.
+    // Admission webhooks quote objects in forms of their own. Go prints a struct as `{a b}`, and a map as `map[a:b]`.
+    let is_from_admission = admission_text(message).is_some();
     if let (Some(start), Some(end)) = (redacted.find('{'), redacted.rfind('}'))
         && let Some(quoted) = redacted.get(start..=end)
-        && (quoted.len() > MAX_HARMLESS_BRACES || quoted.contains('"'))
+        && (is_from_admission || quoted.len() > MAX_HARMLESS_BRACES || quoted.contains('"'))
     {
         redacted.replace_range(start..=end, "…");
     }
+    if let Some(start) = redacted.find("map[").filter(|_| is_from_admission) {
+        let end = redacted.rfind(']').filter(|end| *end > start);
+        redacted.replace_range(start..end.map_or(redacted.len(), |end| end + 1), "…");
+    }
     redacted
+}
+
+/// Words with which the API server introduces the text of an admission webhook, and that of an admission policy.
+const ADMISSION_MARKERS: [&str; 2] = [" denied the request", " denied request"];
+
+/// Returns the end of a message that an admission webhook or policy has written, if one has refused the request.
+#[must_use]
+pub fn admission_text(message: &str) -> Option<&str> {
+    let text_after = |marker| Some(message.split_once(marker)?.1);
+    let texts = ADMISSION_MARKERS.into_iter().filter_map(text_after);
+    texts.max_by_key(|text| text.len())
 }
 
 /// Returns the length of the JSON or Go value at the start of `text`, a part of an API server's validation error. The
@@ -229,6 +245,22 @@ mod tests {
         ] {
             assert_eq!(redact_values(harmless), harmless);
         }
+    }
+
+    #[test]
+    fn a_webhook_quotes_no_object_as_go_prints_it() {
+        let denied = r#"admission webhook "env.a.test" denied the request: [env]"#;
+        for (quoted, expected) in [
+            ("[map[name:PW value:hunter2]] is plain", "[… is plain"),
+            ("map[name:PW value:hunter2", "…"),
+            ("[{PW hunter2 nil}] is plain", "[…] is plain"),
+            ("{'value': 'hunter2'}", "…"),
+        ] {
+            let redacted = redact_values(&format!("{denied} {quoted}"));
+            assert_eq!(redacted, format!("{denied} {expected}"));
+        }
+        assert_eq!(admission_text(denied), Some(": [env]"));
+        assert_eq!(admission_text("field is immutable"), None);
     }
 
     #[test]
