@@ -114,15 +114,34 @@ pub struct RemediationRuleSpec {
     /// Whether somebody has to approve each remediation. To write `Automatic`, you need the right to approve.
     #[serde(default)]
     pub approval: Mode,
-    /// Maximum number of the rule's remediations that start without an approval within an hour. Further ones wait for an approval.
-    #[serde(default = "default_per_hour")]
+    /// Maximum number of the rule's remediations that start without an approval within an hour, or of its Jobs. Further remediations wait for an approval, and further Jobs at most a day. Default: 3 remediations, and any number of Jobs.
+    #[serde(default, skip_serializing_if = "is_unset")]
     #[schemars(range(min = 1, max = 1_000))]
     pub per_hour: u32,
 }
 
-/// Returns how many remediations of a rule may start without an approval in an hour, by default.
-const fn default_per_hour() -> u32 {
-    3
+/// Number of remediations of a rule without `perHour` that may start without an approval in an hour.
+pub const DEFAULT_PER_HOUR: u32 = 3;
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+const fn is_unset(per_hour: &u32) -> bool {
+    *per_hour == 0
+}
+
+impl RemediationRuleSpec {
+    /// Returns how many remediations may start without an approval in an hour: `per_hour`, or the default if that is 0,
+    /// which stands for an absent field.
+    #[must_use]
+    pub const fn remediations_per_hour(&self) -> u32 {
+        if is_unset(&self.per_hour) {
+            DEFAULT_PER_HOUR
+        } else {
+            self.per_hour
+        }
+    }
 }
 
 /// What a rule does for each Observation. Exactly one field is set.
@@ -140,7 +159,7 @@ pub struct RuleAction {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct RunJob {
-    /// Environment variables for all containers of the Job. Each value is a CEL expression over `event`, the Observation's `spec`.
+    /// Environment variables for all containers of the Job. Each value is a CEL expression over `event`, the Observation's `spec`. A list or a map becomes JSON. Null or an absent value keeps the template's variable.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "env_schema")]
     pub env: BTreeMap<String, String>,
@@ -243,10 +262,13 @@ pub struct RemediationRuleStatus {
     #[serde(default)]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub passed_over: i64,
-    /// Number of Observations for which the rule made nothing, because a CEL expression failed or gave no usable value, or the API server refused the Job.
+    /// Number of Observations for which the rule made nothing, because a CEL expression failed or gave no usable value, the event named no `CronJob`, or the API server refused the event's values.
     #[serde(default)]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub failed: i64,
+    /// True if `spec.perHour` is the 3 that version 0.2.0 gave to each rule without one. It doesn't limit Jobs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub per_hour_defaulted: Option<bool>,
     /// Position in the stream of Observations up to which the rule has processed them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Followed>,

@@ -1,5 +1,8 @@
 //! Makes the Job that a `RemediationRule` starts for an Observation, from the template of a `CronJob`.
 
+pub mod hourly;
+mod script;
+
 use std::collections::BTreeMap;
 
 use api::annotations::{OBSERVATION, RULE_LABEL};
@@ -10,10 +13,8 @@ use crate::Refusal;
 /// Minimum TTL of a finished Job, in seconds. While it exists, no core can start it again for a recent Observation.
 const MIN_TTL_SECONDS: u64 = 24 * 3_600;
 
-/// Command lines of a container, in which the kubelet replaces `$(NAME)`.
-const COMMAND_PATHS: [&str; 7] = [
-    "/command",
-    "/args",
+/// Command lines of a container's hooks and probes.
+const HOOK_PATHS: [&str; 5] = [
     "/lifecycle/postStart/exec/command",
     "/lifecycle/preStop/exec/command",
     "/startupProbe/exec/command",
@@ -25,7 +26,8 @@ const COMMAND_PATHS: [&str; 7] = [
 /// The Job has no owner: a `CronJob` would delete it when finished, and then the same Job could be started again.
 ///
 /// # Errors
-/// A container has `$(VARIABLE)` in a shell script, which would let a sender inject commands.
+/// A container has `$(VARIABLE)` in a script, which would let a sender inject commands, or in another variable, where
+/// the kubelet wouldn't replace it.
 pub fn job(
     cron_job: &Value,
     (name, rule_name, observation_name): (&str, &str, &str),
@@ -48,14 +50,7 @@ pub fn job(
     let has_containers = |field: &str| matches!(field, "containers" | "initContainers");
     let lists = fields.filter(|(field, _)| has_containers(field));
     for container in lists.filter_map(|(_, list)| list.as_array_mut()).flatten() {
-        if let Some(variable) = variable_in_script(container, variables) {
-            let name = container.get("name").and_then(Value::as_str);
-            let name = name.unwrap_or_default();
-            let why = format!(
-                "a shell would run what a sender writes: container {name} has $({variable}) in a script. Write \"${variable}\" in its place"
-            );
-            return Err(Refusal::new("EnvInCommand", why));
-        }
+        check_container(container, variables)?;
         add_variables(container, variables);
     }
     Ok(json!({
@@ -72,26 +67,60 @@ pub fn completions(job: &Value) -> u64 {
     completions.unwrap_or(1)
 }
 
-/// Returns the first variable that a container uses as `$(NAME)` in a shell script. An argument counts as a script if
-/// it contains white space, or follows a flag such as `-c`.
-fn variable_in_script<'v>(
-    container: &Value,
-    variables: &'v BTreeMap<String, String>,
-) -> Option<&'v str> {
-    let parts = COMMAND_PATHS.iter();
-    let parts = parts.filter_map(|path| container.pointer(path)?.as_array());
-    let mut previous = "";
-    for part in parts.flatten().filter_map(Value::as_str) {
-        let is_script = part.contains(char::is_whitespace)
-            || previous.starts_with('-') && !previous.starts_with("--") && previous.ends_with('c');
-        let mut names = variables.keys();
-        let used = names.find(|name| part.contains(&format!("$({name})")));
-        if let Some(name) = used.filter(|_| is_script) {
-            return Some(name);
-        }
-        previous = part;
+/// Refuses a container that has `$(NAME)` of one of the `variables` where it would do harm, or have no effect.
+fn check_container(container: &Value, variables: &BTreeMap<String, String>) -> Result<(), Refusal> {
+    let name = text_at(container, "/name");
+    let variable_in = |text: &str| variables.keys().find(|it| has_reference(text, it));
+    if let Some(variable) = code_arguments(container).into_iter().find_map(variable_in) {
+        let why = format!(
+            "a shell or an interpreter would run what a sender writes: container {name} has $({variable}) in a script. Read the variable in the script, as \"${variable}\" does in a shell"
+        );
+        return Err(Refusal::new("EnvInCommand", why));
     }
-    None
+    for entry in items_at(container, "/env") {
+        let other = text_at(entry, "/name");
+        if let Some(variable) = variable_in(text_at(entry, "/value"))
+            && !variables.contains_key(other)
+        {
+            let why = format!(
+                "container {name} has $({variable}) in its variable {other}, where it wouldn't be replaced, since the rule's variables come last. Give {other} an expression in action.run.env"
+            );
+            return Err(Refusal::new("EnvNotExpanded", why));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the arguments in a container's command lines that would be run as code.
+fn code_arguments(container: &Value) -> Vec<&str> {
+    let words = |path: &str| -> Vec<&str> {
+        let items = items_at(container, path).iter();
+        items.filter_map(Value::as_str).collect()
+    };
+    let command = words("/command");
+    let has_program = !command.is_empty();
+    let mut code = script::code_arguments(&[command, words("/args")].concat(), has_program);
+    for path in HOOK_PATHS {
+        let has_program = true;
+        code.extend(script::code_arguments(&words(path), has_program));
+    }
+    code
+}
+
+/// Returns whether a text has `$(NAME)` for this variable. For the kubelet, `$$` is a `$` that begins no reference.
+fn has_reference(text: &str, variable: &str) -> bool {
+    let reference = format!("$({variable})");
+    text.split("$$").any(|part| part.contains(&reference))
+}
+
+fn text_at<'v>(value: &'v Value, path: &str) -> &'v str {
+    let text = value.pointer(path).and_then(Value::as_str);
+    text.unwrap_or_default()
+}
+
+fn items_at<'v>(value: &'v Value, path: &str) -> &'v [Value] {
+    let items = value.pointer(path).and_then(Value::as_array);
+    items.map_or(&[], Vec::as_slice)
 }
 
 /// Adds the variables to a container's `env`, replacing those of the same name. They come last, so that the template's
@@ -189,8 +218,22 @@ mod tests {
         let refused = Some("EnvInCommand");
         assert_eq!(reason(&["sh", "-c", "scan $(IMAGE)"], &[]), refused);
         assert_eq!(reason(&["sh", "-ec"], &["$(IMAGE)"]), refused);
+        assert_eq!(reason(&["sh", "-ce"], &["/$(IMAGE).sh"]), refused);
+        assert_eq!(reason(&[], &["-ce", "$$$(IMAGE)"]), refused);
+        assert_eq!(reason(&["sh", "-c", "echo '$$(IMAGE)'"], &[]), None);
         assert_eq!(reason(&["sh", "-c", "scan \"$IMAGE\""], &[]), None);
         let args = ["--image=$(IMAGE)", "--", "$(IMAGE)"];
         assert_eq!(reason(&["scan"], &args), None);
+    }
+
+    #[test]
+    fn a_reference_that_would_stay_unexpanded_is_refused() {
+        let reason = |name: &str, value: &str| {
+            let container = json!({ "name": "a", "env": [{ "name": name, "value": value }] });
+            job_with(container, "web").err().map(|it| it.reason)
+        };
+        assert_eq!(reason("URL", "a.test/$(IMAGE)"), Some("EnvNotExpanded"));
+        assert_eq!(reason("URL", "a.test/$(OTHER)/$$(IMAGE)"), None);
+        assert_eq!(reason("IMAGE", "$(IMAGE)"), None, "the rule replaces it");
     }
 }

@@ -70,7 +70,7 @@ impl Rule {
     }
 
     /// Returns the variables of the Job that a `RemediationRule` starts for an Observation. A variable that is null
-    /// is left out: the Job's template may have one of this name.
+    /// or absent is left out: the Job's template may have one of this name.
     ///
     /// # Errors
     /// An expression fails, or gives what no container can have as a variable.
@@ -83,16 +83,9 @@ impl Rule {
         for (name, program) in &self.env {
             let value = program.evaluate(&inputs, &mut Budget::default());
             let value = value.map_err(|fault| format!("action.run.env.{name}: {fault}"))?;
-            if matches!(value, Value::Null) {
-                continue;
-            }
-            let text = cel::scalar_text(&value)
-                .filter(|text| text.len() <= MAX_VARIABLE_BYTES && !text.contains('\0'))
-                .ok_or_else(|| {
-                    let kind = value.type_name();
-                    format!("action.run.env.{name} gave a {kind}, and no text of at most 64 KiB")
-                })?;
-            variables.insert(name.clone(), text);
+            let text = variable_text(value.content());
+            let text = text.map_err(|why| format!("action.run.env.{name} {why}"))?;
+            variables.extend(text.map(|text| (name.clone(), text)));
         }
         Ok(variables)
     }
@@ -135,7 +128,7 @@ impl Rule {
             (Some(fixed_name), _) => fixed_name,
             (None, Some(program)) => {
                 let value = evaluate("target.name", program)?;
-                cel::scalar_text(&value).unwrap_or_default()
+                cel::scalar_text(value.content()).unwrap_or_default()
             }
             (None, None) if resource.kind.as_ref() == Some(&target.kind) => {
                 resource.name.unwrap_or_default()
@@ -170,6 +163,31 @@ impl Rule {
             namespace: namespace.filter(|it| !is_cluster_wide && Some(it) != rule_namespace),
         }))
     }
+}
+
+/// Returns a value as the text of a Job's variable; `None` for null. A list or a map becomes JSON.
+fn variable_text(value: &Value) -> Result<Option<String>, String> {
+    if matches!(value, Value::Null) {
+        return Ok(None);
+    }
+    let text = if matches!(value, Value::List(_) | Value::Map(_)) {
+        let json = cel::json_text(value, &mut Budget::for_output());
+        json.map_err(|fault| format!("can't be written as JSON: {fault}"))?
+    } else {
+        let kind = value.type_name();
+        let why = || format!("gave a value of the type {kind}, which is no text: convert it");
+        cel::scalar_text(value).ok_or_else(why)?
+    };
+    if text.len() > MAX_VARIABLE_BYTES {
+        let bytes = text.len();
+        return Err(format!(
+            "gave {bytes} bytes, and a variable can have at most {MAX_VARIABLE_BYTES}"
+        ));
+    }
+    if text.contains('\0') {
+        return Err("gave a text with a NUL character, which no variable can have".to_owned());
+    }
+    Ok(Some(text))
 }
 
 /// Returns the remediation that a rule creates for an Observation, under this name.
@@ -279,7 +297,7 @@ pub fn check_automatic_approval<'a>(
         let why = "the rule has changed this object within 24 hours";
         return Err(("LimitReached", why.to_owned()));
     }
-    let per_hour = rule.spec.per_hour;
+    let per_hour = rule.spec.remediations_per_hour();
     let in_last_hour = siblings().filter(|it| began_automatically(it, HOUR));
     if in_last_hour.count() >= usize::try_from(per_hour).unwrap_or(usize::MAX) {
         let why = format!("{per_hour} remediations of the rule have begun within an hour");
@@ -344,6 +362,7 @@ mod tests {
         assert!(target(&when("event.details.missing == 1"), &web).is_err());
         let by = |text: &str| rule(|spec| spec["target"]["name"] = json!({ "expression": text }));
         assert_eq!(target(&by("event.details.deployment"), &web), named("/db"));
+        assert_eq!(target(&by("event.details.?deployment"), &web), named("/db"));
         let error = target(&by("'../secrets/a'"), &web).unwrap_err();
         assert!(error.contains("no name"));
         let node = observation(|spec| spec["resource"]["kind"] = "Node".into());
@@ -358,6 +377,36 @@ mod tests {
             assert!(target(&listed(&["bank"]), about).is_err());
             assert_eq!(target(&listed(&["bank", "shop"]), about), named("/web"));
             assert_eq!(target(&plain, about), named("/web"));
+        }
+    }
+
+    #[test]
+    fn variables_take_optional_values_lists_and_maps() {
+        let about = observation(|spec| {
+            spec["details"] = json!({ "tags": ["1.2", 7], "log": "x".repeat(40_000) });
+        });
+        let text = |expression: &str| {
+            let action = json!({ "run": { "env": { "IT": expression } } });
+            let rule = Rule::new(&rule(|spec| spec["action"] = action).spec).unwrap();
+            rule.variables(&about).map(|mut all| all.remove("IT"))
+        };
+        for (expression, expected) in [
+            ("event.resource.?name", Some("web")),
+            ("event.details.?branch", None),
+            ("null", None),
+            ("event.details.?tags", Some(r#"["1.2",7]"#)),
+            ("{'n': event.details.tags[1]}", Some(r#"{"n":7}"#)),
+            ("json.encode(event.resource.name)", Some(r#""web""#)),
+        ] {
+            assert_eq!(text(expression).unwrap().as_deref(), expected);
+        }
+        for (expression, why) in [
+            ("[event.details.log, event.details.log]", "80007 bytes"),
+            ("'a\\x00'", "NUL"),
+            ("b'a'", "type bytes"),
+        ] {
+            let error = text(expression).unwrap_err();
+            assert!(error.contains(why), "{error}");
         }
     }
 

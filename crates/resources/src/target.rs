@@ -1,10 +1,12 @@
 //! Reads, patches and deletes a remediation's target, also as a dry run, with the rights of its namespace.
 
+use jiff::Timestamp;
 use kube::Client;
 use serde_json::{Value, json};
 
 use crate::discovery::ApiResourceList;
 use api::{annotations::RULE_LABEL, remediation};
+use base::Millis;
 use ops::kube::{
     FIELD_MANAGER,
     accounts::{self, CoreAccount},
@@ -112,32 +114,65 @@ impl Remediator {
 
     /// Starts a Job by creating it in the remediator's namespace. Fails with 409 if there is one of this name.
     pub async fn start(&self, name: &str, job: &Value) -> Result<(), Failure> {
+        self.create_job(name, job, "").await
+    }
+
+    /// Asks by a dry run whether the API server would accept a Job. Fails as [`Self::start`] would.
+    pub async fn dry_run_start(&self, name: &str, job: &Value) -> Result<(), Failure> {
+        self.create_job(name, job, "&dryRun=All").await
+    }
+
+    async fn create_job(&self, name: &str, job: &Value, query: &str) -> Result<(), Failure> {
         let display_name = self.batch("jobs", name).title;
         let collection = self.batch("jobs", "");
-        let uri = format!("{}?fieldManager={FIELD_MANAGER}", collection.uri);
+        let uri = format!("{}?fieldManager={FIELD_MANAGER}{query}", collection.uri);
         let call = json_call(Verb::Create, &display_name, uri, job);
         self.send(&collection, call).await.map(drop)
     }
 
     /// Counts a `RemediationRule`'s unfinished Jobs. The selector excludes those with `completions` successful Pods.
     pub async fn unfinished(&self, rule: &str, completions: u64) -> Result<usize, Failure> {
+        let fields = format!("status.successful%21%3D{completions}");
+        let mut count = 0;
+        let count_job = |job: &Value| count += usize::from(!has_ended(job));
+        self.visit_jobs(rule, &fields, count_job).await?;
+        Ok(count)
+    }
+
+    /// Returns when the Jobs of a `RemediationRule` were created, in no order.
+    pub async fn start_times(&self, rule: &str) -> Result<Vec<Millis>, Failure> {
+        let created_at = |job: &Value| {
+            let text = job.pointer("/metadata/creationTimestamp")?.as_str()?;
+            Some(Millis(text.parse::<Timestamp>().ok()?.as_millisecond()))
+        };
+        let mut times = Vec::new();
+        let add_time = |job: &Value| times.extend(created_at(job));
+        self.visit_jobs(rule, "", add_time).await?;
+        Ok(times)
+    }
+
+    /// Calls `visit` for each Job of a `RemediationRule` that the percent-encoded field selector `fields` selects.
+    async fn visit_jobs(
+        &self,
+        rule: &str,
+        fields: &str,
+        mut visit: impl FnMut(&Value),
+    ) -> Result<(), Failure> {
         let collection = self.batch("jobs", "");
         let label = RULE_LABEL.replace('/', "%2F");
-        let query = format!(
-            "labelSelector={label}%3D{rule}&fieldSelector=status.successful%21%3D{completions}&limit={PAGE_SIZE}"
-        );
-        let (mut count, mut token) = (0, String::new());
+        let query =
+            format!("labelSelector={label}%3D{rule}&fieldSelector={fields}&limit={PAGE_SIZE}");
+        let mut token = String::new();
         loop {
             let uri = format!("{}?{query}&continue={token}", collection.uri);
             let page = json_call(Verb::List, "jobs.batch", uri, &Value::Null);
             let page = self.send(&collection, page).await?;
             let items = page.pointer("/items").and_then(Value::as_array);
-            let items = items.into_iter().flatten();
-            count += items.filter(|job| !has_ended(job)).count();
+            items.into_iter().flatten().for_each(&mut visit);
             let next = page.pointer("/metadata/continue").and_then(Value::as_str);
             match next {
                 Some(next) if !next.is_empty() => token = next.bytes().map(call::percent).collect(),
-                _ => return Ok(count),
+                _ => return Ok(()),
             }
         }
     }

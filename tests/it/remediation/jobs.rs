@@ -45,6 +45,10 @@ fn rule() -> Value {
 
 /// Creates what a rule needs for its Jobs, and the rule. Returns its Ingestor.
 async fn prepare(team: &Team) -> Value {
+    prepare_with(team, &rule()).await
+}
+
+async fn prepare_with(team: &Team, rule: &Value) -> Value {
     let name = format!("jobs-{}", team.name);
     let group = subject("Group", &format!("system:serviceaccounts:{}", team.name));
     let verbs = ["get", "create", "list"];
@@ -53,7 +57,7 @@ async fn prepare(team: &Team) -> Value {
     }
     team.create(&cron_job(&json!(["--", "$(IMAGE)"]))).await;
     let source = team.create(&ingestor(team)).await;
-    team.create(&rule()).await;
+    team.create(rule).await;
     source
 }
 
@@ -124,6 +128,129 @@ async fn rule_reports_obstacles_then_starts() {
     let env = &all[0]["spec"]["template"]["spec"]["containers"][0]["env"];
     let escaped = "$$(DB_PASSWORD); rm -rf /";
     assert_eq!(*env, json!([{ "name": "IMAGE", "value": escaped }]));
+}
+
+/// Creates an admission policy that refuses Jobs for which `expression` is false, and waits until it refuses `wrong`.
+async fn enforce(team: &Team, name: &str, (expression, reason): (&str, &str), wrong: &Value) {
+    let version = "admissionregistration.k8s.io/v1";
+    let jobs = json!({
+        "apiGroups": ["batch"], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["jobs"],
+    });
+    let policy = json!({
+        "apiVersion": version, "kind": "ValidatingAdmissionPolicy", "metadata": { "name": name },
+        "spec": {
+            "matchConstraints": { "resourceRules": [jobs] },
+            "validations": [{ "expression": expression, "reason": reason, "message": name }],
+        },
+    });
+    let binding = json!({
+        "apiVersion": version, "kind": "ValidatingAdmissionPolicyBinding", "metadata": { "name": name },
+        "spec": { "policyName": name, "validationActions": ["Deny"] },
+    });
+    team.create(&policy).await;
+    team.create(&binding).await;
+    let is_refused = async || {
+        team.try_create(wrong)
+            .await
+            .is_err_and(|why| why.contains(name))
+    };
+    eventually("the policy is in force", is_refused).await;
+}
+
+/// Returns a Job of no rule with these labels, and no variables.
+fn plain_job(labels: &Value) -> Value {
+    json!({
+        "apiVersion": "batch/v1", "kind": "Job",
+        "metadata": { "generateName": "plain-", "labels": labels },
+        "spec": cron_job(&json!([]))["spec"]["jobTemplate"]["spec"],
+    })
+}
+
+/// Returns the status of the rule's condition `Ready`.
+async fn readiness(team: &Team) -> Value {
+    let status = team.rule_status("scan").await;
+    let mut conditions = status["conditions"].as_array().unwrap().iter();
+    conditions.find(|it| it["type"] == "Ready").unwrap()["status"].clone()
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver: make test-all"]
+async fn refused_template_waits_and_refused_event_fails_alone() {
+    let world = World::new().await;
+    let team = world.namespace("policed").await;
+    let _core = world.core(&team);
+    let source = prepare(&team).await;
+    let has_team = ("'team' in object.metadata.labels", "Invalid");
+    enforce(&team, "needs-team", has_team, &plain_job(&json!({}))).await;
+    team.create(&observation(&source, "front")).await;
+    let why = team.until_rule_reason("scan", "Refused").await;
+    assert_contains(&why, "needs-team");
+    assert_eq!(readiness(&team).await, "False");
+    let labels = json!({ "team": "shop" });
+    let mended = json!({ "spec": { "jobTemplate": { "metadata": { "labels": labels } } } });
+    let path = "batch/v1/cronjobs/scan-image";
+    team.patch(path, &mended).await.unwrap();
+    until_started(&team, 1).await;
+
+    // This policy also refuses a Job without variables.
+    let containers = "object.spec.template.spec.containers";
+    let is_known = format!("{containers}.all(c, has(c.env) && c.env.all(e, e.value != 'cellar'))");
+    let wrong = plain_job(&labels);
+    enforce(&team, "no-cellar", (&is_known, "Forbidden"), &wrong).await;
+    for door in ["cellar", "back"] {
+        team.create(&observation(&source, door)).await;
+    }
+    until_started(&team, 2).await;
+    let why = team.until_rule_reason("scan", "Refused").await;
+    assert_contains(&why, "Observation cellar has made nothing");
+    assert_eq!(readiness(&team).await, "True");
+    assert_eq!(team.rule_status("scan").await["failed"], 1);
+    assert_one_job_each(&jobs(&team).await, 2);
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver: make test-all"]
+async fn event_that_names_no_cron_job_fails_alone() {
+    let world = World::new().await;
+    let team = world.namespace("chosen").await;
+    let _core = world.core(&team);
+    let mut rule = rule();
+    rule["spec"]["target"]["name"] = json!({ "expression": "'scan-' + event.resource.name" });
+    let source = prepare_with(&team, &rule).await;
+    for door in ["docs", "image"] {
+        team.create(&observation(&source, door)).await;
+    }
+    until_started(&team, 1).await;
+    let why = team.until_rule_reason("scan", "TargetGone").await;
+    assert_contains(&why, "scan-docs doesn't exist");
+    assert_eq!(team.rule_status("scan").await["failed"], 1);
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver: make test-all"]
+async fn hourly_limit_holds_across_cores() {
+    let world = World::new().await;
+    let team = world.namespace("hourly").await;
+    let core = world.core(&team);
+    let mut rule = rule();
+    rule["spec"]["perHour"] = 3.into();
+    let source = prepare_with(&team, &rule).await;
+    for door in ["a", "b"] {
+        team.create(&observation(&source, door)).await;
+    }
+    until_started(&team, 2).await;
+    drop(core);
+    let _next = world.core(&team);
+    for door in ["c", "d", "e"] {
+        team.create(&observation(&source, door)).await;
+    }
+    let why = team.until_rule_reason("scan", "LimitReached").await;
+    assert_contains(&why, "3 Jobs have started within an hour");
+    assert_one_job_each(&jobs(&team).await, 3);
+    let path = "zen.watcher.io/v1/remediationrules/scan";
+    let unlimited = json!({ "spec": { "perHour": null } });
+    team.patch(path, &unlimited).await.unwrap();
+    eventually("all Jobs start", async || jobs(&team).await.len() == 5).await;
 }
 
 /// Kills a core while it starts Jobs, and starts another one. Returns whether the first one got as far as `death`.

@@ -4,6 +4,7 @@
 use serde_json::{Value, json};
 
 use super::world::{World, remediation};
+use crate::common::eventually;
 
 const PASSWORD: &str = "hunter2";
 
@@ -50,6 +51,42 @@ async fn refusal_shows_no_password() {
             assert!(text.contains(reason) && !text.contains(PASSWORD), "{text}");
         }
     }
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver: make test-all"]
+async fn text_of_a_policy_shows_no_password_and_reaches_no_chat() {
+    let world = World::new().await;
+    let team = world.namespace("quoted").await;
+    let _engine = world.core(&team);
+    team.create(&with_password("v1", "Pod")).await;
+    let version = "admissionregistration.k8s.io/v1";
+    let pods = json!({
+        "apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["pods"],
+    });
+    let quote = "'plain password ' + object.spec.containers[0].env[0].value";
+    let policy = json!({
+        "apiVersion": version, "kind": "ValidatingAdmissionPolicy", "metadata": { "name": "env" },
+        "spec": {
+            "matchConstraints": { "resourceRules": [pods] },
+            "validations": [{ "expression": "false", "messageExpression": quote }],
+        },
+    });
+    let binding = json!({
+        "apiVersion": version, "kind": "ValidatingAdmissionPolicyBinding", "metadata": { "name": "env" },
+        "spec": { "policyName": "env", "validationActions": ["Deny"] },
+    });
+    team.create(&policy).await;
+    team.create(&binding).await;
+    let is_refused = async || team.patch("v1/pods/db", &json!({})).await.is_err();
+    eventually("the policy is in force", is_refused).await;
+    let patch = "spec: { activeDeadlineSeconds: 60 }";
+    team.create(&patching("v1", "Pod", patch)).await;
+    let status = team.until_reason("a", "Refused").await.to_string();
+    assert!(status.contains("plain password …"), "{status}");
+    let observation = team.until_observation("remediation_failed").await;
+    let observation = observation.to_string();
+    assert!(!observation.contains("plain password"), "{observation}");
 }
 
 #[tokio::test]

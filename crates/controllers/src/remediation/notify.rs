@@ -5,6 +5,7 @@ use serde_json::json;
 use super::{namespace::StepRunner, target::StepError};
 use crate::notification;
 use api::{RemediationStatus, remediation::Phase};
+use ops::kube::failure::admission_text;
 use remedy::steps::AWAITING_RULE;
 
 /// Returns event type and severity of the Observation that announces a phase; `None` if it isn't announced.
@@ -20,6 +21,17 @@ const fn event_type_and_severity(phase: Phase) -> Option<(&'static str, &'static
 
 fn ready_reason(status: &RemediationStatus) -> &str {
     status.conditions.first().map_or("", |ready| &ready.reason)
+}
+
+/// Returns the message of a status without the text of an admission webhook or policy. That text may quote any part of
+/// the target, and Observations go to chats.
+fn summary(status: &RemediationStatus) -> Option<String> {
+    let message = &status.conditions.first()?.message;
+    let start = admission_text(message).and_then(|text| message.strip_suffix(text));
+    Some(match start {
+        Some(start) => format!("{start}; the remediation's status says why"),
+        None => message.clone(),
+    })
 }
 
 impl StepRunner<'_> {
@@ -45,9 +57,7 @@ impl StepRunner<'_> {
                 "apiVersion": target.api_version, "kind": target.kind, "name": target.name,
                 "namespace": target.namespace.as_deref().unwrap_or(self.namespace),
             },
-            "details": {
-                "change": new.change, "summary": new.conditions.first().map(|ready| &ready.message),
-            },
+            "details": { "change": new.change, "summary": summary(new) },
             "ttlSecondsAfterCreation": notification::TTL_SECONDS,
         });
         let created = notification::create(&self.context.client, meta, &id, &spec).await;

@@ -3,6 +3,7 @@
 mod jobs;
 
 use std::{
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -31,7 +32,11 @@ use ops::kube::{
     call::{self, Call},
     failure::{Failure, Verb},
 };
-use remedy::rules::{self, Rule};
+use remedy::{
+    Refusal,
+    jobs::hourly,
+    rules::{self, Rule},
+};
 use resources::{
     objects::ObjectReader,
     status::{Target, replace_or_get},
@@ -63,12 +68,16 @@ struct RuleLoop {
     is_cluster_wide: Option<bool>,
     /// `None`: they have to be counted.
     unfinished_jobs: Option<usize>,
+    /// Times at which Jobs of the last hour started, if `perHour` limits them. `None`: they have to be read.
+    job_starts: Option<Vec<Millis>>,
+    /// Variables of the last Job that the API server accepted; none before the first.
+    accepted_variables: BTreeMap<String, String>,
     /// Reason why the next Job waits; `None` if it can start.
     job_wait_reason: Option<ConditionState>,
     /// Counts of the status before the Observations that are being looked at. Another core would count these again.
     status_before_batch: Option<RemediationRuleStatus>,
     /// Last reason why the rule couldn't be applied to an Observation.
-    last_failure: Option<String>,
+    last_failure: Option<Refusal>,
     written_at: Instant,
 }
 
@@ -99,6 +108,8 @@ pub(super) async fn run(
         compiled,
         is_cluster_wide: None,
         unfinished_jobs: None,
+        job_starts: None,
+        accepted_variables: BTreeMap::new(),
         job_wait_reason: None,
         status_before_batch: None,
         last_failure: None,
@@ -238,17 +249,18 @@ impl RuleLoop {
         match rule.target(&self.rule, &observation.spec, is_cluster_wide) {
             Ok(target) => target,
             Err(why) => {
-                self.record_failure(observation, &why);
+                self.record_failure(observation, &Refusal::new("ExpressionErrors", why));
                 None
             }
         }
     }
 
     /// Counts an Observation for which no remediation or Job could be created, and keeps the reason for the status.
-    fn record_failure(&mut self, observation: &Observation, why: &str) {
+    fn record_failure(&mut self, observation: &Observation, refusal: &Refusal) {
         let name = observation.metadata.name.as_deref().unwrap_or_default();
         self.status.failed += 1;
-        self.last_failure = Some(format!("Observation {name} has made nothing: {why}"));
+        let why = format!("Observation {name} has made nothing: {}", refusal.message);
+        self.last_failure = Some(Refusal::new(refusal.reason, why));
     }
 
     /// Returns the current UID of the rule's Ingestor; `None` if there is no such Ingestor.
@@ -316,7 +328,8 @@ impl RuleLoop {
                 Err(failure) => match failure.cause.code() {
                     Some(409) => return None,
                     Some(400 | 403 | 422) => {
-                        self.record_failure(observation, &failure.to_string());
+                        let refusal = Refusal::new("Refused", failure.to_string());
+                        self.record_failure(observation, &refusal);
                         return None;
                     }
                     _ => Self::back_off("create a remediation", &failure).await,
@@ -337,6 +350,7 @@ impl RuleLoop {
         let conditions = old.map_or(&[][..], |status| &status.conditions);
         status.conditions = accepted_and_ready(&accepted, &ready, conditions, generation, now.wall);
         status.observed_generation = generation;
+        status.per_hour_defaulted = Some(hourly::is_defaulted(&self.rule));
         let progress = self.informer.feed.progress();
         status.source = Some(cursor::object_cursor_to_status(
             progress,
@@ -346,6 +360,8 @@ impl RuleLoop {
         let count = |it: &RemediationRuleStatus| (it.made, it.passed_over, it.failed);
         let wait = match old {
             Some(old) if *old == status => return,
+            // The next generation's `perHour` is judged by the `perHourDefaulted` that this one has stored.
+            Some(old) if old.observed_generation != generation => Duration::ZERO,
             // A changed message alone isn't urgent: it may name each new Observation.
             Some(old) if !have_same_reasons(&old.conditions, &status.conditions) => Duration::ZERO,
             None => Duration::ZERO,
@@ -388,7 +404,7 @@ impl RuleLoop {
                 ConditionState::not_ok("SourceUnavailable", why)
             }
             (_, Some(blocker), _) => blocker.clone(),
-            (_, _, Some(why)) => ConditionState::ok("ExpressionErrors", why.as_str()),
+            (_, _, Some(failure)) => ConditionState::ok(failure.reason, failure.message.as_str()),
             _ => {
                 let why = format!("it looks at the Observations of Ingestor {ingestor}");
                 ConditionState::ok("AsExpected", why)

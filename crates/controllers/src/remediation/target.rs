@@ -9,10 +9,10 @@ use super::namespace::StepRunner;
 use crate::{conditions::created_at, rights};
 use api::remediation::FieldChange;
 use ops::kube::{
-    failure::Failure,
+    failure::{Cause, Failure, admission_text},
     fence::{self, Approvals},
 };
-use remedy::{Refusal, plan, verify};
+use remedy::{Refusal, hidden, plan, verify};
 use resources::target::{ACCOUNT, Found};
 
 /// How long a remediation waits after a failed call to the API server, if no answer says how long.
@@ -97,7 +97,7 @@ impl StepRunner<'_> {
     ) -> Result<Vec<FieldChange>, StepError> {
         let dry_run = true;
         let uid = uid_of(object);
-        let classify = |failure| self.classify_failure(failure, target);
+        let classify = |failure| self.classify_failure(without_env_values(failure, object), target);
         let Some(patch) = patch else {
             let deleted = self.remediator.delete(target, uid, dry_run).await;
             return deleted.map(|()| Vec::new()).map_err(classify);
@@ -177,6 +177,17 @@ pub(super) fn retry_delay(failure: &Failure) -> Duration {
     } else {
         failure.cause.retry_after().unwrap_or(DEFAULT_RETRY)
     }
+}
+
+/// Redacts the values of the environment variables of `object` in what an admission webhook or policy says about it.
+pub(super) fn without_env_values(mut failure: Failure, object: &Value) -> Failure {
+    if let Cause::Refused { message, .. } = &mut failure.cause
+        && let Some(text) = admission_text(message)
+        && let Some(start) = message.strip_suffix(text)
+    {
+        *message = format!("{start}{}", hidden::redact_env_values(text, object));
+    }
+    failure
 }
 
 /// Returns a refusal with instructions if RBAC has denied a call. `grant_yaml` builds the YAML that permits the call.

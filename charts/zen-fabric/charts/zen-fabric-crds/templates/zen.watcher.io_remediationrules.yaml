@@ -84,7 +84,8 @@ spec:
                           type: string
                         description: >-
                           Environment variables for all containers of the Job. Each value is a CEL
-                          expression over `event`, the Observation's `spec`.
+                          expression over `event`, the Observation's `spec`. A list or a map becomes JSON. Null
+                          or an absent value keeps the template's variable.
                         maxProperties: 32
                         type: object
                         x-kubernetes-validations:
@@ -123,10 +124,7 @@ spec:
                 - ingestor
                 type: object
               perHour:
-                default: 3
-                description: >-
-                  Maximum number of the rule's remediations that start without an approval within
-                  an hour. Further ones wait for an approval.
+                description: "Maximum number of the rule's remediations that start without an approval within an hour, or of its Jobs. Further remediations wait for an approval, and further Jobs at most a day. Default: 3 remediations, and any number of Jobs."
                 maximum: 1000.0
                 minimum: 1.0
                 type: integer
@@ -285,7 +283,8 @@ spec:
                 default: 0
                 description: >-
                   Number of Observations for which the rule made nothing, because a CEL
-                  expression failed or gave no usable value, or the API server refused the Job.
+                  expression failed or gave no usable value, the event named no `CronJob`, or the API server
+                  refused the event's values.
                 maximum: 9007199254740991.0
                 minimum: 0.0
                 type: integer
@@ -334,6 +333,11 @@ spec:
                 maximum: 9007199254740991.0
                 minimum: 0.0
                 type: integer
+              perHourDefaulted:
+                description: >-
+                  True if `spec.perHour` is the 3 that version 0.2.0 gave to each rule without
+                  one. It doesn't limit Jobs.
+                type: boolean
               source:
                 description: Position in the stream of Observations up to which the rule has processed them.
                 properties:

@@ -1,22 +1,31 @@
 //! Starts a Job for each Observation that a `run` rule matches. Its name is deterministic, so no core starts it twice.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use kube::ResourceExt as _;
+use serde_json::Value;
 
 use super::{MAX_AGE, POLL_EVERY, RuleLoop};
 use crate::{
     conditions::{ConditionState, created_at},
     remediation::{
         remediator,
-        target::{StepError, rbac_refusal, require_approval_policy, retry_delay},
+        target::{
+            StepError, rbac_refusal, require_approval_policy, retry_delay, without_env_values,
+        },
     },
     rights,
 };
-use api::{Observation, rule::RunJob};
-use ops::kube::failure::{Cause, Failure};
-use remedy::{Refusal, jobs};
-use resources::target::ACCOUNT;
+use api::{
+    Observation,
+    rule::{RuleTarget, RunJob},
+};
+use ops::kube::failure::{Cause, Failure, admission_text};
+use remedy::{
+    Refusal,
+    jobs::{self, hourly},
+};
+use resources::target::{ACCOUNT, Remediator};
 
 /// How long an Observation waits for something that only people can do, such as granting a right.
 const BLOCKED_RETRY: Duration = Duration::from_secs(10);
@@ -24,12 +33,12 @@ const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 /// Shortest and longest time between two counts of the unfinished Jobs while there are as many as the rule allows.
 const RECOUNT_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
-/// Reason of the condition `Ready` while as many Jobs are unfinished as the rule allows.
+/// Reason of the condition `Ready` while as many Jobs are unfinished, or have started in an hour, as the rule allows.
 const LIMIT_REACHED: &str = "LimitReached";
 
 impl RuleLoop {
-    /// Retries until the Job for an Observation has started (counted in `made`), or the Observation is a day old
-    /// (counted in `passed_over`). Meanwhile the rule's status says what blocks the Job.
+    /// Retries until the Job for an Observation has started (counted in `made`), the event proves to be at fault
+    /// (`failed`), or the Observation is a day old (`passed_over`). Meanwhile the status says what blocks the Job.
     pub(super) async fn start_job_when_possible(
         &mut self,
         observation: &Observation,
@@ -51,7 +60,7 @@ impl RuleLoop {
                     continue;
                 }
                 Err(StepError::Permanent(refusal)) => {
-                    self.record_failure(observation, &refusal.message);
+                    self.record_failure(observation, &refusal);
                     self.job_wait_reason = None;
                     return;
                 }
@@ -77,7 +86,7 @@ impl RuleLoop {
         self.status.passed_over += 1;
     }
 
-    /// Creates the Job for an Observation from the `CronJob`'s template, unless `run.at_once` Jobs are unfinished.
+    /// Creates the Job for an Observation from the `CronJob`'s template, unless a limit of the rule is reached.
     /// Returns false if this core doesn't own the namespace (`status_owner`), or may not write at the moment.
     async fn try_start_job(
         &mut self,
@@ -94,54 +103,184 @@ impl RuleLoop {
             checked => checked?,
         }
         let namespace = self.rule.namespace().unwrap_or_default();
-        let rule = self.rule.name_any();
-        let classify = |failure| classify_job_failure(failure, &namespace);
         let remediator = remediator(&self.context, namespace.clone());
-        let cron_job_ref = remediator.batch("cronjobs", cron_job);
-        let template = match remediator.read(&cron_job_ref).await {
-            Err(failure) if failure.cause.code() == Some(404) => {
-                let why = format!("{} doesn't exist", cron_job_ref.title);
-                return Err(StepError::Blocked(Refusal::new("TargetGone", why)));
-            }
-            read => read.map_err(classify)?,
-        };
-        let name = self.name_for(observation);
+        let template = read_template(&remediator, &self.rule.spec.target, cron_job).await?;
+        let (name, rule) = (self.name_for(observation), self.rule.name_any());
         let names = (&*name, &*rule, &*observation.name_any());
         let job = jobs::job(&template, names, &variables).map_err(StepError::Blocked)?;
 
-        let max_jobs = usize::try_from(run.at_once).unwrap_or(usize::MAX);
-        let unfinished = match self.unfinished_jobs {
-            Some(count) if count < max_jobs => count,
-            _ => {
-                let completions = jobs::completions(&job);
-                let counting = remediator.unfinished(&rule, completions).await;
-                counting.map_err(classify)?
-            }
-        };
-        self.unfinished_jobs = Some(unfinished);
-        if unfinished >= max_jobs {
+        let reached = self.reached_limit(&remediator, &job, run).await;
+        if let Some(limit) = reached.map_err(|it| classify_job_failure(it, &namespace))? {
             let since = observation.metadata.creation_timestamp.as_ref();
             let since = since.map(|at| at.0.to_string()).unwrap_or_default();
-            let why = format!("{unfinished} Jobs run; Observations wait since {since}");
+            let why = format!("{limit}; Observations wait since {since}");
             return Err(StepError::Blocked(Refusal::new(LIMIT_REACHED, why)));
         }
         if self.context.status_owner(&self.namespace_uid).is_none() {
-            // Another core may start Jobs meanwhile, so the cached count is dropped.
-            self.unfinished_jobs = None;
+            // Another core may start Jobs meanwhile.
+            self.forget_job_counts();
             return Ok(false);
         }
         match remediator.start(&name, &job).await {
-            Ok(()) => self.unfinished_jobs = Some(unfinished + 1),
+            Ok(()) => self.count_started_job(variables),
             // A previous owner created the Job, and stopped before it stored the count.
             Err(failure) if is_already_exists(&failure) => {}
+            Err(failure) if is_invalid_job(&failure) => {
+                // A policy may demand one of the rule's variables, so those of an accepted Job are tried, too.
+                let harmless = [&BTreeMap::new(), &self.accepted_variables];
+                let harmless = harmless.map(|it| jobs::job(&template, names, it).ok());
+                let harmless: Vec<Value> = harmless.into_iter().flatten().collect();
+                let fault = find_fault(&remediator, &name, &job, &harmless).await;
+                return Err(fault.into_step_error(failure, &template, &namespace));
+            }
             Err(failure) => {
-                // The API server may have created the Job.
-                self.unfinished_jobs = None;
-                return Err(classify(failure));
+                if failure.cause.code().is_none_or(|code| code >= 500) {
+                    // The API server may have created the Job.
+                    self.forget_job_counts();
+                }
+                return Err(classify_job_failure(failure, &namespace));
             }
         }
         Ok(true)
     }
+
+    /// Returns a description of the limit, `perHour` or `atOnce`, that allows no further Job at the moment.
+    async fn reached_limit(
+        &mut self,
+        remediator: &Remediator,
+        job: &Value,
+        run: &RunJob,
+    ) -> Result<Option<String>, Failure> {
+        let rule = self.rule.name_any();
+        if let Some(per_hour) = hourly::limit(&self.rule) {
+            let starts = match self.job_starts.take() {
+                Some(starts) => starts,
+                None => remediator.start_times(&rule).await?,
+            };
+            let now = self.context.now().wall;
+            if !hourly::has_room(self.job_starts.insert(starts), per_hour, now) {
+                let limit = format!("{per_hour} Jobs have started within an hour (perHour)");
+                return Ok(Some(limit));
+            }
+        } else {
+            self.job_starts = None;
+        }
+        let at_once = usize::try_from(run.at_once).unwrap_or(usize::MAX);
+        let unfinished = match self.unfinished_jobs {
+            Some(count) if count < at_once => count,
+            _ => remediator.unfinished(&rule, jobs::completions(job)).await?,
+        };
+        self.unfinished_jobs = Some(unfinished);
+        Ok((unfinished >= at_once).then(|| format!("{unfinished} Jobs run (atOnce)")))
+    }
+
+    fn count_started_job(&mut self, variables: BTreeMap<String, String>) {
+        self.unfinished_jobs = self.unfinished_jobs.map(|count| count + 1);
+        if let Some(starts) = &mut self.job_starts {
+            starts.push(self.context.now().wall);
+        }
+        self.accepted_variables = variables;
+    }
+
+    /// Drops the cached counts of Jobs, so that they are read from the API server before the next Job starts.
+    fn forget_job_counts(&mut self) {
+        (self.unfinished_jobs, self.job_starts) = (None, None);
+    }
+}
+
+/// Reads the `CronJob` that is the template. If it doesn't exist, the rule waits for one that its `target` names, and
+/// an event that has chosen the name fails alone.
+async fn read_template(
+    remediator: &Remediator,
+    target: &RuleTarget,
+    name: &str,
+) -> Result<Value, StepError> {
+    let cron_job = remediator.batch("cronjobs", name);
+    let failure = match remediator.read(&cron_job).await {
+        Ok(template) => return Ok(template),
+        Err(failure) => failure,
+    };
+    // An answer that names no resource is about the path, and says nothing about the object.
+    let is_missing = matches!(
+        &failure.cause,
+        Cause::Refused { code: 404, resource, .. } if *resource == cron_job.resource
+    );
+    if !is_missing {
+        let namespace = cron_job.namespace.unwrap_or_default();
+        return Err(classify_job_failure(failure, &namespace));
+    }
+    let refusal = Refusal::new("TargetGone", format!("{} doesn't exist", cron_job.title));
+    let is_fixed = target.name.as_ref().is_some_and(|it| it.value.is_some());
+    Err(if is_fixed {
+        StepError::Blocked(refusal)
+    } else {
+        StepError::Permanent(refusal)
+    })
+}
+
+/// Cause of the API server's refusal of a Job.
+enum Fault {
+    /// The Job is refused also without the event's values.
+    Template,
+    /// The Job is refused only with the event's values.
+    Event,
+    /// The Job would be accepted by now.
+    Gone,
+    /// A dry run has failed for another reason.
+    Unknown(Failure),
+}
+
+/// Finds out by dry runs why a `job` was refused. `harmless` are the same Job without the event's values.
+async fn find_fault(remediator: &Remediator, name: &str, job: &Value, harmless: &[Value]) -> Fault {
+    for harmless_job in harmless {
+        match would_accept(remediator, name, harmless_job).await {
+            Ok(false) => continue,
+            Ok(true) => {}
+            Err(failure) => return Fault::Unknown(failure),
+        }
+        // Somebody may have changed the policy since the refusal.
+        return match would_accept(remediator, name, job).await {
+            Ok(true) => Fault::Gone,
+            Ok(false) => Fault::Event,
+            Err(failure) => Fault::Unknown(failure),
+        };
+    }
+    Fault::Template
+}
+
+/// Returns whether validation and admission accept a Job.
+async fn would_accept(remediator: &Remediator, name: &str, job: &Value) -> Result<bool, Failure> {
+    match remediator.dry_run_start(name, job).await {
+        Ok(()) => Ok(true),
+        Err(failure) if is_already_exists(&failure) => Ok(true),
+        Err(failure) if is_invalid_job(&failure) => Ok(false),
+        Err(failure) => Err(failure),
+    }
+}
+
+impl Fault {
+    /// Returns how the rule continues after the `refusal` of a Job that was made from `template`.
+    fn into_step_error(self, refusal: Failure, template: &Value, namespace: &str) -> StepError {
+        let refusal = without_env_values(refusal, template);
+        match self {
+            Self::Template => {
+                let why = format!("Observations wait until the CronJob is corrected: {refusal}");
+                StepError::Blocked(Refusal::new("Refused", why))
+            }
+            Self::Event => StepError::permanent("Refused", refusal.to_string()),
+            Self::Gone => StepError::Transient(refusal),
+            Self::Unknown(failure) => classify_job_failure(failure, namespace),
+        }
+    }
+}
+
+/// Returns whether validation or admission has refused what a Job contains. A policy may answer 403, as RBAC and a
+/// full quota do.
+fn is_invalid_job(failure: &Failure) -> bool {
+    let Cause::Refused { code, message, .. } = &failure.cause else {
+        return false;
+    };
+    matches!(code, 400 | 413 | 422) || *code == 403 && admission_text(message).is_some()
 }
 
 /// Returns whether a create failed because the name is taken. The code 409 alone may also come from a changed quota.
@@ -161,11 +300,8 @@ fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
             "  - { apiGroups: [batch], resources: [cronjobs], verbs: [get] }\n  - { apiGroups: [batch], resources: [jobs], verbs: [create, list] }\n",
         )
     };
-    if let Some(refusal) = rbac_refusal(&failure, grant) {
-        return StepError::Blocked(refusal);
-    }
-    match failure.cause.code() {
-        Some(400 | 413 | 422) => StepError::permanent("Refused", failure.to_string()),
-        _ => StepError::Transient(failure),
+    match rbac_refusal(&failure, grant) {
+        Some(refusal) => StepError::Blocked(refusal),
+        None => StepError::Transient(failure),
     }
 }
