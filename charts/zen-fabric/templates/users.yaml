@@ -29,10 +29,10 @@ rules:
   - apiGroups: [zen.watcher.io]
     resources: [observations]
     verbs: [delete, deletecollection]
-  # Consumers mark what they have dealt with.
+  # Consumers mark what they have dealt with. kubectl reads the status before it patches it.
   - apiGroups: [zen.watcher.io]
     resources: [observations/status]
-    verbs: [update, patch]
+    verbs: [get, update, patch]
 ---
 # Whoever approves can do what the namespace's service account zen-remediator may.
 apiVersion: rbac.authorization.k8s.io/v1

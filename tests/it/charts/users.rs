@@ -12,6 +12,7 @@ const RIGHTS: &[(&str, &str, [bool; 3])] = &[
     ("list", "observations", [true, true, true]),
     ("get", "zenagentremediations", [true, true, true]),
     ("create", "ingestors", [false, true, true]),
+    ("get", "observations/status", [false, true, true]),
     ("patch", "observations/status", [false, true, true]),
     ("create", "observations", [false, false, false]),
     ("create", "remediationrules", [false, false, true]),
