@@ -127,21 +127,17 @@ impl CertificateVerifier {
     /// The certificates are refused. The error is the reason.
     pub fn verify(&self, chain: &[CertificateDer<'_>], now: i64) -> Result<(), CertificateError> {
         let key = cache::cache_key(chain.iter().map(AsRef::as_ref));
-        let validity = if let Some(cached) = self.cache.get(&key) {
-            cached
-        } else {
-            let validity = Arc::new(self.verify_chain(chain, now)?);
-            self.cache.put(key, &validity);
-            validity
-        };
-        if (validity.from..=validity.to).contains(&now) {
-            Ok(())
-        } else {
-            Err(CertificateError::OutsideValidity)
+        // Outside of the cached period, the chain may have another path, through a renewed intermediate certificate.
+        let cached = self.cache.get(&key);
+        if !cached.is_some_and(|validity| (validity.from..=validity.to).contains(&now)) {
+            let validity = self.verify_chain(chain, now)?;
+            self.cache.put(key, &Arc::new(validity));
         }
+        Ok(())
     }
 
-    /// Checks a client's certificate chain and its names. Returns the period in which all its certificates are valid.
+    /// Checks a client's certificate chain and its names. Returns the period in which the path that it has found to
+    /// an authority is valid. Certificates that the path doesn't need are ignored.
     fn verify_chain(
         &self,
         chain: &[CertificateDer<'_>],
@@ -154,7 +150,7 @@ impl CertificateVerifier {
         let end_entity =
             EndEntityCert::try_from(leaf).map_err(|_broken| CertificateError::Malformed)?;
         let since_epoch = Duration::from_secs(u64::try_from(now).unwrap_or_default());
-        end_entity
+        let path = end_entity
             .verify_for_usage(
                 ALL_VERIFICATION_ALGS,
                 &self.authorities,
@@ -175,8 +171,9 @@ impl CertificateVerifier {
             from: i64::MIN,
             to: i64::MAX,
         };
-        for der in chain {
-            if let Ok((_, parsed)) = X509Certificate::from_der(der) {
+        let used = path.intermediate_certificates().map(webpki::Cert::der);
+        for der in used.chain([end_entity.der()]) {
+            if let Ok((_, parsed)) = X509Certificate::from_der(&der) {
                 validity.from = validity.from.max(parsed.validity().not_before.timestamp());
                 validity.to = validity.to.min(parsed.validity().not_after.timestamp());
             }
@@ -359,6 +356,34 @@ mod tests {
             Err(CertificateError::OutsideValidity)
         );
         assert_eq!(judge.verify(&[], NOW), Err(CertificateError::Missing));
+    }
+
+    #[test]
+    fn only_certificates_on_the_path_must_be_valid() {
+        let (pem, root) = authority("root");
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, "middle");
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let key = KeyPair::generate().unwrap();
+        let [old, renewed] = [16, 30].map(|last_day| {
+            params.not_after = date_time_ymd(2026, 6, last_day);
+            params.signed_by(&key, &root).unwrap().der().clone()
+        });
+        let client = certificate(&Issuer::new(params, key), |_| {});
+        let verifier =
+            || CertificateVerifier::new(authorities(pem.as_bytes()).unwrap(), Names::default());
+        let later = NOW + 5 * 86_400;
+        let both = [client.clone(), old.clone(), renewed];
+        assert_eq!(verifier().verify(&both, later), Ok(()));
+        // This verifier has cached the path through the old certificate.
+        let running = verifier();
+        let only_old = [client, old];
+        for chain in [&both[..], &only_old] {
+            assert_eq!(running.verify(chain, NOW), Ok(()));
+        }
+        assert_eq!(running.verify(&both, later), Ok(()));
+        let expired = Err(CertificateError::OutsideValidity);
+        assert_eq!(running.verify(&only_old, later), expired);
     }
 
     #[test]
