@@ -1,13 +1,16 @@
 //! Reads Kubernetes objects from YAML and JSON files, with the line numbers of their fields.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
 
 use serde::{
     Deserialize, Deserializer,
     de::{Error as _, MapAccess, SeqAccess, Visitor},
 };
 use serde_json::Value;
-use serde_saphyr::{Location, Spanned};
+use serde_saphyr::{
+    Location, Spanned,
+    budget::{Budget, BudgetBreach},
+};
 
 use crate::vocabulary;
 
@@ -145,7 +148,7 @@ fn read_json(text: &str) -> Result<Vec<(Value, LineTree)>, String> {
 /// Parses each YAML document of `text` into JSON, with the line numbers of its fields.
 fn read_yaml(text: &str) -> Result<Vec<(Value, LineTree)>, String> {
     let nodes: Vec<Spanned<Node>> =
-        serde_saphyr::from_multiple(text).map_err(|error| error.to_string())?;
+        serde_saphyr::from_multiple(text).map_err(|error| explain_yaml_error(&error))?;
     nodes
         .into_iter()
         .map(|node| {
@@ -154,6 +157,31 @@ fn read_yaml(text: &str) -> Result<Vec<(Value, LineTree)>, String> {
                 .ok_or_else(|| "nested too deep".to_owned())
         })
         .collect()
+}
+
+/// Returns the message for an error of the YAML reader. One about a limit names the limit, and says what to do.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "only files that are made to exceed them reach the other limits"
+)]
+fn explain_yaml_error(error: &serde_saphyr::Error) -> String {
+    let serde_saphyr::Error::Budget { breach, .. } = error.without_snippet() else {
+        return error.to_string();
+    };
+    let limits = Budget::default();
+    let excess = match breach {
+        BudgetBreach::Depth { .. } => {
+            return format!("it is nested more than {} levels deep", limits.max_depth);
+        }
+        BudgetBreach::Documents { .. } => format!("more than {} documents", limits.max_documents),
+        BudgetBreach::Nodes { .. } => format!("more than {} keys and values", limits.max_nodes),
+        BudgetBreach::ScalarBytes { .. } => {
+            let mebibytes = limits.max_total_scalar_bytes >> 20;
+            format!("more than {mebibytes} MiB of text")
+        }
+        _ => "too many values, anchors or aliases".to_owned(),
+    };
+    format!("it has {excess}: split it into several files, or give it as JSON")
 }
 
 /// Returns the items of a Kubernetes list, each with its line numbers. Any other object is returned alone.
@@ -432,11 +460,9 @@ impl<'de> Visitor<'de> for NodeVisitor {
 
     fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Node, A::Error> {
         let mut fields: Vec<(Spanned<String>, Spanned<Node>)> = Vec::new();
+        let mut names = BTreeSet::new();
         while let Some((name, value)) = access.next_entry::<Spanned<String>, Spanned<Node>>()? {
-            if fields
-                .iter()
-                .any(|(earlier, _)| earlier.value == name.value)
-            {
+            if !names.insert(name.value.clone()) {
                 return Err(A::Error::custom(format!(
                     "the field {:?} is there twice",
                     name.value

@@ -1,6 +1,6 @@
 //! Finds out whether an API server would accept an object, by a dry-run create in the store of the embedded API.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -35,6 +35,8 @@ pub(super) struct Server {
     store: Store,
     request_count: u128,
     namespaces: BTreeSet<String>,
+    /// Plural names of this project's kinds, by version and kind.
+    plurals: BTreeMap<(String, String), String>,
 }
 
 /// Kinds of Kubernetes that usually stand in the same files as the project's own.
@@ -60,10 +62,16 @@ impl Server {
             store: Store::new(Limits::default()),
             request_count: 0,
             namespaces: BTreeSet::new(),
+            plurals: BTreeMap::new(),
         };
         let context = server.next_context();
         server.store.create_default_namespaces(&context);
         for crd in crds() {
+            let names = &crd.spec.names;
+            for version in &crd.spec.versions {
+                let key = (version.name.clone(), names.kind.clone());
+                server.plurals.insert(key, names.plural.clone());
+            }
             let target = Target {
                 group: "apiextensions.k8s.io".to_owned(),
                 version: "v1".to_owned(),
@@ -86,7 +94,7 @@ impl Server {
             return Verdict::Refused(vec![error("", why)]);
         };
         let (group, version) = version.split_once('/').unwrap_or(("", version));
-        let Some((plural, scope)) = plural_and_scope(group, version, kind) else {
+        let Some((plural, scope)) = self.plural_and_scope(group, version, kind) else {
             if group == GROUP {
                 let why = format!("no matches for kind {kind:?} in version \"{group}/{version}\"");
                 return Verdict::Refused(vec![error("", why)]);
@@ -129,6 +137,15 @@ impl Server {
             Ok(object) => Verdict::Accepted(object, complaints),
             Err(others) => Verdict::Refused([complaints, others].concat()),
         }
+    }
+
+    fn plural_and_scope(&self, group: &str, version: &str, kind: &str) -> Option<(String, Scope)> {
+        if group.is_empty() && version == "v1" {
+            let (_, plural, scope) = BUILT_IN.into_iter().find(|(name, ..)| *name == kind)?;
+            return Some((plural.to_owned(), scope));
+        }
+        let plural = self.plurals.get(&(version.to_owned(), kind.to_owned()))?;
+        (group == GROUP).then(|| (plural.clone(), Scope::Namespaced))
     }
 
     fn ensure_namespace(&mut self, name: &str) {
@@ -178,19 +195,6 @@ impl Server {
             entropy: self.request_count,
         }
     }
-}
-
-fn plural_and_scope(group: &str, version: &str, kind: &str) -> Option<(String, Scope)> {
-    if group.is_empty() && version == "v1" {
-        let (_, plural, scope) = BUILT_IN.into_iter().find(|(name, ..)| *name == kind)?;
-        return Some((plural.to_owned(), scope));
-    }
-    let crd = crds().into_iter().find(|crd| {
-        crd.spec.group == group
-            && crd.spec.names.kind == kind
-            && crd.spec.versions.iter().any(|known| known.name == version)
-    })?;
-    Some((crd.spec.names.plural, Scope::Namespaced))
 }
 
 /// Returns the complaints in a `Status`: its causes, else the unknown fields that its message lists, else the message.

@@ -341,6 +341,35 @@ fn unreadable_file_exits_with_2() {
 }
 
 #[test]
+fn too_large_file_names_the_limit() {
+    for (text, limit) in [
+        (
+            "---\na: 1\n".repeat(1_025),
+            "more than 1024 documents: split",
+        ),
+        ("- 1\n".repeat(250_001), "more than 250000 keys and values"),
+    ] {
+        let message = &check(&text).unreadable[0].message;
+        assert!(message.contains(limit), "{message}");
+    }
+}
+
+#[test]
+fn many_objects_and_many_keys_are_checked() {
+    let destination = |number| {
+        format!(
+            "---\napiVersion: zen.watcher.io/v1\nkind: Destination\nmetadata: {{ name: d{number} }}\n\
+             spec: {{ webhook: {{ url: 'https://a.test' }} }}\n"
+        )
+    };
+    let report = check(&(0..1_000).map(destination).collect::<String>());
+    assert_eq!(report.exit(), Exit::Success, "{report}");
+    let keys: String = (0..50_000).map(|key| format!("k{key}: 1\n")).collect();
+    let report = check(&format!("{keys}k7: 2\n"));
+    assert!(report.unreadable[0].message.contains("k7"), "{report}");
+}
+
+#[test]
 fn the_subcommand_reads_files_and_standard_input() {
     let folder = tempfile::tempdir().unwrap();
     let good = folder.path().join("good.yaml");
