@@ -130,8 +130,13 @@ impl Fields {
 
     /// Returns the fields that the conversion hasn't taken.
     pub(super) fn unmapped(&self) -> Vec<UnmappedField> {
+        self.unmapped_at("")
+    }
+
+    /// Returns the fields that the conversion hasn't taken, of a part that is at `path` in the old spec.
+    pub(super) fn unmapped_at(&self, path: &str) -> Vec<UnmappedField> {
         let mut unmapped = Vec::new();
-        collect_unmapped(&self.spec, "", &mut unmapped);
+        collect_unmapped(&self.spec, path, &mut unmapped);
         unmapped
     }
 }

@@ -22,17 +22,23 @@ struct IngestorName {
 pub(super) fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     let spec = object.get("spec").cloned().unwrap_or_default();
     let mut old = Fields { spec };
-    let Some(Value::Array(sources)) = old.take("sources") else {
+    let sources = old
+        .has("sources")
+        .then(|| old.take_with("sources", |it| it.as_array().cloned()));
+    let Some(sources) = sources.flatten() else {
         return Ok(vec![convert_source(object, None, old)?]);
     };
-    let converted = sources.into_iter().map(|source| {
+    let converted = sources.into_iter().enumerate().map(|(index, source)| {
         let (mut old, mut source) = (old.clone(), Fields { spec: source });
         let name = source.take_text("name");
         for kind in SOURCES {
             old.insert(kind, source.take(kind).unwrap_or_default());
         }
         old.insert("ingester", source.take("type").unwrap_or_default());
-        convert_source(object, name, old)
+        let mut converted = convert_source(object, name, old)?;
+        let left = source.unmapped_at(&format!("sources[{index}]"));
+        converted.unmapped.extend(left);
+        Ok(converted)
     });
     converted.collect()
 }

@@ -119,7 +119,7 @@ pub(super) fn convert_spec(
     }
     let (normalize, details) = convert_normalize(old, &sections, name, is_informer);
     set(&mut spec, "normalize", normalize);
-    let filters = convert_filters(old);
+    let filters = convert_filters(old, unmapped);
     if !filters.is_empty() {
         set(&mut spec, "filters", filters);
     }
@@ -239,7 +239,7 @@ fn convert_severity(old: &mut Fields, sections: &[String]) -> Value {
 }
 
 /// Converts the minimum severity, and the lists `include…`, `exclude…` and `ignore…`, to filters with CEL conditions.
-fn convert_filters(old: &mut Fields) -> Vec<Value> {
+fn convert_filters(old: &mut Fields, unmapped: &mut Vec<UnmappedField>) -> Vec<Value> {
     let sections = ["processing.filter", "filters", "filter"].map(str::to_owned);
     if take_first(&sections, "enabled", |path| old.take_bool(path)) == Some(false) {
         for section in &sections {
@@ -252,11 +252,12 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
         |name: &str, keep_if: String| filters.push(json!({ "name": name, "keepIf": keep_if }));
     let by_priority = take_first(&sections, "minPriority", |path| old.take_number(path));
     let by_name = take_first(&sections, "minSeverity", |path| old.take_text(path));
-    let by_name = by_name.map(|name| migrate_severity(&name));
+    let by_name = by_name.map(|name| filter_severity("minSeverity", &name, unmapped));
+    let by_name = by_name.filter(|name| is_severity(name));
     let by_priority = by_priority.map(severity_by_priority);
     if let Some(lowest) = by_name.as_deref().or(by_priority) {
         let names = SEVERITIES.map(|(name, _)| name);
-        // The names are ordered from the highest down. An unknown `lowest` matches none, so all severities are kept.
+        // The names are ordered from the highest down.
         let down_to_lowest = names.split_inclusive(|name| *name == lowest).next();
         let list = cel_literal(down_to_lowest.unwrap_or_default());
         add_filter("severity", format!("event.severity in {list}"));
@@ -278,7 +279,8 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
                 texts.extend(old.take_texts(&format!("{section}.{field}")));
             }
             if name == "severities" {
-                texts = texts.iter().map(|text| migrate_severity(text)).collect();
+                let convert = |text: &String| filter_severity(&field, text, unmapped);
+                texts = texts.iter().map(convert).collect();
             }
             texts
         };
@@ -294,6 +296,22 @@ fn convert_filters(old: &mut Fields) -> Vec<Value> {
         }
     }
     filters
+}
+
+fn is_severity(name: &str) -> bool {
+    SEVERITIES.iter().any(|(known, _)| *known == name)
+}
+
+/// Converts a severity in the old filters' `field`, and reports a word that is none.
+fn filter_severity(field: &str, word: &str, unmapped: &mut Vec<UnmappedField>) -> String {
+    let name = migrate_severity(word);
+    if !is_severity(&name) {
+        unmapped.push(UnmappedField {
+            field: format!("spec.filters.{field}: {word}"),
+            advice: "is no severity, so no event has it: write a filter with critical, high, medium, low or info",
+        });
+    }
+    name
 }
 
 /// Converts the dedup settings; `None` if they are absent or disabled. `details` has the CEL expression of each detail.
@@ -329,6 +347,12 @@ fn convert_dedup(
         }
         whole_event_dedup_fields(details, is_informer)
     };
+    if let Some(text) = window.as_ref().filter(|it| parse_duration(it).is_none()) {
+        unmapped.push(UnmappedField {
+            field: format!("spec.dedup.window: {text}"),
+            advice: "is no duration, or too long: check spec.dedup.window, which may be up to 24h",
+        });
+    }
     let window = window.and_then(|window| parse_duration(&window));
     let window = window.or_else(|| Some(Duration::from_secs(round_to_count(seconds?))));
     let window = window.unwrap_or(Duration::from_hours(1));
@@ -376,8 +400,8 @@ fn parse_duration(text: &str) -> Option<Duration> {
     let Some(days) = text.strip_suffix('d') else {
         return duration::parse(text).ok();
     };
-    let hours = days.parse::<u64>().ok()?.checked_mul(24)?;
-    Some(Duration::from_hours(hours))
+    let seconds = days.parse::<u64>().ok()?.checked_mul(24 * 3_600)?;
+    Some(Duration::from_secs(seconds))
 }
 
 fn convert_output(old: &mut Fields) -> Map<String, Value> {

@@ -415,3 +415,23 @@ fn unknown_version_and_empty_input_are_reported() {
         assert_eq!(migrated.problems, ["there are no objects to convert"]);
     }
 }
+
+#[test]
+fn what_cannot_be_read_is_named() {
+    for (field, named) in [
+        ("filters: { minSeverity: HGIH }", "minSeverity: HGIH"),
+        (
+            "filters: { includeSeverity: [low, HGIH] }",
+            "Severity: HGIH",
+        ),
+        ("ttl: { default: 999999999999999d }", "spec.ttl.default"),
+        ("dedup: { window: 999999999999999d }", "window: 9999"),
+        ("sources: [{ type: k8s-events, x: 1 }]", "spec.sources[0].x"),
+        ("sources: k8s-events", "spec.sources"),
+    ] {
+        let spec = format!("{{ ingester: k8s-events, {field} }}");
+        let text = migrated(&ingester("name: a", &spec)).text;
+        let mut comments = text.lines().filter(|line| line.starts_with('#'));
+        assert!(comments.any(|line| line.contains(named)), "{text}");
+    }
+}
