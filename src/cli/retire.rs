@@ -28,7 +28,7 @@ pub struct Args {
     /// `ZEN_FABRIC_DATA_DIR`]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Admin URL of the gateway, if it differs from that in the data directory
+    /// Admin URL of the gateway. It must lead to the same port as that in the data directory
     #[arg(long, value_name = "URL")]
     admin_url: Option<String>,
     /// How long to wait until the gateway's journal is empty; the gateway stays retired also after that

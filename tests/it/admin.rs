@@ -311,6 +311,62 @@ async fn foreign_host_reads_no_metrics() {
     }
 }
 
+#[derive(Debug)]
+struct NoRegions;
+
+impl admin::regions::Regions for NoRegions {
+    fn all(&self) -> Vec<admin::regions::Region> {
+        Vec::new()
+    }
+}
+
+#[tokio::test]
+async fn foreign_host_reads_no_state() {
+    let readiness = Readiness::new();
+    let gate = readiness.gate("journal");
+    gate.shut("it is being read");
+    let registry = metrics::registry().unwrap();
+    let router = admin::probes(Probes {
+        readiness,
+        registry,
+    })
+    .merge(admin::regions::open(Arc::new(NoRegions)))
+    .merge(admin::openapi_route("{}".to_owned()));
+    let get = async |path: &str, host: &str| {
+        let peer = ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1)));
+        let request = Request::get(path).header("host", host).extension(peer);
+        let request = request.body(Body::empty()).unwrap();
+        let (head, body) = router.clone().oneshot(request).await.unwrap().into_parts();
+        let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+        (
+            head.status.as_u16(),
+            String::from_utf8(body.into()).unwrap(),
+        )
+    };
+    for path in ["/regions", "/openapi.json"] {
+        assert_eq!(get(path, "localhost").await.0, 200, "{path}");
+        assert_eq!(get(path, "site.example").await.0, 421, "{path}");
+    }
+    for path in ["/readyz", "/readyz?verbose"] {
+        assert_contains(&get(path, "localhost").await.1, "it is being read");
+        let answer = get(path, "site.example").await;
+        assert_eq!(answer, (503, "not ready\n".to_owned()), "{path}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn token_goes_only_to_its_own_port() {
+    let (port, other) = (AdminPort::start().await, AdminPort::start().await);
+    let own = format!("--admin-url http://localhost:{}/", port.address.port());
+    port.events(&format!("list {own}")).await.ok();
+    let data = port.data.path().display();
+    let flags = format!("--data-dir {data} --admin-url http://{}", other.address);
+    for command in ["events list", "retire", "retire --undo"] {
+        let output = zen_fabric(&format!("{command} {flags}")).await;
+        output.fails(1, "the admin token is sent only to");
+    }
+}
+
 #[tokio::test]
 async fn probe_passes_idle_connections() {
     let port = AdminPort::start().await;

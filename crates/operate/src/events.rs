@@ -16,7 +16,7 @@ pub struct Args {
     /// `ZEN_FABRIC_DATA_DIR`]
     #[arg(long, global = true, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Admin URL of the process, if it differs from that in the data directory
+    /// Admin URL of the process. It must lead to the same port as that in the data directory
     #[arg(long, global = true, value_name = "URL")]
     admin_url: Option<String>,
     #[command(subcommand)]

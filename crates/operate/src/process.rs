@@ -43,10 +43,12 @@ pub struct Client {
 }
 
 impl Client {
-    /// Creates a client with the admin token in `data_dir`. `url` replaces the admin URL that is stored there.
+    /// Creates a client with the admin token in `data_dir`. `url` must lead to the admin port that is named there.
     pub fn new(data_dir: &Path, url: Option<&str>) -> Result<Self, Error> {
-        let (token, stored_url) = Token::read(data_dir)?;
-        let base = url.map_or(stored_url, str::to_owned);
+        let (token, base) = match url {
+            Some(url) => (Token::read_for(data_dir, url)?, url.to_owned()),
+            None => Token::read(data_dir)?,
+        };
         Ok(Self {
             http: client::Client::new(None)?,
             base: base.trim_end_matches('/').to_owned(),

@@ -31,7 +31,7 @@ pub(super) struct ReplicaFlags {
     /// `ZEN_FABRIC_DATA_DIR`]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// Admin URL of a core, if it differs from that in the data directory; may be given several times
+    /// Admin URL of a core; may be given several times. It gets the admin token only if the data directory names it
     #[arg(long, value_name = "URL")]
     admin_url: Vec<String>,
 }
@@ -75,8 +75,11 @@ impl ReplicaFlags {
         let dirs = core_dirs(data_dir(self.data_dir.as_deref(), environment)?);
         let first_dir = dirs.first().cloned().unwrap_or_default();
         if !self.admin_url.is_empty() {
-            let urls = self.admin_url.iter();
-            return urls.map(|url| Replica::new(url, &first_dir)).collect();
+            let replica = |url: &String| {
+                let own_dir = dirs.iter().find(|dir| Token::read_for(dir, url).is_ok());
+                Replica::new(url, own_dir.unwrap_or(&first_dir))
+            };
+            return self.admin_url.iter().map(replica).collect();
         }
         let mut replicas = Vec::new();
         for dir in &dirs {
@@ -164,16 +167,15 @@ impl Replica {
     /// Returns the fleet's status as this core sees it; with the names of Ingestors only if the request has the admin
     /// token. The token in the data directory is sent only to the URL that is stored beside it.
     pub(super) async fn status(&self) -> Result<Status, Error> {
-        let token = Token::read(&self.data_dir).ok();
-        let token = token.filter(|(_, url)| *url == self.url);
-        let bearer = token.map(|(token, _)| token.bearer());
+        let token = Token::read_for(&self.data_dir, &self.url).ok();
+        let bearer = token.as_ref().map(Token::bearer);
         let body = self.request(Method::GET, "/fleet", bearer).await?;
         serde_json::from_slice(&body).map_err(|_no_json| Error::NoReplica(self.url.clone()))
     }
 
     /// Sends a `POST` request for `path` to the core, with its admin token.
     pub(super) async fn post(&self, path: &str) -> Result<(), Error> {
-        let (token, _) = Token::read(&self.data_dir)?;
+        let token = Token::read_for(&self.data_dir, &self.url)?;
         self.request(Method::POST, path, Some(token.bearer()))
             .await?;
         Ok(())

@@ -27,7 +27,7 @@ use std::{
 use axum::{
     Router,
     body::{Body, Bytes},
-    extract::{ConnectInfo, RawQuery, State},
+    extract::{ConnectInfo, State},
     http::{Request, StatusCode, header},
     middleware,
     response::{IntoResponse, Response},
@@ -158,19 +158,23 @@ pub fn openapi_route(document: String) -> Router {
     let document = Bytes::from(document);
     let json = [(header::CONTENT_TYPE, "application/json")];
     let serve_document = move || async move { (json, document) };
-    Router::new().route("/openapi.json", get(serve_document))
+    let rebinding_guard = middleware::from_fn(token::refuse_dns_rebinding);
+    Router::new().route("/openapi.json", get(serve_document).layer(rebinding_guard))
 }
 
 /// Answers `/readyz` with the readiness checks ("gates") that fail, each with its reason. With `?verbose`, it also
-/// lists those that pass, as a Kubernetes API server does.
-async fn readyz(State(probes): State<Probes>, RawQuery(query): RawQuery) -> Response {
+/// lists those that pass, as a Kubernetes API server does. A request that may come from a website gets no checks, and
+/// still the right status, since it may also be a load balancer's probe through a proxy in the Pod.
+async fn readyz(State(probes): State<Probes>, request: Request<Body>) -> Response {
     let gates = probes.readiness.gates();
     let is_ready = gates.iter().all(|(_, reason)| reason.is_none());
-    let is_verbose = query.is_some_and(|query| {
+    let is_verbose = request.uri().query().is_some_and(|query| {
         let mut pairs = query.split('&');
         pairs.any(|pair| pair.split('=').next() == Some("verbose"))
     });
-    let text = if is_verbose {
+    let text = if token::may_be_dns_rebinding(&request) {
+        if is_ready { "ok\n" } else { "not ready\n" }.to_owned()
+    } else if is_verbose {
         let mut text: String = gates
             .iter()
             .map(|(gate, reason)| match reason {

@@ -133,7 +133,14 @@ async fn core_is_drained_and_undrained() {
     run(&dir, "drain core-1").await.prints(0, "core-1");
     assert_eq!(buckets(&status(&dir).await, "core-1"), 0);
     assert_eq!(dev.children().len(), 3, "it stays");
-    run(&dir, "undrain core-1").await.ok();
+    // `--admin-url` gets only the token of the core that has this URL.
+    let url = std::fs::read_to_string(dir.path().join("data/cores/core-1/admin-url")).unwrap();
+    let undrain = format!("undrain core-1 --admin-url {url}");
+    let other_dir = dir.path().join("data/cores/core-0");
+    let misdirected = format!("{undrain} --data-dir {}", other_dir.display());
+    let output = zen_fabric(&misdirected).await;
+    output.fails(1, "the admin token is sent only to");
+    run(&dir, &undrain).await.ok();
     let has_work = async || buckets(&status(&dir).await, "core-1") > 0;
     eventually("it has work again", has_work).await;
     run(&dir, "drain core-9").await.complains(1, "core-9");

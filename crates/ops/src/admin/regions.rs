@@ -2,8 +2,10 @@
 
 use std::{fmt, sync::Arc};
 
-use axum::{Json, Router, extract::State, routing::get};
+use axum::{Json, Router, extract::State, middleware, routing::get};
 use serde::{Deserialize, Serialize};
+
+use super::token;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -27,6 +29,7 @@ pub trait Regions: Send + Sync + fmt::Debug + 'static {
 pub fn open(regions: Arc<dyn Regions>) -> Router {
     Router::new()
         .route("/regions", get(list_regions))
+        .layer(middleware::from_fn(token::refuse_dns_rebinding))
         .with_state(regions)
 }
 

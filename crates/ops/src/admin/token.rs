@@ -115,6 +115,24 @@ impl Token {
         Self::read_file(data_dir, TOKEN_FILE)
     }
 
+    /// Reads the admin port's token from `data_dir`, for a request to `url`.
+    ///
+    /// # Errors
+    /// A file can't be read, or `url` leads elsewhere than the URL beside the token. Another server must not get it.
+    pub fn read_for(data_dir: &Path, url: &str) -> Result<Self, FileError> {
+        let (token, stored_url) = Self::read(data_dir)?;
+        if is_same_port(&stored_url, url) {
+            return Ok(token);
+        }
+        Err(FileError {
+            attempt: "compare --admin-url with",
+            path: data_dir.join(URL_FILE),
+            source: io::Error::other(format!(
+                "the admin token is sent only to {stored_url}. If {url} leads to the same process, as a forwarded port does, write it into that file"
+            )),
+        })
+    }
+
     /// Reads the token in the file `name` of `data_dir`, and the admin port's URL.
     pub fn read_file(data_dir: &Path, name: &str) -> Result<(Self, String), FileError> {
         let read = |name| {
@@ -151,6 +169,21 @@ impl Token {
         let authorization = request.headers().get(header::AUTHORIZATION);
         authorization.is_some_and(|value| self.accepts(value.as_bytes()))
     }
+}
+
+/// Returns whether `url` leads to the socket of `stored_url`, although it may name this machine otherwise.
+fn is_same_port(stored_url: &str, url: &str) -> bool {
+    let url = url.trim_end_matches('/');
+    let socket = |url: &str| {
+        let address = url.strip_prefix("http://")?;
+        let address = address.replace("localhost:", "127.0.0.1:");
+        address.parse::<SocketAddr>().ok()
+    };
+    let (Some(stored), Some(given)) = (socket(stored_url), socket(url)) else {
+        return stored_url.trim_end_matches('/') == url;
+    };
+    let is_local = stored.ip().is_unspecified() && given.ip().is_loopback();
+    stored == given || is_local && stored.port() == given.port()
 }
 
 /// Writes a file of mode 0600 beside `path` and moves it there, so that a reader finds the old text
@@ -201,14 +234,19 @@ pub async fn require_loopback(request: Request, next: Next) -> Response {
 /// Guards against DNS rebinding: refuses a request from a loopback address whose `Host` is a public DNS name. A
 /// website could otherwise point its name at 127.0.0.1 and read a forwarded admin port through the user's browser.
 pub async fn refuse_dns_rebinding(request: Request, next: Next) -> Response {
-    let host = request.headers().get(header::HOST);
-    let is_remote = refuse_unless_loopback(&request).is_some();
-    if is_remote || host.is_none_or(|host| host.to_str().is_ok_and(is_private_host)) {
+    if !may_be_dns_rebinding(&request) {
         return next.run(request).await;
     }
     let message =
         "ask for localhost, an IP address, or a name within the cluster that ends in .svc\n";
     (StatusCode::MISDIRECTED_REQUEST, message).into_response()
+}
+
+/// Returns whether a request comes from a loopback address, and has a public DNS name as its `Host`.
+pub(super) fn may_be_dns_rebinding(request: &Request) -> bool {
+    let host = request.headers().get(header::HOST);
+    let is_local = refuse_unless_loopback(request).is_none();
+    is_local && host.is_some_and(|host| !host.to_str().is_ok_and(is_private_host))
 }
 
 /// Returns whether a `Host` header is an IP address, or a name that nobody can register in the public DNS.
