@@ -299,6 +299,8 @@ fn check_ports(config: &Config, problems: &mut Problems) {
     let fleet = &config.fleet;
     let peer = ("peer-port", fleet.peer_bind, fleet.peer_port);
     let journal = ("journal-port", fleet.journal_bind, fleet.journal_port);
+    let region = ("region-port", fleet.region_bind, fleet.region_port);
+    let with_region = |other| fleet.regions.as_ref().and(other);
     // Pairs of sockets that one process may have; `dev` picks free ports for its cores.
     let pairs = [
         (gateway, Some(admin)),
@@ -307,6 +309,10 @@ fn check_ports(config: &Config, problems: &mut Problems) {
         (admin, Some(peer)),
         (admin, Some(journal)),
         (gateway, Some(journal)),
+        (region, with_region(Some(gateway))),
+        (region, with_region(Some(admin))),
+        (region, with_region(Some(journal))),
+        (region, with_region(embedded)),
     ];
     for ((name, bind, port), other_socket) in pairs {
         if let Some((other_name, other_bind, other_port)) = other_socket

@@ -143,6 +143,10 @@ fn contradictions_are_refused() {
     refuses("--admin-port=8080", "gateway-port, admin-port");
     refuses("--api-port=8080", "gateway-port, api-port");
     refuses("--api-port=8081", "admin-port, api-port");
+    for (port, other) in [(8080, "gateway"), (8081, "admin"), (8082, "api")] {
+        let line = format!("--regions=r.yaml --region-port={port}");
+        refuses(&line, &format!("region-port, {other}-port"));
+    }
     refuses(
         "--gateway-bind=:: --allow-plain-http --gateway-port=8082",
         "gateway-port, api-port",
@@ -157,6 +161,7 @@ fn contradictions_are_refused() {
 fn sockets_on_different_addresses_may_have_one_port() {
     load("--gateway-bind=127.0.0.2 --gateway-port=8081").unwrap();
     load("--kubeconfig=k --gateway-port=8082").expect("it has no embedded API");
+    load("--gateway-port=8085").expect("without regions, their port stays closed");
 }
 
 #[test]
