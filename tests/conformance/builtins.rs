@@ -80,7 +80,8 @@ pub(crate) async fn secret_is_validated(t: &Bench) {
     answer.bad_request("illegal base64 data at input byte 3");
     let answer = create_with("stringData", &"x".repeat(1024 * 1024 + 1)).await;
     answer.invalid_for(&["FieldValueTooLong data: Too long: may not be more than 1048576 bytes"]);
-    create_with("stringData", "x").await.created();
+    let largest = "x".repeat(1024 * 1024);
+    create_with("stringData", &largest).await.created();
     let patch = json!({ "type": "example.test/other" });
     t.merge(&t.core("secrets/a"), &patch).await.invalid_for(&[
         "FieldValueInvalid type: Invalid value: \"example.test/other\": field is immutable",

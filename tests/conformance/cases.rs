@@ -53,6 +53,7 @@ macro_rules! every_case {
                 waits_for_finalizers,
                 forbids_new_finalizers,
                 dry_run_deletes_nothing,
+                dry_run_shows_what_a_finalizer_keeps,
                 of_a_collection_follows_the_selector,
                 of_a_collection_stays_in_its_namespace,
             }

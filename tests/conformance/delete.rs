@@ -134,6 +134,17 @@ pub(crate) async fn dry_run_deletes_nothing(t: &Bench) {
     assert_eq!(t.get(&t.widget("a")).await.ok(), made);
 }
 
+/// A dry run of a deletion answers with the object as it would be, if a finalizer would keep it.
+pub(crate) async fn dry_run_shows_what_a_finalizer_keeps(t: &Bench) {
+    make_with_finalizer(t).await;
+    let path = t.widget("a");
+    let before = t.get(&path).await.ok();
+    let answer = t.delete(&format!("{path}?dryRun=All")).await.ok();
+    assert_eq!(answer["kind"], "Widget");
+    assert!(answer["metadata"]["deletionTimestamp"].is_string());
+    assert_eq!(t.get(&path).await.ok(), before);
+}
+
 /// A request to delete all objects of a kind deletes those that its label selector matches, and answers with the
 /// deleted objects.
 pub(crate) async fn of_a_collection_follows_the_selector(t: &Bench) {

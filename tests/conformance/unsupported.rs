@@ -59,6 +59,22 @@ async fn conversion_by_webhook_is_refused() {
         .invalid("spec.conversion.strategy");
 }
 
+/// The embedded API refuses a `CustomResourceDefinition` with the name of a built-in resource. A real API server takes
+/// it, and never serves it.
+#[tokio::test]
+async fn definition_of_a_built_in_resource_is_refused() {
+    let t = bench().await;
+    let mut definition = from_yaml(GADGET);
+    definition["metadata"] = json!({
+        "name": "leases.coordination.k8s.io",
+        "annotations": { "api-approved.kubernetes.io": "unapproved, a test" },
+    });
+    definition["spec"]["group"] = "coordination.k8s.io".into();
+    definition["spec"]["names"] = json!({ "kind": "Lease", "plural": "leases" });
+    let answer = t.post(DEFINITIONS, &definition).await;
+    answer.invalid("metadata.name");
+}
+
 /// The embedded API doesn't delete dependents. Whatever the propagation policy, the object is deleted at once and
 /// its dependents stay.
 #[tokio::test]

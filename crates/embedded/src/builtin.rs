@@ -47,6 +47,12 @@ pub(super) fn kinds() -> Vec<Kind> {
     BUILT_IN_KINDS.iter().map(BuiltInKind::to_kind).collect()
 }
 
+/// Returns whether a built-in kind has this API group and plural name.
+pub(super) fn exists(group: &str, plural: &str) -> bool {
+    let mut kinds = BUILT_IN_KINDS.iter();
+    kinds.any(|kind| kind.group == group && kind.plural == plural)
+}
+
 /// Generates a built-in kind's `OpenAPI` schema for `kubectl explain`, on demand: it is large and rarely requested.
 pub(super) fn raw_schema(built_in: BuiltIn) -> Value {
     BUILT_IN_KINDS

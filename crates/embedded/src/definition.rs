@@ -190,6 +190,11 @@ fn check_names(definition: &Value) -> Vec<FieldError> {
         let why = "should be a domain with at least one dot";
         errors.push(FieldError::invalid_text("spec.group", group, why));
     }
+    // Its objects would be stored among those of the built-in kind, and its deletion would delete them all.
+    if builtin::exists(group, plural) {
+        let why = "is the name of a built-in resource: choose another group or plural name";
+        errors.push(FieldError::invalid_text("metadata.name", name, why));
+    }
     errors.extend(check_approval_annotation(definition, group));
     if !matches!(scope, "" | "Namespaced" | "Cluster") {
         let allowed = ["Cluster".to_owned(), "Namespaced".to_owned()];

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::{
     Answer, Body, CRD_RESOURCE, DeleteOptions, ListOptions, NAMESPACES, RequestContext, Store,
-    StoredObject, Target, decode, decode_stored, encode_for_client, strategy,
+    StoredObject, Target, decode, decode_for_client, decode_stored, encode, encode_for_client,
+    strategy,
 };
 use crate::{
     definition,
@@ -34,7 +35,15 @@ impl Store {
         let object = decode_stored(kind, self.existing(kind, target)?);
         check_preconditions(kind, name, &object, options)?;
         let uid = meta::text(&object, "uid").to_owned();
-        if !options.dry_run {
+        if options.dry_run {
+            // A real API server also keeps each namespace and CRD until its controllers have emptied it.
+            let has_contents = kind.is(BuiltIn::Namespace) || kind.is(BuiltIn::Definition);
+            if has_contents || !meta::finalizers(&object).is_empty() {
+                let mut terminating = decode_for_client(kind, self.existing(kind, target)?);
+                set_terminating(context, kind, &mut terminating);
+                return Ok(Answer::new(200, Body::Object(encode(&terminating))));
+            }
+        } else {
             self.remove_or_terminate(context, kind, &key, object);
             if let Some(terminating) = self.stored(kind, &key) {
                 let body = Body::Object(encode_for_client(kind, terminating));
@@ -106,20 +115,10 @@ impl Store {
         key: &str,
         mut object: Value,
     ) {
-        if meta::is_terminating(&object) {
-            return;
+        if !meta::is_terminating(&object) {
+            set_terminating(context, kind, &mut object);
+            self.put(kind, key, object);
         }
-        let now = strategy::timestamp(context.now);
-        meta::set(&mut object, "deletionTimestamp", now);
-        if !kind.is(BuiltIn::Namespace) {
-            meta::set(&mut object, "deletionGracePeriodSeconds", 0);
-        } else if let Some(status) = object.get_mut("status") {
-            status.set("phase", "Terminating");
-        }
-        if let Some(generation) = object.field("metadata").field("generation").as_i64() {
-            meta::set(&mut object, "generation", generation.saturating_add(1));
-        }
-        self.put(kind, key, object);
     }
 
     /// Deletes a CRD. It is removed at once if it has neither custom objects nor finalizers. Otherwise it is marked as
@@ -241,6 +240,23 @@ impl Store {
                 self.mark_terminating(context, kind, &key, object);
             }
         }
+    }
+}
+
+/// Sets the fields that show that an object is being deleted, unless it has them.
+fn set_terminating(context: &RequestContext, kind: &Kind, object: &mut Value) {
+    if meta::is_terminating(object) {
+        return;
+    }
+    let now = strategy::timestamp(context.now);
+    meta::set(object, "deletionTimestamp", now);
+    if !kind.is(BuiltIn::Namespace) {
+        meta::set(object, "deletionGracePeriodSeconds", 0);
+    } else if let Some(status) = object.get_mut("status") {
+        status.set("phase", "Terminating");
+    }
+    if let Some(generation) = object.field("metadata").field("generation").as_i64() {
+        meta::set(object, "generation", generation.saturating_add(1));
     }
 }
 

@@ -219,7 +219,7 @@ pub(super) fn check(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<Fie
     let mut errors = Vec::new();
     match kind.traits {
         Traits::BuiltIn(BuiltIn::ConfigMap | BuiltIn::Secret) => {
-            check_data(object, old, &mut errors);
+            check_data(kind, object, old, &mut errors);
         }
         Traits::BuiltIn(BuiltIn::Lease) => check_lease(object, &mut errors),
         Traits::BuiltIn(BuiltIn::RoleBinding | BuiltIn::ClusterRoleBinding) => {
@@ -243,17 +243,20 @@ pub(super) fn check(kind: &Kind, object: &Value, old: Option<&Value>) -> Vec<Fie
 }
 
 /// Checks the keys and the size of the data in a Secret or a `ConfigMap`, and that nothing immutable has changed.
-fn check_data(object: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>) {
+fn check_data(kind: &Kind, object: &Value, old: Option<&Value>, errors: &mut Vec<FieldError>) {
     /// Maximum size of a Secret's data in bytes, as in `core.MaxSecretSize`. A `ConfigMap` has the same limit.
     const MAX_SIZE: usize = 1024 * 1024;
     let mut size = 0_usize;
     for field in ["data", "binaryData"] {
+        let is_base64 = field == "binaryData" || kind.is(BuiltIn::Secret);
         for (key, value) in object.entries(field) {
             if let Some(why) = names::data_key_error(key) {
                 let path = format!("{field}[{key}]");
                 errors.push(FieldError::invalid_text(path, key, why));
             }
-            size = size.saturating_add(value.as_str().unwrap_or_default().len());
+            let text = value.as_str().unwrap_or_default();
+            let decoded_size = text.trim_end_matches('=').len() * 3 / 4;
+            size = size.saturating_add(if is_base64 { decoded_size } else { text.len() });
         }
     }
     if size > MAX_SIZE {
