@@ -343,11 +343,31 @@ fn escape_link_url(url: &str) -> String {
 
 /// Escapes a text for Slack and Markdown chats: an invisible character breaks up each possible mention or link.
 fn without_markup(text: &str) -> String {
-    let triggers = ["@", "](", "][", "]:", "://", "www."];
-    triggers.iter().fold(escape_for_slack(text), |text, mark| {
+    let triggers = ["@", "](", "][", "]:", "://"];
+    let text = without_bare_links(&escape_for_slack(text));
+    triggers.iter().fold(text, |text, mark| {
         let (first, rest) = mark.split_at(1);
         text.replace(mark, &format!("{first}{WORD_JOINER}{rest}"))
     })
+}
+
+/// Breaks up what chats take for a link without a scheme: `www.` in any case, and a host with a path, as `a.test/b`.
+fn without_bare_links(text: &str) -> String {
+    let is_in_host = |char: char| char.is_alphanumeric() || matches!(char, '-' | ':');
+    let mut parts = text.split('.');
+    let mut result = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let last_three = result.get(result.len().saturating_sub(3)..);
+        let follows_www = last_three.is_some_and(|it| it.eq_ignore_ascii_case("www"));
+        let ends_host =
+            part.starts_with(is_in_host) && part.trim_start_matches(is_in_host).starts_with('/');
+        if follows_www || ends_host {
+            result.push(WORD_JOINER);
+        }
+        result.push('.');
+        result.push_str(part);
+    }
+    result
 }
 
 /// Trims a text, and replaces line breaks and other control characters by spaces.
@@ -528,6 +548,15 @@ mod tests {
         assert!(!card.contains("selectAction") && !card.contains("\"TextBlock\""));
         let event = pager_duty(&item(&details), "R0", ("key", false));
         assert_eq!(event["links"], json!([]));
+    }
+
+    #[test]
+    fn links_without_a_scheme_are_broken_up() {
+        let shown = |text| without_markup(text).replace(WORD_JOINER, "|");
+        assert_eq!(shown("WWW.e.test"), "WWW|.e.test");
+        assert_eq!(shown("a.e.test:8443/login"), "a.e|.test:8443/login");
+        let plain = "Node/ip-1.ec2.internal has 1.5 cores. See ./a";
+        assert_eq!(shown(plain), plain);
     }
 
     #[test]
