@@ -1292,6 +1292,13 @@ spec:
                     description: Last refused Observation, as `namespace/name`.
                     maxLength: 507
                     type: string
+                  lastTime:
+                    description: When the last refused Observation was skipped.
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
                 required:
                 - answer
                 - count

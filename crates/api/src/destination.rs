@@ -257,4 +257,8 @@ pub struct Refusals {
     /// The receiver's answer to the last refused Observation.
     #[schemars(length(max = 2 * ANSWER))]
     pub answer: String,
+    /// When the last refused Observation was skipped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub last_time: Option<String>,
 }

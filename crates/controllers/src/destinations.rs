@@ -12,7 +12,9 @@ mod memory;
 mod metrics;
 mod report;
 mod run;
+mod skipped;
 mod status;
+mod watch;
 
 use std::{collections::HashMap, ops::ControlFlow, pin::pin, sync::Arc};
 

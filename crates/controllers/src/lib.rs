@@ -7,6 +7,7 @@
 pub mod conditions;
 mod context;
 pub mod destinations;
+pub mod events;
 mod gateway_choice;
 pub mod ingestors;
 mod loops;

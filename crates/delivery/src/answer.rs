@@ -27,6 +27,23 @@ pub const fn verdict(status: u16) -> Verdict {
     }
 }
 
+/// Result of an attempt to send a message.
+#[derive(Clone, Copy, Debug)]
+pub struct Reply<'a> {
+    /// The receiver's HTTP status; `None`: it wasn't reached, or didn't answer.
+    pub status: Option<u16>,
+    /// Description of the result for people.
+    pub text: &'a str,
+    pub retry_after: Option<Duration>,
+}
+
+impl Reply<'_> {
+    #[must_use]
+    pub fn verdict(&self) -> Verdict {
+        self.status.map_or(Verdict::Failed, verdict)
+    }
+}
+
 /// Returns the delay that a receiver asks for: its `Retry-After`, but at least `GONE_DELAY` after 410 Gone.
 #[must_use]
 pub fn requested_delay(status: u16, retry_after: Option<Duration>) -> Option<Duration> {

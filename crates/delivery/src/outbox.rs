@@ -2,6 +2,8 @@
 //!
 //! A checkpoint is a position in the watch of Observations, from which a restarted core can resume.
 
+mod set_aside;
+
 use std::{
     collections::VecDeque,
     mem,
@@ -10,15 +12,16 @@ use std::{
 
 use api::{DestinationSpec, duration};
 
+use self::set_aside::{MAX_STRIKES, SetAside};
 use crate::{
     Item, MessageContent,
-    answer::{Verdict, retry_delay},
+    answer::{Reply, Verdict, retry_delay},
 };
 
 /// Maximum size of the Observations in one message, in bytes. A gateway takes at most 1 MiB.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 768 * 1_024;
 
-/// Maximum bytes that a Destination keeps in memory: the message in flight and the next. The API server has the rest.
+/// Maximum bytes of a Destination's queue: the message in flight and the next. The API server has the rest.
 const MAX_QUEUE_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
 
 /// Pause after a batch that wasn't full. A request costs more than its Observations, and a quick receiver would get
@@ -46,7 +49,7 @@ impl Batching {
     }
 }
 
-/// An Observation that is skipped, since the receiver has refused it and has accepted the next one.
+/// An Observation that is skipped, since the receiver has refused it before and after it accepted a later one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     pub observation: String,
@@ -67,6 +70,25 @@ struct Message<P> {
     checkpoint: Option<P>,
 }
 
+/// A request whose answer is awaited.
+#[derive(Clone, Debug)]
+enum Attempt<P> {
+    Queued(Message<P>),
+    /// Index of an Observation that is set aside.
+    SetAside(usize),
+}
+
+/// Progress of a round, which tries the oldest Observation that is set aside, and then a later one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Round {
+    /// The oldest Observation is next, after the backoff.
+    Begins,
+    /// The oldest Observation has just failed, and a later one follows at once. `retry_after` applies after that.
+    TriesLater { retry_after: Option<Duration> },
+    /// There was no later Observation. The next one that comes ends the backoff.
+    LacksLater,
+}
+
 /// Queue of the Observations that a Destination's receiver doesn't have yet. `P` is the type of watch checkpoints.
 #[derive(Clone, Debug)]
 pub struct Outbox<P> {
@@ -74,10 +96,13 @@ pub struct Outbox<P> {
     queue: VecDeque<Entry<P>>,
     queued_bytes: usize,
     next_summary: MessageContent,
-    in_flight: Option<Message<P>>,
-    /// A refused Observation, and the receiver's answer. It is skipped if the receiver accepts the next one. Otherwise
-    /// the Destination's settings are at fault, and both are sent again.
-    refused_message: Option<(Message<P>, String)>,
+    in_flight: Option<Attempt<P>>,
+    set_aside: SetAside<P>,
+    round: Round,
+    /// True for a webhook, whose code may fail on one Observation with any status. PagerDuty's 500 is its own fault.
+    counts_all_errors: bool,
+    /// Number of answers that count against the first message of the queue.
+    front_strikes: u32,
     /// Number of Observations that are still sent one by one, since the receiver refused them as a batch.
     left_to_send_singly: usize,
     /// Size of the last message, if it failed. The next one has the same Observations, so that the receiver knows it.
@@ -92,14 +117,17 @@ pub struct Outbox<P> {
 impl<P: Clone> Outbox<P> {
     /// Creates a Destination's empty queue of Observations and watch checkpoints (`P`).
     #[must_use]
-    pub fn new(batching: Batching) -> Self {
+    pub fn new(spec: &DestinationSpec) -> Self {
         Self {
-            batching,
+            batching: Batching::for_spec(spec),
             queue: VecDeque::new(),
             queued_bytes: 0,
             next_summary: MessageContent::default(),
             in_flight: None,
-            refused_message: None,
+            set_aside: SetAside::new(),
+            round: Round::Begins,
+            counts_all_errors: spec.webhook.is_some(),
+            front_strikes: 0,
             left_to_send_singly: 0,
             retry_batch_size: None,
             committed_checkpoint: None,
@@ -112,16 +140,18 @@ impl<P: Clone> Outbox<P> {
     /// Returns the size of all Observations that are kept in memory, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let refused = self.refused_message.as_ref().map(|(message, _)| message);
-        let messages = self.in_flight.iter().chain(refused);
-        let message_bytes: usize = messages.map(|message| message.content.bytes()).sum();
-        self.queued_bytes + self.next_summary.bytes() + message_bytes
+        let in_flight_bytes = match &self.in_flight {
+            Some(Attempt::Queued(message)) => message.content.bytes(),
+            Some(Attempt::SetAside(_)) | None => 0,
+        };
+        self.queued_bytes + self.next_summary.bytes() + in_flight_bytes + self.set_aside.bytes()
     }
 
     /// Returns whether to read more Observations. `free_bytes` is how much all Destinations may still keep.
     #[must_use]
     pub fn has_room(&self, free_bytes: usize) -> bool {
-        self.bytes() < free_bytes.min(MAX_QUEUE_BYTES)
+        // Observations that are set aside must not keep out the one that gets past them.
+        self.bytes() < free_bytes.min(MAX_QUEUE_BYTES + self.set_aside.bytes())
     }
 
     /// Adds an Observation to the next summary message of a chat, or else to the end of the queue.
@@ -157,10 +187,10 @@ impl<P: Clone> Outbox<P> {
             .filter(|at| *at > now)
     }
 
-    /// Returns whether an Observation is queued, or was refused and awaits a retry. Those in flight don't count.
+    /// Returns whether an Observation is queued or set aside. Those of the queue that are in flight don't count.
     #[must_use]
     pub fn has_pending(&self) -> bool {
-        !self.has_no_items() || self.refused_message.is_some()
+        !self.has_no_items() || !self.set_aside.is_empty()
     }
 
     /// Returns whether no Observation is queued, neither singly nor in the next chat message. Checkpoints don't count.
@@ -178,9 +208,12 @@ impl<P: Clone> Outbox<P> {
     #[must_use]
     pub fn is_due(&self, now: Instant) -> bool {
         let is_future = |at: Option<Instant>| at.is_some_and(|at| at > now);
-        // After a refusal, the next Observation skips the backoff, to test whether only the refused one is at fault.
-        let is_backing_off = is_future(self.backoff_until)
-            && (self.refused_message.is_none() || self.has_no_items());
+        let ends_backoff = match self.round {
+            Round::Begins => false,
+            Round::TriesLater { .. } => true,
+            Round::LacksLater => !self.has_no_items(),
+        };
+        let is_backing_off = is_future(self.backoff_until) && !ends_backoff;
         self.has_pending()
             && self.in_flight.is_none()
             && !is_future(self.throttled_until)
@@ -192,86 +225,190 @@ impl<P: Clone> Outbox<P> {
         if !self.is_due(now) {
             return None;
         }
-        // A refused Observation is retried if no other one is queued.
-        if self.has_no_items()
-            && let Some((message, _)) = self.refused_message.take()
-        {
-            self.requeue(message);
+        if let Some(index) = self.next_set_aside() {
+            let items = vec![self.set_aside.get_mut(index)?.item.clone()];
+            self.in_flight = Some(Attempt::SetAside(index));
+            return Some(MessageContent {
+                items,
+                ..MessageContent::default()
+            });
         }
+        let is_single = self.left_to_send_singly > 0 || !self.set_aside.is_empty();
         let message = match self.batching {
             Batching::Summary(_) => Message {
                 content: mem::take(&mut self.next_summary),
                 checkpoint: self.drain_to_checkpoint(),
             },
-            Batching::MaxItems(_) if self.left_to_send_singly > 0 => self.take_message(1),
+            Batching::MaxItems(_) if is_single => self.take_message(1),
             Batching::MaxItems(max_items) => {
                 self.take_message(self.retry_batch_size.unwrap_or(max_items))
             }
         };
         let content = message.content.clone();
-        self.in_flight = Some(message);
+        self.in_flight = Some(Attempt::Queued(message));
         Some(content)
     }
 
-    /// Processes the result of the message in flight. Acceptance commits its watch checkpoint. A failure is retried.
-    ///
-    /// A refused (permanently rejected) batch is resent one by one. A single refused Observation is set aside. If the
-    /// receiver accepts the next one, the refused one is dropped and is the result. If not, both are requeued.
-    pub fn on_answer(
+    /// Returns the index of the Observation that is set aside and goes next; `None`: the queue's first message does.
+    fn next_set_aside(&self) -> Option<usize> {
+        // While the list is full, the queue's first Observation is always the same, and it may be at fault too.
+        let is_turn_of_list = self.set_aside.is_full() && self.failures % 2 == 1;
+        match self.round {
+            _ if self.set_aside.is_empty() => None,
+            Round::Begins | Round::LacksLater => self.set_aside.first_overtaken().or(Some(0)),
+            Round::TriesLater { .. } if self.has_no_items() || is_turn_of_list => {
+                self.set_aside.least_suspect()
+            }
+            Round::TriesLater { .. } => None,
+        }
+    }
+
+    /// Processes the result of the message in flight. Returns its Observation if that is skipped.
+    pub fn on_answer(&mut self, now: Instant, reply: &Reply<'_>) -> Option<Rejection> {
+        let is_accepted = reply.verdict() == Verdict::Accepted;
+        let mut skipped = None;
+        match self.in_flight.take()? {
+            Attempt::Queued(message) if is_accepted => self.on_queued_accepted(now, message),
+            Attempt::Queued(message) => self.on_queued_failed(now, message, reply),
+            Attempt::SetAside(index) if is_accepted => {
+                if matches!(self.round, Round::TriesLater { .. }) {
+                    self.set_aside.mark_overtaken(index);
+                }
+                self.remove_set_aside(index);
+                self.end_backoff();
+            }
+            Attempt::SetAside(index) => skipped = self.on_set_aside_failed(now, index, reply),
+        }
+        self.commit_if_idle();
+        skipped
+    }
+
+    fn on_queued_accepted(&mut self, now: Instant, message: Message<P>) {
+        self.end_backoff();
+        (self.retry_batch_size, self.front_strikes) = (None, 0);
+        let count = message.content.items.len();
+        self.throttled_until = match self.batching {
+            Batching::Summary(interval) => Some(now + interval),
+            Batching::MaxItems(max_items) => {
+                (count < max_items && self.left_to_send_singly == 0).then(|| now + LINGER)
+            }
+        };
+        self.left_to_send_singly = self.left_to_send_singly.saturating_sub(count);
+        let overtaken = self.set_aside.len();
+        self.set_aside.mark_overtaken(overtaken);
+        if let Some(checkpoint) = message.checkpoint
+            && let Some(reached) = self.set_aside.hold_back(overtaken, checkpoint)
+        {
+            self.committed_checkpoint = Some(reached);
+        }
+    }
+
+    /// Queues a failed message again. With `MAX_STRIKES`, a batch is sent one by one, and a single Observation is set
+    /// aside. So is the later Observation of a round after one strike, so that the next round tries another.
+    fn on_queued_failed(&mut self, now: Instant, mut message: Message<P>, reply: &Reply<'_>) {
+        let strikes = self.strikes(reply);
+        self.front_strikes = self.front_strikes.saturating_add(strikes);
+        let is_suspect =
+            strikes > 0 && (self.front_strikes >= MAX_STRIKES || !self.set_aside.is_empty());
+        let count = message.content.items.len();
+        if is_suspect && count > 1 {
+            (self.left_to_send_singly, self.retry_batch_size) = (count, None);
+            self.requeue(message);
+            if reply.verdict() == Verdict::Refused {
+                self.front_strikes = 0;
+            } else {
+                self.back_off(now, reply.retry_after);
+            }
+        } else if is_suspect
+            && !self.set_aside.is_full()
+            && let Some(item) = message.content.items.pop()
+        {
+            let strikes = mem::take(&mut self.front_strikes);
+            self.set_aside.push(item, strikes, message.checkpoint);
+            self.retry_batch_size = None;
+            self.continue_round(now, reply);
+        } else {
+            self.retry_batch_size = Some(count);
+            self.requeue(message);
+            self.back_off(now, reply.retry_after);
+        }
+    }
+
+    /// Counts a failure against an Observation that is set aside, and skips it if that was its last attempt.
+    fn on_set_aside_failed(
         &mut self,
         now: Instant,
-        verdict: Verdict,
-        answer: &str,
-        retry_after: Option<Duration>,
+        index: usize,
+        reply: &Reply<'_>,
     ) -> Option<Rejection> {
-        let message = self.in_flight.take()?;
-        match (verdict, self.batching) {
-            (Verdict::Accepted, batching) => {
-                (self.failures, self.backoff_until, self.retry_batch_size) = (0, None, None);
-                let count = message.content.items.len();
-                self.throttled_until = match batching {
-                    Batching::Summary(interval) => Some(now + interval),
-                    Batching::MaxItems(max_items) => {
-                        (count < max_items && self.left_to_send_singly == 0).then(|| now + LINGER)
-                    }
-                };
-                self.left_to_send_singly = self.left_to_send_singly.saturating_sub(count);
-                let set_aside = self.refused_message.take();
-                let refused_checkpoint =
-                    set_aside.as_ref().and_then(|(it, _)| it.checkpoint.clone());
-                let checkpoint = message.checkpoint.or(refused_checkpoint);
-                self.committed_checkpoint = checkpoint.or_else(|| self.committed_checkpoint.take());
-                self.commit_if_idle();
-                let (refused, answer) = set_aside?;
-                let title = refused.content.items.first()?.namespaced_name();
-                return Some(Rejection {
-                    observation: title,
-                    answer,
-                });
-            }
-            (Verdict::Refused, Batching::MaxItems(_)) if message.content.items.len() > 1 => {
-                self.left_to_send_singly = message.content.items.len();
-                self.requeue(message);
-            }
-            (Verdict::Refused, Batching::MaxItems(_)) if self.refused_message.is_none() => {
-                self.refused_message = Some((message, answer.to_owned()));
-                self.back_off(now, retry_after);
-            }
-            (Verdict::Refused | Verdict::Failed, _) => {
-                self.retry_batch_size = Some(message.content.items.len());
-                self.requeue(message);
-                if let Some((set_aside, _)) = self.refused_message.take() {
-                    self.requeue(set_aside);
-                }
-                self.back_off(now, retry_after);
-            }
+        let strikes = self.strikes(reply);
+        if strikes == 0 {
+            // The receiver is away or overloaded, so what it accepted before proves nothing about the next failure.
+            self.set_aside.mark_overtaken(0);
+            self.back_off(now, reply.retry_after);
+            return None;
+        }
+        let suspect = self.set_aside.get_mut(index)?;
+        let was_overtaken = mem::take(&mut suspect.is_overtaken);
+        if was_overtaken && suspect.strikes >= MAX_STRIKES {
+            let observation = suspect.item.namespaced_name();
+            self.remove_set_aside(index);
+            return Some(Rejection {
+                observation,
+                answer: reply.text.to_owned(),
+            });
+        }
+        suspect.strikes = suspect.strikes.saturating_add(strikes);
+        if !was_overtaken {
+            self.continue_round(now, reply);
+        } else if self.set_aside.first_overtaken().is_none() {
+            self.back_off(now, reply.retry_after);
         }
         None
     }
 
+    /// Returns how much a failure counts against the Observations of its message. No answer and 429 never do.
+    fn strikes(&self, reply: &Reply<'_>) -> u32 {
+        match (self.batching, reply.verdict(), reply.status) {
+            (Batching::Summary(_), ..) | (_, _, None | Some(429)) => 0,
+            (_, Verdict::Refused, _) => MAX_STRIKES,
+            (_, Verdict::Accepted | Verdict::Failed, _) => u32::from(self.counts_all_errors),
+        }
+    }
+
+    fn remove_set_aside(&mut self, index: usize) {
+        if let Some(reached) = self.set_aside.remove(index) {
+            self.committed_checkpoint = Some(reached);
+        }
+    }
+
+    /// Goes on after a failure of an Observation that is set aside: with a later one, or else with the backoff.
+    fn continue_round(&mut self, now: Instant, reply: &Reply<'_>) {
+        let retry_after = reply.retry_after;
+        let is_first_failure = !matches!(self.round, Round::TriesLater { .. });
+        let has_later = !self.has_no_items() || self.set_aside.len() > 1;
+        if is_first_failure && has_later {
+            self.round = Round::TriesLater { retry_after };
+            return;
+        }
+        self.back_off(now, retry_after);
+        if is_first_failure && retry_after.is_none() {
+            self.round = Round::LacksLater;
+        }
+    }
+
+    /// Ends the round, and waits before the next one.
     fn back_off(&mut self, now: Instant, retry_after: Option<Duration>) {
+        let asked_before = match mem::replace(&mut self.round, Round::Begins) {
+            Round::TriesLater { retry_after } => retry_after,
+            Round::Begins | Round::LacksLater => None,
+        };
         self.failures = self.failures.saturating_add(1);
-        self.backoff_until = Some(now + retry_delay(self.failures, retry_after));
+        self.backoff_until = Some(now + retry_delay(self.failures, retry_after.max(asked_before)));
+    }
+
+    const fn end_backoff(&mut self) {
+        (self.failures, self.backoff_until, self.round) = (0, None, Round::Begins);
     }
 
     /// Takes up to `max_items` Observations from the queue, with the watch checkpoint to commit once they are sent.
@@ -325,11 +462,11 @@ impl<P: Clone> Outbox<P> {
         Some(checkpoint)
     }
 
-    /// Commits the newest watch checkpoint in the queue, if no Observation is queued, in flight or awaiting a retry.
+    /// Commits the newest watch checkpoint in the queue, if no Observation is queued, in flight or set aside.
     fn commit_if_idle(&mut self) {
         if self.has_no_items()
             && self.in_flight.is_none()
-            && self.refused_message.is_none()
+            && self.set_aside.is_empty()
             && let Some(checkpoint) = self.drain_to_checkpoint()
         {
             self.committed_checkpoint = Some(checkpoint);

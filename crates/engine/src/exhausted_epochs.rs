@@ -13,9 +13,9 @@ use std::{
 use kube::ResourceExt as _;
 use tracing::warn;
 
-use super::events::Events;
 use api::Ingestor;
 use base::{Epoch, IngestorUid};
+use controllers::events::Events;
 use coordination::names::REACHABLE;
 
 /// How often the Event is repeated: API servers keep Events for an hour.
@@ -52,7 +52,7 @@ impl ExhaustedEpochs {
             ingestor = %format_args!("{namespace}/{name}"),
             "its status.owner has the highest possible epoch, so its status can't be written any more: delete it and create it again"
         );
-        let publish = events.warn(&ingestor, "EpochExhausted", "WriteStatus", NOTE);
+        let publish = events.warn(&*ingestor, "EpochExhausted", "WriteStatus", NOTE);
         let wait = if publish.await {
             REPEAT_EVERY
         } else {

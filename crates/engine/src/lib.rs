@@ -13,7 +13,6 @@
 pub mod backlog;
 mod closed_endpoints;
 mod context;
-mod events;
 mod exhausted_epochs;
 mod follow;
 mod load;

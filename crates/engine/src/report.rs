@@ -33,7 +33,6 @@ use ops::kube::failure::{Failure, Verb};
 use resources::status::{self as status_writer, Target};
 
 use super::{
-    events::Events,
     exhausted_epochs::{ExhaustedEpochs, is_permanently_fenced},
     metrics::set_gauge,
     shared::Shared,
@@ -42,7 +41,7 @@ use super::{
     },
     verdict::{Verdict, verdict},
 };
-use controllers::Context;
+use controllers::{Context, events::Events};
 use journal::totals;
 use pacing::hold::backoff;
 

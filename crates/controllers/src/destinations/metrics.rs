@@ -1,4 +1,4 @@
-//! Defines the metrics of Destinations: how many Observations were sent, and since when a Destination is behind.
+//! Defines the metrics of Destinations: how many Observations were sent or skipped, and since when a Destination is behind.
 
 use std::{collections::HashSet, sync::Arc};
 
@@ -17,6 +17,7 @@ pub(crate) type Name = [String; 2];
 #[derive(Clone, Debug)]
 pub struct Metrics {
     pub(crate) sent: IntCounter,
+    pub(crate) refused: IntCounter,
     behind: IntGaugeVec,
     labelled: Arc<Mutex<HashSet<Name>>>,
 }
@@ -34,6 +35,10 @@ impl Metrics {
             sent: add.counter(
                 "destination_sent_total",
                 "Observations that receivers have taken.",
+            )?,
+            refused: add.counter(
+                "destination_refused_total",
+                "Observations that Destinations have skipped: the receiver refused them, or they can't be sent.",
             )?,
             behind: add.put(IntGaugeVec::new(behind, &["namespace", "destination"])?)?,
             labelled: Arc::default(),

@@ -6,10 +6,10 @@ use std::{
 };
 
 use ::delivery::{
-    Batching, Choice, Item, Outbox, Rejection, Rules,
-    answer::{Verdict, requested_delay, retry_delay, verdict},
+    Choice, Item, Outbox, Rejection, Rules,
+    answer::{Reply, Verdict, requested_delay, retry_delay, verdict},
 };
-use ::feed::{Progress, Scope, SourceError, WatchPosition};
+use ::feed::{SourceError, WatchPosition};
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
 use kube::ResourceExt as _;
@@ -21,17 +21,12 @@ use super::{
     memory::QueueShare,
     metrics::Name,
     report::StatusWrite,
+    skipped::EventQuota,
     status::{SendingState, SentUpTo},
+    watch::new_informer,
 };
-use crate::{
-    Context, conditions::ConditionState, gateway_choice::GatewaySelector, observations,
-    sources::ACCOUNT,
-};
-use api::{
-    Destination,
-    destination::{ANSWER, Refusals},
-    observation::Severity,
-};
+use crate::{Context, conditions::ConditionState, gateway_choice::GatewaySelector, observations};
+use api::Destination;
 use base::{
     Bucket, IngestorUid, LogId, Millis,
     wait::{await_and_clear, sleep_until},
@@ -41,8 +36,8 @@ use journal::{
     batch::BatchError,
     outgoing::{Answer, NotSent, SendRequest},
 };
-use ops::kube::{accounts, call};
-use resources::objects::{self, ObjectReader};
+use ops::kube::call;
+use resources::objects;
 
 /// Longest time from an Observation's creation timestamp until lists show it. Validating webhooks take 30 s at most.
 const MAX_VISIBILITY_DELAY: Duration = Duration::from_mins(1);
@@ -56,8 +51,14 @@ pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// Number of successive failures from which a Destination's status reports them. Fewer mostly end by themselves.
 const REPORT_AFTER_FAILURES: u32 = 3;
 
-/// The gateway's journal, the number of Observations in the message, and the answer.
-type SendResult = (LogId, u64, Result<Answer, NotSent>);
+/// A message that a gateway was asked to send, and the answer.
+struct SendResult {
+    journal_id: LogId,
+    observation_count: u64,
+    /// `namespace/name` of the message's Observation, if it has exactly one.
+    only_observation: Option<String>,
+    answer: Result<Answer, NotSent>,
+}
 
 pub(super) struct DestinationLoop {
     pub(super) context: Arc<Context>,
@@ -72,6 +73,7 @@ pub(super) struct DestinationLoop {
     pub(super) informer: Informer,
     outbox: Outbox<SentUpTo>,
     memory_share: QueueShare,
+    pub(super) event_quota: EventQuota,
     gateways: GatewaySelector,
     /// Creation time of the newest Observation up to which all were read.
     created_watermark: Millis,
@@ -109,40 +111,6 @@ pub(super) async fn run(
     Box::pin(run.write_final_status()).await;
 }
 
-/// Creates an informer for the Observations after `progress`. It reads all namespaces by impersonating the namespace's
-/// service account, and a single namespace with the core's `own` credentials.
-fn new_informer(context: &Context, destination: &Destination, progress: Progress) -> Informer {
-    let spec = &destination.spec;
-    let namespace = destination.namespace().unwrap_or_default();
-    let severities = [
-        (Severity::High, "high"),
-        (Severity::Medium, "medium"),
-        (Severity::Low, "low"),
-        (Severity::Info, "info"),
-    ];
-    // The API server filters by severity (greater means less severe), unless any Observation may resolve an incident.
-    let pager = spec.pager_duty.as_ref();
-    let needs_all_severities = pager.is_some_and(|pager| pager.resolve_if.is_some());
-    let exclusions: Vec<String> = severities
-        .iter()
-        .filter(|(severity, _)| !needs_all_severities && *severity > spec.min_severity)
-        .map(|(_, label)| format!("spec.severity!={label}"))
-        .collect();
-    let (client, fields) = (context.client.clone(), exclusions.join(","));
-    if spec.all_namespaces {
-        let users_to_impersonate = accounts::users(context.core_account(), ACCOUNT, &namespace);
-        let objects = ObjectReader::new(
-            client,
-            observations::selector(None, fields),
-            users_to_impersonate,
-        );
-        Informer::new(observations::feed(Scope::Everywhere, progress), objects)
-    } else {
-        let objects = ObjectReader::own(client, observations::selector(Some(namespace), fields));
-        Informer::new(observations::feed(Scope::Namespace, progress), objects)
-    }
-}
-
 impl DestinationLoop {
     /// Creates the delivery loop of a Destination (`uid` is its UID, sharded like an Ingestor's), which resumes from
     /// its status. A disabled or invalid Destination gets no `rules`, and sends nothing.
@@ -172,7 +140,8 @@ impl DestinationLoop {
         let informer = new_informer(&context, &destination, state.sent_up_to.progress.clone());
         Self {
             informer: informer.sharing(shared.watches.clone()),
-            outbox: Outbox::new(Batching::for_spec(&destination.spec)),
+            outbox: Outbox::new(&destination.spec),
+            event_quota: EventQuota::new(now),
             memory_share: QueueShare::new(Arc::clone(&shared.queued_bytes)),
             gateways: GatewaySelector::new(uid.clone(), state.journal_id),
             created_watermark: state.sent_up_to.newest_created_at,
@@ -289,7 +258,7 @@ impl DestinationLoop {
         match choice {
             Choice::Send => self.outbox.push(item),
             Choice::Skip => {}
-            Choice::Refuse(answer) => self.record_refused(Rejection {
+            Choice::Refuse(answer) => self.record_skipped(Rejection {
                 observation: item.namespaced_name(),
                 answer,
             }),
@@ -338,9 +307,13 @@ impl DestinationLoop {
         };
         self.state.journal_id = Some(gateway.log());
         let sending = async move {
-            let sent = gateway.send(request).await;
-            let journal_id = gateway.log();
-            (journal_id, content.len(), sent)
+            let only_item = content.items.first().filter(|_| content.len() == 1);
+            SendResult {
+                journal_id: gateway.log(),
+                observation_count: content.len(),
+                only_observation: only_item.map(Item::namespaced_name),
+                answer: gateway.send(request).await,
+            }
         };
         self.pending_send = Some(sending.boxed());
         None
@@ -371,10 +344,12 @@ impl DestinationLoop {
 
     /// Processes a gateway's result: updates the queue, the counts and the condition `Ready`. A message without
     /// Observations is a probe, which checks the Destination's settings and doesn't contact the receiver.
-    fn on_send_result(&mut self, (journal_id, observation_count, result): SendResult) {
+    fn on_send_result(&mut self, result: SendResult) {
         let now = self.context.now().instant;
+        let (journal_id, observation_count) = (result.journal_id, result.observation_count);
         let is_probe = observation_count == 0;
-        let (verdict, retry_after, condition) = match result {
+        let status = result.answer.as_ref().ok().map(|answer| answer.status);
+        let (verdict, retry_after, mut condition) = match result.answer {
             Ok(answer) => {
                 let verdict = verdict(answer.status);
                 let condition = Self::ready_after_answer(verdict, &answer, is_probe);
@@ -405,16 +380,25 @@ impl DestinationLoop {
         if is_probe {
             self.on_probe_result(now, verdict);
         } else {
-            let reason = &condition.reason;
-            self.state.record_receiver_result(verdict, reason);
-            let answer_text = &condition.message;
-            if let Some(refused) = self
-                .outbox
-                .on_answer(now, verdict, answer_text, retry_after)
-            {
-                self.record_refused(refused);
-            }
+            let reply = Reply {
+                status,
+                text: &condition.message,
+                retry_after,
+            };
+            let skipped = self.outbox.on_answer(now, &reply);
             self.update_progress();
+            // The receiver has just accepted another Observation, so the Destination stays ready.
+            if let Some(skipped) = skipped {
+                return self.record_skipped(skipped);
+            }
+            self.state
+                .record_receiver_result(verdict, &condition.reason);
+            if let Some(name) = result.only_observation
+                && status.is_some()
+                && verdict != Verdict::Accepted
+            {
+                condition.message = format!("{} (Observation {name})", condition.message);
+            }
         }
         // A successful probe doesn't show that a failing receiver has recovered.
         if verdict == Verdict::Accepted && is_probe && self.state.receiver_fails {
@@ -469,17 +453,5 @@ impl DestinationLoop {
             self.probe_failures = self.probe_failures.saturating_add(1);
             self.next_probe_at = Some(now + retry_delay(self.probe_failures, None));
         }
-    }
-
-    /// Logs an Observation that was refused for good, and counts it in `status.refused`.
-    fn record_refused(&mut self, rejection: Rejection) {
-        let count = self.state.refused.as_ref().map_or(0, |it| it.count);
-        warn!(destination = %self.name.join("/"), observation = rejection.observation, answer = rejection.answer, "a receiver refuses an Observation, which is skipped");
-        self.state.refused = Some(Refusals {
-            count: count + 1,
-            last: rejection.observation,
-            // The text has the receiver's answer (at most `ANSWER` characters) after its host and status code.
-            answer: rejection.answer.chars().take(2 * ANSWER).collect(),
-        });
     }
 }

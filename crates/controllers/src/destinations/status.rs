@@ -151,9 +151,11 @@ pub(super) fn write_delay(
         return None;
     }
     let behind = |status: &DestinationStatus| status.source.as_ref()?.behind_since.clone();
+    // An older CRD drops `refused.lastTime`, which must not cause one write after the other.
+    let refused_count = |status: &DestinationStatus| status.refused.as_ref().map(|it| it.count);
     let is_urgent = before.conditions != after.conditions
         || before.to != after.to
-        || before.refused != after.refused
+        || refused_count(before) != refused_count(after)
         || behind(before) != behind(after);
     let has_sent = before.sent != after.sent;
     // A chat doesn't deduplicate messages, so each one is recorded at once, lest the next owner repeat it.

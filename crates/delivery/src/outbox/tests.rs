@@ -1,3 +1,5 @@
+mod refusals;
+
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -5,7 +7,10 @@ use serde_json::json;
 use super::{Batching, Outbox, Rejection};
 use crate::{
     Item, MessageContent,
-    answer::Verdict::{self, Accepted, Failed, Refused},
+    answer::{
+        Reply,
+        Verdict::{self, Accepted, Failed, Refused},
+    },
     sample_item,
 };
 
@@ -23,15 +28,39 @@ fn any_instant() -> Instant {
     Instant::now()
 }
 
+/// Returns the outbox of a webhook, or of a chat for `Batching::Summary`.
+fn new_outbox(batching: Batching) -> Outbox<u32> {
+    let spec = json!({ "webhook": { "url": "https://a.test/" } });
+    Outbox {
+        batching,
+        ..Outbox::new(&serde_json::from_value(spec).unwrap())
+    }
+}
+
+fn reply(status: Option<u16>) -> Reply<'static> {
+    Reply {
+        status,
+        text: "why",
+        retry_after: None,
+    }
+}
+
 struct Bench {
     outbox: Outbox<u32>,
     now: Instant,
 }
 
+#[derive(Debug, Default)]
+struct Results {
+    accepted: Vec<u32>,
+    skipped: Vec<u32>,
+    requests: u32,
+}
+
 impl Bench {
     fn new(batching: Batching) -> Self {
         Self {
-            outbox: Outbox::new(batching),
+            outbox: new_outbox(batching),
             now: any_instant(),
         }
     }
@@ -49,7 +78,34 @@ impl Bench {
     }
 
     fn answer(&mut self, verdict: Verdict) -> Option<Rejection> {
-        self.outbox.on_answer(self.now, verdict, "why", None)
+        let status = match verdict {
+            Accepted => Some(200),
+            Refused => Some(400),
+            Failed => None,
+        };
+        self.outbox.on_answer(self.now, &reply(status))
+    }
+
+    /// Sends for at most `seconds` to a receiver that answers each Observation, by its number, with a status. A batch
+    /// gets the highest status of its Observations.
+    fn run(&mut self, seconds: u64, mut status_of: impl FnMut(u32) -> u16) -> Results {
+        let (end, mut results) = (self.now + Duration::from_secs(seconds), Results::default());
+        while self.now <= end && self.outbox.has_pending() {
+            let numbers: Vec<u32> = self.next().iter().map(|it| it.parse().unwrap()).collect();
+            let Some(status) = numbers.iter().map(|number| status_of(*number)).max() else {
+                self.wait();
+                continue;
+            };
+            results.requests += 1;
+            assert!(results.requests < 10_000, "it sends without a pause");
+            let skipped = self.outbox.on_answer(self.now, &reply(Some(status)));
+            if skipped.is_some() {
+                results.skipped.extend(numbers);
+            } else if status == 200 {
+                results.accepted.extend(numbers);
+            }
+        }
+        results
     }
 
     fn wait(&mut self) {
@@ -86,8 +142,13 @@ fn refused_observation_is_skipped() {
     assert_eq!(bench.answer(Refused), None);
     bench.put([2]);
     assert_eq!(bench.outbox.take_progress(), None);
-    assert_eq!(bench.next(), ["2"], "it doesn't wait");
-    let refused = bench.answer(Accepted).unwrap();
+    assert_eq!(bench.next(), ["1"], "a new round begins without a wait");
+    assert_eq!(bench.answer(Refused), None);
+    assert_eq!(bench.next(), ["2"]);
+    assert_eq!(bench.answer(Accepted), None);
+    assert_eq!(bench.outbox.take_progress(), None);
+    assert_eq!(bench.next(), ["1"], "its last attempt");
+    let refused = bench.answer(Refused).unwrap();
     assert_eq!((&*refused.observation, &*refused.answer), ("team/1", "why"));
     assert_eq!(bench.outbox.take_progress(), Some(2));
 }
@@ -128,7 +189,12 @@ fn a_refused_batch_is_sent_one_by_one() {
     bench.put([1, 2, 3, 4]);
     assert_eq!(bench.next(), ["1", "2", "3"]);
     bench.answer(Refused);
-    for (name, verdict) in [("1", Accepted), ("2", Refused), ("3", Accepted)] {
+    for (name, verdict) in [
+        ("1", Accepted),
+        ("2", Refused),
+        ("3", Accepted),
+        ("2", Refused),
+    ] {
         assert_eq!(bench.next(), [name]);
         bench.answer(verdict);
     }
@@ -178,7 +244,7 @@ fn a_queue_is_full_by_its_size_in_bytes() {
     let chat = Batching::Summary(Duration::ZERO);
     // A chat only counts the Observations that don't fit.
     for (batching, count, has_room) in [(Batching::MaxItems(100), 3, false), (chat, 9, true)] {
-        let mut outbox = Outbox::<u32>::new(batching);
+        let mut outbox = new_outbox(batching);
         for _ in 0..count {
             assert!(outbox.has_room(usize::MAX) && !outbox.has_room(outbox.bytes()));
             outbox.push(large());
@@ -187,7 +253,7 @@ fn a_queue_is_full_by_its_size_in_bytes() {
         let before = outbox.bytes();
         assert_eq!(outbox.next(any_instant()).unwrap().items.len(), 1);
         assert_eq!(outbox.bytes(), before, "what is being sent counts");
-        outbox.on_answer(any_instant(), Failed, "", None);
+        outbox.on_answer(any_instant(), &reply(None));
         assert_eq!(outbox.bytes(), before);
     }
 }
@@ -229,12 +295,12 @@ fn long_digest_shows_ends_last() {
         item.spec.ended = Some(ended);
         item
     };
-    let mut outbox = Outbox::<u32>::new(Batching::Summary(Duration::ZERO));
+    let mut outbox = new_outbox(Batching::Summary(Duration::ZERO));
     outbox.push(alert("over", "critical", true));
     outbox.push(alert("again", "critical", false));
     let digest = outbox.next(any_instant());
     assert_eq!(names(digest), ["over", "again"], "in their order");
-    outbox.on_answer(any_instant(), Failed, "", None);
+    outbox.on_answer(any_instant(), &reply(None));
     for number in 0..10 {
         outbox.push(alert(&number.to_string(), "high", false));
     }

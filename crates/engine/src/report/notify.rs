@@ -15,7 +15,7 @@ impl StatusReporter {
         let before = before.map_or(&[][..], |status| &status.refused_requests);
         if let Some(note) = new_refusals_note(before, &status.refused_requests) {
             self.events
-                .warn(ingestor, "RequestsRefused", "Serve", note)
+                .warn(&**ingestor, "RequestsRefused", "Serve", note)
                 .await;
         }
     }

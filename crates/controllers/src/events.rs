@@ -1,27 +1,34 @@
-//! Creates Kubernetes Events about problems of Ingestors that somebody should notice.
+//! Creates Kubernetes Events about problems of objects that somebody should notice.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
 use kube::{
-    Client, Resource as _,
+    Client, Resource,
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
 use tracing::info;
 
-use api::Ingestor;
 use ops::kube::FIELD_MANAGER;
 
 /// Time limit for the API server's answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Creates Kubernetes Events in the name of this core.
-pub(super) struct Events {
+#[derive(Clone)]
+pub struct Events {
     client: Client,
     reporter: Reporter,
 }
 
+impl fmt::Debug for Events {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Events").finish_non_exhaustive()
+    }
+}
+
 impl Events {
-    pub(super) fn new(client: Client, instance: String) -> Self {
+    #[must_use]
+    pub fn new(client: Client, instance: String) -> Self {
         let reporter = Reporter {
             controller: FIELD_MANAGER.to_owned(),
             instance: Some(instance),
@@ -29,10 +36,10 @@ impl Events {
         Self { client, reporter }
     }
 
-    /// Creates a `Warning` for an Ingestor. Returns false if the API server didn't accept it.
-    pub(super) async fn warn(
+    /// Creates a `Warning` for an object. Returns false if the API server didn't accept it.
+    pub async fn warn(
         &self,
-        ingestor: &Ingestor,
+        object: &(impl Resource<DynamicType = ()> + Sync),
         reason: &str,
         action: &str,
         note: impl Into<String>,
@@ -46,7 +53,7 @@ impl Events {
         };
         // A reused recorder would try to update its earlier Event, which may have expired.
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
-        let object = ingestor.object_ref(&());
+        let object = object.object_ref(&());
         let published = recorder.publish(&event, &object);
         match tokio::time::timeout(TIMEOUT, published).await {
             Ok(Ok(())) => true,

@@ -1,0 +1,98 @@
+//! Reports the Observations that a Destination skips: in its status, the log, a metric and Kubernetes Events.
+
+use std::time::{Duration, Instant};
+
+use ::delivery::Rejection;
+use tracing::warn;
+
+use super::run::DestinationLoop;
+use crate::{conditions::to_timestamp, events::Events};
+use api::destination::{ANSWER, Refusals};
+
+/// Maximum number of Events of one Destination in `EVENT_WINDOW`. It exceeds the 64 Observations that can be skipped
+/// at once, and keeps an expression that fails on every Observation from filling etcd. The log has the others.
+const MAX_EVENTS: u32 = 100;
+
+const EVENT_WINDOW: Duration = Duration::from_mins(10);
+
+/// Maximum length of an Event's note, in bytes. The API server refuses longer ones.
+const MAX_NOTE_BYTES: usize = 1_024;
+
+/// Limits the Kubernetes Events of one Destination.
+#[derive(Debug)]
+pub(super) struct EventQuota {
+    window_start: Instant,
+    used: u32,
+}
+
+impl EventQuota {
+    pub(super) const fn new(now: Instant) -> Self {
+        Self {
+            window_start: now,
+            used: 0,
+        }
+    }
+
+    /// Returns whether another Event may be created, and counts it.
+    fn take(&mut self, now: Instant) -> bool {
+        if now.saturating_duration_since(self.window_start) >= EVENT_WINDOW {
+            *self = Self::new(now);
+        }
+        self.used = self.used.saturating_add(1);
+        self.used <= MAX_EVENTS
+    }
+}
+
+impl DestinationLoop {
+    /// Reports an Observation that the receiver has refused for good, or that can't be sent.
+    pub(super) fn record_skipped(&mut self, rejection: Rejection) {
+        let Rejection {
+            observation,
+            answer,
+        } = rejection;
+        let now = self.context.now();
+        warn!(destination = %self.name.join("/"), observation, answer, "a receiver refuses an Observation, which is skipped");
+        self.shared.metrics.refused.inc();
+        if self.event_quota.take(now.instant) {
+            self.create_event(format!("Observation {observation} is skipped: {answer}"));
+        }
+        let count = self.state.refused.as_ref().map_or(0, |it| it.count);
+        self.state.refused = Some(Refusals {
+            count: count + 1,
+            last: observation,
+            // The text has the receiver's answer (at most `ANSWER` characters) after its host and status code.
+            answer: answer.chars().take(2 * ANSWER).collect(),
+            last_time: Some(to_timestamp(now.wall).to_string()),
+        });
+    }
+
+    /// Creates the Event in a task of its own, so that a slow API server doesn't hold up later Observations.
+    fn create_event(&self, mut note: String) {
+        note.truncate(note.floor_char_boundary(MAX_NOTE_BYTES));
+        let context = &self.context;
+        let events = Events::new(context.client.clone(), context.pod_uid.clone());
+        let destination = self.destination.clone();
+        let creating = async move {
+            let (reason, action) = ("ObservationSkipped", "Send");
+            events.warn(&destination, reason, action, note).await;
+        };
+        let tasks = &context.tasks;
+        tasks.spawn_contained("engine: destination event", creating);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use base::{Millis, testing::clock::ManualClock, time::Clock as _};
+
+    use super::*;
+
+    #[test]
+    fn events_are_limited_in_each_window() {
+        let start = ManualClock::at(Millis(0)).instant();
+        let mut quota = EventQuota::new(start);
+        for now in [start, start + EVENT_WINDOW] {
+            assert_eq!((0..1_000).filter(|_| quota.take(now)).count(), 100);
+        }
+    }
+}
