@@ -36,7 +36,7 @@ spec:
       jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: Why the endpoint serves or doesn't.
+    - description: Why the Ingestor isn't ready, its spec isn't in force, or it is degraded.
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       priority: 1
@@ -2123,6 +2123,32 @@ spec:
                     type: string
                 required:
                 - of
+                type: object
+              truncated:
+                description: "Observations whose `details` were too large, and were cut. Absent: there were none."
+                properties:
+                  count:
+                    description: >-
+                      Number of these Observations. If a core is killed, those of its last seconds
+                      may be missing.
+                    maximum: 9007199254740991.0
+                    minimum: 1.0
+                    type: integer
+                  last:
+                    description: Name of the last one. Its `details.zenTruncated` names the missing entries.
+                    maxLength: 253
+                    type: string
+                  lastTime:
+                    description: When the last one was created.
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                required:
+                - count
+                - last
+                - lastTime
                 type: object
               waiting:
                 description: >-

@@ -10,6 +10,7 @@ mod keys;
 mod logs;
 mod placement;
 mod refused;
+mod truncated;
 mod waiting;
 mod webhook;
 
@@ -31,6 +32,7 @@ pub use keys::{
 pub use logs::{LastLine, LoggedLines, Logs};
 pub use placement::Placement;
 pub use refused::{REFUSED_MESSAGE, RefusedRequests};
+pub use truncated::{DETAILS_TRUNCATED, Truncated};
 pub use waiting::{Missing, Waiting, missing};
 pub use webhook::{Handshake, Idempotency, Method, RateLimit, ResponseSpec, Webhook};
 
@@ -111,7 +113,7 @@ const MAX_URL: usize = 2_048;
         name = "Reason",
         type_ = "string",
         priority = 1,
-        description = "Why the endpoint serves or doesn't.",
+        description = "Why the Ingestor isn't ready, its spec isn't in force, or it is degraded.",
         json_path = ".status.conditions[?(@.type==\"Ready\")].reason"
     ),
     printcolumn(
@@ -230,6 +232,9 @@ pub struct IngestorStatus {
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["log"])
     )]
     pub waiting: Vec<Waiting>,
+    /// Observations whose `details` were too large, and were cut. Absent: there were none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub truncated: Option<Truncated>,
     /// When the last event was accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 use api::{DecisionSpec, ObservationSpec};
 use base::{Letter, Millis, Record};
 
-use super::decide;
+use super::{decide, details};
 
 /// Item index of a dead letter for a whole event, whose body or items can't be read. A replay processes every item.
 pub const WHOLE: u32 = u32::MAX;
@@ -75,6 +75,14 @@ pub struct Item {
     /// Spec for this item alone. With the strategy `aggregate`, it may be merged into an existing Observation.
     pub spec: ObservationSpec,
     pub dedup: DedupKind,
+}
+
+impl Item {
+    /// Returns whether the Observation's `details` were too large, so that entries are missing.
+    #[must_use]
+    pub fn is_truncated(&self) -> bool {
+        self.spec.details.contains_key(details::MARKER)
+    }
 }
 
 /// Treatment of an event if an Observation with its name exists already, by the Ingestor's deduplication strategy.

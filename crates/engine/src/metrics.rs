@@ -43,6 +43,7 @@ pub struct Metrics {
     observations_limit: IntGauge,
     /// Number of expressions of Ingestors that failed on an event.
     pub expression_errors: IntCounter,
+    pub(crate) truncated: IntCounter,
     pub status_writes: IntCounter,
     /// Observations that were removed at the end of their TTL.
     pub expired: IntCounter,
@@ -106,6 +107,10 @@ impl Metrics {
             expression_errors: add.counter(
                 "engine_expression_errors_total",
                 "Expressions that failed on an event.",
+            )?,
+            truncated: add.counter(
+                "engine_truncated_total",
+                "Observations whose details were too large, and were cut.",
             )?,
             status_writes: add.counter("engine_status_writes_total", "Status writes.")?,
             expired: add.counter(

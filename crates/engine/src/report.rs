@@ -38,6 +38,7 @@ use super::{
     shared::Shared,
     status::{
         StatusChange, StatusInputs, change, compute_status, gap_shown_for, silence_recheck_after,
+        truncation_shown_for,
     },
     verdict::{Verdict, verdict},
 };
@@ -98,6 +99,8 @@ struct StatusReporter {
     writes_blocked_at: Option<Instant>,
     /// True if the API server drops the fields `waiting` and `refusedRequests`, since its CRDs are older.
     server_prunes_fields: bool,
+    /// True if the API server drops the field `truncated`, which is newer than those.
+    server_prunes_truncated: bool,
     /// Gateways that the metric of missing gateways has a series for.
     stranded_gauge_labels: BTreeSet<String>,
     stranded_updated_at: Option<Instant>,
@@ -134,6 +137,7 @@ pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: 
         unwritable_uids: BTreeSet::new(),
         writes_blocked_at: None,
         server_prunes_fields: false,
+        server_prunes_truncated: false,
         stranded_gauge_labels: BTreeSet::new(),
         stranded_updated_at: None,
     };
@@ -375,16 +379,26 @@ impl StatusReporter {
             source: source.as_deref(),
             letter: recent.dead_letter.as_ref(),
             expression: recent.expression_error.as_ref(),
+            truncations: state.as_ref().and_then(|state| state.truncations.as_ref()),
             core: self.context.core_account(),
             now: wall_time,
         });
+        let cut_expires_in = truncation_shown_for(status.truncated.as_ref(), wall_time);
         if self.server_prunes_fields {
             status.waiting.clear();
             status.refused_requests.clear();
         }
+        if self.server_prunes_truncated {
+            status.truncated = None;
+        }
         let gap_expires_in = gap_shown_for(ingestor, source.as_deref(), wall_time);
         let silence_check_in = silence_recheck_after(ingestor, &status, wall_time);
-        let expiries = [gap_expires_in, silence_check_in, recent.expires_in];
+        let expiries = [
+            gap_expires_in,
+            silence_check_in,
+            cut_expires_in,
+            recent.expires_in,
+        ];
         let valid_for = expiries.into_iter().flatten().min();
         (status, valid_for.map(|duration| now + duration))
     }

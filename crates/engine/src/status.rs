@@ -3,6 +3,7 @@
 mod refused;
 mod silence;
 mod source;
+mod truncated;
 pub mod waiting;
 
 use std::time::Duration;
@@ -13,6 +14,7 @@ pub(super) use self::{
     refused::new_refusals_note,
     silence::{silence_notification, silence_recheck_after},
     source::gap_shown_for,
+    truncated::truncation_shown_for,
 };
 use api::{
     Ingestor, IngestorStatus,
@@ -30,6 +32,7 @@ use journal::{
     facts::{IngestorState, Refusal, SecretState, Unused},
 };
 use ops::kube::accounts::CoreAccount;
+use pacing::account::Truncations;
 
 #[doc(hidden)]
 pub use self::{StatusChange as Change, StatusInputs as Known};
@@ -60,6 +63,8 @@ pub struct StatusInputs<'a> {
     pub letter: Option<&'a (Millis, String)>,
     /// The Ingestor's last failed expression.
     pub expression: Option<&'a (Millis, String)>,
+    /// Observations with cut `details`, if this core has written any.
+    pub truncations: Option<&'a Truncations>,
     /// The service account of this core, if it has one.
     pub core: Option<&'a CoreAccount>,
     pub now: Millis,
@@ -114,6 +119,7 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
         _ => Some(state?.to_condition(kind, old_conditions, generation, inputs.now)),
     };
     let mut conditions: Vec<Condition> = states.into_iter().filter_map(to_condition).collect();
+    show_problem_in_ready(&mut conditions);
     // Conditions of other controllers are kept unchanged.
     let own_types = ConditionType::ALL.map(ConditionType::as_str);
     let is_foreign = |condition: &&Condition| !own_types.contains(&condition.type_.as_str());
@@ -125,6 +131,7 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
         counters: Some(counters(&inputs.tally, stored_status)),
         backlog: backlog.or_else(|| Some(saturating_i64(inputs.tally.backlog))),
         waiting: waiting.to_vec(),
+        truncated: truncated::truncated(inputs),
         last_event_time,
         source: source::source_progress(inputs),
         refused_requests: refused::merge_refusals(
@@ -134,6 +141,26 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
             inputs.now,
         ),
         conditions,
+    }
+}
+
+/// Gives `Ready=True` the reason of `Accepted=False` or `Degraded=True`, since `kubectl get` shows only that of `Ready`.
+fn show_problem_in_ready(conditions: &mut [Condition]) {
+    let is = |condition: &Condition, kind: ConditionType, status: &str| {
+        condition.type_ == kind.as_str() && condition.status == status
+    };
+    let problem = conditions.iter().find(|it| {
+        is(it, ConditionType::Accepted, "False") || is(it, ConditionType::Degraded, "True")
+    });
+    let Some(problem) = problem.cloned() else {
+        return;
+    };
+    let ready = conditions.iter_mut().find(|it| {
+        is(it, ConditionType::Ready, "True") && it.reason == Reason::AsExpected.as_str()
+    });
+    if let Some(ready) = ready {
+        ready.reason = problem.reason;
+        ready.message = format!("{}; see the condition {}", ready.message, problem.type_);
     }
 }
 
@@ -148,6 +175,7 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
     let same_counters = before.counters == after.counters
         && before.backlog == after.backlog
         && before.waiting == after.waiting
+        && before.truncated == after.truncated
         && before.last_event_time == after.last_event_time
         && before.source == after.source;
     let same_conditions = before.conditions == after.conditions
@@ -283,7 +311,7 @@ fn gateway_missing_condition(waiting: &[Waiting]) -> Option<ConditionState> {
 }
 
 /// Computes the condition `Degraded` from the first cause that applies: writes back off after failures, the journal
-/// quota is full, a pause, a problem of the source, a recent dead letter, or a recent expression error.
+/// quota is full, a pause, a problem of the source, or a recent dead letter, truncation or expression error.
 fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let message_if_recent = |failure: Option<&(Millis, String)>| {
         failure
@@ -306,6 +334,9 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     }
     if let Some(dead_letter) = message_if_recent(inputs.letter) {
         return condition_true(Reason::DeadLetters, dead_letter);
+    }
+    if let Some(degraded) = truncated::degraded_condition(inputs) {
+        return degraded;
     }
     if let Some(error) = message_if_recent(inputs.expression) {
         return condition_true(Reason::ExpressionErrors, error);

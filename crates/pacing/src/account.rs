@@ -55,6 +55,7 @@ pub struct WriteState {
     pub at_skip_limit: BTreeSet<LogId>,
     pub last_expression_error: Option<RecentFailure>,
     pub last_dead_letter: Option<RecentFailure>,
+    pub truncations: Option<Truncations>,
     /// For each journal, when the oldest event that is being processed was accepted.
     pub oldest_by_journal: BTreeMap<LogId, Millis>,
 }
@@ -66,6 +67,15 @@ pub struct RecentFailure {
     pub time_and_message: (Millis, String),
     /// Digest of the spec under which the event was accepted, if known. With another spec, the failure is solved.
     pub spec_digest: Option<SpecDigest>,
+}
+
+/// Observations of an Ingestor whose `details` were cut.
+#[derive(Clone, Debug)]
+pub struct Truncations {
+    /// Their number, with those that earlier owners have written into the status.
+    pub count: i64,
+    pub last_name: String,
+    pub last_at: Millis,
 }
 
 /// Summary of several Ingestors' writes, for metrics.

@@ -178,6 +178,7 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
         "counters": status.counters,
         "backlog": status.backlog,
         "waiting": non_empty(&status.waiting),
+        "truncated": status.truncated,
         "lastEventTime": status.last_event_time,
         "source": status.source.as_ref().map(source_patch),
         "refusedRequests": non_empty(&status.refused_requests),

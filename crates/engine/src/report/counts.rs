@@ -52,9 +52,16 @@ impl StatusReporter {
         (tally, entries)
     }
 
-    /// Warns once if the API server has dropped `waiting` or `refusedRequests` from a status, as older CRDs do.
+    /// Warns once if the API server has dropped fields from a status, as older CRDs do.
     pub(super) fn warn_once_if_pruned(&mut self, written: &IngestorStatus, stored: &Ingestor) {
         let stored = stored.status.as_ref();
+        let lost_truncated =
+            written.truncated.is_some() && stored.is_some_and(|stored| stored.truncated.is_none());
+        if lost_truncated && !std::mem::replace(&mut self.server_prunes_truncated, true) {
+            warn!(
+                "the cluster's CRDs are older than this release, so statuses can't count cut details: apply the CRDs of this release (zen-fabric crd)"
+            );
+        }
         let is_pruned = stored.is_some_and(|stored| {
             let lost_waiting = !written.waiting.is_empty() && stored.waiting.is_empty();
             let lost_refusals =

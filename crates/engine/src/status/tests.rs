@@ -46,6 +46,7 @@ pub(super) fn inputs<'a>(
         source: None,
         letter: None,
         expression: None,
+        truncations: None,
         core: None,
         now: Millis(1_700_000_000_000),
     }
@@ -157,7 +158,7 @@ fn every_fault_has_its_condition() {
         (&plain, Some(&forbidden), "Ready=False SecretForbidden"),
         (&plain, Some(&away), "Ready=False KeysUnavailable"),
         (&plain, Some(&refused), "Accepted=False InvalidExpression"),
-        (&plain, Some(&refused), "Ready=True AsExpected"),
+        (&plain, Some(&refused), "Ready=True InvalidExpression"),
         (&plain, Some(&older), "Accepted=Unknown Pending"),
         (&plain, Some(&full), "Degraded=True BacklogFull"),
         (&plain, Some(&never), "Ready=False InvalidExpression"),

@@ -7,11 +7,15 @@ use tracing::{info, warn};
 
 use super::{BATCH_ITEMS, COALESCE_FOR, IngestorQueue, MAX_WRITES, Phase, is_half_full, tenant};
 use crate::{
-    queue::{Batch, PendingItem},
+    queue::{Batch, ItemOutcome, PendingItem},
     writer::{Scope, WriteError, WriteResult},
 };
 use base::Position;
-use pacing::{account::SharedWriteState, hold::Failed, pace::Permission};
+use pacing::{
+    account::{SharedWriteState, Truncations},
+    hold::Failed,
+    pace::Permission,
+};
 
 impl IngestorQueue {
     /// Starts as many writes as are allowed now. Each needs a permit of the limiter; without one, this requests it and
@@ -103,6 +107,11 @@ impl IngestorQueue {
         if has_progress {
             self.on_write_succeeded(&batch.name);
         }
+        for (pending, outcome) in batch.items.iter().zip(&result.ends) {
+            if *outcome == ItemOutcome::Observed && pending.item.is_truncated() {
+                self.count_truncated(&pending.item.name);
+            }
+        }
         if let Some(error) = &result.trouble {
             self.back_off_writes(&batch.name, error);
         }
@@ -110,6 +119,22 @@ impl IngestorQueue {
         let coalesce = is_aggregate && has_progress && !self.is_draining() && !has_full_batch;
         let until = coalesce.then(|| now + COALESCE_FOR);
         self.buffer.finish_batch(batch, result.ends, until);
+    }
+
+    /// Counts a new Observation whose `details` were cut. Journals don't store this number, so it continues from the
+    /// Ingestor's status.
+    fn count_truncated(&self, name: &str) {
+        self.shared.metrics.truncated.inc();
+        let ingestor = self.shared.ingestors.get(&self.uid);
+        let status = ingestor.as_ref().and_then(|it| it.status.as_ref());
+        let stored = status.and_then(|status| status.truncated.as_ref());
+        let mut state = self.write_state.lock();
+        let counted = state.truncations.as_ref().map_or(0, |it| it.count);
+        state.truncations = Some(Truncations {
+            count: counted.max(stored.map_or(0, |it| it.count)) + 1,
+            last_name: name.to_owned(),
+            last_at: self.shared.clock.now(),
+        });
     }
 
     /// Clears the backoffs of the Observation `name` and its Ingestor after a successful write. If events for that
