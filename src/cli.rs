@@ -55,7 +55,7 @@ pub enum Command {
     Abandon(abandon::Args),
     /// Show what a remediation changes, and approve, deny or undo it
     Approve(approve::Args),
-    /// Check the installation. Exits with 1 and lists the problems if there are any
+    /// Check the installation, and each Ingestor, Destination and rule. Exits with 1 and lists the problems if there are any
     Check(check::Args),
     /// Remove old Observations
     Clean(clean::Args),

@@ -15,10 +15,14 @@ rules:
   - apiGroups: [zen.watcher.io]
     resources: [ingestors]
     verbs: [get, list, watch]
-  # Where the Observations go that a core hands over to be sent.
+  # Where the Observations go that a core hands over to be sent. The page lists those that don't work.
   - apiGroups: [zen.watcher.io]
     resources: [destinations]
-    verbs: [get]
+    verbs: [get, list]
+  # The page lists those that don't work.
+  - apiGroups: [zen.watcher.io]
+    resources: [remediationrules]
+    verbs: [list]
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get, list, watch]

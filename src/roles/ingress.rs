@@ -41,6 +41,8 @@ pub(super) struct GatewayStack {
     pub(super) gateway: gateway::Handle,
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet_view: Arc<page::Fleet>,
+    /// Statuses of Ingestors, Destinations and rules, which the web page shows.
+    health: Arc<page::HealthReader>,
     /// Number of Observations that a core has last reported, which the web page shows.
     observation_count: watch::Sender<StoredObservations>,
     pub(super) tasks: Tasks,
@@ -146,6 +148,10 @@ impl GatewayStack {
         base: &ProcessContext,
     ) -> Result<Self, Error> {
         let tasks = Tasks::new();
+        let health = Arc::<page::HealthReader>::default();
+        let (reader, own_client, clock) =
+            (Arc::clone(&health), client.clone(), Arc::clone(&base.clock));
+        let reading = async move { reader.run(own_client, clock).await };
         let surroundings = Surroundings {
             client,
             journal: Arc::<Wal>::clone(&journal),
@@ -155,10 +161,12 @@ impl GatewayStack {
             tasks: &tasks,
         };
         let gateway = Gateway::serve(prepared, surroundings).await?;
+        spawn_until_stopped(&tasks, "page health", reading);
         Ok(Self {
             journal,
             gateway,
             fleet_view: Arc::default(),
+            health,
             observation_count: watch::Sender::default(),
             tasks,
         })
@@ -229,6 +237,7 @@ impl GatewayStack {
             fact_source: self.gateway.facts(),
             recent: self.gateway.recent(),
             fleet: Arc::clone(&self.fleet_view),
+            health: Arc::clone(&self.health),
             stored_observations: self.observation_count.subscribe(),
             clock: Arc::clone(&base.clock),
             gateway_name: pod_name(config),

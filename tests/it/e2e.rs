@@ -5,6 +5,7 @@ mod dev;
 mod examples;
 mod forged_requests;
 mod health;
+mod object_health;
 mod operations;
 mod process;
 mod quickstart;

@@ -3,7 +3,10 @@
 use serde_json::{Value, json};
 use zen_fabric::testing::samples;
 
-use crate::command::{Files, Output, zen_fabric};
+use crate::{
+    command::{Files, Output, zen_fabric},
+    common::api::ingestor_manifest,
+};
 
 async fn try_out(manifests: &str, input: &str) -> Output {
     zen_fabric(&format!("validate {manifests} --try {input}")).await
@@ -86,6 +89,36 @@ async fn objects_reach_their_ingestors() {
     let observed = files.write("observed.json", deployment);
     let tried = try_out(&ingestor, &observed).await;
     tried.prints(0, "eventType: rollout_failed");
+}
+
+#[tokio::test]
+async fn heading_says_what_an_ingestor_loses() {
+    let files = Files::new();
+    let spec = json!({
+        "explode": "body.items", "filters": [{ "name": "some", "keepIf": "item != ''" }],
+        "normalize": { "details": { "text": { "expression": "item" } } },
+    });
+    let ingestor = files.write("in.json", ingestor_manifest("demo", "in", spec).to_string());
+    for (items, heading) in [
+        (json!(["a", "", ""]), "drops 2 of 3 events"),
+        (json!([]), "drops 1 of 1 event"),
+        (json!(7), "fails on 1 of 1 event"),
+        (
+            json!(["", "x".repeat(70_000)]),
+            "drops 1 and cuts the details of 1 of 2 events",
+        ),
+    ] {
+        let head = "POST /hooks/demo/in HTTP/1.1\r\ncontent-type: application/json";
+        let capture = files.write(
+            "in.http",
+            format!("{head}\r\n\r\n{}", json!({ "items": items })),
+        );
+        let out = try_out(&ingestor, &capture).await.ok();
+        assert_eq!(
+            out.lines().next().unwrap(),
+            format!("# Ingestor demo/in {heading}")
+        );
+    }
 }
 
 #[tokio::test]

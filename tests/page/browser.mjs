@@ -107,6 +107,8 @@ try {
     const mapping = await text.inputValue();
     await text.fill(mapping.replace(/severity:\n[^]*?(?=\n  \w)/, 'severity:\n    value: high'));
     await page.locator('#result').getByText('severity: high').waitFor();
+    await text.fill(`${mapping.replace(/^filters:.*\n(?:[ -].*\n)*/m, '')}filters: [{ name: none, keepIf: 'false' }]`);
+    await page.locator('h1.red').getByText('This mapping drops the event.').waitFor();
     await text.fill(mapping.replace('severity:', 'severty:'));
     await page.getByText(/Line \d+: .*severty|severity/).first().waitFor();
     await isAccessible(page, 'mapping');

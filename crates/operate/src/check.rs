@@ -5,6 +5,7 @@
 mod grants;
 mod incoming;
 mod metrics;
+mod objects;
 mod release;
 
 use std::{collections::BTreeSet, io, path::PathBuf, time::Duration};
@@ -28,6 +29,7 @@ use command::{
 };
 use coordination::records::{Grant, Life, MemberRecord, MemberState, ShardMapSpec};
 use ops::kube::fence::{self, POLICY};
+use resources::health::HealthReport;
 
 /// Interval at which `zen-fabric check` reads the leader's Lease until it is renewed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -143,9 +145,14 @@ async fn run_checks(
     for note in grants::cross_namespace_notes(&fleet_client).await {
         writeln!(streams.err, "note: {note}")?;
     }
-    // An error is ignored: `check_fleet` has already printed a note if Ingestors can't be listed.
-    let endpoints = incoming::check_endpoints(client).await;
-    findings.extend(endpoints.unwrap_or_default());
+    // An error is ignored: `objects::judge` reports it if Ingestors can't be listed.
+    let (of_endpoints, closed) = incoming::check_endpoints(client).await.unwrap_or_default();
+    let report = HealthReport::read(client, SystemClock.now()).await;
+    let (of_objects, notes) = objects::judge(&report, &closed);
+    findings.extend(of_endpoints.into_iter().chain(of_objects));
+    for note in notes {
+        writeln!(streams.err, "note: {note}")?;
+    }
     findings.extend(check_namespace_annotations(client).await);
     findings.extend(check_processes(args, environment, &fleet_client, streams).await?);
     Ok(findings)

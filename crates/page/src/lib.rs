@@ -4,15 +4,17 @@
 //!  ops::recent ────────────▶ rows ─┐
 //!  dead letters ─────────▶ letters ┤
 //!  journal, facts ─────────▶ needs ├─▶ server ─▶ page.js in the browser
+//!  statuses ──────────────▶ health ┤
 //!  a changed mapping ──────▶ trial │
 //!  ShardMap ───────────────▶ fleet ┘
 //! ```
 //!
-//! Everything but `server` is pure. The page writes no object of the cluster.
+//! Everything but `server` and `health` is pure. The page writes no object of the cluster.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod fleet;
+mod health;
 pub mod letters;
 pub mod needs;
 pub mod rows;
@@ -20,6 +22,7 @@ mod server;
 pub mod trial;
 
 pub use fleet::Fleet;
+pub use health::HealthReader;
 pub use server::{PageServer, ServerState, add_security_headers, routes, static_files};
 
 #[cfg(test)]

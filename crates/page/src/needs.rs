@@ -1,10 +1,11 @@
-//! Selects at most three problems that need a person, the most urgent first, for the top of the page. Does no I/O.
+//! Selects the problems that need a person, the most urgent first, for the top of the page. Does no I/O.
 
 use std::time::Duration;
 
 use base::Millis;
 use jiff::{Timestamp, tz::TimeZone};
 use journal::{Tally, facts::RefusedRequests};
+use resources::health::{HealthReport, Level, ObjectProblem};
 use serde::Serialize;
 
 /// Refused requests are urgent for this long after the last one.
@@ -13,6 +14,7 @@ const REFUSAL_MAX_AGE_MS: i64 = 10 * 60 * 1_000;
 /// A younger backlog needs nobody.
 const BACKLOG_MIN_AGE_MS: i64 = 10 * 1_000;
 
+/// Maximum number of lines about this gateway's requests, dead letters and backlogs.
 const MAX_PROBLEMS: usize = 3;
 
 /// An Ingestor as this gateway knows it.
@@ -37,7 +39,10 @@ pub struct Problem {
     pub urgency: Urgency,
     /// First words of the line, such as `By 28 December`.
     pub label: String,
-    pub ingestor: String,
+    /// Kind of the object that has the problem.
+    pub kind: String,
+    /// The object's `namespace/name`.
+    pub name: String,
     pub title: String,
     pub detail: String,
 }
@@ -47,15 +52,20 @@ pub struct Problem {
 #[serde(rename_all = "lowercase")]
 pub enum Urgency {
     Act,
+    /// An object's status says that it doesn't work.
+    Fails,
     Date,
     Waits,
+    /// An object's status has a warning.
+    Warns,
 }
 
-/// Returns the web page's headline, and the most urgent problems of all endpoints. Only refused requests have the
-/// highest urgency, [`Urgency::Act`].
+/// Returns the web page's headline, the most urgent problems of all endpoints, and those in the statuses of objects.
+/// Only refused requests have the highest urgency, [`Urgency::Act`].
 #[must_use]
 pub fn headline_and_problems(
     endpoints: &[IngestorHealth],
+    objects: Option<&HealthReport>,
     now: Millis,
     dead_letter_ttl: Duration,
 ) -> (String, Vec<Problem>) {
@@ -67,14 +77,60 @@ pub fn headline_and_problems(
     let mut problems: Vec<Problem> = candidates.flatten().collect();
     problems.sort_by_key(|problem| problem.urgency);
     let is_urgent = |problem: &&Problem| problem.urgency == Urgency::Act;
-    let headline = match (problems.iter().filter(is_urgent).count(), problems.first()) {
-        (_, None) => "Nothing needs you.".to_owned(),
-        (0, Some(_)) => "Nothing is urgent.".to_owned(),
-        (1, Some(first)) => format!("Requests to {} are refused.", first.ingestor),
-        (count, Some(_)) => format!("Requests to {count} Ingestors are refused."),
-    };
+    let urgent_count = problems.iter().filter(is_urgent).count();
     problems.truncate(MAX_PROBLEMS);
+    // The line about this gateway's dead letters says more than the Ingestor's condition.
+    let is_shown = |object: &ObjectProblem| {
+        let is_same = |it: &Problem| it.urgency == Urgency::Date && it.name == object.name;
+        object.reason == "DeadLetters" && problems.iter().any(is_same)
+    };
+    let of_objects = objects.into_iter().flat_map(|report| &report.problems);
+    let of_objects = of_objects.filter(|object| !is_shown(object));
+    let of_objects: Vec<_> = of_objects.map(object_problem).collect();
+    problems.extend(of_objects);
+    problems.sort_by_key(|problem| problem.urgency);
+    let failure_count = objects.map_or(0, |report| report.failure_count);
+    let is_all_checked = objects.is_some_and(|report| report.unchecked.is_empty());
+    let headline = match (urgent_count, failure_count, problems.first()) {
+        (.., None) if is_all_checked => "Nothing needs you.".to_owned(),
+        (.., None) => "No problem is known.".to_owned(),
+        (0, 0, Some(_)) => "Nothing is urgent.".to_owned(),
+        (0, 1, Some(first)) => format!("{} {} needs you.", first.kind, first.name),
+        (0, count, Some(_)) => format!("{count} objects need you."),
+        (1, _, Some(first)) => format!("Requests to {} are refused.", first.name),
+        (count, _, Some(_)) => format!("Requests to {count} Ingestors are refused."),
+    };
     (headline, problems)
+}
+
+/// Returns sentences about the objects that the list of problems can't show.
+#[must_use]
+pub fn omissions(objects: Option<&HealthReport>) -> Vec<String> {
+    let Some(report) = objects else {
+        return vec![
+            "The statuses of Ingestors, Destinations and rules are being read.".to_owned(),
+        ];
+    };
+    let unchecked = report.unchecked.iter();
+    let unchecked = unchecked.map(|(kind, failure)| format!("{kind}s can't be checked: {failure}"));
+    let unlisted = report.unlisted(Level::Failure) + report.unlisted(Level::Warning);
+    let unlisted = (unlisted > 0).then(|| format!("{unlisted} more objects have problems."));
+    unlisted.into_iter().chain(unchecked).collect()
+}
+
+fn object_problem(object: &ObjectProblem) -> Problem {
+    let (urgency, label) = match object.level {
+        Level::Failure => (Urgency::Fails, "Not working"),
+        Level::Warning => (Urgency::Warns, "Warning"),
+    };
+    Problem {
+        urgency,
+        label: label.to_owned(),
+        kind: object.kind.clone(),
+        name: object.name.clone(),
+        title: format!("{} ({})", object.summary, object.reason),
+        detail: object.message.clone(),
+    }
 }
 
 /// Returns a problem if the endpoint has recently refused a request and accepted none since. An endpoint that has
@@ -89,8 +145,9 @@ fn refusals_problem(endpoint: &IngestorHealth, now: Millis) -> Option<Problem> {
     Some(Problem {
         urgency: Urgency::Act,
         label: "Act now".to_owned(),
-        ingestor: endpoint.name.clone(),
-        title: format!("requests are refused: {}", last_refusal.detail),
+        kind: "Ingestor".to_owned(),
+        name: endpoint.name.clone(),
+        title: format!("refuses requests: {}", last_refusal.detail),
         detail: format!(
             "No event was accepted since {}. Refused: {}, the last from {}. These events are lost, unless the sender tries again.",
             format_utc(accepted_at, "%-d %B, %H:%M UTC"),
@@ -109,7 +166,8 @@ fn dead_letters_problem(endpoint: &IngestorHealth, dead_letter_ttl: Duration) ->
     Some(Problem {
         urgency: Urgency::Date,
         label: format!("By {}", format_utc(expires_at, "%-d %B")),
-        ingestor: endpoint.name.clone(),
+        kind: "Ingestor".to_owned(),
+        name: endpoint.name.clone(),
         title: format!("couldn't process {events}"),
         detail: format!("{message}. Until that day you can process them again."),
     })
@@ -126,8 +184,12 @@ fn backlog_problem(endpoint: &IngestorHealth, now: Millis) -> Option<Problem> {
     Some(Problem {
         urgency: Urgency::Waits,
         label: label.to_owned(),
-        ingestor: endpoint.name.clone(),
-        title: format!("backlog of {}", pluralize(endpoint.tally.backlog, "event")),
+        kind: "Ingestor".to_owned(),
+        name: endpoint.name.clone(),
+        title: format!(
+            "has a backlog of {}",
+            pluralize(endpoint.tally.backlog, "event")
+        ),
         detail: format!(
             "It lasts since {}. Events are safe on disk{cause}",
             format_utc(since, "%-d %B, %H:%M UTC"),

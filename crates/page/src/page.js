@@ -2,11 +2,11 @@
 
 /**
  * @typedef {{ id: string, at: number, ingestor: string, event: string, kind: string, word: string, rest: string, facts: [string, string][] }} Row
- * @typedef {{ urgency: string, label: string, ingestor: string, title: string, detail: string }} Need
- * @typedef {{ gateway: string, since: number, isRecording: boolean, isNew: boolean, headline: string, needs: Need[],
+ * @typedef {{ urgency: string, label: string, kind: string, name: string, title: string, detail: string }} Need
+ * @typedef {{ gateway: string, since: number, isRecording: boolean, isNew: boolean, headline: string, needs: Need[], omissions: string[],
  *   endpoints: [string, string | null][], rows: Row[], opened: Row | null, stored: { count: number, limit: number } }} Events
  * @typedef {{ client: string, eventId: string, headers: [string, string][], query: string, payload: string }} Detail
- * @typedef {{ inForce: string, letters: string[], isInForce: boolean, leftOut: number, observation: string, hasObservation: boolean,
+ * @typedef {{ inForce: string, letters: string[], isInForce: boolean, heading: string, losesEvents: boolean, observation: string, hasObservation: boolean,
  *   mistakes: { line: number | null, message: string }[], values: { line: number, text: string, isError: boolean }[],
  *   cases: { id: string, event: string, before: string, after: string }[] }} Tried
  * @typedef {{ name: string, state: string, zone: string, leads: boolean, owned: number[] }} Core
@@ -51,8 +51,8 @@ const button = (label, action, style) => {
   return element;
 };
 
-/** @param {string} text */
-const copier = text => button('Copy', () => void navigator.clipboard.writeText(text), 'plain');
+/** @param {string} text @param {string} [label] */
+const copier = (text, label = 'Copy') => button(label, () => void navigator.clipboard.writeText(text), 'plain');
 
 /** Makes a line of a list of facts. @param {string} name @param {(Node | string)[]} inside */
 const fact = (name, ...inside) => make('li', {}, make('span', { class: 'soft' }, name), make('span', {}, ...inside));
@@ -169,12 +169,12 @@ const update = () => {
 
 /** @param {Need} need */
 const drawNeed = need => {
-  const colour = { act: 'red', waits: 'amber' }[need.urgency] ?? '';
-  const way = need.urgency === 'date' ? make('a', { href: `#mapping/${need.ingestor}` }, 'Fix the mapping')
-    : need.urgency === 'waits' ? copier(`kubectl describe ingestor -n ${need.ingestor.replace('/', ' ')}`)
-    : button('Show', () => { kind.value = 'bad'; ingestor.value = need.ingestor; drawRows(); }, 'plain');
+  const colour = { act: 'red', fails: 'red', waits: 'amber', warns: 'amber' }[need.urgency] ?? '';
+  const way = need.urgency === 'date' ? make('a', { href: `#mapping/${need.name}` }, 'Fix the mapping')
+    : need.urgency === 'act' ? button('Show', () => { kind.value = 'bad'; ingestor.value = need.name; drawRows(); }, 'plain')
+    : copier(`kubectl describe ${need.kind.toLowerCase()} -n ${need.name.replace('/', ' ')}`, 'Copy kubectl describe');
   return make('li', {}, make('b', { class: colour }, need.label),
-    make('div', {}, make('b', {}, need.ingestor), `: ${need.title}`, make('p', {}, need.detail)), way);
+    make('div', {}, `${need.kind} `, make('b', {}, need.name), ` ${need.title}`, make('p', {}, need.detail)), way);
 };
 
 /** @param {Events} now */
@@ -187,7 +187,7 @@ const drawState = now => {
   the('foot', HTMLElement).textContent = now.isRecording
     ? `The newest events since ${clock(now.since)} UTC, up to 200 of each Ingestor. Observations stay in the cluster: kubectl get observations -A`
     : 'This gateway keeps no processed events, only what is refused or not processed. The flag --recent-bytes changes that.';
-  fill('needs', now.needs, () => now.needs.map(drawNeed));
+  fill('needs', [now.needs, now.omissions], () => [...now.needs.map(drawNeed), ...now.omissions.map(text => make('li', { class: 'omission soft' }, text))]);
   const names = now.endpoints.map(([name]) => name).sort();
   offer(ingestor, names);
   offer(the('mapped', HTMLSelectElement), names);
@@ -280,21 +280,10 @@ let loaded = '';
 let tried = null;
 
 /** @param {Tried} now */
-const verdict = now => {
-  const fails = now.cases.filter(each => each.after === 'fails').length;
-  const before = now.cases.filter(each => each.before === 'fails').length;
-  if (now.mistakes.length) return 'This mapping can’t be used yet.';
-  if (!now.cases.length) return 'No event is kept on which a mapping could be tried.';
-  const tail = now.isInForce ? ' It is the mapping in force.' : before ? ` The mapping in force fails on ${before}.` : '';
-  const late = now.leftOut ? ` ${now.leftOut} more took too long.` : '';
-  const events = now.cases.length === 1 ? 'the event' : fails ? `${fails} of ${now.cases.length} events` : `all ${now.cases.length} events`;
-  return `This mapping ${fails ? 'fails on' : 'processes'} ${events}.${tail}${late}`;
-};
-
-/** @param {Tried} now */
 const drawTried = now => {
   tried = now;
-  the('verdict', HTMLElement).textContent = verdict(now);
+  the('verdict', HTMLElement).textContent = now.mistakes.length ? 'This mapping can’t be used yet.' : now.heading;
+  the('verdict', HTMLElement).classList.toggle('red', now.losesEvents);
   the('mistakes', HTMLElement).replaceChildren(...now.mistakes.map(({ line, message }) => make('li', {}, line ? `Line ${line}: ${message}` : message)));
   const replay = the('replay', HTMLButtonElement);
   const curable = now.letters.filter(id => !now.cases.some(each => each.id === id && each.after === 'fails'));
@@ -309,7 +298,8 @@ const drawTried = now => {
   fill('cases', [now.cases, tested], () => now.cases.map(each => {
     const change = each.before === each.after ? each.after : `${each.before} → ${each.after}`;
     const choice = button(each.event || each.id, () => { tested = each.id; void attempt(); });
-    choice.append(make('span', { class: each.after === 'fails' ? 'red' : 'soft' }, change));
+    const isLost = each.after === 'fails' || (each.before === 'works' && each.after !== 'works');
+    choice.append(make('span', { class: isLost ? 'red' : 'soft' }, change));
     if (each.id === tested) choice.setAttribute('aria-current', 'true');
     return make('li', {}, choice);
   }));

@@ -26,12 +26,14 @@ use ops::{
     recent::{Entry, Kind, Recent, Row},
 };
 use parking_lot::Mutex;
+use resources::health::HealthReport;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use crate::{
     fleet::Fleet,
+    health::HealthReader,
     letters::{self, DeadLetterScan, DeadLetters},
     needs::{self, IngestorHealth},
     rows::{self, Progress},
@@ -60,6 +62,7 @@ pub struct PageServer {
     pub fact_source: Arc<dyn FactSource>,
     pub recent: Arc<Recent>,
     pub fleet: Arc<Fleet>,
+    pub health: Arc<HealthReader>,
     pub stored_observations: watch::Receiver<StoredObservations>,
     pub clock: Arc<dyn Clock>,
     /// Name of the gateway's Pod, or of this machine.
@@ -166,7 +169,9 @@ struct EventsQuery {
 /// Answers `GET /page/events`, which the web page polls. Refreshes the cached dead letters first, if that is due.
 async fn events(State(page): State<Arc<PageServer>>, Query(query): Query<EventsQuery>) -> Response {
     page.scan_dead_letters().await;
-    json_in_background("list events", move || page.events_json(&query)).await
+    let objects = page.health.report().await;
+    let list = move || page.events_json(&query, objects.as_deref());
+    json_in_background("list events", list).await
 }
 
 /// Returns a recent event with its headers and its payload.
@@ -211,8 +216,8 @@ async fn json_in_background<T: Serialize + Send + 'static>(
 
 impl PageServer {
     /// Returns the page's data: a headline, problems that need a person (`needs`), the number of stored Observations,
-    /// and rows for recent events, refused requests and dead letters. `isNew` says that no request has come yet.
-    fn events_json(&self, query: &EventsQuery) -> Value {
+    /// and rows for recent events, refused requests and dead letters. `isNew` says that there is nothing to show.
+    fn events_json(&self, query: &EventsQuery, objects: Option<&HealthReport>) -> Value {
         let ingestor = query.ingestor.as_str();
         let endpoint_infos = self.fact_source.all().into_iter();
         let ingestors = self.ingestor_states();
@@ -243,16 +248,21 @@ impl PageServer {
             (is_wanted(&name) && !is_listed).then(|| dead_letter_row(name, letter))
         });
         rows.extend(letter_rows.take(MAX_ROWS));
-        let (headline, problems) =
-            needs::headline_and_problems(&ingestors, self.clock.now(), self.dead_letter_ttl);
+        let (headline, problems) = needs::headline_and_problems(
+            &ingestors,
+            objects,
+            self.clock.now(),
+            self.dead_letter_ttl,
+        );
         let urls = endpoint_infos.map(|(uid, info)| (self.ingestor_name(&uid), info.endpoint));
         json!({
             "gateway": self.gateway_name,
             "since": self.started_at.0,
             "isRecording": self.recent.is_on(),
-            "isNew": ingestors.iter().all(|endpoint| endpoint.tally.last_accepted_at.is_none() && endpoint.refused.is_empty()),
+            "isNew": problems.is_empty() && ingestors.iter().all(|endpoint| endpoint.tally.last_accepted_at.is_none() && endpoint.refused.is_empty()),
             "headline": headline,
             "needs": problems,
+            "omissions": needs::omissions(objects),
             "stored": *self.stored_observations.borrow(),
             "endpoints": urls.collect::<Vec<_>>(),
             "rows": rows,

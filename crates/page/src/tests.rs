@@ -11,11 +11,12 @@ use bytes::Bytes;
 use decide::pipeline::Compiled;
 use journal::{LetterSummary, OutcomeKind, Tally, facts::RefusedRequests};
 use ops::recent::{Kind, Recent, RecentEvent};
+use resources::health::{HealthReport, Level, ObjectProblem};
 use serde_json::{Value, json};
 
 use crate::{
     letters::{BATCH_SIZE, DeadLetterScan, DeadLetters},
-    needs::{IngestorHealth, Urgency, headline_and_problems},
+    needs::{IngestorHealth, Urgency, headline_and_problems, omissions},
     rows::{Progress, event_row},
     trial::{dry_run, mapping_text},
 };
@@ -257,18 +258,18 @@ fn most_urgent_need_comes_first() {
             ..IngestorHealth::default()
         },
     ];
-    let (headline, lines) = headline_and_problems(&endpoints, NOON, Duration::from_hours(24));
+    let (headline, lines) = headline_and_problems(&endpoints, None, NOON, Duration::from_hours(24));
     assert_eq!(headline, "Requests to security/falco are refused.");
     let [act, waits] = &lines[..] else {
         panic!("{lines:?}")
     };
     assert_eq!((act.urgency, waits.urgency), (Urgency::Act, Urgency::Waits));
-    assert_eq!(act.ingestor, "security/falco");
-    assert_eq!(waits.ingestor, "demo/slow");
+    assert_eq!(act.name, "security/falco");
+    assert_eq!(waits.name, "demo/slow");
     let cause = "on disk: the cluster has 500 Observations";
     assert!(waits.detail.ends_with(cause), "{waits:?}");
     assert_eq!(
-        headline_and_problems(&[], NOON, Duration::ZERO).0,
+        headline_and_problems(&[], Some(&HealthReport::default()), NOON, Duration::ZERO).0,
         "Nothing needs you."
     );
 }
@@ -296,6 +297,61 @@ fn changed_mapping_shows_values_by_line() {
     assert_eq!(severity.unwrap().text, "high");
     assert!(changed.has_observation, "{changed:?}");
     assert!(changed.observation.contains("dp_1"), "{changed:?}");
+}
+
+#[test]
+fn every_failing_object_is_named() {
+    let mut report = HealthReport::default();
+    let mut add = |level, name: &str| {
+        report.add(ObjectProblem {
+            level,
+            kind: "Destination".to_owned(),
+            name: name.to_owned(),
+            summary: "isn't ready",
+            reason: "ReceiverFails".to_owned(),
+            message: String::new(),
+        });
+        let (headline, lines) = headline_and_problems(&[], Some(&report), NOON, Duration::ZERO);
+        (headline, lines.len(), omissions(Some(&report)))
+    };
+    assert_eq!(add(Level::Warning, "a/b").0, "Nothing is urgent.");
+    assert_eq!(add(Level::Failure, "a/c").0, "Destination a/c needs you.");
+    let many: Vec<_> = (0..101).map(|_| add(Level::Failure, "a/d")).collect();
+    let more = vec!["3 more objects have problems.".to_owned()];
+    assert_eq!(many[100], ("102 objects need you.".to_owned(), 100, more));
+    let unread = headline_and_problems(&[], None, NOON, Duration::ZERO);
+    assert_eq!(unread.0, "No problem is known.");
+}
+
+#[test]
+fn heading_says_what_a_mapping_drops() {
+    let (mapping, events) = (mapping(), events());
+    let clock = ManualClock::at(NOON);
+    let text = mapping_text(mapping.spec());
+    let heading = |text: &str, in_force: &Compiled, events: &[_]| {
+        let outcome = dry_run(text, in_force, events, "", &clock);
+        (outcome.heading, outcome.loses_events)
+    };
+    let expected = "This mapping drops 1 of 2 events. It is the mapping in force.";
+    assert_eq!(
+        heading(&text, &mapping, &events[1..]),
+        (expected.into(), false)
+    );
+    let drops_all = text.replace("body.live", "body.id == ''");
+    let expected = "This mapping drops 3 of 3 events. Of those it drops, the mapping in force keeps 1. The mapping in force fails on 1.";
+    assert_eq!(
+        heading(&drops_all, &mapping, &events),
+        (expected.into(), true)
+    );
+
+    let mut split = mapping.spec().clone();
+    split.explode = Some("[1, 2]".to_owned());
+    let drops_one = mapping_text(&split).replace("body.live", "item == 1");
+    let (said, loses_events) = heading(&drops_one, &Compiled::new(split).unwrap(), &events[1..2]);
+    assert!(
+        said.starts_with("This mapping drops items of the event.") && loses_events,
+        "{said}"
+    );
 }
 
 #[test]

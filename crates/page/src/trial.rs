@@ -33,7 +33,8 @@ pub struct LineValue {
     pub is_error: bool,
 }
 
-/// Results of one event by the mapping in force and by the changed one: `works`, `filtered` or `fails`.
+/// Results of one event by the mapping in force and by the changed one: `works`, `filtered` or `fails`. The
+/// changed one gives `drops items` if it filters some of the event's items that become Observations today.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Case {
     pub id: String,
@@ -51,8 +52,10 @@ pub struct Outcome {
     pub is_in_force: bool,
     /// Results for each event that was tried, in the order in which the events were given.
     pub cases: Vec<Case>,
-    /// Number of events for which there was no time.
-    pub left_out: usize,
+    /// Summary of `cases` in a few sentences.
+    pub heading: String,
+    /// True if the changed mapping fails on an event, or drops something that the one in force keeps.
+    pub loses_events: bool,
     pub values: Vec<LineValue>,
     /// The chosen event's Observation as YAML, or why there is none.
     pub observation: String,
@@ -106,7 +109,6 @@ pub fn dry_run(
     let chosen_index = events.iter().position(|(id, _)| id == chosen);
     for (index, (id, record)) in events.iter().enumerate() {
         if clock.instant().saturating_duration_since(started_at) > TIME_LIMIT {
-            outcome.left_out = events.len() - index;
             break;
         }
         let (before, after) = (in_force.decide(record), edited.decide(record));
@@ -119,13 +121,71 @@ pub fn dry_run(
             id: id.clone(),
             event: event_type.unwrap_or_default(),
             before: result_word(&before),
-            after: result_word(&after),
+            after: match result_word(&after) {
+                "works" if drops_items(&before, &after) => "drops items",
+                word => word,
+            },
         });
         if index == chosen_index.unwrap_or_default() {
             explain_event(&mut outcome, &document, &after);
         }
     }
+    let left_out = events.len() - outcome.cases.len();
+    outcome.heading = heading(&outcome.cases, outcome.is_in_force, left_out);
+    let is_lost = |case: &Case| case.after == "fails" || is_newly_dropped(case);
+    outcome.loses_events = outcome.cases.iter().any(is_lost);
     outcome
+}
+
+/// Returns whether the changed mapping makes fewer Observations of an event than the one in force.
+fn drops_items(before: &Decision, after: &Decision) -> bool {
+    let is_written = |item: &&Verdict| matches!(item, Verdict::Write(_));
+    let count = |decision: &Decision| decision.items.iter().filter(is_written).count();
+    count(after) < count(before)
+}
+
+fn is_newly_dropped(case: &Case) -> bool {
+    case.before == "works" && matches!(case.after, "filtered" | "drops items")
+}
+
+/// Says what the changed mapping does with the events, losses first. For `left_out` further events there was no time.
+fn heading(cases: &[Case], is_in_force: bool, left_out: usize) -> String {
+    if cases.is_empty() {
+        return "No event is kept on which a mapping could be tried.".to_owned();
+    }
+    let total = cases.len();
+    let events = |count: usize| match total {
+        1 => "the event".to_owned(),
+        _ => format!("{count} of {total} events"),
+    };
+    let count =
+        |is_counted: &dyn Fn(&Case) -> bool| cases.iter().filter(|it| is_counted(it)).count();
+    let losses = [
+        ("filtered", "drops"),
+        ("drops items", "drops items of"),
+        ("fails", "fails on"),
+    ];
+    let losses = losses.into_iter().filter_map(|(word, verb)| {
+        let affected = count(&|case| case.after == word);
+        (affected > 0).then(|| format!("{verb} {}", events(affected)))
+    });
+    let effect = match losses.collect::<Vec<_>>().join(", and ") {
+        losses if !losses.is_empty() => losses,
+        _ if total == 1 => "processes the event".to_owned(),
+        _ => format!("processes all {total} events"),
+    };
+    let (kept_today, failing_today) = (count(&is_newly_dropped), count(&|it| it.before == "fails"));
+    let sentences = [
+        Some(format!("This mapping {effect}.")),
+        is_in_force.then(|| "It is the mapping in force.".to_owned()),
+        (kept_today > 0)
+            .then(|| format!("Of those it drops, the mapping in force keeps {kept_today}.")),
+        (failing_today > 0 && !is_in_force)
+            .then(|| format!("The mapping in force fails on {failing_today}.")),
+        (left_out > 0).then(|| format!("{left_out} more took too long.")),
+    ];
+    let sentences: Vec<_> = sentences.into_iter().flatten().collect();
+    sentences.join(" ")
 }
 
 /// Compiles an Ingestor's active spec with its mapping (`explode`, `normalize`, `filters`, `dedup`) replaced by the

@@ -4,6 +4,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 mod discovery;
+pub mod health;
 pub mod logs;
 pub mod objects;
 pub mod observations;

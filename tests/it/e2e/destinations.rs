@@ -5,7 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use axum::{Router, extract::State, routing::any};
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::Full;
-use k8s_openapi::api::core::v1::{Namespace, Secret};
+use k8s_openapi::api::{
+    core::v1::{Namespace, Secret},
+    events::v1::Event,
+};
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use zen_fabric::api::{Destination, DestinationStatus, Ingestor, Observation};
@@ -46,6 +49,8 @@ async fn receive(
     let mut requests = requests.lock().unwrap();
     let status = if body.contains("poison") {
         StatusCode::BAD_REQUEST
+    } else if body.contains("crash") {
+        StatusCode::INTERNAL_SERVER_ERROR
     } else {
         requests.status
     };
@@ -208,11 +213,53 @@ async fn rejected_observations_hold_up_no_other() {
     assert_eq!(hook.refused.unwrap().last, "demo/large");
     observe(&dev, "poison", "info").await;
     until_ready_says(&dev, "hook", "answered 400").await;
+    until_ready_says(&dev, "hook", "(Observation demo/poison)").await;
     observe(&dev, "next", "info").await;
     let refused = |status: &DestinationStatus| status.refused.as_ref().map_or(0, |it| it.count);
     let hook = until_status(&dev, "hook", |status| refused(status) == 2).await;
     assert_eq!(hook.refused.unwrap().last, "demo/poison");
     assert_eq!(receiver.names(), ["next"]);
+}
+
+/// Creates a webhook Destination, the Observations `bad`, and two others. Checks that only those two arrive, and that
+/// each of `bad` is counted and gets a Kubernetes Event.
+async fn assert_gets_past(bad: &[&str]) {
+    let (_dir, dev) = Dev::fresh(&["--replicas=1"]).await;
+    let receiver = Receiver::new().await;
+    create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
+    for name in bad.iter().chain(&["next", "last"]) {
+        observe(&dev, name, "info").await;
+    }
+    let hook = until_sent(&dev, "hook", 2).await;
+    assert_eq!(receiver.names(), ["next", "last"]);
+    assert_eq!(behind_since(&hook), None);
+    assert_eq!(hook.refused.unwrap().count, bad.len() as i64);
+    let events = dev.api::<Event>().await;
+    for name in bad {
+        let note = format!("Observation demo/{name} is skipped: ");
+        let names_it = |event: &Event| event.note.as_ref().unwrap().starts_with(&note);
+        let event = found(&note, async || {
+            events.items().await.into_iter().find(names_it)
+        })
+        .await;
+        assert_eq!(event.regarding.unwrap().name.unwrap(), "hook");
+    }
+    let metrics = format!("{}/metrics", dev.ready.admin);
+    let metrics = Sender::new().get(&metrics).await.unwrap().text();
+    let counted = format!("zen_fabric_destination_refused_total {}\n", bad.len());
+    common::assert_contains(&metrics, &counted);
+    let note = "note: Destination demo/hook has skipped Observations";
+    dev.run("check", "").await.complains(0, note);
+}
+
+#[tokio::test]
+async fn webhook_gets_past_one_server_error() {
+    assert_gets_past(&["crash"]).await;
+}
+
+#[tokio::test]
+async fn webhook_gets_past_three_refusals_in_a_row() {
+    assert_gets_past(&["poison-1", "poison-2", "poison-3"]).await;
 }
 
 #[tokio::test]

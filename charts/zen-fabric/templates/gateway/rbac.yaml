@@ -18,11 +18,15 @@ rules:
     resources: [ingestors]
     verbs: [get, list, watch]
   {{- if ne (toString .Values.gateway.deliveries) "false" }}
-  # Where the Observations go that a core hands over to be sent.
+  # Where the Observations go that a core hands over to be sent. The page lists those that don't work.
   - apiGroups: [zen.watcher.io]
     resources: [destinations]
-    verbs: [get]
+    verbs: [get, list]
   {{- end }}
+  # The page lists those that don't work.
+  - apiGroups: [zen.watcher.io]
+    resources: [remediationrules]
+    verbs: [list]
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get, list, watch]

@@ -14,7 +14,7 @@ metadata:
   labels: {{- include "zen-fabric.labels" (list . "check") | nindent 4 }}
 rules:
   - apiGroups: [zen.watcher.io]
-    resources: [ingestors]
+    resources: [ingestors, destinations, remediationrules]
     verbs: [list]
   # Their annotations hold the limits of tenants.
   - apiGroups: [""]

@@ -71,7 +71,9 @@ pub(super) fn run(documents: &[Document], file: &Input) -> Result<String, String
     let texts = documents.iter().filter_map(|document| {
         let object = document.object.clone();
         match (kind(&document.object), &sample) {
-            ("Ingestor", _) => dry_run_ingestor(&serde_json::from_value(object).ok()?, &sample),
+            ("Ingestor", _) => {
+                dry_run_ingestor(document, &serde_json::from_value(object).ok()?, &sample)
+            }
             ("Destination", Sample::Objects { observations, .. }) => {
                 let destination = serde_json::from_value(object).ok()?;
                 dry_run_destination(document, &destination, observations)
@@ -90,23 +92,26 @@ pub(super) fn run(documents: &[Document], file: &Input) -> Result<String, String
 
 /// Returns the Observations that an Ingestor makes of the sample as YAML, with comments on errors and dropped events.
 /// `None`: the sample isn't meant for this Ingestor.
-fn dry_run_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
+fn dry_run_ingestor(document: &Document, ingestor: &Ingestor, sample: &Sample) -> Option<String> {
     let events = match sample {
         Sample::Request(captured) => vec![request_event(ingestor, captured)?],
         Sample::Objects { others, .. } => informer_events(ingestor, others)?,
     };
     let compiled = Compiled::new(DecisionSpec::of(ingestor, "")).ok()?;
-    let mut texts = Vec::new();
+    let (mut texts, mut losses) = (Vec::new(), Losses::default());
     for event in events {
         let (log, position) = (LogId(0), Position(0));
         let id = RecordId { log, position };
         let decision = match event {
             Ok(event) => compiled.decide(&Record { id, event }),
             Err(why) => {
+                losses.total += 1;
+                losses.failed += 1;
                 texts.push(comment(&why));
                 continue;
             }
         };
+        losses.add(&decision.items);
         for error in decision.errors {
             texts.push(comment(&format!("{}: {}", error.field, error.message)));
         }
@@ -120,7 +125,50 @@ fn dry_run_ingestor(ingestor: &Ingestor, sample: &Sample) -> Option<String> {
             });
         }
     }
-    Some(texts.concat())
+    Some(losses.heading(document) + &texts.concat())
+}
+
+/// Counts the events that an Ingestor doesn't keep in full. Each item of a split event counts as an event.
+#[derive(Default)]
+struct Losses {
+    total: usize,
+    dropped: usize,
+    failed: usize,
+    truncated: usize,
+}
+
+impl Losses {
+    fn add(&mut self, items: &[Verdict]) {
+        // An event for which `explode` gives no item is dropped.
+        self.total += items.len().max(1);
+        self.dropped += usize::from(items.is_empty());
+        for item in items {
+            match item {
+                Verdict::Write(item) => self.truncated += usize::from(item.is_truncated()),
+                Verdict::Filtered { .. } => self.dropped += 1,
+                Verdict::Dead(_) => self.failed += 1,
+            }
+        }
+    }
+
+    /// Returns a comment such as `# Ingestor demo/github drops 2 of 5 events`, or nothing if all are kept in full.
+    fn heading(&self, document: &Document) -> String {
+        let (total, plural) = (self.total, if self.total == 1 { "" } else { "s" });
+        let counts = [
+            ("drops", self.dropped),
+            ("fails on", self.failed),
+            ("cuts the details of", self.truncated),
+        ];
+        let losses = counts.into_iter().filter(|(_, count)| *count > 0);
+        let losses: Vec<_> = losses
+            .map(|(verb, count)| format!("{verb} {count}"))
+            .collect();
+        if losses.is_empty() {
+            return String::new();
+        }
+        let (title, losses) = (document.title(), losses.join(" and "));
+        comment(&format!("{title} {losses} of {total} event{plural}"))
+    }
 }
 
 /// Returns an Observation as a YAML document, with its title as a comment.

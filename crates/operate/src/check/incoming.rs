@@ -66,11 +66,19 @@ fn ready_pods(slice: &Value, service: &str) -> usize {
     pods.into_iter().flatten().filter(is_ready).count()
 }
 
-/// Checks whether the webhook endpoints of all Ingestors accept events.
-pub(super) async fn check_endpoints(client: &Client) -> Result<Vec<Finding>, Failure> {
+/// Checks whether the webhook endpoints of all Ingestors accept events. Also returns `namespace/name` of the Ingestors
+/// that the findings name.
+pub(super) async fn check_endpoints(
+    client: &Client,
+) -> Result<(Vec<Finding>, Vec<String>), Failure> {
     // An Ingestor that can't be parsed is from another release, and is skipped.
     let parse = |object: &Value| Endpoint::of(&serde_json::from_value(object.clone()).ok()?);
-    Ok(judge_endpoints(list_ingestors(client, parse).await?))
+    let endpoints = list_ingestors(client, parse).await?;
+    let named = refusing_endpoints(endpoints.clone())
+        .into_iter()
+        .take(MAX_LISTED);
+    let named = named.map(|endpoint| format!("{}/{}", endpoint.namespace, endpoint.ingestor));
+    Ok((judge_endpoints(endpoints), named.collect()))
 }
 
 /// Returns failed findings for the closed endpoints that need attention, or else one passed finding with a summary.

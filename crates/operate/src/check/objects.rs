@@ -1,0 +1,73 @@
+//! Checks whether each Ingestor, Destination and remediation rule works, by its conditions.
+
+use resources::health::{HealthReport, Level, ObjectProblem};
+
+use super::Finding;
+
+/// Returns a failed finding for each object that doesn't work, and notes for warnings and for kinds that the user may
+/// not list. Ingestors in `closed` are left out, since the check of endpoints reports them.
+pub(super) fn judge(report: &HealthReport, closed: &[String]) -> (Vec<Finding>, Vec<String>) {
+    let (mut findings, mut notes) = (Vec::new(), Vec::new());
+    for problem in &report.problems {
+        let ObjectProblem {
+            level,
+            kind,
+            name,
+            summary,
+            reason,
+            message,
+        } = problem;
+        let text = format!("{kind} {name} {summary}: {reason}: {message}");
+        match level {
+            Level::Failure if kind == "Ingestor" && closed.contains(name) => {}
+            Level::Failure => findings.push(Finding::failed(text)),
+            Level::Warning => notes.push(text),
+        }
+    }
+    let advice =
+        "kubectl get ingestors,destinations,remediationrules -A -o wide shows their reasons";
+    if let count @ 1.. = report.unlisted(Level::Failure) {
+        let text = format!("{count} more objects don't work: {advice}");
+        findings.push(Finding::failed(text));
+    }
+    if let count @ 1.. = report.unlisted(Level::Warning) {
+        notes.push(format!("{count} more objects have warnings: {advice}"));
+    }
+    for (kind, failure) in &report.unchecked {
+        let text = format!("{kind}s weren't checked: {failure}");
+        // A missing right is the user's, and no fault of the fleet.
+        if failure.cause.code() == Some(403) {
+            notes.push(text);
+        } else {
+            findings.push(Finding::failed(text));
+        }
+    }
+    if report.failure_count == 0 && report.unchecked.is_empty() {
+        let text = "all enabled Ingestors, Destinations and rules work";
+        findings.push(Finding::passed(text));
+    }
+    (findings, notes)
+}
+
+#[cfg(test)]
+mod tests {
+    use ops::kube::failure::{Cause, Failure, Verb};
+
+    use super::*;
+
+    #[test]
+    fn unlisted_kind_never_counts_as_working() {
+        for (code, failed, noted) in [(403, 0, 1), (503, 1, 0)] {
+            let failure = Failure {
+                verb: Verb::List,
+                object: "destinations".into(),
+                cause: Cause::from_answer(code, None, b""),
+            };
+            let mut report = HealthReport::default();
+            report.unchecked.push(("Destination".to_owned(), failure));
+            let (findings, notes) = judge(&report, &[]);
+            assert!(findings.iter().all(|finding| !finding.ok));
+            assert_eq!((findings.len(), notes.len()), (failed, noted));
+        }
+    }
+}

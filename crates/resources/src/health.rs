@@ -1,0 +1,134 @@
+//! Lists the Ingestors, Destinations and remediation rules that need attention, for `zen-fabric check` and the page.
+
+mod conditions;
+
+use kube::{Client, Resource, core::ListMeta};
+use serde::Deserialize;
+
+use self::conditions::Object;
+pub use self::conditions::{Level, ObjectProblem};
+use api::{Destination, Ingestor, RemediationRule};
+use base::Millis;
+use ops::kube::{
+    call::{self, Call},
+    failure::{Failure, Verb},
+};
+
+/// Maximum number of problems that a report lists. Each has at most 2 KiB, and all are counted.
+const MAX_LISTED: usize = 100;
+
+/// Number of objects in one answer of the API server. So many Ingestors have about 2 MiB.
+const PAGE_SIZE: usize = 500;
+
+/// State of the Ingestors, Destinations and remediation rules of all namespaces.
+#[derive(Debug, Default)]
+pub struct HealthReport {
+    /// One problem for each object that has any, the failures first.
+    pub problems: Vec<ObjectProblem>,
+    /// Number of objects that fail, with those for which `problems` has no room.
+    pub failure_count: usize,
+    /// Number of objects that have a warning, with those for which `problems` has no room.
+    pub warning_count: usize,
+    /// Kinds that couldn't be listed, each with the cause.
+    pub unchecked: Vec<(String, Failure)>,
+}
+
+#[derive(Deserialize)]
+struct Page {
+    metadata: ListMeta,
+    items: Vec<Object>,
+}
+
+impl HealthReport {
+    /// Lists the objects, and judges each by its status.
+    pub async fn read(client: &Client, now: Millis) -> Self {
+        let mut report = Self::default();
+        report.add_kind::<Ingestor>(client, now).await;
+        report.add_kind::<Destination>(client, now).await;
+        report.add_kind::<RemediationRule>(client, now).await;
+        report
+    }
+
+    /// Returns the number of problems of this level that are counted, but not listed.
+    #[must_use]
+    pub fn unlisted(&self, level: Level) -> usize {
+        let count = match level {
+            Level::Failure => self.failure_count,
+            Level::Warning => self.warning_count,
+        };
+        count - self.problems.iter().filter(|it| it.level == level).count()
+    }
+
+    /// Counts a problem, and lists it unless `MAX_LISTED` others are at least as severe.
+    pub fn add(&mut self, problem: ObjectProblem) {
+        match problem.level {
+            Level::Failure => self.failure_count += 1,
+            Level::Warning => self.warning_count += 1,
+        }
+        let index = self
+            .problems
+            .partition_point(|it| it.level <= problem.level);
+        self.problems.insert(index, problem);
+        self.problems.truncate(MAX_LISTED);
+    }
+
+    async fn add_kind<K: Resource<DynamicType = ()>>(&mut self, client: &Client, now: Millis) {
+        let (kind, path) = (K::kind(&()), K::url_path(&(), None));
+        let list_name = format!("{} of all namespaces", K::plural(&()));
+        let mut next_page = String::new();
+        loop {
+            let uri = format!("{path}?limit={PAGE_SIZE}{next_page}");
+            let page: Page =
+                match call::send_for(client, Call::new(Verb::List, &list_name, uri)).await {
+                    Ok(page) => page,
+                    // The kind isn't installed, so it has no objects.
+                    Err(failure) if failure.cause.code() == Some(404) => return,
+                    Err(failure) => return self.unchecked.push((kind.into_owned(), failure)),
+                };
+            for problem in page.items.iter().filter_map(|it| it.problem(&kind, now)) {
+                self.add(problem);
+            }
+            let Some(token) = page.metadata.continue_.filter(|token| !token.is_empty()) else {
+                return;
+            };
+            let token: String = token.bytes().map(call::percent).collect();
+            next_page = format!("&continue={token}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::{Request, Response};
+    use kube::client::Body;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn page(count: usize, reason: &str, next: &str) -> Value {
+        let degraded = json!({ "type": "Degraded", "status": "True", "reason": reason });
+        let object = json!({ "status": { "conditions": [degraded] } });
+        json!({ "metadata": { "continue": next }, "items": vec![object; count] })
+    }
+
+    #[tokio::test]
+    async fn failures_of_later_pages_come_before_warnings() {
+        let service = tower::service_fn(async |request: Request<Body>| {
+            let (code, body) = match request.uri().to_string().rsplit('/').next().unwrap() {
+                "ingestors?limit=500" => (200, page(120, "DeadLetters", "a=")),
+                "ingestors?limit=500&continue=a%3D" => (200, page(3, "WritesHeld", "")),
+                "destinations?limit=500" => (403, json!({})),
+                _ => (404, json!({})),
+            };
+            let body = Body::from(body.to_string().into_bytes());
+            Response::builder().status(code).body(body)
+        });
+        let report = HealthReport::read(&Client::new(service, "default"), Millis(0)).await;
+        assert_eq!((report.failure_count, report.warning_count), (3, 120));
+        assert_eq!(report.problems[2].reason, "WritesHeld");
+        let unlisted = [Level::Failure, Level::Warning].map(|level| report.unlisted(level));
+        assert_eq!(unlisted, [0, 23]);
+        let unchecked = report.unchecked.iter().map(|(kind, _)| kind);
+        assert!(unchecked.eq(["Destination"]));
+    }
+}

@@ -1,0 +1,248 @@
+//! Judges an Ingestor, a Destination or a remediation rule by its status. It does no I/O.
+//!
+//! A reason that this release doesn't know counts as a failure, so that a new kind of trouble can't hide.
+
+use jiff::Timestamp;
+use serde::Deserialize;
+
+use api::{destination::Refusals, ingestor::DETAILS_TRUNCATED};
+use base::Millis;
+
+/// Time in which a new or changed object must get its conditions, in milliseconds. It usually takes a second.
+const PENDING_MS: i64 = 60 * 1_000;
+
+/// Time for which a skipped Observation is reported, in milliseconds: as long as `Degraded` reports a dead letter.
+const SKIPPED_MS: i64 = 10 * 60 * 1_000;
+
+/// Maximum length of a problem's message, in bytes. `kubectl describe` shows all of it.
+const MAX_MESSAGE_BYTES: usize = 1_024;
+
+/// Reasons of `Degraded` with which an Ingestor still works: they are about single events, or the pause is intended.
+const WARNING_REASONS: [&str; 5] = [
+    "ChangesMissed",
+    "DeadLetters",
+    DETAILS_TRUNCATED,
+    "ExpressionErrors",
+    "Paused",
+];
+
+/// Severity of a problem, the worse one first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Level {
+    /// The object doesn't do what its spec says.
+    Failure,
+    /// The object works, but somebody should look: it has lost something recently, for example.
+    Warning,
+}
+
+/// The worst problem of one object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ObjectProblem {
+    pub level: Level,
+    pub kind: String,
+    /// The object's `namespace/name`.
+    pub name: String,
+    /// Words that follow the object's name in a sentence, such as `isn't ready`.
+    pub summary: &'static str,
+    pub reason: String,
+    pub message: String,
+}
+
+/// The fields that the three kinds have in common, so that objects of any release can be read.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Object {
+    metadata: Metadata,
+    spec: Spec,
+    status: Status,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    namespace: String,
+    name: String,
+    creation_timestamp: Option<Timestamp>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+struct Spec {
+    enabled: Option<bool>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    conditions: Vec<Condition>,
+    refused: Option<Refusals>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Condition {
+    #[serde(rename = "type")]
+    kind: String,
+    status: String,
+    reason: String,
+    message: String,
+    last_transition_time: Option<Timestamp>,
+}
+
+impl Object {
+    /// Returns the object's worst problem; of equal ones, that of the first condition. A disabled object has none.
+    pub(super) fn problem(&self, kind: &str, now: Millis) -> Option<ObjectProblem> {
+        if self.spec.enabled == Some(false) {
+            return None;
+        }
+        let problem = |(level, summary), reason: &str, message: &str| ObjectProblem {
+            level,
+            kind: kind.to_owned(),
+            name: format!("{}/{}", self.metadata.namespace, self.metadata.name),
+            summary,
+            reason: reason.to_owned(),
+            message: clip(message),
+        };
+        let conditions = &self.status.conditions;
+        if conditions.is_empty() && is_older(self.metadata.creation_timestamp, PENDING_MS, now) {
+            let advice = "no core works on it: check the cores, and for a rule the chart's remediation.enabled";
+            return Some(problem(
+                (Level::Failure, "has no status"),
+                "Pending",
+                advice,
+            ));
+        }
+        // An Ingestor's `Ready=True` only repeats the reason of another condition, which has the message.
+        let is_repetition =
+            |it: &Condition| kind == "Ingestor" && it.kind == "Ready" && it.status == "True";
+        let judged = conditions.iter().filter(|it| !is_repetition(it));
+        let judged = judged.filter_map(|it| Some(problem(it.judge(now)?, &it.reason, &it.message)));
+        let skipped = self.recent_refusals(now).map(|refused| {
+            let (count, last, answer) = (refused.count, &refused.last, &refused.answer);
+            let message = format!("{count} so far, and the last was {last}: {answer}");
+            let judgement = (Level::Warning, "has skipped Observations");
+            problem(judgement, "ObservationSkipped", &message)
+        });
+        skipped.into_iter().chain(judged).min_by_key(|it| it.level)
+    }
+
+    fn recent_refusals(&self, now: Millis) -> Option<&Refusals> {
+        let refused = self.status.refused.as_ref()?;
+        let last_time = refused.last_time.as_ref()?.parse().ok()?;
+        (!is_older(Some(last_time), SKIPPED_MS, now)).then_some(refused)
+    }
+}
+
+impl Condition {
+    /// Returns the level and the summary of the problem that this condition reports, if any.
+    fn judge(&self, now: Millis) -> Option<(Level, &'static str)> {
+        let is_pending = self.status == "Unknown" || self.reason == "Pending";
+        if is_pending && !is_older(self.last_transition_time, PENDING_MS, now) {
+            return None;
+        }
+        match (&*self.kind, self.status == "True") {
+            ("Accepted", false) => Some((Level::Failure, "has a spec that isn't in force")),
+            ("Ready", false) => Some((Level::Failure, "isn't ready")),
+            ("Degraded", true) if WARNING_REASONS.contains(&&*self.reason) => {
+                Some((Level::Warning, "is degraded"))
+            }
+            ("Degraded", true) => Some((Level::Failure, "is degraded")),
+            ("Silent", true) => Some((Level::Warning, "gets no events")),
+            ("Protected", false) => Some((Level::Warning, "stores only one copy")),
+            ("Accepted" | "Ready", true) if self.reason == "ExpressionErrors" => {
+                Some((Level::Warning, "has an expression that fails"))
+            }
+            _ => None,
+        }
+    }
+}
+
+fn is_older(time: Option<Timestamp>, age_ms: i64, now: Millis) -> bool {
+    time.is_some_and(|time| now.0.saturating_sub(time.as_millisecond()) >= age_ms)
+}
+
+/// Returns a message as one line of at most `MAX_MESSAGE_BYTES`.
+fn clip(message: &str) -> String {
+    let mut line = message.split_whitespace().collect::<Vec<_>>().join(" ");
+    if line.len() > MAX_MESSAGE_BYTES {
+        line.truncate(line.floor_char_boundary(MAX_MESSAGE_BYTES - '…'.len_utf8()));
+        line.push('…');
+    }
+    line
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    const EPOCH: &str = "1970-01-01T00:00:00Z";
+
+    /// Returns an object with conditions such as `Ready=False SecretMissing`, separated by commas.
+    fn object(conditions: &str) -> Value {
+        let condition = |text: &str| {
+            let parts: Vec<&str> = text.trim().split(['=', ' ']).collect();
+            json!({ "type": parts[0], "status": parts[1], "reason": parts[2], "lastTransitionTime": EPOCH })
+        };
+        let conditions: Vec<_> = conditions.split_terminator(',').map(condition).collect();
+        json!({ "metadata": { "creationTimestamp": EPOCH }, "status": { "conditions": conditions } })
+    }
+
+    fn judge(object: &Value, now_ms: i64) -> String {
+        let object: Object = serde_json::from_value(object.clone()).unwrap();
+        let problem = object.problem("Kind", Millis(now_ms));
+        problem.map_or_else(String::new, |it| format!("{:?} {}", it.level, it.reason))
+    }
+
+    #[test]
+    fn conditions_give_the_worst_problem() {
+        for (conditions, expected) in [
+            ("Ready=True AsExpected, Degraded=False AsExpected", ""),
+            ("Unauthenticated=True AuthNone, Silent=False AsExpected", ""),
+            (
+                "Accepted=False InvalidExpression, Ready=False Other",
+                "Failure InvalidExpression",
+            ),
+            ("Ready=False GatewayOutdated", "Failure GatewayOutdated"),
+            (
+                "Degraded=True DestinationBehind",
+                "Failure DestinationBehind",
+            ),
+            ("Degraded=True DetailsTruncated", "Warning DetailsTruncated"),
+            ("Silent=True EventOverdue", "Warning EventOverdue"),
+            ("Accepted=True ExpressionErrors", "Warning ExpressionErrors"),
+            (
+                "Accepted=True ExpressionErrors, Ready=False ReceiverFails",
+                "Failure ReceiverFails",
+            ),
+        ] {
+            let mut object = object(conditions);
+            assert_eq!(judge(&object, 0), expected, "{conditions}");
+            object["spec"] = json!({ "enabled": false });
+            assert_eq!(judge(&object, 0), "");
+        }
+    }
+
+    #[test]
+    fn pending_object_fails_after_a_minute() {
+        for conditions in ["", "Ready=False Pending", "Accepted=Unknown Pending"] {
+            assert_eq!(judge(&object(conditions), PENDING_MS - 1), "");
+            assert_eq!(judge(&object(conditions), PENDING_MS), "Failure Pending");
+        }
+    }
+
+    #[test]
+    fn skipped_observation_is_reported_for_a_while() {
+        let mut object = object("Ready=True AsExpected");
+        object["status"]["refused"] =
+            json!({ "count": 1, "last": "a/b", "answer": "400", "lastTime": EPOCH });
+        assert_eq!(judge(&object, SKIPPED_MS - 1), "Warning ObservationSkipped");
+        assert_eq!(judge(&object, SKIPPED_MS), "");
+    }
+
+    #[test]
+    fn message_is_one_short_line() {
+        assert_eq!(clip("a:\n  b"), "a: b");
+        assert!(clip(&"ä".repeat(9_000)).len() <= MAX_MESSAGE_BYTES);
+    }
+}
