@@ -55,6 +55,7 @@ spec:
         && object.?status.?observedGeneration == oldObject.?status.?observedGeneration
         && object.?status.?owner == oldObject.?status.?owner
         && object.?status.?refusedRequests == oldObject.?status.?refusedRequests
+        && object.?status.?truncated == oldObject.?status.?truncated
         && object.?status.?source == oldObject.?status.?source
     - name: givesUp
       expression: >-
