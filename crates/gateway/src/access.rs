@@ -17,7 +17,7 @@ use kube::{Api, Client, api::ListParams, runtime::watcher};
 use tokio::sync::watch;
 use tracing::info;
 
-use super::options::Options;
+use super::{options::Options, watch::REFUSAL_GRACE};
 use api::Ingestor;
 use base::tasks::Tasks;
 use ops::{
@@ -27,10 +27,6 @@ use ops::{
 
 /// Name of the `/readyz` condition that fails if the API server refuses to show Ingestors to the gateway.
 pub(super) const GATE: &str = "access";
-
-/// Time for which the API server may refuse to list Ingestors for a gateway that has listed them before. Then the
-/// gateway becomes unready. The time suffices for a renewed token or role to take effect.
-const REFUSAL_GRACE: Duration = Duration::from_secs(30);
 
 /// Interval at which a refused gateway tries to list Ingestors again. Its watch is silent while no Ingestor changes.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

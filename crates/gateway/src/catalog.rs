@@ -247,6 +247,11 @@ impl Catalog {
         references.watch_of(namespace, name)
     }
 
+    /// Returns whether a watch is for one object whose values are known.
+    pub(crate) fn has_keys_of(&self, watch: &WatchKey) -> bool {
+        self.key_objects.get(watch.kind).has_values(watch)
+    }
+
     /// Returns why the gateway isn't ready yet, such as `Secrets are being read`. `None`: it is ready.
     #[must_use]
     pub fn waiting(&self) -> Option<&'static str> {

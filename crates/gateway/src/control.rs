@@ -228,10 +228,13 @@ impl ControlLoop {
             KeySource::Secret | KeySource::ConfigMap => "gateway-secrets",
             KeySource::Url => "gateway-keys",
         };
+        let has_keys = self.catalog.has_keys_of(&key);
         let watching = match key.kind {
-            KeySource::Secret => watch::watch_keys::<Secret>(client, key, sender, queue).boxed(),
+            KeySource::Secret => {
+                watch::watch_keys::<Secret>(client, key, sender, queue, has_keys).boxed()
+            }
             KeySource::ConfigMap => {
-                watch::watch_keys::<ConfigMap>(client, key, sender, queue).boxed()
+                watch::watch_keys::<ConfigMap>(client, key, sender, queue, has_keys).boxed()
             }
             KeySource::Url => fetcher.refresh_regularly(key, sender, queue).boxed(),
         };

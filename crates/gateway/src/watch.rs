@@ -1,5 +1,6 @@
 //! Watches Ingestors, namespaces and Secrets, and reports their changes to the gateway's catalog.
 
+mod grace;
 mod rereads;
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
@@ -24,8 +25,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use self::rereads::DirectReads;
-pub(super) use self::rereads::RereadQueue;
+use self::{grace::Grace, rereads::DirectReads};
+pub(super) use self::{grace::REFUSAL_GRACE, rereads::RereadQueue};
 use super::{
     access::WatchHealth,
     catalog::{Input, Listing, Name, NamespaceRead, Unreadable, WatchedIngestor, name_of},
@@ -252,19 +253,23 @@ impl KeyObject for ConfigMap {
 }
 
 /// Watches one Secret or `ConfigMap`, or all of a namespace, and sends their values to the gateway's catalog. `rereads`
-/// names newly referenced objects to read again. Restarts the watch until the catalog is gone.
+/// names newly referenced objects to read again. Restarts the watch until the catalog is gone. `has_keys`: the
+/// catalog has the watch's one object from an earlier watch.
 pub(super) async fn watch_keys<K: KeyObject>(
     client: Client,
     target: WatchKey,
     sender: CatalogSender,
     rereads: Arc<RereadQueue>,
+    has_keys: bool,
 ) {
     let api: Api<K> = Api::namespaced(client, &target.namespace);
     let mut config = client::watch_config();
     if let Some(name) = &target.name {
         config = config.fields(&format!("metadata.name={name}"));
     }
-    while let Ok(()) = follow_secrets(&api, &config, &target, &sender, &rereads).await {}
+    let mut grace = Grace::new(&target, has_keys);
+    while let Ok(()) = follow_secrets(&api, &config, &target, &sender, &rereads, &mut grace).await {
+    }
 }
 
 /// Reports the changes of Secrets or `ConfigMap`s that one watch sees to the catalog, and reads the newly referenced
@@ -275,6 +280,7 @@ async fn follow_secrets<K: KeyObject>(
     key: &WatchKey,
     sender: &CatalogSender,
     rereads: &RereadQueue,
+    grace: &mut Grace,
 ) -> Result<(), mpsc::error::SendError<Input>> {
     let changes = changes(api.clone(), config.clone());
     pin_mut!(changes);
@@ -312,6 +318,7 @@ async fn follow_secrets<K: KeyObject>(
                 match &change {
                     WatchChange::Listed(_) => {
                         (has_listed, direct_reads) = (true, DirectReads::default());
+                        grace.renew();
                     }
                     WatchChange::Applied(secret) | WatchChange::Deleted(secret) => {
                         if direct_reads.is_outdated(secret.meta()) {
@@ -322,8 +329,12 @@ async fn follow_secrets<K: KeyObject>(
                 sender.send(secret_input(key, change)).await?;
             }
             Some(Err(error)) if trouble::code(&error) == Some(403) => {
-                sender.send(Input::SecretsForbidden(key.clone())).await?;
+                if grace.is_over_after_refusal(FORBIDDEN_RETRY) {
+                    sender.send(Input::SecretsForbidden(key.clone())).await?;
+                }
                 tokio::time::sleep(FORBIDDEN_RETRY).await;
+                // A resumed watch is silent while nothing changes. Only a list shows that the right is back.
+                return Ok(());
             }
             Some(Err(error)) => {
                 watch_errors.log_interruption(&resource, &error, SystemClock.instant());

@@ -78,6 +78,13 @@ impl KeyCache {
         self.changed_references.insert(object);
     }
 
+    /// Returns whether a watch is for one object whose values are cached.
+    pub(super) fn has_values(&self, watch: &WatchKey) -> bool {
+        let name = watch.name.clone().map(|it| (watch.namespace.clone(), it));
+        let content = name.and_then(|name| self.contents.get(&name));
+        matches!(content, Some(SecretRead::Values(_)))
+    }
+
     fn is_referenced(&self, (namespace, name): &Name) -> bool {
         self.references.users(namespace, name).next().is_some()
     }

@@ -76,6 +76,12 @@ impl Server {
         std::mem::take(&mut state.breaks).cancel();
     }
 
+    /// Ends the open watches, and refuses all requests, as a server does that hasn't read its roles yet.
+    fn restart(&self) {
+        self.stop();
+        self.state().mode = Mode::Refuses;
+    }
+
     /// Makes the test's API server available again, changes the Secret at once, and returns its new version.
     fn resume_with_change(&self, history: History) -> u64 {
         let mut state = self.state();
@@ -182,6 +188,11 @@ impl Watched {
 
     /// Starts a watch of one Secret in the test's API server, or of all Secrets in the namespace.
     fn of_secret(name: Option<&str>, mode: Mode) -> Self {
+        let has_keys = false;
+        Self::start(name, mode, has_keys)
+    }
+
+    fn start(name: Option<&str>, mode: Mode, has_keys: bool) -> Self {
         let server = Server::new(mode);
         let (sender, inputs) = mpsc::channel(16);
         let (rereads, mut task) = (Arc::<RereadQueue>::default(), JoinSet::new());
@@ -191,7 +202,13 @@ impl Watched {
             name: name.map(str::to_owned),
         };
         let queue = Arc::clone(&rereads);
-        task.spawn(watch_keys::<Secret>(server.client(), key, sender, queue));
+        task.spawn(watch_keys::<Secret>(
+            server.client(),
+            key,
+            sender,
+            queue,
+            has_keys,
+        ));
         Self {
             server,
             inputs,
@@ -214,6 +231,13 @@ impl Watched {
         };
         let looked = tokio::time::timeout(PROMISED, looking).await;
         assert!(looked.is_ok(), "version {version} is not live: {what}");
+    }
+
+    /// Lets time pass, and returns whether the watch reports meanwhile that its right is missing.
+    async fn is_forbidden_within(&mut self, seconds: u64) -> bool {
+        let inputs = self.run_for(Duration::from_secs(seconds)).await;
+        let is_forbidden = |input| matches!(input, Input::SecretsForbidden(_));
+        inputs.into_iter().any(is_forbidden)
     }
 
     /// Lets time pass, and returns the inputs that the watch sends meanwhile.
@@ -290,4 +314,50 @@ async fn many_requested_secrets_cause_a_list() {
         let read = inputs.len() - listed;
         assert_eq!((listed, read), (lists, if lists == 0 { many } else { 0 }));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_outlast_the_refusals_of_a_starting_server() {
+    let mut watched = Watched::new(Mode::Serves);
+    watched.expect_version(1, "at the start").await;
+    for _ in 0..3 {
+        watched.server.restart();
+        assert!(!watched.is_forbidden_within(55).await);
+        // The time of an outage doesn't count as refused.
+        watched.server.stop();
+        assert!(!watched.is_forbidden_within(300).await);
+        watched.server.restart();
+        assert!(!watched.is_forbidden_within(5).await);
+        let version = watched.server.resume_with_change(History::Kept);
+        watched.expect_version(version, "after the start").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn revoked_right_counts_after_a_minute_until_it_is_back() {
+    let mut watched = Watched::new(Mode::Serves);
+    watched.expect_version(1, "at the start").await;
+    watched.server.restart();
+    assert!(!watched.is_forbidden_within(60).await);
+    assert!(watched.is_forbidden_within(10).await);
+    watched.server.state().mode = Mode::Serves;
+    watched.expect_version(1, "unchanged").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn watch_of_a_namespace_and_its_successors_share_the_minute() {
+    let mut whole = Watched::of_secret(None, Mode::Serves);
+    whole.run_for(PROMISED).await;
+    whole.server.restart();
+    assert!(!whole.is_forbidden_within(30).await);
+    assert!(whole.is_forbidden_within(5).await);
+    let has_keys = true;
+    let mut successor = Watched::start(Some("hook"), Mode::Refuses, has_keys);
+    assert!(!successor.is_forbidden_within(30).await);
+    assert!(successor.is_forbidden_within(5).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn right_that_was_never_there_is_reported_at_once() {
+    assert!(Watched::new(Mode::Refuses).is_forbidden_within(1).await);
 }
