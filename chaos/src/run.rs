@@ -45,6 +45,8 @@ pub struct Setup {
     pub aggregates: usize,
     /// Number of events to each Ingestor per second.
     pub per_second: u32,
+    /// True if every request must be accepted. That can't hold in a scenario that ends the only gateway.
+    pub accepts_all: bool,
 }
 
 impl Default for Setup {
@@ -54,6 +56,7 @@ impl Default for Setup {
             per_event: 12,
             aggregates: 2,
             per_second: 8,
+            accepts_all: true,
         }
     }
 }
@@ -69,6 +72,7 @@ pub struct Run {
     /// Ingestors that receive the load generator's events.
     pub targets: Vec<Target>,
     pub figures: Figures,
+    accepts_all: bool,
     exits: Vec<String>,
     tasks: Tasks,
 }
@@ -102,6 +106,7 @@ impl Run {
             history,
             targets: keys,
             figures,
+            accepts_all: setup.accepts_all,
             exits: Vec::new(),
             tasks,
         };

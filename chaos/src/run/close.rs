@@ -55,6 +55,10 @@ impl Run {
         drop((ledger, history));
         self.figures
             .note(format!("{acknowledged} of {sent} events acknowledged"));
+        if self.accepts_all {
+            let violation = (!refused.is_empty()).then(|| format!("{refused:?}"));
+            self.figures.check("no request is refused", violation);
+        }
         for (why, count) in refused {
             self.figures
                 .note(format!("{count} not acknowledged: {why}"));

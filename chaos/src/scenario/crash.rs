@@ -16,6 +16,7 @@ pub(super) async fn crash(options: &Options) -> Result<Figures> {
         per_event: 4,
         aggregates: 4,
         per_second: options.pick(250, 25),
+        accepts_all: false,
     };
     let mut run = Run::start(options, "crash", setup).await?;
     for round in 0..options.pick(50, 5) {

@@ -49,6 +49,7 @@ async fn work(options: &Options, cores: usize, keys: usize) -> Result<(f64, Run)
         per_event: keys,
         aggregates: 0,
         per_second: 10,
+        ..Setup::default()
     };
     let mut run = Run::start(options, "efficiency", setup).await?;
     // The start of a fleet is no part of its work.
