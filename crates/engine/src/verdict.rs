@@ -77,7 +77,8 @@ fn verdict_for_status(
         // Concurrent writes can conflict in the quota's admission; a retry may succeed.
         (409, _) => Verdict::HoldName(HoldReason::Conflict),
         (404, _) if resource == "namespaces" => Verdict::Dead(DeadReason::NamespaceGone),
-        (404, _) if verb == Verb::Get || (verb == Verb::Update && resource == "observations") => {
+        // Without the resource, the kind isn't served, and the Observation may well exist.
+        (404, _) if resource == "observations" && matches!(verb, Verb::Get | Verb::Update) => {
             Verdict::BeginAnew
         }
         (404, _) => Verdict::HoldIngestor(HoldReason::KindMissing),

@@ -61,6 +61,15 @@ impl Remediator {
 
     /// Resolves a remediation's target to its API path by discovery. Returns `None` if the API server has no such kind.
     pub async fn find(&self, target: &remediation::Target) -> Result<Option<Found>, Failure> {
+        if let Some(found) = self.discover(target).await? {
+            return Ok(Some(found));
+        }
+        // A starting API server doesn't list the kinds of CRDs yet.
+        call::require_started(&self.client).await?;
+        self.discover(target).await
+    }
+
+    async fn discover(&self, target: &remediation::Target) -> Result<Option<Found>, Failure> {
         let version = &target.api_version;
         let (group, api_root) = match version.split_once('/') {
             Some((group, _)) => (group, format!("/apis/{version}")),

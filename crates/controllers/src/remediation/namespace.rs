@@ -17,7 +17,10 @@ use ops::kube::{
     call::{self, Call},
     failure::Verb,
 };
-use remedy::steps::{Step, end_message, next_step, waiting_reason};
+use remedy::{
+    Refusal,
+    steps::{Step, end_message, next_step, waiting_reason},
+};
 use resources::{
     status::{Target, replace},
     target::Remediator,
@@ -218,12 +221,13 @@ impl StepRunner<'_> {
                 let mut status = self.ended_status(Phase::Failed);
                 status.target = Some(self.target_kind_and_name());
                 let ready = ConditionState::not_ok(refusal.reason, refusal.message);
-                self.write_status(ready, status).await
+                match self.write_status(ready, status).await {
+                    // The notification of the failure waits.
+                    Err(StepError::Blocked(refusal)) => self.report_blocked(refusal).await,
+                    written => written,
+                }
             }
-            StepError::Blocked(refusal) => {
-                let written = self.write_waiting(refusal.reason, refusal.message).await;
-                written.map(|_| StepOutcome::RetryAfter(BLOCKED_RETRY))
-            }
+            StepError::Blocked(refusal) => self.report_blocked(refusal).await,
             // The API server answers, but something behind it fails, such as a webhook.
             StepError::Transient(failure) if matches!(failure.cause.code(), Some(500..)) => {
                 let written = self.write_waiting("Unavailable", failure.to_string()).await;
@@ -252,6 +256,11 @@ impl StepRunner<'_> {
         }
     }
 
+    async fn report_blocked(&self, refusal: Refusal) -> StepResult {
+        let written = self.write_waiting(refusal.reason, refusal.message).await;
+        written.map(|_| StepOutcome::RetryAfter(BLOCKED_RETRY))
+    }
+
     /// Deletes the remediation itself, unless it has changed since it was read.
     async fn delete_remediation(&self) -> StepResult {
         let target = Target::of(&self.remediation.metadata);
@@ -263,7 +272,9 @@ impl StepRunner<'_> {
         let title = format!("remediation {}", self.full_name());
         let call = Call::new(Verb::Delete, title, format!("{path}/{}", target.name));
         match call::send(&self.context.client, call.with(options.to_string())).await {
-            Err(failure) if failure.cause.code() != Some(404) => Err(StepError::Transient(failure)),
+            Err(failure) if !failure.cause.is_object_missing() => {
+                Err(StepError::Transient(failure))
+            }
             Ok(_) | Err(_) => Ok(StepOutcome::Removed),
         }
     }

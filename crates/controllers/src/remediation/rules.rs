@@ -72,7 +72,7 @@ struct RuleLoop {
     job_starts: Option<Vec<Millis>>,
     /// Variables of the last Job that the API server accepted; none before the first.
     accepted_variables: BTreeMap<String, String>,
-    /// Reason why the next Job waits; `None` if it can start.
+    /// Reason why the next Job or remediation waits; `None` if it can start.
     job_wait_reason: Option<ConditionState>,
     /// Counts of the status before the Observations that are being looked at. Another core would count these again.
     status_before_batch: Option<RemediationRuleStatus>,
@@ -320,10 +320,18 @@ impl RuleLoop {
                 tokio::time::sleep(POLL_EVERY).await;
                 continue;
             }
-            match call::send_for(&self.context.client, call.clone()).await {
+            let answer = call::send_for(&self.context.client, call.clone()).await;
+            self.job_wait_reason = None;
+            match answer {
                 Ok(created) => {
                     self.status.made += 1;
                     return Some(created);
+                }
+                Err(failure) if failure.cause.may_be_from_start() => {
+                    let waiting = ConditionState::not_ok("Unavailable", failure.to_string());
+                    self.job_wait_reason = Some(waiting);
+                    self.write_status_if_due().await;
+                    Self::back_off("create a remediation", &failure).await;
                 }
                 Err(failure) => match failure.cause.code() {
                     Some(409) => return None,

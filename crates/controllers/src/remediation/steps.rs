@@ -78,7 +78,7 @@ impl StepRunner<'_> {
         let name = made_by.map_or("", |rule| &rule.name);
         let rule = match call::get::<RemediationRule>(client, Some(self.namespace), name).await {
             Ok(rule) => Some(rule),
-            Err(failure) if failure.cause.code() == Some(404) => None,
+            Err(failure) if failure.cause.is_object_missing() => None,
             Err(failure) => return Err(StepError::Transient(failure)),
         };
         let (siblings, now) = (self.siblings.values(), self.context.clock.now());
@@ -175,7 +175,13 @@ impl StepRunner<'_> {
         let target = self.find_target().await?;
         let worked = match self.read_target(&target).await {
             Ok(object) => has_worked(spec, object.as_ref()),
-            Err(StepError::Blocked(refusal)) => Err(refusal.message),
+            Err(StepError::Blocked(refusal)) => {
+                // The time may have run out during an outage of the API server, which knows no roles at its start.
+                let started = call::require_started(&self.context.client).await;
+                started.map_err(StepError::Transient)?;
+                let object = self.read_target(&target).await;
+                object.map_or(Err(refusal.message), |it| has_worked(spec, it.as_ref()))
+            }
             Err(error) => return Err(error),
         };
         let title = target.title;

@@ -125,7 +125,7 @@ impl StepRunner<'_> {
         match self.remediator.read(target).await {
             Ok(object) if planned_uid.is_some_and(|uid| uid != uid_of(&object)) => Ok(None),
             Ok(object) => Ok(Some(object)),
-            Err(failure) if failure.cause.code() == Some(404) => Ok(None),
+            Err(failure) if failure.cause.is_object_missing() => Ok(None),
             Err(failure) => Err(self.classify_failure(failure, target)),
         }
     }
@@ -136,6 +136,7 @@ impl StepRunner<'_> {
             return StepError::Blocked(refusal);
         }
         match failure.cause.code() {
+            _ if failure.cause.may_be_from_start() => StepError::Transient(failure),
             Some(400 | 403 | 404 | 405 | 413 | 415 | 422) => {
                 StepError::permanent("Refused", failure.to_string())
             }

@@ -66,6 +66,7 @@ fn every_status_has_its_verdict() {
         (Get, 404, "NotFound", "observations", BeginAnew),
         (Update, 404, "NotFound", "observations", BeginAnew),
         (Create, 404, "NotFound", "", HoldIngestor(KindMissing)),
+        (Get, 404, "", "", HoldIngestor(KindMissing)),
     ] {
         let failure = answer(verb, code, reason, resource, "no");
         assert_eq!(verdict(&failure), expected, "{failure}");

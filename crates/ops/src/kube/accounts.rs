@@ -25,7 +25,12 @@ impl CoreAccount {
         let body = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview" });
         let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
         let call = Call::new(Verb::Create, "own name", path).with(body.to_string());
-        let review: Value = match call::send_for(client, call).await {
+        let mut answer: Result<Value, Failure> = call::send_for(client, call.clone()).await;
+        if matches!(&answer, Err(failure) if failure.cause.may_be_from_start()) {
+            call::require_started(client).await?;
+            answer = call::send_for(client, call).await;
+        }
+        let review = match answer {
             Ok(review) => review,
             // The embedded API server of `zen-fabric dev` has no users, and refuses the review.
             Err(failure) if matches!(failure.cause.code(), Some(400..429)) => return Ok(None),

@@ -122,6 +122,26 @@ pub async fn send_for<T: DeserializeOwned>(client: &Client, call: Call) -> Resul
     send_for_dated(client, call).await.map(|(object, _)| object)
 }
 
+/// Sends a request as [`send_for`] does, and also returns the length of the object's JSON in bytes.
+pub async fn send_for_sized<T: DeserializeOwned>(
+    client: &Client,
+    call: Call,
+) -> Result<(T, usize), Failure> {
+    let no_impersonation: &[String] = &[];
+    let response = send_with_timeout(client, &call, no_impersonation).await?;
+    let object = decode(response.body()).map_err(|cause| call.failure(cause))?;
+    Ok((object, response.body().len()))
+}
+
+/// Fails while the API server is starting. A 403 or 404 to a request that is sent after this has succeeded is true.
+pub async fn require_started(client: &Client) -> Result<(), Failure> {
+    match send(client, Call::new(Verb::Get, "readiness", "/readyz")).await {
+        // A proxy in front of the API server may not pass this path on.
+        Err(failure) if failure.cause.code() != Some(404) => Err(failure),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
 /// Reads one object from the API server with a quorum read, never from a cache that may lag.
 pub async fn get<K>(client: &Client, namespace: Option<&str>, name: &str) -> Result<K, Failure>
 where
@@ -164,9 +184,12 @@ pub async fn send_for_dated<T: DeserializeOwned>(
 ) -> Result<(T, Option<Millis>), Failure> {
     let no_impersonation: &[String] = &[];
     let response = send_with_timeout(client, &call, no_impersonation).await?;
-    let object = serde_json::from_slice(response.body())
-        .map_err(|error| call.failure(Cause::Garbled(error.to_string())))?;
+    let object = decode(response.body()).map_err(|cause| call.failure(cause))?;
     Ok((object, date::of(response.headers())))
+}
+
+fn decode<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Cause> {
+    serde_json::from_slice(answer).map_err(|error| Cause::Garbled(error.to_string()))
 }
 
 /// Sends a request and returns the answer, whatever its status, for the caller to read the body. Impersonates each of

@@ -98,6 +98,27 @@ impl Cause {
         }
     }
 
+    /// Returns whether the API server says that the object doesn't exist. A 404 that names no resource says only that
+    /// the path isn't served, as before a starting API server has read the CRDs.
+    #[must_use]
+    pub const fn is_object_missing(&self) -> bool {
+        matches!(self, Self::Refused { code: 404, resource, .. } if !resource.is_empty())
+    }
+
+    /// Returns whether a starting API server gives this answer to a valid request, too. Until it has read them, it
+    /// knows no roles (`User … cannot …`), no admission policies and no CRDs. Nothing final may follow from it.
+    #[must_use]
+    pub fn may_be_from_start(&self) -> bool {
+        let Self::Refused { code, message, .. } = self else {
+            return false;
+        };
+        match code {
+            403 => message.contains(" cannot ") || message.contains("not yet ready to handle"),
+            404 => !self.is_object_missing(),
+            _ => false,
+        }
+    }
+
     /// Returns how long the server asks to wait, if it says so.
     #[must_use]
     pub const fn retry_after(&self) -> Option<Duration> {
@@ -198,6 +219,23 @@ mod tests {
                 retry_after: Some(Duration::from_secs(7)),
             }
         );
+    }
+
+    #[test]
+    fn answers_of_a_starting_server_are_recognised() {
+        let missing = r#"{"kind":"Status","reason":"NotFound","details":{"kind":"pods"}}"#;
+        for (code, body, expected) in [
+            (403, r#"User "core" cannot create resource "jobs""#, true),
+            (403, "is forbidden: not yet ready to handle request", true),
+            (403, "is forbidden: exceeded quota", false),
+            (404, "404 page not found", true),
+            (404, missing, false),
+            (422, "the value cannot be empty", false),
+        ] {
+            let cause = Cause::from_answer(code, None, body.as_bytes());
+            assert_eq!(cause.may_be_from_start(), expected, "{cause}");
+            assert_eq!(cause.is_object_missing(), body == missing, "{cause}");
+        }
     }
 
     #[test]
