@@ -48,6 +48,7 @@ use ops::{
 };
 use peer::Credentials;
 use remote::resolve::{self, JournalChange};
+use resources::observation_limit::DecisionLease;
 use wire::FleetNames;
 
 /// A core's readiness checks: it knows all Ingestors, it can process events, and it is a member of the fleet.
@@ -169,7 +170,11 @@ impl Replica {
             client: clients.engine,
             clock: Arc::clone(&base.clock),
         };
-        let options = engine::Options::from_config(&config.engine, uid.to_owned(), rand::random());
+        let limit_lease = DecisionLease::of_fleet(&config.fleet.namespace, &config.fleet.name);
+        let options = engine::Options {
+            limit_lease: Some(limit_lease),
+            ..engine::Options::from_config(&config.engine, uid.to_owned(), rand::random())
+        };
         let engine = Engine::start(
             options,
             dependencies,

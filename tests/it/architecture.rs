@@ -111,6 +111,7 @@ const PURE: &[&str] = &[
     "crates/pacing/src/hold.rs",
     "crates/pacing/src/pace.rs",
     "crates/pacing/src/storage.rs",
+    "crates/pacing/src/storage/surplus.rs",
     "crates/peer/src/identity.rs",
     "crates/peer/src/refusal.rs",
     "crates/peer/src/settling.rs",

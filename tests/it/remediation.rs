@@ -5,6 +5,7 @@ mod jobs;
 mod killed;
 mod passwords;
 mod rules;
+mod starting_server;
 mod world;
 
 use serde_json::{Value, json};

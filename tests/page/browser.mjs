@@ -81,7 +81,7 @@ try {
   assert.equal(await send(url, secret, push('octo/hello')), 202);
   await page.locator('.row').getByText('Observation').first().waitFor();
   // The core that reports may be another than the one that has written, and counts again only after a minute.
-  await page.getByText(/the cluster had [01] of at most 500,000 Observations/).waitFor();
+  await page.getByText(/the cluster had [01] of at most 100,000 Observations/).waitFor();
   assert.equal(await send(url, 'another secret', push('octo/hello')), 401);
   await page.locator('.row').getByText('Refused').waitFor();
   if (picture) {

@@ -146,6 +146,7 @@ impl LoadedConfig {
             place: variable,
             message: "names no setting; `zen-fabric config` lists them all".to_owned(),
         }));
+        config.engine.max_observations_origin = origins.get("max-observations").copied();
         let is_set = |name: &str| origins.contains_key(name);
         problems.extend(relations::contradictions(&config, &is_set));
         if problems.is_empty() {

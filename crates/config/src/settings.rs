@@ -10,7 +10,7 @@ use std::{
 use ipnet::IpNet;
 use secrecy::SecretString;
 
-use super::{Bytes, Config, ENV_PREFIX, LogFormat, SyncMode, Value};
+use super::{Bytes, Config, ENV_PREFIX, LogFormat, Origin, SyncMode, Value};
 use api::limits::BODY_BYTES;
 use base::with_defaults;
 
@@ -352,9 +352,13 @@ settings! {
         // A sweep a minute: the shortest time that an Observation may ask for; replicas that share the work take
         // turns.
         "sweep-interval" CORE "TIME" => sweep_interval: Duration = Duration::from_mins(1),
-        /// Maximum number of Observations in the cluster; beyond it, events of the namespaces with the most of them wait
-        // About 1 GB, half of the room that etcd has by default.
-        "max-observations" CORE "COUNT" => max_observations: u64 = 500_000,
+        /// Maximum number of Observations in the cluster, where a large one counts once for each 2 KiB; beyond it,
+        /// events of the namespaces with the most of them wait. If unset, a cluster that already has more keeps 500000
+        // About 2.4 GB of memory in each API server, which keeps all of them decoded, and 0.2 GB in etcd.
+        "max-observations" CORE "COUNT" => max_observations: u64 = 100_000,
+        no flag:
+        /// Origin of `max_observations`; `None` if the user hasn't set it.
+        max_observations_origin: Option<Origin> = None,
     }
 
     /// Settings of logs and traces.

@@ -58,8 +58,18 @@ pub trait Gateway: Send + Sync {
     fn send(&self, sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>>;
 }
 
+/// The cluster's limit of Observations.
+pub trait ObservationRoom: Send + Sync {
+    /// Returns why a namespace gets no more Observations at present, and what to do; `None` if it gets them.
+    fn wait_message(&self, namespace: &str) -> Option<String>;
+
+    /// Counts an Observation with this many bytes of JSON that this core has created.
+    fn record_created(&self, namespace: &str, bytes: usize);
+}
+
 pub struct Context {
     pub ownership: Arc<dyn Ownership>,
+    pub observation_room: Arc<dyn ObservationRoom>,
     pub ingestors: Arc<Ingestors>,
     pub namespaces: Arc<Namespaces>,
     pub client: Client,

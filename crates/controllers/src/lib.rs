@@ -17,4 +17,4 @@ pub mod remediation;
 pub mod rights;
 pub mod sources;
 
-pub use context::{Context, Gateway, Ownership};
+pub use context::{Context, Gateway, ObservationRoom, Ownership};

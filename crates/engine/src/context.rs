@@ -26,6 +26,7 @@ pub(super) fn spawn(
 ) -> prometheus::Result<Arc<Context>> {
     let context = Arc::new(Context {
         ownership: Arc::clone(shared) as _,
+        observation_room: Arc::clone(&shared.quota) as _,
         ingestors: Arc::clone(&shared.ingestors),
         namespaces: Arc::clone(&shared.namespaces),
         client,

@@ -98,7 +98,7 @@ impl Metrics {
             )?,
             observations: add.gauge(
                 "engine_observations",
-                "Observations in the cluster; every core reports all.",
+                "Observations in the cluster, where a large one counts as several; every core reports all.",
             )?,
             observations_limit: add.gauge(
                 "engine_observations_limit",

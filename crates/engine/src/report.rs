@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use self::{
+    notify::WaitingNotification,
     recent::RecentErrors,
     schedule::{Schedule, WriteQueue},
     view::ChangeTracker,
@@ -37,8 +38,8 @@ use super::{
     metrics::set_gauge,
     shared::Shared,
     status::{
-        StatusChange, StatusInputs, change, compute_status, gap_shown_for, silence_recheck_after,
-        truncation_shown_for,
+        StatusChange, StatusInputs, change, compute_status, gap_shown_for, keep_stored_silence,
+        silence_recheck_after, truncation_shown_for,
     },
     verdict::{Verdict, verdict},
 };
@@ -69,6 +70,7 @@ struct WriteHistory {
     failures: u32,
     /// Limit of the backoff, which depends on why the last write failed. If it changes, the backoff begins anew.
     max_backoff: Duration,
+    waiting_notification: Option<WaitingNotification>,
 }
 
 /// Returns the backoff limit for a failed status write. A failure that would also back off writes of Observations (a
@@ -355,6 +357,8 @@ impl StatusReporter {
                 message + CROWDED_SUFFIX
             })
         });
+        let notification = self.waiting_notification(uid, now);
+        let held = backoff_message.or_else(|| notification.map(|it| it.message.clone()));
         let source = self.shared.sources.state(uid);
         let recent = state.as_ref().map(|state| {
             RecentErrors::from_write_state(
@@ -375,7 +379,7 @@ impl StatusReporter {
             unserved: self.shared.journals.are_all_unreachable(now),
             served_for: self.view.gateways_available_for(&self.shared, now),
             conflict: self.shared.ingestors.conflict(ingestor).as_ref(),
-            held: backoff_message.as_deref(),
+            held: held.as_deref(),
             source: source.as_deref(),
             letter: recent.dead_letter.as_ref(),
             expression: recent.expression_error.as_ref(),
@@ -384,6 +388,9 @@ impl StatusReporter {
             now: wall_time,
         });
         let cut_expires_in = truncation_shown_for(status.truncated.as_ref(), wall_time);
+        if notification.is_some() {
+            keep_stored_silence(ingestor, &mut status);
+        }
         if self.server_prunes_fields {
             status.waiting.clear();
             status.refused_requests.clear();
@@ -400,7 +407,8 @@ impl StatusReporter {
             recent.expires_in,
         ];
         let valid_for = expiries.into_iter().flatten().min();
-        (status, valid_for.map(|duration| now + duration))
+        let valid_until = valid_for.map(|duration| now + duration);
+        (status, notification.map(|it| it.retry_at).or(valid_until))
     }
 
     /// Writes a status if this core still owns the bucket and may write. Before it, an Observation reports a sender
@@ -413,9 +421,7 @@ impl StatusReporter {
         {
             return false;
         }
-        if let Err(failure) = self.report_silent_sender(&pending).await {
-            let has_newer_owner = false;
-            self.record_write(pending.uid, Err(failure), has_newer_owner);
+        if !self.report_silent_sender(&pending).await {
             return true;
         }
         let target = Target::of(&pending.ingestor.metadata);

@@ -12,6 +12,8 @@
 //! Lists are expensive where there are many Observations, and every replica makes them. So a replica that owns a third
 //! of the buckets lists a third as often, and after a long sweep the pause is long, too. An Observation may therefore
 //! outlive its time by about as many intervals as there are replicas.
+//!
+//! A sweep also adds up the sizes of the Observations that stay, for their limit. That may ask for a sweep out of turn.
 
 pub mod due;
 
@@ -25,12 +27,13 @@ use crate::{metrics::Metrics, writer::Writer};
 use api::annotations::INGESTOR_UID;
 use base::{BUCKETS, IngestorUid, LogId, Millis, RecordId, time::Clock};
 use ops::kube::failure::{Cause, Failure, Verb};
-use pacing::limiter::Limiter;
+use pacing::{limiter::Limiter, storage::Census};
 use resources::observations::Aging;
 
 use self::due::{Due, due};
 
-/// Maximum number of Observations in one page of a list. A page of small ones has about 1 MiB.
+/// Maximum number of Observations in one page of a list. A page of small ones has about 1 MiB. For each page, the
+/// API server also copies a pointer to every Observation that follows.
 const PAGE_SIZE: u32 = 500;
 
 /// Tells whether journals still need an expired Observation. What is unknown is asked again in the next sweep.
@@ -70,6 +73,10 @@ const PAUSE_FACTOR: u32 = 19;
 /// Longest pause between two sweeps for expired Observations, as a multiple of the usual pause.
 const MAX_PAUSE_FACTOR: u32 = 10;
 
+/// Shortest pause before a sweep out of turn, and its factor on the last sweep's duration: a tenth of the time at most.
+const MIN_EARLY_PAUSE: Duration = Duration::from_secs(5);
+const EARLY_PAUSE_FACTOR: u32 = 9;
+
 /// Returns the pause after a sweep: [`PAUSE_FACTOR`] times its duration, within bounds set by the usual `interval`.
 fn pause_after(interval: Duration, sweep_time: Duration) -> Duration {
     let max_pause = interval.saturating_mul(MAX_PAUSE_FACTOR);
@@ -107,19 +114,35 @@ pub async fn run(sweeper: Sweeper, every: Duration, stop: CancellationToken) {
 /// Deletes expired Observations periodically. A core with a quarter of the buckets does so every fourth `interval`.
 async fn sweep_for_ever(sweeper: Sweeper, interval: Duration) -> ! {
     let (mut wait, mut schedule) = (interval, SweepSchedule::default());
+    let (mut early_pause, mut failure_pause) = (Duration::ZERO, Duration::ZERO);
     loop {
-        tokio::time::sleep(wait).await;
-        if !schedule.take_turn(sweeper.backlog.buckets()) {
+        let needed_early = async {
+            tokio::time::sleep(early_pause).await;
+            sweeper.writer.quota().sweep_needed().await;
+        };
+        let is_needed = tokio::time::timeout(wait, needed_early).await.is_ok();
+        if !is_needed && !schedule.take_turn(sweeper.backlog.buckets()) {
+            early_pause = early_pause.saturating_sub(wait);
             wait = interval;
             continue;
         }
         let started_at = sweeper.clock.instant();
         let swept = sweeper.sweep().await;
-        let now = sweeper.clock.instant();
-        wait = pause_after(interval, now.saturating_duration_since(started_at));
+        let took = sweeper
+            .clock
+            .instant()
+            .saturating_duration_since(started_at);
+        wait = pause_after(interval, took);
+        early_pause = took.saturating_mul(EARLY_PAUSE_FACTOR).max(MIN_EARLY_PAUSE);
         match swept {
-            Ok(swept) => swept.log_failures(),
+            Ok(swept) => {
+                failure_pause = Duration::ZERO;
+                swept.log_failures();
+            }
             Err(failure) => {
+                // A lasting failure is retried, and logged, at growing intervals.
+                early_pause = early_pause.max(failure_pause).min(wait);
+                failure_pause = early_pause.saturating_mul(2);
                 warn!(%failure, "the sweep of expired observations ends early; the next one begins anew");
             }
         }
@@ -150,7 +173,7 @@ impl Swept {
 
 enum Removal {
     Removed,
-    /// The Observation is gone already, another one has its name now, or another core owns it.
+    /// The Observation has to stay, is gone already, another one has its name now, or another core owns it.
     Skipped,
     Failed(Failure),
 }
@@ -181,6 +204,8 @@ impl Sweeper {
     pub async fn sweep(&self) -> Result<Swept, Failure> {
         let mut swept = Swept::default();
         let mut continue_token: Option<String> = None;
+        let mut census = Census::default();
+        self.writer.quota().begin_sweep();
         loop {
             let list = self
                 .writer
@@ -189,14 +214,17 @@ impl Sweeper {
             let page = self.writer.call(Verb::List, list).await?;
             continue_token = page.next().map(str::to_owned);
             let now = earlier_clock(self.clock.now(), page.date());
-            for object in page.items {
-                if !self.may_remove(&object, now).await {
-                    continue;
-                }
-                match self.remove(&object).await {
+            for (object, bytes) in page.into_sized_items() {
+                let removal = if self.may_remove(&object, now).await {
+                    self.remove(&object).await
+                } else {
+                    Removal::Skipped
+                };
+                match removal {
                     Removal::Removed => {
                         self.metrics.expired.inc();
                         swept.removed += 1;
+                        continue;
                     }
                     Removal::Skipped => {}
                     Removal::Failed(failure) if affects_all_deletions(&failure) => {
@@ -207,8 +235,11 @@ impl Sweeper {
                         swept.first.get_or_insert(failure);
                     }
                 }
+                let namespace = object.metadata.namespace.as_deref();
+                census.add(namespace.unwrap_or_default(), bytes);
             }
             if continue_token.is_none() {
+                self.writer.quota().finish_sweep(census);
                 return Ok(swept);
             }
         }

@@ -33,6 +33,7 @@ use ops::{
     admin::fleet::StoredObservations,
     ready::{Gate, Readiness},
 };
+use resources::observation_limit::DecisionLease;
 
 use super::{
     closed_endpoints::ClosedEndpoints, context, follow, load, log::GatewayJournal,
@@ -57,6 +58,10 @@ pub struct Options {
     pub sweep_every: Duration,
     /// Number of stored Observations from which on the namespaces with the most of them wait.
     pub max_observations: u64,
+    /// Origin of `max_observations`; `None` if the user hasn't set it.
+    pub max_observations_origin: Option<config::Origin>,
+    /// Lease that records whether an upgraded cluster keeps a more generous limit. `None`: the limit applies as it is.
+    pub limit_lease: Option<DecisionLease>,
 }
 
 impl Options {
@@ -69,6 +74,8 @@ impl Options {
             status_writes_per_second: engine.status_writes_per_second,
             sweep_every: engine.sweep_interval,
             max_observations: engine.max_observations,
+            max_observations_origin: engine.max_observations_origin,
+            limit_lease: None,
         }
     }
 
@@ -167,6 +174,10 @@ impl Handle {
         self.tasks.spawn("engine: events", readiness);
         self.spawn("engine: load", load::run(shared()));
         self.spawn("engine: storage", storage::run(shared()));
+        if let Some(plan) = storage::LimitPlan::of(options) {
+            let decision = storage::apply_decision(shared(), client(), plan);
+            self.spawn("engine: storage limit", decision);
+        }
         let storage_reports = storage::report_to_gateways(shared());
         self.spawn("engine: storage report", storage_reports);
         self.spawn("engine: releases", enforce_release_deadlines(shared()));

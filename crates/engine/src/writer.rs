@@ -13,6 +13,7 @@ use api::{
     annotations::{PAYLOAD, RECORD, TRACEPARENT},
 };
 use base::{Letter, time::Clock};
+use controllers::ObservationRoom as _;
 use ops::{
     kube::failure::{Cause, Failure, Verb},
     telemetry::context,
@@ -106,6 +107,10 @@ impl Writer {
 
     pub(crate) const fn observations(&self) -> &Observations {
         &self.observations
+    }
+
+    pub(crate) fn quota(&self) -> &ObservationQuota {
+        &self.quota
     }
 
     pub async fn write(&self, batch: &Batch) -> WriteResult {
@@ -214,9 +219,9 @@ impl Writer {
     ) -> Result<Stored, Failure> {
         let (namespace, name) = (&*pending.home.namespace, pending.item.name.as_str());
         let body = object::creation_body(pending, spec);
-        let request = self.observations.create(namespace, name, body);
-        let stored = self.call(Verb::Create, request).await?;
-        self.quota.record_created(namespace);
+        let request = self.observations.create_sized(namespace, name, body);
+        let (stored, bytes) = self.call(Verb::Create, request).await?;
+        self.quota.record_created(namespace, bytes);
         self.record_latency(pending);
         Ok(stored)
     }

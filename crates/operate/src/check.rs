@@ -6,6 +6,7 @@ mod grants;
 mod incoming;
 mod metrics;
 mod objects;
+mod observation_limit;
 mod release;
 
 use std::{collections::BTreeSet, io, path::PathBuf, time::Duration};
@@ -154,6 +155,7 @@ async fn run_checks(
         writeln!(streams.err, "note: {note}")?;
     }
     findings.extend(check_namespace_annotations(client).await);
+    findings.extend(observation_limit::check(&fleet_client).await);
     findings.extend(check_processes(args, environment, &fleet_client, streams).await?);
     Ok(findings)
 }

@@ -7,6 +7,7 @@ mod discovery;
 pub mod health;
 pub mod logs;
 pub mod objects;
+pub mod observation_limit;
 pub mod observations;
 pub mod status;
 pub mod target;

@@ -9,7 +9,7 @@ use k8s_openapi::{
 };
 use kube::{Client, Resource as _};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{json, value::RawValue};
 
 use api::{Ingestor, Observation, observation::Applied};
 use base::Millis;
@@ -71,12 +71,44 @@ pub struct AgingSpec {
 }
 
 #[derive(Clone, Debug, Deserialize)]
+#[serde(from = "SizedPage")]
 pub struct Page {
     pub items: Vec<Aging>,
+    sizes: Vec<usize>,
+    metadata: PageMeta,
+    date: Option<Millis>,
+}
+
+#[derive(Deserialize)]
+struct SizedPage {
+    items: Vec<SizedItem>,
     #[serde(default)]
     metadata: PageMeta,
-    #[serde(skip)]
-    date: Option<Millis>,
+}
+
+/// An Observation of a list, with the length of its JSON in bytes.
+#[derive(Deserialize)]
+#[serde(try_from = "Box<RawValue>")]
+struct SizedItem(Aging, usize);
+
+impl TryFrom<Box<RawValue>> for SizedItem {
+    type Error = serde_json::Error;
+
+    fn try_from(json: Box<RawValue>) -> Result<Self, Self::Error> {
+        Ok(Self(serde_json::from_str(json.get())?, json.get().len()))
+    }
+}
+
+impl From<SizedPage> for Page {
+    fn from(page: SizedPage) -> Self {
+        let (items, sizes) = page.items.into_iter().map(|it| (it.0, it.1)).unzip();
+        Self {
+            items,
+            sizes,
+            metadata: page.metadata,
+            date: None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -88,6 +120,11 @@ struct PageMeta {
 }
 
 impl Page {
+    /// Returns each Observation of the page with the length of its JSON in bytes, which is about its size in etcd.
+    pub fn into_sized_items(self) -> impl Iterator<Item = (Aging, usize)> {
+        self.items.into_iter().zip(self.sizes)
+    }
+
     /// Returns the token with which the next page is read, or `None` after the last page.
     #[must_use]
     pub fn next(&self) -> Option<&str> {
@@ -116,9 +153,20 @@ impl Observations {
         name: &str,
         body: Bytes,
     ) -> Result<Stored, Failure> {
+        let created = self.create_sized(namespace, name, body).await;
+        created.map(|(stored, _)| stored)
+    }
+
+    /// Creates the Observation whose JSON is `body`. Also returns the length of the stored JSON in bytes.
+    pub async fn create_sized(
+        &self,
+        namespace: &str,
+        name: &str,
+        body: Bytes,
+    ) -> Result<(Stored, usize), Failure> {
         let uri = create_uri(namespace);
         let call = call_with_body(Verb::Create, namespace, name, uri, body);
-        call::send_for(&self.client, call).await
+        call::send_for_sized(&self.client, call).await
     }
 
     /// Asks whether the API server would create the Observation whose JSON is `body`.
@@ -183,7 +231,8 @@ impl Observations {
         Ok(Page { date, ..page })
     }
 
-    /// Returns how many Observations a namespace has, or the cluster. Reads only one of them.
+    /// Returns how many Observations a namespace has, or the cluster. The answer has only one of them, but the API
+    /// server copies a pointer to each: about 80 bytes for every stored Observation.
     pub async fn count(&self, namespace: Option<&str>) -> Result<u64, Failure> {
         // With a selector the API server wouldn't say how many remain.
         let page = self.selected(namespace, "", 1, None).await?;

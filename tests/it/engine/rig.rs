@@ -29,6 +29,7 @@ use zen_fabric::{
         Event, IngestorUid, Journal, Local, Millis, Source, Tally,
         wal::{self, Wal},
     },
+    kube::observation_limit::DecisionLease,
     ops::{ready::Readiness, tasks::Tasks, time::Clock},
     testing::{
         clock::RuntimeClock,
@@ -58,6 +59,8 @@ pub(super) struct Rig {
     pub(super) engine_clock: Arc<dyn Clock>,
     /// Limit of stored Observations that the next engine gets.
     pub(super) max_observations: u64,
+    /// Lease in which the next engine looks for the decision on that limit.
+    pub(super) limit_lease: Option<DecisionLease>,
     engines: u64,
     disk: SimDisk,
     committing: CancellationToken,
@@ -105,6 +108,7 @@ impl Rig {
             tasks,
             namespace,
             max_observations: u64::MAX,
+            limit_lease: None,
             engines: 0,
             disk,
             committing,
@@ -227,6 +231,7 @@ impl Rig {
         };
         let options = Options {
             max_observations: self.max_observations,
+            limit_lease: self.limit_lease.clone(),
             ..Options::new("the-pods-uid".to_owned(), self.engines)
         };
         self.registry = Registry::new();

@@ -18,7 +18,7 @@ const AT_ONCE: i64 = 30;
 /// Number of remediations that the rule may start within an hour without a person's approval.
 const PER_HOUR: usize = 3;
 
-fn rule(approval: &str) -> Value {
+pub(super) fn rule(approval: &str) -> Value {
     json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "RemediationRule", "metadata": { "name": "paint" },
         "spec": {
@@ -50,14 +50,14 @@ pub(super) fn observation(ingestor: &Value, door: &str) -> Value {
     })
 }
 
-async fn observe(team: &Team, ingestor: &Value, door: &str) {
+pub(super) async fn observe(team: &Team, ingestor: &Value, door: &str) {
     let mut map = config_map();
     map["metadata"]["name"] = door.into();
     team.create(&map).await;
     team.create(&observation(ingestor, door)).await;
 }
 
-async fn green_doors(team: &Team) -> usize {
+pub(super) async fn green_doors(team: &Team) -> usize {
     let maps: Api<ConfigMap> = Api::namespaced(team.client.clone(), &team.name);
     let mut maps = maps.items().await;
     maps.retain(|map| {

@@ -57,8 +57,7 @@ spec:
             - --zone=$(ZONE)
             - "--peer-bind={{ .Values.bindAddress }}"
             - --peer-address={{ ternary "[$(POD_IP)]" "$(POD_IP)" $many }}:8083
-            {{- if ne (int64 .Values.observations.max) 500000 }}
-            # Only where it isn't the cores' own default: those of an earlier build, to which a rollback leads, refuse the flag.
+            {{- if .Values.observations.max }}
             - --max-observations={{ int64 .Values.observations.max }}
             {{- end }}
             # musl ignores search lists of 255 characters and more, and not every cluster has the domain that it is told.

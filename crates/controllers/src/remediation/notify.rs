@@ -3,10 +3,10 @@
 use serde_json::json;
 
 use super::{namespace::StepRunner, target::StepError};
-use crate::notification;
+use crate::notification::{self, NotCreated};
 use api::{RemediationStatus, remediation::Phase};
 use ops::kube::failure::admission_text;
-use remedy::steps::AWAITING_RULE;
+use remedy::{Refusal, steps::AWAITING_RULE};
 
 /// Returns event type and severity of the Observation that announces a phase; `None` if it isn't announced.
 const fn event_type_and_severity(phase: Phase) -> Option<(&'static str, &'static str)> {
@@ -60,7 +60,10 @@ impl StepRunner<'_> {
             "details": { "change": new.change, "summary": summary(new) },
             "ttlSecondsAfterCreation": notification::TTL_SECONDS,
         });
-        let created = notification::create(&self.context.client, meta, &id, &spec).await;
-        created.map_err(StepError::Transient)
+        let created = notification::create(self.context, meta, &id, &spec).await;
+        created.map_err(|error| match error {
+            NotCreated::Waits(why) => StepError::Blocked(Refusal::new("NotificationWaits", why)),
+            NotCreated::Failed(failure) => StepError::Transient(failure),
+        })
     }
 }

@@ -1,9 +1,22 @@
 //! Notifies people of what changes in an Ingestor's status.
 
+use std::time::{Duration, Instant};
+
 use super::{PendingWrite, StatusReporter};
 use crate::status::{new_refusals_note, silence_notification};
-use controllers::notification;
-use ops::kube::failure::Failure;
+use base::IngestorUid;
+use controllers::notification::{self, NotCreated};
+
+/// Pause between two tries of a notification that waits: as long as for events that wait at the limit.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
+
+/// A notification that can't be created at present. Until its next try, the status is written without the change that
+/// it announces, and the condition `Degraded` has the message.
+#[derive(Debug)]
+pub(super) struct WaitingNotification {
+    pub(super) message: String,
+    pub(super) retry_at: Instant,
+}
 
 impl StatusReporter {
     /// Creates a Kubernetes Event for an Ingestor whose requests were refused for a new reason.
@@ -21,12 +34,36 @@ impl StatusReporter {
     }
 
     /// Creates an Observation if the pending status says that the sender has fallen silent, or is sending again. If
-    /// this core dies before the status write, the next owner finds that the Observation exists already.
-    pub(super) async fn report_silent_sender(&self, pending: &PendingWrite) -> Result<(), Failure> {
+    /// this core dies before the status write, the next owner finds that the Observation exists already. Returns
+    /// whether the status may be written.
+    pub(super) async fn report_silent_sender(&mut self, pending: &PendingWrite) -> bool {
         let now = self.shared.clock.now();
         let Some((id, spec)) = silence_notification(&pending.ingestor, &pending.status, now) else {
-            return Ok(());
+            return true;
         };
-        notification::create(&self.context.client, &pending.ingestor.metadata, &id, &spec).await
+        let uid = pending.uid.clone();
+        match notification::create(&self.context, &pending.ingestor.metadata, &id, &spec).await {
+            Ok(()) => return true,
+            Err(NotCreated::Waits(message)) => {
+                let retry_at = self.shared.clock.instant() + RETRY_AFTER;
+                let history = self.history.entry(uid).or_default();
+                history.waiting_notification = Some(WaitingNotification { message, retry_at });
+            }
+            Err(NotCreated::Failed(failure)) => {
+                let has_newer_owner = false;
+                self.record_write(uid, Err(failure), has_newer_owner);
+            }
+        }
+        false
+    }
+
+    /// Returns an Ingestor's notification that waits; `None` if there is none, or if its next try is due.
+    pub(super) fn waiting_notification(
+        &self,
+        uid: &IngestorUid,
+        now: Instant,
+    ) -> Option<&WaitingNotification> {
+        let waiting = self.history.get(uid)?.waiting_notification.as_ref();
+        waiting.filter(|waiting| waiting.retry_at > now)
     }
 }

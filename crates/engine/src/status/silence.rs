@@ -107,6 +107,25 @@ pub(crate) fn silence_notification(
     Some((dedup_key, spec))
 }
 
+/// Takes a change of the condition `Silent` back in `new`, since its notification waits. The same change is then
+/// found again later. The end of a silence is found by the time of the last event, so that stays, too.
+pub(crate) fn keep_stored_silence(ingestor: &Ingestor, new: &mut IngestorStatus) {
+    let Some(stored) = &ingestor.status else {
+        return;
+    };
+    let Some(silent) = find_silent_condition(stored) else {
+        return;
+    };
+    if silent.status == "True" {
+        new.last_event_time.clone_from(&stored.last_event_time);
+    }
+    let mut conditions = new.conditions.iter_mut();
+    match conditions.find(|condition| condition.type_ == silent.type_) {
+        Some(changed) => changed.clone_from(silent),
+        None => new.conditions.push(silent.clone()),
+    }
+}
+
 fn silent_after(ingestor: &Ingestor) -> Option<Duration> {
     let interval = ingestor.spec.silent_after.as_ref();
     duration::parse(interval.filter(|_| ingestor.spec.enabled)?).ok()
