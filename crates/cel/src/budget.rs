@@ -1,4 +1,4 @@
-//! Limits the work of evaluating CEL expressions.
+//! Limits the work and the memory of evaluating CEL expressions.
 //!
 //! One unit is one operation on a number or a reference, one element of a list or map that is
 //! looked at or copied, or 16 bytes of text: some 10 to 50 ns. The count depends on the expression
@@ -14,6 +14,10 @@ pub(super) const PER_EXPRESSION: u64 = 1_000_000;
 /// Maximum units of work for one event (some 300 ms), equal to an API server's `RuntimeCELCostBudget` for one object. A
 /// thousand items with ten expressions of a hundred operations each need a tenth of it.
 pub(super) const PER_EVENT: u64 = 10_000_000;
+
+/// Maximum bytes of the values that the expressions for one item create, also those that are dropped again. Work alone
+/// doesn't bound them: a unit can create over 100 bytes. It is four texts of the largest size that one expression makes.
+const MAX_CREATED_BYTES: usize = 64 * 1_024 * 1_024;
 
 /// Reason why a CEL expression gave no value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,9 +44,21 @@ const JSON_CACHE_ENTRIES: usize = 2;
 pub struct Budget {
     event_units_left: u64,
     expr_units_left: u64,
-    /// JSON texts of this event with their decoded values, so that none is decoded twice. The key is a text's memory
-    /// address. This list keeps the text alive, so that no other one can get the same address.
-    json_cache: Vec<(Arc<str>, Value)>,
+    /// Bytes that count against [`MAX_CREATED_BYTES`].
+    created_bytes: usize,
+    /// Bytes that were created before the first item, such as the list of items. `None`: no item has begun.
+    bytes_before_items: Option<usize>,
+    /// JSON texts of this event with their decoded values, so that none is decoded twice.
+    json_cache: Vec<CachedJson>,
+}
+
+#[derive(Clone, Debug)]
+struct CachedJson {
+    /// Key of the entry, by its memory address. The entry keeps the text alive, so that no other gets this address.
+    text: Arc<str>,
+    value: Value,
+    /// Memory of the entry that isn't counted in [`Budget::bytes_before_items`].
+    bytes: usize,
 }
 
 impl Default for Budget {
@@ -58,6 +74,8 @@ impl Budget {
         Self {
             event_units_left: event,
             expr_units_left: 0,
+            created_bytes: 0,
+            bytes_before_items: None,
             json_cache: Vec::new(),
         }
     }
@@ -68,6 +86,8 @@ impl Budget {
         Self {
             event_units_left: PER_EVENT,
             expr_units_left: PER_EXPRESSION,
+            created_bytes: 0,
+            bytes_before_items: None,
             json_cache: Vec::new(),
         }
     }
@@ -80,15 +100,49 @@ impl Budget {
     /// Returns the cached value of a JSON text that was decoded for this event before.
     pub(super) fn cached_json(&self, text: &Arc<str>) -> Option<&Value> {
         let mut cached = self.json_cache.iter();
-        cached.find_map(|(cached, value)| Arc::ptr_eq(cached, text).then_some(value))
+        cached.find_map(|entry| Arc::ptr_eq(&entry.text, text).then_some(&entry.value))
     }
 
-    /// Caches the value of a JSON text that an expression has decoded. A full cache drops its oldest entry.
-    pub(super) fn cache_json(&mut self, text: &Arc<str>, value: &Value) {
+    /// Caches the value of a JSON text that an expression has decoded; `bytes` is the value's memory. A full cache
+    /// drops its oldest entry.
+    pub(super) fn cache_json(&mut self, text: &Arc<str>, value: &Value, bytes: usize) {
         if self.json_cache.len() == JSON_CACHE_ENTRIES {
             self.json_cache.remove(0);
         }
-        self.json_cache.push((Arc::clone(text), value.clone()));
+        self.json_cache.push(CachedJson {
+            text: Arc::clone(text),
+            value: value.clone(),
+            bytes: self.bytes_before_items.map_or(0, |_| bytes + text.len()),
+        });
+    }
+
+    /// Begins the next item of an event. The caller must have dropped the values of the previous one, whose memory
+    /// counts as free again.
+    pub fn begin_item(&mut self) {
+        let before_items = *self.bytes_before_items.get_or_insert(self.created_bytes);
+        let cached: usize = self.json_cache.iter().map(|entry| entry.bytes).sum();
+        self.created_bytes = before_items + cached;
+    }
+
+    /// Returns how many more bytes of values the expressions of this item may create.
+    pub(super) const fn remaining_memory(&self) -> usize {
+        MAX_CREATED_BYTES.saturating_sub(self.created_bytes)
+    }
+
+    /// Counts `bytes` of memory for a new value.
+    ///
+    /// # Errors
+    /// The item's values would exceed their limit. The expression can't go on, but later ones may create less.
+    pub fn charge_memory(&mut self, bytes: usize) -> Result<(), Fault> {
+        if bytes > self.remaining_memory() {
+            self.expr_units_left = 0;
+            let mib = MAX_CREATED_BYTES / (1_024 * 1_024);
+            return Fault::err(format!(
+                "the expressions create more than {mib} MiB of values on this event; let them select less"
+            ));
+        }
+        self.created_bytes += bytes;
+        Ok(())
     }
 
     /// Begins a new CEL expression, which gets the full limit of work for one expression.

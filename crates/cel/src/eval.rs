@@ -75,10 +75,10 @@ impl Evaluator<'_> {
                 };
                 self.eval(chosen)
             }
-            Kind::Binary(operator, pair) => self.eval_binary(*operator, pair),
-            Kind::List(elements) => self.eval_list(elements),
-            Kind::Map(entries) => self.eval_map(entries),
-            Kind::Fold(fold) => self.eval_loop(fold),
+            Kind::Binary(operator, pair) => self.creating(|it| it.eval_binary(*operator, pair)),
+            Kind::List(elements) => self.creating(|it| it.eval_list(elements)),
+            Kind::Map(entries) => self.creating(|it| it.eval_map(entries)),
+            Kind::Fold(fold) => self.creating(|it| it.eval_loop(fold)),
             Kind::OptMap {
                 operand,
                 body,
@@ -86,14 +86,21 @@ impl Evaluator<'_> {
             } => self.eval_opt_map(operand, body, *flat),
             Kind::Call { function, args } => {
                 let args = self.eval_all(args)?;
-                function.call(&args, self.budget)
+                self.creating(|it| function.call(&args, it.budget))
             }
             Kind::Regex {
                 operation,
                 args,
                 pattern,
-            } => self.eval_regex(*operation, args, pattern),
+            } => self.creating(|it| it.eval_regex(*operation, args, pattern)),
         }
+    }
+
+    /// Runs an operation that may create a value, and charges the value's memory to the budget.
+    fn creating(&mut self, operation: impl FnOnce(&mut Self) -> EvalResult) -> EvalResult {
+        let value = operation(self)?;
+        self.budget.charge_memory(value.created_bytes())?;
+        Ok(value)
     }
 
     fn eval_all(&mut self, nodes: &[Node]) -> Result<Vec<Value>, Fault> {

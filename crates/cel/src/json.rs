@@ -1,21 +1,21 @@
-//! Converts JSON to the values of CEL expressions, and these values to JSON.
+//! Converts JSON to the values of CEL expressions.
 
 mod tolerant;
 
 use std::{fmt, sync::Arc};
 
-use base64::{Engine as _, engine::general_purpose};
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
-use serde_json::Value as Json;
 
 use super::{
     budget::{Budget, Fault},
-    functions,
     value::{Key, Map, Value},
 };
 
 /// Maximum depth of nested arrays and objects in a document. Real events are less than 20 deep.
 pub const DEPTH: usize = 64;
+
+/// Most bytes of memory that one value of a document takes beside its text: an object in an object, with its key.
+const VALUE_BYTES: usize = 112;
 
 /// Remaining limits while a document is read: levels of nesting, and number of values.
 #[derive(Clone, Copy, Debug)]
@@ -80,15 +80,20 @@ pub fn check_json(text: &str, depth: usize, values: usize) -> serde_json::Result
 /// Decodes a JSON text within the budget of an expression. Besides the cost of the text, each value costs one unit.
 pub(super) fn decode(text: &str, budget: &mut Budget) -> Result<Value, Fault> {
     budget.charge_bytes(text.len())?;
-    let max_values = budget.remaining();
+    budget.charge_memory(text.len())?;
+    let max_values = budget
+        .remaining()
+        .min(budget.remaining_memory() / VALUE_BYTES);
     let mut limits = Limits {
         depth_left: DEPTH,
         values_left: max_values,
     };
     let result = read(text, &mut limits, Build);
-    // If the reader ran out of values, one extra unit is charged, so that the error is `Fault::Budget`.
-    let values_read = max_values - limits.values_left;
-    budget.charge(values_read + usize::from(result.is_err() && limits.values_left == 0))?;
+    // If the reader ran out of values, one extra value is charged, so that the error names the limit.
+    let ran_out = result.is_err() && limits.values_left == 0;
+    let values_read = max_values - limits.values_left + usize::from(ran_out);
+    budget.charge(values_read)?;
+    budget.charge_memory(values_read * VALUE_BYTES)?;
     result.or_else(|error| Fault::err(format!("json.decode(): the text is no JSON: {error}")))
 }
 
@@ -161,12 +166,24 @@ impl JsonSink for Build {
     }
 
     fn list(self, list: Vec<Value>) -> Value {
-        Value::list(list)
+        Value::list(compacted(list))
     }
 
     fn map(self, map: Vec<(Key, Value)>) -> Value {
-        Value::Map(Arc::new(Map::new(map)))
+        Value::Map(Arc::new(Map::new(compacted(map))))
     }
+}
+
+/// Frees the spare room of a vector that is at most half full. A vector begins with room for four elements, so a
+/// document of tiny arrays and objects would take twice the memory.
+fn compacted<T>(mut elements: Vec<T>) -> Vec<T> {
+    if 2 * elements.len() > elements.capacity() {
+        return elements;
+    }
+    // Copies the elements, because the allocator doesn't shrink a block to its half.
+    let mut exact = Vec::with_capacity(elements.len());
+    exact.append(&mut elements);
+    exact
 }
 
 #[derive(Clone, Copy)]
@@ -297,42 +314,4 @@ impl<'de> Visitor<'de> for FieldNameSeed {
     fn visit_str<E>(self, text: &str) -> Result<Self::Value, E> {
         Ok(text.to_owned().into())
     }
-}
-
-/// Converts a value to JSON. Times, durations and keys become texts, and bytes become base64. An optional value
-/// becomes its content or null. NaN and infinities become their names.
-///
-/// # Errors
-/// The budget is spent. A small expression can make a value that is small in memory, because its parts are shared,
-/// and large as JSON.
-pub fn to_json(value: &Value, budget: &mut Budget) -> Result<Json, Fault> {
-    budget.charge(1 + value.read_cost())?;
-    Ok(match value {
-        Value::Null | Value::Optional(None) => Json::Null,
-        Value::Bool(bool) => Json::Bool(*bool),
-        Value::Int(int) => Json::from(*int),
-        Value::Uint(uint) => Json::from(*uint),
-        Value::Double(double) => serde_json::Number::from_f64(*double)
-            .map_or_else(|| to_json_string(value), Json::Number),
-        Value::String(text) => Json::String(text.to_string()),
-        Value::Bytes(bytes) => Json::String(general_purpose::STANDARD.encode(bytes)),
-        Value::List(items) => {
-            let items: Result<_, _> = items.iter().map(|item| to_json(item, budget)).collect();
-            Json::Array(items?)
-        }
-        Value::Map(map) => {
-            let entries: Result<_, Fault> = map
-                .iter()
-                .map(|(key, item)| Ok((key.to_string(), to_json(item, budget)?)))
-                .collect();
-            Json::Object(entries?)
-        }
-        Value::Timestamp(_) | Value::Duration(_) => to_json_string(value),
-        Value::Optional(Some(inner)) => to_json(inner, budget)?,
-        Value::Type(name) => Json::String((*name).to_owned()),
-    })
-}
-
-fn to_json_string(value: &Value) -> Json {
-    functions::scalar_text(value).map_or(Json::Null, Json::String)
 }

@@ -25,6 +25,7 @@ mod json;
 mod lexer;
 mod lookups;
 mod macros;
+mod output;
 mod parser;
 mod pattern;
 pub mod times;
@@ -36,13 +37,17 @@ use std::sync::Arc;
 
 pub use budget::{Budget, Fault};
 pub use functions::{json_text, scalar_text};
-pub use json::{DEPTH, check_json, from_json, to_json};
+pub use json::{DEPTH, check_json, from_json};
 pub use lookups::Lookup;
+pub use output::{AsJson, json_len, to_json};
 pub use types::{Schema, Type};
 pub use value::{Key, Map, Value, exact_i64};
 
 /// Maximum length of an expression in bytes, as in `api::limits`. The longest one in `examples/` has some 200 bytes.
 pub const MAX_LENGTH: usize = 4_096;
+
+/// Maximum bytes of memory for a compiled expression: some thirty of the largest regular expressions.
+const MAX_PROGRAM_BYTES: usize = 8 * 1_024 * 1_024;
 
 /// A variable that expressions may name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -238,6 +243,16 @@ impl Program {
         }
         let tree = parser::parse(text, scope, Vec::new())
             .map_err(|error| with_line_and_column(text, error))?;
+        if tree.memory_bytes() > MAX_PROGRAM_BYTES {
+            let mib = MAX_PROGRAM_BYTES / (1_024 * 1_024);
+            return Err(SyntaxError {
+                line: 1,
+                column: 1,
+                message: format!(
+                    "its regular expressions take more than {mib} MiB of memory: use fewer or smaller ones"
+                ),
+            });
+        }
         let mut uses = Scope::default();
         tree.visit_variables(&mut |variable| uses = uses.with(variable));
         Ok(Self { tree, uses })
@@ -247,6 +262,12 @@ impl Program {
     #[must_use]
     pub const fn uses(&self) -> Scope {
         self.uses
+    }
+
+    /// Returns about how many bytes of memory the compiled expression takes at most.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.tree.memory_bytes()
     }
 
     /// Evaluates the expression, within the limit for one expression and what `budget` has left for the event.

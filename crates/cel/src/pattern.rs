@@ -56,6 +56,12 @@ impl Pattern {
         Err(last_error)
     }
 
+    /// Returns about how many bytes of memory the pattern takes at most: an automaton for each direction, and as much
+    /// again for the states that matching adds to its caches.
+    pub(super) const fn memory_bytes(&self) -> usize {
+        4 * self.size_kib * 1_024
+    }
+
     /// Charges the budget for the worst case of matching `text`: its length times the compiled pattern's size.
     fn charge(&self, text: &str, budget: &mut Budget) -> Result<(), Fault> {
         budget.charge(1 + text.len().saturating_mul(self.size_kib) / 4)

@@ -2,6 +2,7 @@ use super::*;
 
 mod abuse;
 mod conformance;
+mod memory;
 mod textproto;
 
 fn eval_with(text: &str, body: &str) -> Result<Value, String> {

@@ -167,6 +167,18 @@ impl Node {
         self.for_each_child(&mut |child| child.visit_variables(visit));
     }
 
+    /// Returns about how many bytes of memory the expression takes at most.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let mut bytes = 2 * size_of::<Self>();
+        match &self.kind {
+            Kind::Regex { pattern, .. } => bytes += pattern.memory_bytes(),
+            Kind::Const(value) => bytes += value.created_bytes(),
+            _ => {}
+        }
+        self.for_each_child(&mut |child| bytes += child.memory_bytes());
+        bytes
+    }
+
     pub(super) fn for_each_child(&self, visit: &mut dyn FnMut(&Self)) {
         match &self.kind {
             Kind::Const(_) | Kind::Variable(_) | Kind::Local { .. } => {}

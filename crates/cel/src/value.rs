@@ -6,6 +6,9 @@ use std::{cmp::Ordering, fmt, sync::Arc};
 
 use jiff::{SignedDuration, Timestamp};
 
+/// Memory of a text, list or map beside its content: its reference counts, and a vector's header or some padding.
+pub(super) const ALLOCATION_BYTES: usize = 48;
+
 /// A value in an expression. Clones share texts, lists and maps.
 #[derive(Clone, Debug)]
 pub enum Value {
@@ -226,6 +229,30 @@ impl Value {
             Self::Duration(_) => "google.protobuf.Duration",
             Self::Optional(_) => "optional_type",
             Self::Type(_) => "type",
+        }
+    }
+
+    /// Returns about how many bytes of memory a value takes that was just created, without the values that are nested
+    /// in it. A value that has another owner isn't new, and takes none.
+    pub(super) fn created_bytes(&self) -> usize {
+        let (owners, bytes) = match self {
+            Self::String(text) => (Arc::strong_count(text), text.len()),
+            Self::Bytes(bytes) => (Arc::strong_count(bytes), bytes.len()),
+            Self::List(items) => (
+                Arc::strong_count(items),
+                items.capacity() * size_of::<Self>(),
+            ),
+            Self::Map(map) => (
+                Arc::strong_count(map),
+                map.0.capacity() * size_of::<(Key, Self)>(),
+            ),
+            Self::Optional(Some(inner)) => (Arc::strong_count(inner), 0),
+            _ => return 0,
+        };
+        if owners == 1 {
+            ALLOCATION_BYTES + bytes
+        } else {
+            0
         }
     }
 

@@ -167,7 +167,8 @@ fn url_decode(encoded: &str) -> String {
             (other, _) => bytes.push(*other),
         }
     }
-    String::from_utf8_lossy(&bytes).into_owned()
+    String::from_utf8(bytes)
+        .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned())
 }
 
 fn hex_digit(digit: u8) -> Option<u8> {
@@ -179,7 +180,10 @@ fn hex_digit(digit: u8) -> Option<u8> {
 /// Builds a CEL map of headers or form fields. Values of the same name are joined by ", ", as in HTTP.
 #[must_use]
 pub fn joined<N: AsRef<str>, V: AsRef<str>>(pairs: &[(N, V)]) -> Value {
-    grouped(pairs, |values| Value::text(&values.join(", ")))
+    grouped(pairs, |values| match values {
+        [value] => Value::text(value),
+        _ => Value::text(&values.join(", ")),
+    })
 }
 
 /// Builds a CEL multimap of headers or form fields: `a=1&a=2` becomes `{"a": ["1", "2"]}`.

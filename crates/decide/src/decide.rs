@@ -8,11 +8,16 @@ use api::{DecisionSpec, annotations, ingestor::Strategy, limits, observation::Ap
 use base::{Event, Letter, Origin, Record};
 
 use super::{
-    body, dedup, explode,
+    body,
+    compiler::Compiler,
+    dedup, explode,
     field::Evaluation,
     filter, names,
     normalize::{self, timestamp, whole_seconds},
-    pipeline::{CompileError, Decision, DedupKind, ExpressionError, Item, Verdict, WHOLE},
+    pipeline::{
+        CompileError, Decision, DedupKind, ExpressionError, Item, MAX_DECISION_BYTES, Verdict,
+        WHOLE,
+    },
     text::clip,
 };
 use cel::{Budget, Inputs, Scope, Value, Variable};
@@ -20,6 +25,9 @@ use cel::{Budget, Inputs, Scope, Value, Variable};
 /// Maximum length of the annotation `zen.io/event-id`; the rest is cut off. Ids that senders choose have at most 255
 /// characters, and those of providers any length. The label `zen.io/event` covers the whole id.
 const MAX_EVENT_ID_CHARS: usize = 512;
+
+/// A dead letter with the item index `REST + n` stands for the items from `n` on. No event has so many items.
+const REST: u32 = 1_000_000_000;
 
 #[derive(Debug)]
 pub(super) struct CompiledSpec {
@@ -30,25 +38,33 @@ pub(super) struct CompiledSpec {
     dedup: dedup::DedupRule,
     /// Variables that at least one CEL expression of the spec uses. The others are not computed.
     used_variables: Scope,
+    /// Approximate memory of the compiled expressions.
+    memory_bytes: usize,
 }
 
 impl CompiledSpec {
     /// Compiles an Ingestor's `explode` (which splits events), `normalize`, filters and `dedup`, and collects all
     /// errors. A `Scope` is a set of CEL variables.
     pub(super) fn new(spec: DecisionSpec) -> Result<Self, Vec<CompileError>> {
-        let mut errors = Vec::new();
+        let mut compiler = Compiler::default();
         let variables = match spec.explode {
             Some(_) => Scope::REQUEST.with(Variable::Item),
             None => Scope::REQUEST,
         };
         let text = spec.explode.as_deref();
-        let explode = text.and_then(|text| explode::CompiledExplode::new(text, &mut errors));
-        let normalize = normalize::Normalizer::new(&spec.normalize, variables, &mut errors);
+        let explode = text.and_then(|text| explode::CompiledExplode::new(text, &mut compiler));
+        let normalize = normalize::Normalizer::new(&spec.normalize, variables, &mut compiler);
         let numbered = spec.filters.iter().enumerate();
         let filters: Vec<_> = numbered
-            .filter_map(|(index, f)| filter::CompiledFilter::new(index, f, variables, &mut errors))
+            .filter_map(|(index, f)| {
+                filter::CompiledFilter::new(index, f, variables, &mut compiler)
+            })
             .collect();
-        let dedup = dedup::DedupRule::new(&spec.dedup, variables, &mut errors);
+        let dedup = dedup::DedupRule::new(&spec.dedup, variables, &mut compiler);
+        let Compiler {
+            mut errors,
+            memory_bytes,
+        } = compiler;
         check_size_limits(&spec, &mut errors);
         if spec.normalize.ended.is_some() && spec.dedup.strategy == Strategy::Aggregate {
             errors.push(CompileError::at(
@@ -77,11 +93,16 @@ impl CompiledSpec {
             filters,
             dedup,
             used_variables,
+            memory_bytes,
         })
     }
 
     pub(super) const fn spec(&self) -> &DecisionSpec {
         &self.spec
+    }
+
+    pub(super) const fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     pub(super) fn decide(&self, record: &Record) -> Decision {
@@ -136,7 +157,8 @@ impl CompiledSpec {
     }
 
     /// Splits an event into items by `explode`, and decides on each. At most `EXPLODED_ITEMS` (a batch) are processed
-    /// at once: the rest become one dead letter, whose replay continues with them. `Err` replaces all items.
+    /// at once, within [`MAX_DECISION_BYTES`]: the rest become one dead letter, whose replay continues with them. `Err`
+    /// replaces all items.
     fn decide_items(
         &self,
         mut inputs: Inputs,
@@ -159,7 +181,9 @@ impl CompiledSpec {
         let batch_size = usize::try_from(indices.end - indices.start).unwrap_or(usize::MAX);
         let details_bytes_each = limits::EXPLODED_DETAILS_BYTES / batch_size.max(1);
         let mut verdicts = Vec::with_capacity(batch_size);
+        let mut bytes = 0;
         for index in indices.clone() {
+            budget.begin_item();
             let at = usize::try_from(index).unwrap_or(usize::MAX);
             if let Some(item) = items.as_ref().and_then(|items| items.get(at)) {
                 inputs.set(Variable::Item, item.clone());
@@ -172,7 +196,21 @@ impl CompiledSpec {
                 max_details_bytes: details_bytes_each.min(limits::DETAILS_BYTES),
                 dialect: self.spec.dialect,
             };
-            verdicts.push(self.decide_item(record, index, &mut evaluation));
+            let verdict = self.decide_item(record, index, &mut evaluation);
+            if self.used_variables.has(Variable::Event) {
+                inputs.set(Variable::Event, Value::Null);
+            }
+            // A single item is far below the limit, so each replay makes progress.
+            bytes += if batch_size > 1 {
+                verdict.memory_bytes()
+            } else {
+                0
+            };
+            if bytes > MAX_DECISION_BYTES {
+                verdicts.push(Verdict::Dead(too_large(index, count)));
+                return Ok(verdicts);
+            }
+            verdicts.push(verdict);
         }
         // A replay of a single item leaves the later items alone.
         if batch_size > 1 && indices.end < count {
@@ -184,7 +222,7 @@ impl CompiledSpec {
                 next = indices.end,
             );
             verdicts.push(Verdict::Dead(dead_letter(
-                indices.end,
+                index_for_rest(indices.end),
                 "TooManyItems",
                 message,
             )));
@@ -303,26 +341,50 @@ impl CompiledSpec {
 }
 
 /// Returns which of an event's `count` items to process now, or a dead letter if the replayed item is gone. A new
-/// event, or a replay of a [`WHOLE`] event, gets the first batch. A dead letter at the first index of a later batch
-/// stands for that batch (see `TooManyItems`). Any other dead letter stands for its own item.
+/// event, or a replay of a [`WHOLE`] event, gets the first batch. A dead letter with an index of [`index_for_rest`]
+/// gets the next batch. Any other dead letter stands for its own item.
 fn indices_to_process(origin: &Origin, count: u32) -> Result<Range<u32>, Letter> {
-    let max_batch = u32::try_from(limits::EXPLODED_ITEMS).unwrap_or(u32::MAX);
-    let index = match origin {
+    let letter_index = match origin {
         Origin::Replay { letter } if letter.index != WHOLE => letter.index,
-        Origin::Replay { .. } | Origin::Request => return Ok(0..count.min(max_batch)),
+        Origin::Replay { .. } | Origin::Request => return Ok(0..count.min(max_batch())),
     };
+    let index = letter_index % REST;
     if index >= count {
         let message = format!(
             "item {index} is to be replayed, and today's spec makes {count} items of this event"
         );
         return Err(dead_letter(index, "ItemGone", message));
     }
-    let batch_size = if index > 0 && index % max_batch == 0 {
-        max_batch
+    let batch_size = if index > 0 && letter_index == index_for_rest(index) {
+        max_batch()
     } else {
         1
     };
     Ok(index..count.min(index.saturating_add(batch_size)))
+}
+
+fn max_batch() -> u32 {
+    u32::try_from(limits::EXPLODED_ITEMS).unwrap_or(u32::MAX)
+}
+
+/// Returns the item index of the dead letter that stands for all items from `first` on. Stored letters have the first
+/// index of a batch without [`REST`].
+fn index_for_rest(first: u32) -> u32 {
+    if first.is_multiple_of(max_batch()) {
+        first
+    } else {
+        REST + first
+    }
+}
+
+/// Builds the dead letter for the items from `first` on, which don't fit into memory with the earlier ones.
+fn too_large(first: u32, count: u32) -> Letter {
+    let message = format!(
+        "`explode` gave {count} items, and those of one event may take {mib} MiB of memory: those from {first} on \
+         wait here. Replay this letter for the next ones, and map less into `details`",
+        mib = MAX_DECISION_BYTES / (1_024 * 1_024),
+    );
+    dead_letter(index_for_rest(first), "TooManyItems", message)
 }
 
 /// Builds the dead letter for one item of an event, or with the index [`WHOLE`] for all of the event.

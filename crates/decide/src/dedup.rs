@@ -13,6 +13,7 @@ use api::{
 use base::Millis;
 
 use super::{
+    compiler::Compiler,
     field::Evaluation,
     names,
     pipeline::{CompileError, DedupKind},
@@ -94,8 +95,8 @@ impl Window {
 }
 
 impl DedupRule {
-    /// Compiles an Ingestor's `dedup`. Mistakes are pushed to `errors`, and the result then has placeholder values.
-    pub(super) fn new(dedup: &Dedup, scope: Scope, errors: &mut Vec<CompileError>) -> Self {
+    /// Compiles an Ingestor's `dedup`. Mistakes are pushed to `compiler`, and the result then has placeholder values.
+    pub(super) fn new(dedup: &Dedup, scope: Scope, compiler: &mut Compiler) -> Self {
         if dedup.strategy == Strategy::Event {
             return Self::ByEventId;
         }
@@ -103,12 +104,14 @@ impl DedupRule {
         let window_ms = match window {
             Ok(window) => i64::try_from(window.as_millis()).unwrap_or(i64::MAX),
             Err(error) => {
-                errors.push(CompileError::at("dedup.window", error.to_string()));
+                compiler
+                    .errors
+                    .push(CompileError::at("dedup.window", error.to_string()));
                 1
             }
         };
         if dedup.fields.is_empty() {
-            errors.push(CompileError::at(
+            compiler.errors.push(CompileError::at(
                 "dedup.fields",
                 "the strategies fingerprint and aggregate need at least one field",
             ));
@@ -120,11 +123,7 @@ impl DedupRule {
                 let path = format!("dedup.fields[{index}]");
                 let source = match observation_field(text) {
                     Some(field) => Source::Field(field),
-                    None => Source::Expression(Box::new(CompileError::ok_or_push(
-                        Program::compile(text, scope),
-                        &path,
-                        errors,
-                    )?)),
+                    None => Source::Expression(Box::new(compiler.compile(&path, text, scope)?)),
                 };
                 Some(FingerprintField {
                     path: path.into(),
@@ -216,7 +215,11 @@ fn fingerprint(
         match value {
             Some(value) => {
                 evaluation.budget.begin();
+                let capacity = encoded.capacity();
                 encode(&value, evaluation.budget, &mut encoded)?;
+                evaluation
+                    .budget
+                    .charge_memory(encoded.capacity() - capacity)?;
             }
             None => encoded.push(b'-'),
         }

@@ -1,5 +1,8 @@
 //! Truncates the `details` of an Observation if they are too large.
 
+use std::{collections::BTreeMap, io};
+
+use cel::{AsJson, json_len};
 use serde_json::{Map, Value as Json, json};
 use sha2::{Digest as _, Sha256};
 
@@ -14,24 +17,27 @@ const MARKER_BYTES: usize = 2_048;
 const MARKER_NAMES: usize = 16;
 
 /// Returns the `details` of an Observation as they are stored. If they have more than `max_bytes` bytes as JSON, only
-/// the smallest entries are kept, and the entry [`MARKER`] has the size and SHA-256 of the whole.
+/// the smallest entries are kept, and the entry [`MARKER`] has the size and SHA-256 of the whole. Entries that are left
+/// out are never built, since they may be of any size.
 #[must_use]
-pub(super) fn fit_to_limit(details: Map<String, Json>, max_bytes: usize) -> Map<String, Json> {
-    let whole = Json::Object(details);
-    let text = whole.to_string();
-    let Json::Object(details) = whole else {
-        return Map::new();
-    };
-    if text.len() <= max_bytes {
-        return details;
+pub(super) fn fit_to_limit(
+    details: &BTreeMap<&str, AsJson<'_>>,
+    max_bytes: usize,
+) -> Map<String, Json> {
+    let whole_bytes = json_len(details);
+    if whole_bytes <= max_bytes {
+        let entries = details.iter();
+        return entries
+            .map(|(name, value)| ((*name).to_owned(), value.to_value()))
+            .collect();
     }
     // An upper bound: escaping makes a name at most 6 times as long, and quotes, colon and comma take 4 bytes.
-    let size = |name: &str, value: &Json| value.to_string().len() + 6 * name.len() + 4;
-    let mut sized: Vec<(usize, String, Json)> = details
-        .into_iter()
-        .map(|(name, value)| (size(&name, &value), name, value))
+    let size = |name: &str, value: &AsJson<'_>| json_len(value) + 6 * name.len() + 4;
+    let mut sized: Vec<_> = details
+        .iter()
+        .map(|(name, value)| (size(name, value), *name, value))
         .collect();
-    sized.sort_by(|(a, one, _), (b, other, _)| a.cmp(b).then_with(|| one.cmp(other)));
+    sized.sort_by_key(|(size, name, _)| (*size, *name));
     let mut bytes_left = max_bytes.saturating_sub(MARKER_BYTES);
     let mut kept = Map::new();
     let mut missing = Vec::new();
@@ -39,21 +45,41 @@ pub(super) fn fit_to_limit(details: Map<String, Json>, max_bytes: usize) -> Map<
         match bytes_left.checked_sub(size) {
             Some(remaining) => {
                 bytes_left = remaining;
-                kept.insert(name, value);
+                kept.insert(name.to_owned(), value.to_value());
             }
             None => missing.push(name),
         }
     }
-    missing.sort();
+    missing.sort_unstable();
     let count = missing.len();
     missing.truncate(MARKER_NAMES);
-    let digest = Sha256::digest(text.as_bytes());
-    let hex: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
     kept.insert(
         MARKER.to_owned(),
-        json!({ "sha256": hex, "bytes": text.len(), "missing": count, "names": missing }),
+        json!({ "sha256": sha256_hex(details), "bytes": whole_bytes, "missing": count, "names": missing }),
     );
     kept
+}
+
+/// Returns the SHA-256 of the details' JSON text, without building the text.
+fn sha256_hex(details: &BTreeMap<&str, AsJson<'_>>) -> String {
+    let mut hasher = Hasher(Sha256::new());
+    // This can't fail: all keys are texts, and the hasher takes everything.
+    drop(serde_json::to_writer(&mut hasher, details));
+    let digest = hasher.0.finalize();
+    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+struct Hasher(Sha256);
+
+impl io::Write for Hasher {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.update(bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -63,9 +89,19 @@ mod tests {
     use super::*;
     use api::limits::DETAILS_BYTES;
 
+    fn fit_to_limit(details: Map<String, Json>, max_bytes: usize) -> Map<String, Json> {
+        let to_value = |json: &Json| cel::from_json(&json.to_string(), 9, 99).unwrap();
+        let values: Vec<_> = details.values().map(to_value).collect();
+        let as_json = |value| AsJson::new(value, &mut cel::Budget::for_output()).unwrap();
+        let names = details.keys().map(String::as_str);
+        super::fit_to_limit(&names.zip(values.iter().map(as_json)).collect(), max_bytes)
+    }
+
     #[test]
     fn large_entries_are_dropped_and_named() {
         let details = json!({ "log": "x".repeat(70_000), "user": "root" });
+        let digest = Sha256::digest(details.to_string());
+        let hex: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
         let Json::Object(details) = details else {
             panic!()
         };
@@ -77,7 +113,7 @@ mod tests {
             cut[MARKER]["bytes"],
             70_000 + r#"{"log":"","user":"root"}"#.len()
         );
-        assert_eq!(cut[MARKER]["sha256"].as_str().unwrap().len(), 64);
+        assert_eq!(cut[MARKER]["sha256"], hex);
     }
 
     proptest! {

@@ -7,7 +7,7 @@
 
 use std::sync::Arc;
 
-use super::pipeline::CompileError;
+use super::compiler::Compiler;
 use cel::{Budget, Inputs, Program, Scope, Value};
 
 /// The compiled CEL expression `explode` of an Ingestor, which splits an event into a list of items.
@@ -26,12 +26,11 @@ pub(super) struct ExplodeError {
 }
 
 impl CompiledExplode {
-    /// Compiles the CEL expression that splits an event into items. On failure, pushes to `errors` and returns `None`.
-    pub(super) fn new(text: &str, errors: &mut Vec<CompileError>) -> Option<Self> {
-        let program = Program::compile(text, Scope::REQUEST);
+    /// Compiles the CEL expression that splits an event into items. On failure, adds the error to `compiler` and returns `None`.
+    pub(super) fn new(text: &str, compiler: &mut Compiler) -> Option<Self> {
         Some(Self {
             text: text.to_owned(),
-            program: CompileError::ok_or_push(program, "explode", errors)?,
+            program: compiler.compile("explode", text, Scope::REQUEST)?,
         })
     }
 

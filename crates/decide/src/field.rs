@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use api::ingestor;
 
 use super::{
+    compiler::Compiler,
     pipeline::{CompileError, ExpressionError},
     vocabulary,
 };
@@ -47,11 +48,13 @@ impl Field {
         field: &ingestor::Field,
         scope: Scope,
         check: Check,
-        errors: &mut Vec<CompileError>,
+        compiler: &mut Compiler,
     ) -> Option<Self> {
         let mut check_constant = |part: &str, text: &str| {
             if let Err(message) = check(text) {
-                errors.push(CompileError::at(&format!("{path}.{part}"), message));
+                compiler
+                    .errors
+                    .push(CompileError::at(&format!("{path}.{part}"), message));
             }
         };
         if let Some(value) = &field.value {
@@ -67,8 +70,7 @@ impl Field {
             (Some(value), None) => ("value", Source::Constant(value.as_str().into())),
             (None, Some(text)) => {
                 let path = format!("{path}.expression");
-                let program =
-                    CompileError::ok_or_push(Program::compile(text, scope), &path, errors)?;
+                let program = compiler.compile(&path, text, scope)?;
                 let replacements = field.map.iter();
                 let source = Source::Expression {
                     text: text.as_str().into(),
@@ -81,7 +83,7 @@ impl Field {
                 ("expression", source)
             }
             _ => {
-                errors.push(CompileError::at(
+                compiler.errors.push(CompileError::at(
                     path,
                     "exactly one of value and expression must be set",
                 ));

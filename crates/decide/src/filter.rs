@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api::ingestor;
 
-use super::{field::Evaluation, pipeline::CompileError};
+use super::{compiler::Compiler, field::Evaluation};
 use cel::{Program, Scope, Value, Variable};
 
 #[derive(Clone, Debug)]
@@ -15,18 +15,17 @@ pub(super) struct CompiledFilter {
 }
 
 impl CompiledFilter {
-    /// Compiles the filter at `index` of `spec.filters`. On failure, pushes to `errors` and returns `None`.
+    /// Compiles the filter at `index` of `spec.filters`. On failure, pushes to `compiler` and returns `None`.
     pub(super) fn new(
         index: usize,
         filter: &ingestor::Filter,
         scope: Scope,
-        errors: &mut Vec<CompileError>,
+        compiler: &mut Compiler,
     ) -> Option<Self> {
         let path = format!("filters[{index}].keepIf");
-        let program = Program::compile(&filter.keep_if, scope.with(Variable::Event));
         Some(Self {
             name: filter.name.as_str().into(),
-            program: CompileError::ok_or_push(program, &path, errors)?,
+            program: compiler.compile(&path, &filter.keep_if, scope.with(Variable::Event))?,
             path: path.into(),
         })
     }

@@ -5,6 +5,8 @@
     reason = "values of expressions: whatever is not named is a mismatch, also what is added later"
 )]
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Map, Value as Json};
@@ -18,13 +20,14 @@ use api::{
 use base::Millis;
 
 use super::{
+    compiler::Compiler,
     details,
     field::{Evaluation, Field, accept_any},
     pipeline::CompileError,
     text::{clip, sanitize},
     vocabulary::{self, is_blank},
 };
-use cel::{Fault, Scope, Value, times, to_json};
+use cel::{AsJson, Fault, Scope, Value, times};
 
 /// Version of the word lists for constants in a mapping: the newest, which has all words of the earlier ones.
 const LATEST_DIALECT: u32 = u32::MAX;
@@ -63,10 +66,10 @@ pub(super) struct MissingField {
 }
 
 impl Normalizer {
-    /// Compiles the fields of `normalize`, and adds mistakes to `errors`. Each field's closure validates its constants.
-    pub(super) fn new(normalize: &Normalize, scope: Scope, errors: &mut Vec<CompileError>) -> Self {
+    /// Compiles the fields of `normalize`, and adds mistakes to `compiler`. Each field's closure validates its constants.
+    pub(super) fn new(normalize: &Normalize, scope: Scope, compiler: &mut Compiler) -> Self {
         let mut field = |name: &str, field, check| {
-            Field::new(&format!("normalize.{name}"), field, scope, check, errors)
+            Field::new(&format!("normalize.{name}"), field, scope, check, compiler)
         };
         let source = normalize.source.as_ref();
         let detected_at = normalize.detected_at.as_ref();
@@ -111,7 +114,7 @@ impl Normalizer {
                 .extend(compiled_detail.map(|field| (name.clone(), field)));
         }
         if normalize.details.contains_key(details::MARKER) {
-            errors.push(CompileError::at(
+            compiler.errors.push(CompileError::at(
                 &format!("normalize.details.{}", details::MARKER),
                 "the name is the fabric's own: it marks details that were cut",
             ));
@@ -255,7 +258,7 @@ impl Normalizer {
             detected_at: Time(draft.detected_at),
             ended: draft.ended,
             resource: draft.resource,
-            details: self.stored_details(draft.details, evaluation),
+            details: self.stored_details(&draft.details, evaluation),
             count: 1,
             first_seen: None,
             last_seen: None,
@@ -267,25 +270,25 @@ impl Normalizer {
     /// Converts the `details` to JSON within the size limit. A value that can't be converted is recorded as a failure.
     fn stored_details(
         &self,
-        values: Vec<(String, Value)>,
+        values: &[(String, Value)],
         evaluation: &mut Evaluation<'_>,
     ) -> Map<String, Json> {
-        let mut stored = Map::new();
+        let mut stored = BTreeMap::new();
         for (name, value) in values {
             evaluation.budget.begin();
-            match to_json(&value, evaluation.budget) {
+            match AsJson::new(value, evaluation.budget) {
                 Ok(json) => {
-                    stored.insert(name, json);
+                    stored.insert(name.as_str(), json);
                 }
                 Err(fault) => {
                     let mut fields = self.details.iter();
-                    if let Some((_, field)) = fields.find(|(detail_name, _)| *detail_name == name) {
+                    if let Some((_, field)) = fields.find(|(detail_name, _)| detail_name == name) {
                         evaluation.record_failure(&field.path, Fault::to_string(&fault));
                     }
                 }
             }
         }
-        details::fit_to_limit(stored, evaluation.max_details_bytes)
+        details::fit_to_limit(&stored, evaluation.max_details_bytes)
     }
 }
 

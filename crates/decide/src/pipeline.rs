@@ -4,11 +4,16 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use api::{DecisionSpec, ObservationSpec};
 use base::{Letter, Millis, Record};
+use serde_json::{Map, Value as Json};
 
 use super::{decide, details};
 
 /// Item index of a dead letter for a whole event, whose body or items can't be read. A replay processes every item.
 pub const WHOLE: u32 = u32::MAX;
+
+/// Maximum bytes of memory for the results of one event. Further items wait in a dead letter. It is enough for 10,000
+/// usual alerts, and for 950 items with the largest `details` if these are texts.
+pub const MAX_DECISION_BYTES: usize = 64 * 1_024 * 1_024;
 
 /// A decision spec with compiled CEL expressions. It is compiled once, and shared by all its events.
 #[derive(Clone)]
@@ -102,8 +107,21 @@ pub enum DedupKind {
     },
 }
 
-/// Approximate bytes of memory for an `Item` with its names, annotations and times, without labels and details.
-const ITEM_OVERHEAD_BYTES: usize = 1_024;
+/// Approximate bytes of memory for an `Item` with its names and times, the tree nodes of its labels and annotations, and
+/// its place in a queue.
+const ITEM_OVERHEAD_BYTES: usize = 2_560;
+
+/// Approximate bytes of memory for a label or annotation beside its text.
+const ENTRY_OVERHEAD_BYTES: usize = 48;
+
+/// A JSON object is a tree whose nodes take this many bytes each, even for a single entry.
+const NODE_BYTES: usize = 640;
+
+/// Number of entries that a node of a JSON object has at least, if the object has several nodes.
+const NODE_ENTRIES: usize = 6;
+
+/// Approximate bytes that the allocator adds to a text.
+const TEXT_OVERHEAD_BYTES: usize = 8;
 
 impl Decision {
     /// Returns about how many bytes of memory the results for this event take.
@@ -115,38 +133,41 @@ impl Decision {
 
 impl Verdict {
     /// Estimates the bytes of memory for one item's result: nothing (filtered), a dead letter, or an Observation.
-    fn memory_bytes(&self) -> usize {
+    pub(super) fn memory_bytes(&self) -> usize {
         match self {
             Self::Filtered { .. } => size_of::<Self>(),
             Self::Dead(letter) => size_of::<Self>() + letter.message.len(),
             Self::Write(item) => {
-                let labels = item.labels.iter();
-                let labels: usize = labels.map(|(name, value)| name.len() + value.len()).sum();
-                let details = item.spec.details.iter();
-                let details: usize = details
-                    .map(|(name, value)| name.len() + heap_size(value))
+                let entries = item.labels.iter().chain(&item.annotations);
+                let entries: usize = entries
+                    .map(|(name, value)| ENTRY_OVERHEAD_BYTES + name.len() + value.len())
                     .sum();
-                ITEM_OVERHEAD_BYTES + labels + details
+                let resource = item.spec.resource.iter();
+                let parts =
+                    resource.flat_map(|it| [&it.api_version, &it.kind, &it.namespace, &it.name]);
+                let resource: usize = parts.flatten().map(String::len).sum();
+                ITEM_OVERHEAD_BYTES + entries + resource + object_size(&item.spec.details)
             }
         }
     }
 }
 
-/// Returns the approximate memory of a value in bytes.
-fn heap_size(value: &serde_json::Value) -> usize {
-    use serde_json::Value;
-    let inner = match value {
-        Value::Null | Value::Bool(_) | Value::Number(_) => 0,
-        Value::String(text) => text.len(),
-        Value::Array(values) => values.iter().map(heap_size).sum(),
-        Value::Object(entries) => {
-            let entries = entries.iter();
-            entries
-                .map(|(name, value)| name.len() + heap_size(value))
-                .sum()
+/// Returns the approximate bytes of memory that a JSON value owns.
+fn heap_size(value: &Json) -> usize {
+    match value {
+        Json::Null | Json::Bool(_) | Json::Number(_) => 0,
+        Json::String(text) => TEXT_OVERHEAD_BYTES + text.len(),
+        Json::Array(values) => {
+            values.capacity() * size_of::<Json>() + values.iter().map(heap_size).sum::<usize>()
         }
-    };
-    size_of::<Value>() + inner
+        Json::Object(entries) => object_size(entries),
+    }
+}
+
+fn object_size(object: &Map<String, Json>) -> usize {
+    let entries = object.iter();
+    let entries = entries.map(|(name, value)| TEXT_OVERHEAD_BYTES + name.len() + heap_size(value));
+    object.len().div_ceil(NODE_ENTRIES) * NODE_BYTES + entries.sum::<usize>()
 }
 
 impl CompileError {
@@ -155,17 +176,6 @@ impl CompileError {
             field: field.to_owned(),
             message: message.into(),
         }
-    }
-
-    /// Returns the compiled CEL expression of `field`, or adds its error to `errors`.
-    pub(super) fn ok_or_push(
-        compiled: Result<cel::Program, cel::SyntaxError>,
-        field: &str,
-        errors: &mut Vec<Self>,
-    ) -> Option<cel::Program> {
-        compiled
-            .map_err(|error| errors.push(Self::at(field, error.to_string())))
-            .ok()
     }
 }
 
@@ -183,6 +193,12 @@ impl Compiled {
     #[must_use]
     pub fn spec(&self) -> &DecisionSpec {
         self.inner.spec()
+    }
+
+    /// Returns about how many bytes of memory the compiled expressions take at most.
+    #[must_use]
+    pub fn memory_bytes(&self) -> usize {
+        self.inner.memory_bytes()
     }
 
     /// Decides which Observations or dead letters an event becomes, in bounded time and memory. Never panics.

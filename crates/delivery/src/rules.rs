@@ -1,7 +1,7 @@
 //! Selects the Observations that a Destination sends.
 
 use api::{DestinationSpec, Observation, ObservationSpec, observation::Severity};
-use cel::{Budget, DEPTH, Inputs, Program, Scope, Value, Variable};
+use cel::{AsJson, Budget, DEPTH, Inputs, Program, Scope, Value, Variable};
 
 use crate::Item;
 
@@ -10,6 +10,9 @@ const MAX_VALUES: usize = 100_000;
 
 /// Gateways send for the cores, and take up to 1 MiB.
 const MAX_ITEM_BYTES: usize = 900 * 1_024;
+
+/// Maximum size of the body that `webhook.body` makes, in bytes: the largest Observation, with room around it.
+const MAX_BODY_BYTES: usize = 1_024 * 1_024;
 
 /// Number of Destinations after which an event is dropped: one of them leads back to an Ingestor, which is a loop.
 const MAX_HOPS: u32 = 3;
@@ -101,13 +104,11 @@ impl Rules {
     /// Returns the body of the request that sends an Observation, if the Destination has an expression for it.
     ///
     /// # Errors
-    /// The expression fails for this Observation.
+    /// The expression fails for this Observation, or its result is too large.
     #[must_use]
     pub fn body(&self, item: &Item) -> Option<Result<String, String>> {
         let value = evaluate(self.body.as_ref()?, item);
-        let to_json = |value| cel::to_json(&value, &mut Budget::for_output());
-        let json = value.and_then(|value| to_json(value).map_err(|fault| fault.to_string()));
-        Some(json.map(|json| json.to_string()))
+        Some(value.and_then(|value| body_text(&value)))
     }
 
     /// Returns whether an Observation closes an incident in PagerDuty. False if the expression `resolveIf` fails.
@@ -141,6 +142,17 @@ impl Rules {
             }
         })
     }
+}
+
+fn body_text(value: &Value) -> Result<String, String> {
+    let json = AsJson::new(value, &mut Budget::for_output()).map_err(|fault| fault.to_string())?;
+    let bytes = cel::json_len(&json);
+    if bytes > MAX_BODY_BYTES {
+        return Err(format!(
+            "it gave {bytes} bytes, and a body may have {MAX_BODY_BYTES}; let it select less"
+        ));
+    }
+    serde_json::to_string(&json).map_err(|error| error.to_string())
 }
 
 fn evaluate(program: &Program, item: &Item) -> Result<Value, String> {
@@ -181,6 +193,21 @@ mod tests {
 
     fn rules(spec: serde_json::Value) -> Result<Rules, (&'static str, cel::SyntaxError)> {
         Rules::new(&serde_json::from_value(spec).unwrap())
+    }
+
+    #[test]
+    fn a_large_body_is_refused() {
+        let item = sample_item(json!({ "/spec/details": { "text": "x".repeat(10_000) } }));
+        let choose = |copies: usize| {
+            let body = format!("lists.range({copies}).map(n, event.details.text)");
+            let spec = json!({ "webhook": { "url": "https://e.test", "body": body } });
+            rules(spec).unwrap().choose(&item)
+        };
+        assert_eq!(choose(100), (Choice::Send, None));
+        let (Choice::Refuse(why), Some(_)) = choose(1_500) else {
+            panic!("it is sent");
+        };
+        assert!(why.contains("a body may have 1048576"), "{why}");
     }
 
     #[test]

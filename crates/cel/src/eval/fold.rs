@@ -7,7 +7,7 @@ use crate::{
     budget::Fault,
     pattern::Pattern,
     tree::{Fold, FoldKind, Node, RegexOperation},
-    value::{Key, Map, Value},
+    value::{ALLOCATION_BYTES, Key, Map, Value},
 };
 
 // === loops ===
@@ -215,6 +215,8 @@ impl Evaluator<'_> {
                     }
                 };
                 let found = pattern.find_all(text, limit, self.budget)?;
+                let bytes = found.iter().map(|part| ALLOCATION_BYTES + part.len());
+                self.budget.charge_memory(bytes.sum())?;
                 Value::list(found.into_iter().map(Value::text).collect())
             }
         })

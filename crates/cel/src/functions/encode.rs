@@ -41,8 +41,9 @@ fn decode(args: &[Value], budget: &mut Budget) -> EvalResult {
             if let Some(value) = budget.cached_json(text) {
                 return Ok(value.clone());
             }
+            let memory_before = budget.remaining_memory();
             let value = json::decode(text, budget)?;
-            budget.cache_json(text, &value);
+            budget.cache_json(text, &value, memory_before - budget.remaining_memory());
             Ok(value)
         }
         Value::Bytes(bytes) => match std::str::from_utf8(bytes) {

@@ -177,7 +177,9 @@ fn split(args: &[Value], budget: &mut Budget) -> EvalResult {
     let mut parts = Vec::new();
     let mut push = |part: &str| {
         budget.charge_bytes(part.len())?;
-        parts.push(Value::text(part));
+        let part = Value::text(part);
+        budget.charge_memory(part.created_bytes())?;
+        parts.push(part);
         Ok::<_, Fault>(())
     };
     if separator.is_empty() {

@@ -850,3 +850,64 @@ proptest! {
         prop_assert_eq!(other.end.0 - window.end.0, (other.number - window.number) * length);
     }
 }
+
+#[test]
+fn items_beyond_the_memory_limit_wait() {
+    let mapping = json!({ "explode": "body.items", "normalize": { "details": {
+        "shared": { "expression": "body.shared" },
+    } } });
+    let body = json!({ "items": vec![1; 100], "shared": vec![json!({ "": 0 }); 3_000] });
+    let (compiled, mut record) = (compiled(mapping), record(&body.to_string()));
+    let (mut seen, mut replays) = (Vec::new(), 0);
+    loop {
+        let mut decision = compiled.decide(&record);
+        let rest = decision
+            .items
+            .pop_if(|verdict| matches!(verdict, Verdict::Dead(_)));
+        assert!(decision.size() <= MAX_DECISION_BYTES);
+        seen.extend(words(&decision.items));
+        let Some(Verdict::Dead(letter)) = rest else {
+            break;
+        };
+        assert_eq!(&*letter.reason, "TooManyItems");
+        assert!(letter.message.contains("64 MiB"), "{}", letter.message);
+        let letter = LetterId {
+            record: record.id,
+            index: letter.index,
+        };
+        record.event.origin = Origin::Replay { letter };
+        replays += 1;
+    }
+    assert_eq!(replays, 3);
+    let all: Vec<_> = (0..100).map(|n| format!("write {n}")).collect();
+    assert_eq!(seen, all);
+}
+
+#[test]
+fn huge_fingerprint_fails() {
+    let fields = vec!["lists.range(9).map(n, body)"; 16];
+    let compiled = compiled(json!({ "dedup": { "strategy": "fingerprint", "fields": fields } }));
+    let decision = compiled.decide(&record(&json!("x".repeat(1_000_000)).to_string()));
+    let [Verdict::Dead(letter)] = decision.items.as_slice() else {
+        panic!("{:?}", words(&decision.items));
+    };
+    assert_eq!(&*letter.reason, "FingerprintFailed");
+    assert!(letter.message.contains("64 MiB"), "{}", letter.message);
+}
+
+#[test]
+fn many_large_patterns_are_refused() {
+    let filters = |count: usize, patterns: usize| {
+        let keep_if = vec!["source.matches('a{500}b{500}')"; patterns].join(" || ");
+        let filter = |n| json!({ "name": format!("f{n}"), "keepIf": keep_if });
+        json!({ "filters": (0..count).map(filter).collect::<Vec<_>>() })
+    };
+    assert!(compiled(filters(2, 20)).memory_bytes() > 1 << 20);
+    let one = errors(filters(1, 100));
+    assert!(one[0].contains("more than 8 MiB"), "{one:?}");
+    let all = errors(filters(32, 20));
+    assert!(
+        all.len() == 1 && all[0].contains("more than 32 MiB"),
+        "{all:?}"
+    );
+}
