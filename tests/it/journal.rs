@@ -3,6 +3,7 @@
 mod crash;
 mod faults;
 mod format;
+mod memory;
 mod model;
 mod panics;
 mod released;

@@ -88,6 +88,9 @@ pub enum SubscriptionError {
     Closing,
 }
 
+/// Size in bytes above which an event is read only when there is memory for it: the default limit of a body.
+pub const LARGE_EVENT_BYTES: usize = 1_024 * 1_024;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchLimit {
     /// Maximum number of events to fetch.

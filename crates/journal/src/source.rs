@@ -90,6 +90,17 @@ pub trait Subscription: Send + Sync + fmt::Debug + 'static {
         limit: FetchLimit,
     ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>>;
 
+    /// Fetches as [`Self::fetch`] does, within the journal's limit for the memory of large events. The body of a large
+    /// event counts until it is dropped, and the subscription's next large event waits for that.
+    fn fetch_metered(
+        &self,
+        ingestor: &IngestorUid,
+        after: Option<Position>,
+        limit: FetchLimit,
+    ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>> {
+        self.fetch(ingestor, after, limit)
+    }
+
     /// Returns the text of a decision spec. Each unfinished event has the digest of the spec that must process it.
     fn spec(
         &self,

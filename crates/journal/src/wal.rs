@@ -25,6 +25,7 @@ mod engine;
 mod entry;
 mod format;
 mod index;
+mod memory;
 mod options;
 mod port;
 mod read;

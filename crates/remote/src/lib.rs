@@ -43,8 +43,8 @@ const MAX_SPEC: usize = 1792 * 1024;
 /// Chunk size of large answers, in bytes: large beside a message's overhead, yet other answers needn't wait long.
 const CHUNK_BYTES: usize = 256 * 1024;
 
-/// Maximum number of one core's fetches in progress at a gateway. It keeps the connection busy, and limits memory: each
-/// answer holds 4 MiB of events, or 32 MiB if a single event is that large.
+/// Maximum number of one core's fetches in progress at a gateway. It keeps the connection busy, and limits the
+/// memory for small events. The journal limits that for large ones.
 const MAX_FETCHES: usize = 8;
 
 /// Maximum number of requests that one core has in progress at a gateway. A core works on about a hundred Ingestors

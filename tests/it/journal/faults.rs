@@ -312,6 +312,47 @@ async fn full_disk_refuses_and_recovers() {
 }
 
 #[tokio::test]
+async fn start_on_a_full_disk_processes_events() {
+    let (disk, clock) = (SimDisk::new(1), clock());
+    let options = Options {
+        segment_bytes: 32 << 10,
+        ..options()
+    };
+    let journal = start(&disk, options.clone(), &clock).await;
+    // Not one byte is free beside four segments.
+    disk.set_faults(Faults {
+        capacity: Some(4 * options.segment_bytes),
+        ..Faults::default()
+    });
+    let mut accepted = 0;
+    while journal.append(event(accepted)).await.is_ok() {
+        accepted += 1;
+    }
+    journal.close().await;
+    let journal =
+        Wal::open_on(Arc::new(disk.clone()), options, Arc::new(clock.clone()), 1).unwrap();
+    assert_eq!(journal.append(event(0)).await, Err(AppendError::NoSpace));
+    let subscription = subscribe(&journal).await;
+    let records = served(&subscription).await;
+    assert_eq!(records.len(), accepted);
+    for chunk in records.chunks(10) {
+        let outcomes: Vec<_> = chunk.iter().map(|record| observed(record.id)).collect();
+        common::eventually("the outcomes are stored", async || {
+            clock.advance(Duration::from_millis(300));
+            subscription.commit(&uid(), outcomes.clone()).await.is_ok()
+        })
+        .await;
+    }
+    common::eventually("events are accepted again", async || {
+        clock.advance(Duration::from_millis(300));
+        journal.append(event(accepted)).await.is_ok()
+    })
+    .await;
+    let accepted = u64::try_from(accepted).unwrap();
+    assert_eq!(counts(&journal), (accepted + 1, accepted, 0, 1));
+}
+
+#[tokio::test]
 async fn failed_sync_is_never_served() {
     let (disk, clock) = (SimDisk::new(3), clock());
     let mut journal = start(&disk, options(), &clock).await;

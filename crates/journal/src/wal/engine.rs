@@ -25,6 +25,7 @@ use super::{
     disk::{Disk, DiskFile},
     format::{BATCH_HEADER_LEN, BatchHeader, CrcSeed, SegmentEnd, SegmentId},
     index::to_u64,
+    memory::{DEAD_LETTERS_BYTES, LARGE_FETCHES_BYTES, ReadBudget},
     options::{Durability, Options},
     recover::Recovered,
     stage::{StagedCommit, State},
@@ -50,6 +51,8 @@ pub(super) struct Engine {
     pub(super) log_id: LogId,
     pub(super) crc_seed: CrcSeed,
     pub(super) salt: u64,
+    pub(super) large_fetches: ReadBudget,
+    pub(super) dead_letter_reads: ReadBudget,
     state: Mutex<State>,
     writer: Mutex<WriterState>,
     /// Wakes the thread that writes the journal when something waits to be written.
@@ -90,6 +93,8 @@ pub(super) struct ActiveSegment {
     pub(super) file: Arc<dyn DiskFile>,
     /// The offset up to which the segment is written and durable.
     pub(super) len: u64,
+    /// Bytes of the disk that the segment may use. It is less than a segment's size if the disk was full.
+    pub(super) capacity: u64,
 }
 
 /// Next step after [`Engine::commit_round`].
@@ -121,6 +126,8 @@ impl Engine {
             log_id: recovered.log,
             crc_seed: CrcSeed::for_log(recovered.salt),
             salt: recovered.salt,
+            large_fetches: ReadBudget::new(LARGE_FETCHES_BYTES),
+            dead_letter_reads: ReadBudget::new(DEAD_LETTERS_BYTES),
             writer: Mutex::new(WriterState {
                 active: None,
                 previous_end: recovered.previous_end,
@@ -201,7 +208,13 @@ impl Engine {
                     info!("the journal's disk works again");
                 }
             }
-            Err(error) => self.refuse_appends(&to_failure(&error)),
+            Err(error) => {
+                let failure = to_failure(&error);
+                if failure == CommitFailure::NoSpace && writer.active.is_none() {
+                    self.open_small_segment(writer, now);
+                }
+                self.refuse_appends(&failure);
+            }
         }
     }
 
@@ -227,7 +240,7 @@ impl Engine {
         let needed_bytes = to_u64(copies.len() + staged.len() + 3 * BATCH_HEADER_LEN);
         let has_room = |writer: &WriterState, bytes: u64, limit: u64| {
             let active = writer.active.as_ref();
-            active.is_some_and(|active| active.len + bytes <= limit)
+            active.is_some_and(|active| active.len + bytes <= limit.min(active.capacity))
         };
         if !has_room(writer, needed_bytes, self.options.append_limit())
             && let Err(error) = self.rotate_segment(writer, now)

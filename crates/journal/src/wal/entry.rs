@@ -13,7 +13,7 @@ use crate::{EventOutcome, ItemCounts, ItemTally, OutcomeKind, Tally};
 use base::{Epoch, Holder, IngestorUid, LetterId, LogId, Position, RecordId, SpecDigest};
 
 pub(super) use event::{
-    Headers, StoredOrigin, event_size, headers_of, put_event, read_event, read_event_head,
+    Headers, StoredOrigin, event_size, headers_of, put_event_head, read_event, read_event_head,
     window_millis,
 };
 use fields::{FieldReader, put_count, put_prefixed, put_u32, put_u64};

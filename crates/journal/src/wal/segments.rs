@@ -16,10 +16,38 @@ use base::Millis;
 #[cfg(feature = "testing")]
 use super::options::Mutant;
 
+/// Number of sizes that are tried for a segment on a full disk, each half of the previous. The last is 64 KiB by default.
+const SMALL_SEGMENT_SIZES: u32 = 10;
+
 impl Engine {
+    /// Opens a segment in the room that the closed one hasn't used, after a start on a full disk. It takes no events, but
+    /// claims and outcomes: without them no core could process an event, and no room would ever be freed.
+    pub(super) fn open_small_segment(&self, writer: &mut WriterState, now: Millis) {
+        let Some(end) = writer.previous_end else {
+            return;
+        };
+        let file = self.state().files.get(&end.segment).cloned();
+        // Nothing behind the end is ever read, so it doesn't matter whether the cut survives a power cut.
+        if file.is_none_or(|file| file.truncate(end.len).is_err()) {
+            return;
+        }
+        for halvings in 1..=SMALL_SEGMENT_SIZES {
+            let capacity = self.options.segment_bytes >> halvings;
+            match self.open_segment(writer, now, capacity) {
+                Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
+                Ok(()) | Err(_) => return,
+            }
+        }
+    }
+
+    /// Opens a new segment of the full size.
+    pub(super) fn rotate_segment(&self, writer: &mut WriterState, now: Millis) -> io::Result<()> {
+        self.open_segment(writer, now, self.options.segment_bytes)
+    }
+
     /// Opens a new segment. Its header says where the previous segment ends, and its first batch is a snapshot of
     /// every Ingestor's counters and of who holds which bucket.
-    pub(super) fn rotate_segment(&self, writer: &mut WriterState, now: Millis) -> io::Result<()> {
+    fn open_segment(&self, writer: &mut WriterState, now: Millis, capacity: u64) -> io::Result<()> {
         let id = writer.next_segment;
         writer.next_segment = id.saturating_add(1);
         let previous = writer
@@ -52,9 +80,7 @@ impl Engine {
             bytes.extend_from_slice(&snapshot);
         }
         let name = format::file_name(id);
-        let file = self
-            .disk
-            .create(&name, self.options.segment_bytes.max(to_u64(bytes.len())))?;
+        let file = self.disk.create(&name, capacity.max(to_u64(bytes.len())))?;
         if let Err(error) = self.write_header(file.as_ref(), &bytes) {
             self.discard_failed_segment(writer, &name, file.as_ref(), previous);
             return Err(error);
@@ -73,7 +99,12 @@ impl Engine {
             state.index.segments.insert(id, segment);
         }
         writer.previous_end = None;
-        writer.active = Some(ActiveSegment { id, file, len });
+        writer.active = Some(ActiveSegment {
+            id,
+            file,
+            len,
+            capacity,
+        });
         Ok(())
     }
 

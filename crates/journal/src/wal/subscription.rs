@@ -11,16 +11,22 @@ use super::{
     engine::Engine,
     entry,
     index::to_u64,
+    memory::{self, Permits, ReadBudget},
     read::{ReadResult, read_entries},
     stage::State,
 };
-use crate::{Claim, EventOutcome, Fenced, FetchLimit, Fetched, Subscription, SubscriptionError};
+use crate::{
+    Claim, EventOutcome, Fenced, FetchLimit, Fetched, LARGE_EVENT_BYTES, Subscription,
+    SubscriptionError,
+};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, Record, SpecDigest};
 
 #[derive(Debug)]
 pub(super) struct WalSubscription {
     engine: Arc<Engine>,
     id: u64,
+    /// Lets one large event at a time be on its way to this core.
+    large_fetch: ReadBudget,
 }
 
 /// Error text for an event that could be read only at the second try: it was moved, or the disk has recovered.
@@ -34,7 +40,12 @@ pub(super) fn subscribe(
     WalSubscription::ensure_open(&state)?;
     let id = state.subscribers.add(holder);
     drop(state);
-    Ok(Arc::new(WalSubscription { engine, id }))
+    let large_fetch = ReadBudget::new(1);
+    Ok(Arc::new(WalSubscription {
+        engine,
+        id,
+        large_fetch,
+    }))
 }
 
 impl Drop for WalSubscription {
@@ -48,6 +59,15 @@ struct FetchPlan {
     ingestor_id: u32,
     positions: Vec<u64>,
     sources: Vec<super::read::EntrySource>,
+    /// Size of the last event, if it is large. No other one is.
+    large_bytes: Option<u32>,
+}
+
+/// Says whether a fetch waits for memory before it reads a large event.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Metering {
+    On,
+    Off,
 }
 
 /// An Ingestor's queue of events in a bucket that this core has claimed, with the epoch of the claim.
@@ -155,12 +175,17 @@ impl WalSubscription {
             ingestor_id,
             positions: Vec::new(),
             sources: Vec::new(),
+            large_bytes: None,
         };
         let mut bytes = 0;
         let max_records = usize::try_from(limit.records.get()).unwrap_or(usize::MAX);
         for slot in queue.iter_after(after).take(max_records) {
             plan.positions.push(slot.position);
             plan.sources.push(state.entry_source(slot.location));
+            if u64::from(slot.location.len) > to_u64(LARGE_EVENT_BYTES) {
+                plan.large_bytes = Some(slot.location.len);
+                break;
+            }
             // An entry is a little longer than its body, so this may stop early; the next round fetches the rest.
             bytes += u64::from(slot.location.len);
             if bytes > to_u64(limit.bytes) {
@@ -170,12 +195,19 @@ impl WalSubscription {
         Ok((!plan.positions.is_empty()).then_some(plan))
     }
 
+    /// Waits until a large event of `bytes` may be read.
+    async fn reserve_large(&self, bytes: u32) -> Permits {
+        let turn = self.large_fetch.reserve(1).await;
+        [turn, self.engine.large_fetches.reserve(bytes).await]
+    }
+
     /// Reads an Ingestor's unfinished events after the position `after`, up to `limit`. Counts and skips damaged ones.
     async fn fetch_records(
         &self,
         ingestor: IngestorUid,
         after: Option<Position>,
         limit: FetchLimit,
+        metering: Metering,
     ) -> Result<Fetched, SubscriptionError> {
         // `end: false` tells the core that the queue may have more events.
         let partial = |records| Fetched {
@@ -204,6 +236,13 @@ impl WalSubscription {
             let Some(plan) = self.plan_fetch(&ingestor, after, round_limit)? else {
                 return Ok(Fetched { records, end: true });
             };
+            let mut large = None;
+            if let Some(bytes) = plan.large_bytes.filter(|_| metering == Metering::On) {
+                large = Some((
+                    plan.positions.last().copied(),
+                    self.reserve_large(bytes).await,
+                ));
+            }
             let entries = read_entries(plan.sources, self.engine.crc_seed).await;
             for (position, entry) in plan.positions.into_iter().zip(entries) {
                 after = Some(position);
@@ -212,7 +251,7 @@ impl WalSubscription {
                     ReadResult::Damaged => None,
                     ReadResult::Failed(error) => return stop_early(records, &error.to_string()),
                 };
-                let Some(event) = event else {
+                let Some(mut event) = event else {
                     if self.engine.confirm_damaged(plan.ingestor_id, position) {
                         continue;
                     }
@@ -220,6 +259,12 @@ impl WalSubscription {
                 };
                 bytes += event.body.len();
                 let id = self.engine.record_id(position);
+                if let Some((_, permits)) = large.take_if(|(at, _)| *at == Some(position)) {
+                    event.body = memory::holding(event.body, permits);
+                    records.push(Record { id, event });
+                    // A second large event would wait for this one.
+                    return Ok(partial(records));
+                }
                 records.push(Record { id, event });
                 if bytes > limit.bytes {
                     return Ok(partial(records));
@@ -278,7 +323,18 @@ impl Subscription for WalSubscription {
         after: Option<Position>,
         limit: FetchLimit,
     ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>> {
-        self.fetch_records(ingestor.clone(), after, limit).boxed()
+        self.fetch_records(ingestor.clone(), after, limit, Metering::Off)
+            .boxed()
+    }
+
+    fn fetch_metered(
+        &self,
+        ingestor: &IngestorUid,
+        after: Option<Position>,
+        limit: FetchLimit,
+    ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>> {
+        self.fetch_records(ingestor.clone(), after, limit, Metering::On)
+            .boxed()
     }
 
     fn spec(

@@ -85,6 +85,8 @@ impl PartialFetch {
         self.missing_bytes = missing.ok_or(Malformed("a body is longer than it says"))?;
         self.received_bytes = self.received_bytes.saturating_add(body.len());
         if self.partial_body.is_empty() {
+            let length = last.event.body.len() + body.len() + self.missing_bytes;
+            self.partial_body.reserve_exact(length);
             self.partial_body.extend_from_slice(&last.event.body);
         }
         self.partial_body.extend_from_slice(body);

@@ -365,7 +365,11 @@ impl Session<'_> {
         let (ingestor, after, limit) = parse().map_err(|error| self.reject_malformed(error))?;
         // The semaphore is never closed. The permit is kept until all records are handed over.
         let _permit = self.fetch_permits.acquire().await.ok();
-        match self.subscription.fetch(&ingestor, after, limit).await {
+        match self
+            .subscription
+            .fetch_metered(&ingestor, after, limit)
+            .await
+        {
             Ok(fetched) => {
                 let count = u64::try_from(fetched.records.len()).unwrap_or_default();
                 for piece in split::split_records(call, fetched) {

@@ -70,8 +70,12 @@ pub(in crate::wal) fn event_size<'a>(event: &Event, headers: impl Headers<'a>) -
         + 160
 }
 
-/// Encodes an event with these headers. The headers that the event itself contains are ignored.
-pub(in crate::wal) fn put_event<'a>(out: &mut Vec<u8>, event: &Event, headers: impl Headers<'a>) {
+/// Encodes an event with these headers, up to its body, which follows as it is. The event's own headers are ignored.
+pub(in crate::wal) fn put_event_head<'a>(
+    out: &mut Vec<u8>,
+    event: &Event,
+    headers: impl Headers<'a>,
+) {
     put_prefixed(out, event.ingestor.0.as_bytes());
     out.extend_from_slice(&event.spec.0);
     out.extend_from_slice(&event.payload.0);
@@ -107,7 +111,6 @@ pub(in crate::wal) fn put_event<'a>(out: &mut Vec<u8>, event: &Event, headers: i
         put_prefixed(out, value.as_bytes());
     }
     put_prefixed(out, event.query.as_bytes());
-    out.extend_from_slice(&event.body);
 }
 
 pub(in crate::wal) fn window_millis(key: &Key) -> u64 {

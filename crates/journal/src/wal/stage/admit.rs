@@ -2,6 +2,8 @@
 
 use std::{cell::Cell, sync::Arc};
 
+use bytes::Bytes;
+
 use super::{Effect, StagedEntry, State};
 use crate::{
     AppendError,
@@ -32,7 +34,10 @@ pub(in crate::wal) struct EncodedEvent {
     accepted_at: Millis,
     origin: StoredOrigin,
     key: Option<RecordKey>,
-    payload: Vec<u8>,
+    /// Encoded event up to its body.
+    head: Vec<u8>,
+    /// Body as the request has it. A copy would double the memory of requests that wait for the next commit.
+    body: Bytes,
     crc: u32,
     may_replay_again: bool,
 }
@@ -67,10 +72,10 @@ impl EncodedEvent {
                 limit: max_bytes,
             });
         }
-        let mut payload = BUFFER.take();
-        payload.clear();
-        payload.reserve(size);
-        entry::put_event(&mut payload, event, headers);
+        let mut head = BUFFER.take();
+        head.clear();
+        head.reserve(size - event.body.len());
+        entry::put_event_head(&mut head, event, headers);
         Ok(Self {
             ingestor: event.ingestor.clone(),
             spec: event.spec,
@@ -85,16 +90,21 @@ impl EncodedEvent {
                 digest_prefix: digest_prefix(&event.payload.0),
                 disk_bytes: index::key_disk_bytes(&event.ingestor.0, &event.event_id),
             }),
-            crc: crc32c::crc32c(&payload),
-            payload,
+            crc: crc32c::crc32c_append(crc32c::crc32c(&head), &event.body),
+            head,
+            body: event.body.clone(),
             may_replay_again,
         })
+    }
+
+    const fn payload_len(&self) -> usize {
+        self.head.len() + self.body.len()
     }
 }
 
 impl Drop for EncodedEvent {
     fn drop(&mut self) {
-        let buffer = std::mem::take(&mut self.payload);
+        let buffer = std::mem::take(&mut self.head);
         if buffer.capacity() <= MAX_SPARE_BUFFER {
             // `try_with` fails only while the thread exits. The buffer is then freed instead of reused.
             let _ignored = BUFFER.try_with(|spare| spare.set(buffer));
@@ -106,7 +116,7 @@ impl Engine {
     /// Adds an event to the next group commit. It isn't added if its idempotency key came before, if the journal
     /// doesn't have its decision spec, or if there is no room for it.
     pub(in crate::wal) fn admit(&self, encoded: &EncodedEvent) -> Result<StageResult, AppendError> {
-        let len = encoded.payload.len() + ENTRY_HEADER_LEN;
+        let len = encoded.payload_len() + ENTRY_HEADER_LEN;
         let mut guard = self.state();
         let state = &mut *guard;
         state.check_accepting()?;
@@ -205,7 +215,7 @@ impl Engine {
         let position = state.next_position;
         state.next_position += 1;
         let header = EntryHeader {
-            len: u32::try_from(encoded.payload.len()).unwrap_or(u32::MAX),
+            len: u32::try_from(encoded.payload_len()).unwrap_or(u32::MAX),
             kind: EntryKind::Event,
             position,
             payload_crc: encoded.crc,
@@ -215,7 +225,8 @@ impl Engine {
         events
             .bytes
             .extend_from_slice(&header.encode(self.crc_seed));
-        events.bytes.extend_from_slice(&encoded.payload);
+        events.bytes.extend_from_slice(&encoded.head);
+        events.bytes.extend_from_slice(&encoded.body);
         let len = u32::try_from(events.bytes.len() - offset).unwrap_or(u32::MAX);
         let record = NewRecord {
             position,

@@ -114,7 +114,7 @@ impl WalSubscription {
         outcome: EventOutcome,
     ) -> Result<(), SubscriptionError> {
         let position = outcome.position.0;
-        let (ingestor_id, source) = {
+        let (ingestor_id, source, bytes) = {
             let state = self.engine.state();
             let Some(ingestor_id) = self.claimed_queue(&state, ingestor)?.ingestor_id else {
                 return Ok(());
@@ -122,8 +122,13 @@ impl WalSubscription {
             let Some(queued) = state.index.queued_event(ingestor_id, position) else {
                 return Ok(());
             };
-            (ingestor_id, state.entry_source(queued.location))
+            (
+                ingestor_id,
+                state.entry_source(queued.location),
+                queued.location.len,
+            )
         };
+        let _memory = self.engine.dead_letter_reads.reserve(bytes).await;
         let event = match read_entries(vec![source], self.engine.crc_seed).await.pop() {
             Some(ReadResult::Payload(_, payload)) => payload,
             Some(ReadResult::Failed(error)) => {

@@ -1,0 +1,51 @@
+//! Tests that large events are read only while the journal's limit for their memory has room.
+
+use std::{sync::Arc, time::Duration};
+
+use zen_fabric::{
+    journal::{
+        Bucket, IngestorUid, Journal as _,
+        wal::{Options, Wal},
+    },
+    testing::{disk::SimDisk, subscriber},
+};
+
+use super::clock;
+use crate::common::{
+    journal::{accepted, event, fetch_limit},
+    soon,
+};
+
+/// Time in which a fetch that should wait would have ended otherwise.
+const A_WHILE: Duration = Duration::from_millis(200);
+
+#[tokio::test]
+async fn large_fetches_wait_for_memory() {
+    let disk = Arc::new(SimDisk::new(1));
+    let journal = Wal::open_on(disk, Options::default(), Arc::new(clock()), 1).unwrap();
+    let mut cores = Vec::new();
+    for (name, bytes) in [
+        ("a", 24 << 20),
+        ("b", 24 << 20),
+        ("c", 24 << 20),
+        ("small", 10),
+    ] {
+        let uid = IngestorUid(name.into());
+        let spec = journal.put_spec(&uid, "{}".into()).await.unwrap();
+        accepted(journal.append(event(&uid, spec, vec![0; bytes])).await);
+        let claims = subscriber::claims([Bucket::of(&uid)]);
+        let core = subscriber::subscribe(journal.as_ref(), &format!("{name}#1"), claims).await;
+        cores.push((core.unwrap(), uid));
+    }
+    let fetch = |n: usize| cores[n].0.fetch_metered(&cores[n].1, None, fetch_limit(9));
+    let first = fetch(0).await.unwrap();
+    let again = tokio::time::timeout(A_WHILE, fetch(0)).await;
+    assert!(again.is_err(), "a core gets one at a time");
+    let _second = soon("another core is served", fetch(1)).await.unwrap();
+    let mut third = fetch(2);
+    assert!(tokio::time::timeout(A_WHILE, &mut third).await.is_err());
+    soon("small events don't wait", fetch(3)).await.unwrap();
+    drop(first);
+    let third = soon("the memory is free", third).await.unwrap();
+    assert_eq!(third.records[0].event.body.len(), 24 << 20);
+}
