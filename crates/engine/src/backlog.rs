@@ -67,7 +67,7 @@ impl Backlog for Shared {
             };
             let Ok(fetched) = claimed_bucket
                 .subscription
-                .fetch(&ingestor, previous_position, limit)
+                .fetch_metered(&ingestor, previous_position, limit)
                 .await
             else {
                 return false;

@@ -47,6 +47,8 @@ pub(super) struct GatewayJournal {
     pub(super) memory_budget: Arc<Semaphore>,
     /// See [`MAX_OVER_BUDGET_QUEUES`].
     pub(super) over_budget_permits: Arc<Semaphore>,
+    /// Lets one queue at a time keep a large body while it waits for a spec or a namespace.
+    pub(super) large_body_permit: Semaphore,
     /// Cancelled when this core stops using the journal, or stops itself.
     pub(super) detached: CancellationToken,
     /// Wakes the task that claims buckets in the journal, when the owned buckets or this core's name change.
@@ -101,6 +103,7 @@ impl GatewayJournal {
             intake: parts,
             memory_budget: Arc::new(Semaphore::new(BUDGET_KIB)),
             over_budget_permits: Arc::new(Semaphore::new(MAX_OVER_BUDGET_QUEUES)),
+            large_body_permit: Semaphore::new(1),
             detached: stop.child_token(),
             claims_changed: Notify::new(),
             session: Mutex::new(None),

@@ -38,6 +38,12 @@ pub enum Error {
 /// Number of cached specs: one for each of 1,000 busy Ingestors, and some old ones. Compiling takes a millisecond.
 const CAPACITY: usize = 1_500;
 
+/// Maximum bytes of memory for the cached specs: `CAPACITY` usual ones of 40 KiB. A single larger one is kept alone.
+const MAX_BYTES: usize = 64 * 1_024 * 1_024;
+
+/// Approximate bytes of memory for each byte of a spec's text, without its compiled expressions.
+const BYTES_PER_TEXT_BYTE: usize = 8;
+
 #[derive(Debug, Default)]
 pub struct Specs {
     cache: Mutex<Cache>,
@@ -45,8 +51,17 @@ pub struct Specs {
 
 #[derive(Debug, Default)]
 struct Cache {
-    by_digest: HashMap<SpecDigest, (u64, Decider)>,
+    by_digest: HashMap<SpecDigest, Entry>,
     use_counter: u64,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct Entry {
+    decider: Decider,
+    /// Value of `use_counter` at the last use.
+    last_used: u64,
+    bytes: usize,
 }
 
 impl Specs {
@@ -66,7 +81,8 @@ impl Specs {
             return Ok(None);
         };
         let decider = compile(digest, &text)?;
-        self.insert(digest, decider.clone());
+        let bytes = text.len() * BYTES_PER_TEXT_BYTE + decider.compiled.memory_bytes();
+        self.insert(digest, decider.clone(), bytes);
         Ok(Some(decider))
     }
 
@@ -75,23 +91,47 @@ impl Specs {
         let mut cache = self.cache.lock();
         cache.use_counter += 1;
         let tick = cache.use_counter;
-        let (last_used, decider) = cache.by_digest.get_mut(&digest)?;
-        *last_used = tick;
-        Some(decider.clone())
+        let entry = cache.by_digest.get_mut(&digest)?;
+        entry.last_used = tick;
+        Some(entry.decider.clone())
     }
 
-    /// Caches a spec. A full cache first evicts the least recently used one.
-    fn insert(&self, digest: SpecDigest, decider: Decider) {
+    /// Caches a spec that takes `bytes` of memory. A full cache first evicts the least recently used ones.
+    fn insert(&self, digest: SpecDigest, decider: Decider, bytes: usize) {
         let mut cache = self.cache.lock();
-        if cache.by_digest.len() >= CAPACITY {
-            let entries = cache.by_digest.iter();
-            let oldest = entries.min_by_key(|(_, (last_used, _))| *last_used);
-            if let Some(oldest) = oldest.map(|(digest, _)| *digest) {
-                cache.by_digest.remove(&oldest);
-            }
+        cache.remove(digest);
+        while (cache.by_digest.len() >= CAPACITY || cache.bytes + bytes > MAX_BYTES)
+            && let Some(oldest) = cache.least_recently_used()
+        {
+            cache.remove(oldest);
         }
-        let tick = cache.use_counter;
-        cache.by_digest.insert(digest, (tick, decider));
+        let last_used = cache.use_counter;
+        cache.bytes += bytes;
+        cache.by_digest.insert(
+            digest,
+            Entry {
+                decider,
+                last_used,
+                bytes,
+            },
+        );
+    }
+}
+
+impl Cache {
+    fn least_recently_used(&self) -> Option<SpecDigest> {
+        let oldest = self
+            .by_digest
+            .iter()
+            .min_by_key(|(_, entry)| entry.last_used);
+        oldest.map(|(digest, _)| *digest)
+    }
+
+    fn remove(&mut self, digest: SpecDigest) {
+        self.bytes -= self
+            .by_digest
+            .remove(&digest)
+            .map_or(0, |entry| entry.bytes);
     }
 }
 
@@ -141,6 +181,20 @@ mod tests {
             assert!(specs.get(first, || None).unwrap().is_some(), "in use");
         }
         assert_eq!(specs.cache.lock().by_digest.len(), CAPACITY);
+    }
+
+    #[test]
+    fn large_specs_are_evicted_early() {
+        let specs = Specs::default();
+        for name in 0..20 {
+            let text = format!("{}{}", text(name), " ".repeat(1 << 20));
+            specs
+                .get(SpecDigest::of(&text), || Some(text.into()))
+                .unwrap();
+        }
+        let cache = specs.cache.lock();
+        assert_eq!(cache.by_digest.len(), 7);
+        assert!(cache.bytes <= MAX_BYTES);
     }
 
     #[test]

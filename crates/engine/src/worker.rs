@@ -3,6 +3,7 @@
 
 pub(super) mod contain;
 mod fetch;
+mod large;
 mod rate_limit;
 mod tenant;
 mod wait;
@@ -23,7 +24,10 @@ use base::{
 };
 use journal::{EventOutcome, FetchLimit, SubscriptionError};
 
-use self::fetch::FetchedEvents;
+use self::{
+    fetch::{FetchMemory, FetchedEvents},
+    large::LargeEvents,
+};
 use super::{
     log::ClaimedBucket,
     queue::{Batch, EventBuffer},
@@ -39,8 +43,8 @@ use pacing::{
 const MAX_RECORDS: usize = 1_024;
 /// Maximum number of Observations that one Ingestor's events in memory become. A single event may become more.
 const MAX_ITEMS: usize = 4_096;
-/// Rough limit of buffered bytes: `MAX_RECORDS` Observations of 1.5 KiB. A single event may take more.
-const MAX_BYTES: usize = 2 * 1_024 * 1_024;
+/// Rough limit of buffered bytes: `MAX_RECORDS` Observations of 4 KiB. A single event may take more.
+const MAX_BYTES: usize = 4 * 1_024 * 1_024;
 /// Limits of one fetch: the number of events, and the size of their bodies.
 const FETCH_RECORDS: u32 = 256;
 const FETCH_BYTES: usize = 256 * 1_024;
@@ -87,6 +91,7 @@ struct IngestorQueue {
     memory: Option<OwnedSemaphorePermit>,
     /// Lets the queue keep a few events without `memory` while writes fail: see [`Self::try_release_memory`].
     over_budget_permit: Option<OwnedSemaphorePermit>,
+    large_events: LargeEvents,
     fetching: Option<BoxFuture<'static, Result<FetchedEvents, SubscriptionError>>>,
     writing: FuturesUnordered<Writing>,
     permit_request: Option<BoxFuture<'static, Permit>>,
@@ -158,6 +163,7 @@ impl IngestorQueue {
             oldest_event_at: None,
             memory: None,
             over_budget_permit: None,
+            large_events: LargeEvents::default(),
             fetching: None,
             writing: FuturesUnordered::new(),
             permit_request: None,
@@ -194,6 +200,7 @@ impl IngestorQueue {
                 Some((batch, result)) = self.writing.next() => self.on_written(batch, result),
                 (outcomes, result) = await_and_clear(&mut self.committing) => self.on_committed(outcomes, result),
                 result = await_and_clear(&mut self.fetching) => self.on_fetched(result),
+                granted = await_and_clear(&mut self.large_events.request) => self.large_events.granted = granted,
                 permit = await_and_clear(&mut self.permit_request) => self.write_permit = Some(permit),
                 () = self.wake_up.notified() => self.on_wake_up(),
                 Ok(()) = self.spec_changes.changed() => self.apply_rate_limit().await,
@@ -240,6 +247,7 @@ impl IngestorQueue {
         self.publish_skip_limit();
         let is_blocked = self.is_caught_up
             || self.fetching.is_some()
+            || self.large_events.request.is_some()
             || self.parked.is_some()
             || self.is_draining()
             || self.buffer.skipped_count() >= MAX_SKIPPED
@@ -281,6 +289,10 @@ impl IngestorQueue {
         };
         let (shared, claimed_bucket) = (Arc::clone(&self.shared), Arc::clone(&self.claimed_bucket));
         let uid = self.uid.clone();
+        let memory = FetchMemory {
+            of_journal: memory,
+            for_large_event: self.large_events.granted.take(),
+        };
         let fetch = fetch::fetch(shared, claimed_bucket, uid, self.cursor, limit, memory);
         self.fetching = Some(fetch.boxed());
     }
@@ -351,6 +363,9 @@ impl IngestorQueue {
             self.record_expression_errors(event.record.event.spec, &event.decision);
             self.admit(event);
         }
+        if let Some(need) = fetched.memory_need {
+            self.large_events.wait_for(need, &self.shared.large_events);
+        }
         self.wake_full_aggregates();
         if let Some(error) = fetched.blocker {
             self.back_off_writes(WHOLE_INGESTOR, &error);
@@ -394,6 +409,7 @@ impl IngestorQueue {
     /// Returns the reserved memory that the buffered events don't need. If the reservation covers them all, also
     /// returns the permit to keep events beyond the journal's memory budget.
     fn release_spare_memory(&mut self) {
+        self.large_events.release_finished(&self.buffer);
         let needed_kib = self.buffer.bytes().div_ceil(1_024);
         if let Some(memory) = &mut self.memory {
             let spare = memory.num_permits().saturating_sub(needed_kib);

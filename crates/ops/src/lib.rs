@@ -6,6 +6,7 @@ pub mod admin;
 pub mod clock;
 pub mod escaped;
 pub mod kube;
+pub mod memory;
 pub mod metrics;
 pub mod printer;
 pub mod process;

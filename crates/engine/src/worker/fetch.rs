@@ -5,10 +5,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tokio::sync::OwnedSemaphorePermit;
+use bytes::Bytes;
+use tokio::sync::{OwnedSemaphorePermit, SemaphorePermit};
 
 use super::{
     IngestorQueue, MAX_BYTES, MAX_ITEMS,
+    large::{self, MemoryNeed},
     tenant::{NamespaceCheck, check_namespace},
 };
 use crate::{
@@ -18,8 +20,8 @@ use crate::{
 use api::ingestor::Strategy;
 use base::{IngestorUid, Letter, Position, Record, time::Clock};
 use decide::pipeline::{Decision, Verdict};
-use journal::{FetchLimit, SubscriptionError};
-use ops::telemetry::context;
+use journal::{FetchLimit, Fetched, LARGE_EVENT_BYTES, SubscriptionError};
+use ops::{memory::Reservation, telemetry::context};
 use pacing::hold::HoldReason;
 
 /// How long events are decided before other tasks may run. A single event may take longer.
@@ -48,6 +50,16 @@ pub(super) struct FetchedEvents {
     pub(super) blocker: Option<WriteError>,
     /// Part of the memory budget that these events take, with the Observations that they become.
     pub(super) memory: Option<OwnedSemaphorePermit>,
+    /// Set if the next event is large, and its memory wasn't free.
+    pub(super) memory_need: Option<MemoryNeed>,
+}
+
+/// Memory that a queue has reserved for a fetch.
+pub(super) struct FetchMemory {
+    /// Part of the journal's budget. `None`: the fetch waits for it.
+    pub(super) of_journal: Option<OwnedSemaphorePermit>,
+    /// Memory for the first event, which an earlier fetch found to be large.
+    pub(super) for_large_event: Option<Reservation>,
 }
 
 impl FetchedEvents {
@@ -60,6 +72,7 @@ impl FetchedEvents {
 
 #[derive(Debug)]
 pub(super) struct DecidedEvent {
+    /// The event without its body.
     pub(super) record: Record,
     pub(super) namespace: Arc<TargetNamespace>,
     pub(super) decision: Decision,
@@ -67,6 +80,8 @@ pub(super) struct DecidedEvent {
     pub(super) delivery: Option<Delivery>,
     /// About how many bytes of memory `decision` takes, which has the Observations that the event becomes.
     pub(super) size: usize,
+    /// Memory of a large event, which takes nothing of the journal's budget.
+    pub(super) reservation: Option<Reservation>,
 }
 
 /// Reserves memory for events that are to be fetched; `None` if there isn't enough at the moment.
@@ -90,27 +105,27 @@ pub(super) async fn fetch(
     uid: IngestorUid,
     after: Option<Position>,
     limit: FetchLimit,
-    memory: Option<OwnedSemaphorePermit>,
+    reserved: FetchMemory,
 ) -> Result<FetchedEvents, SubscriptionError> {
-    let memory = if memory.is_some() {
-        memory
+    let mut granted = reserved.for_large_event;
+    let memory = if reserved.of_journal.is_some() {
+        reserved.of_journal
     } else {
         let budget = Arc::clone(&bucket.journal.memory_budget);
         budget.acquire_many_owned(limit_in_kib(limit)).await.ok()
     };
-    shared.running_queues.mark_fetching(&uid, bucket.journal.id);
-    let call = bucket.subscription.fetch(&uid, after, limit);
-    let journal::Fetched { records, end } = bucket.journal.track_call(&*shared.clock, call).await?;
+    let (Fetched { records, end }, _permit) = read(&shared, &bucket, &uid, after, limit).await?;
     let mut fetched = FetchedEvents {
         events: Vec::with_capacity(records.len()),
         is_caught_up: end,
         blocker: None,
         memory,
+        memory_need: None,
     };
-    let mut checked_namespaces: Vec<(Arc<TargetNamespace>, NamespaceCheck)> = Vec::new();
-    let (mut items, mut size) = (0, 0);
+    let mut checked_namespaces = Vec::new();
+    let (mut items, mut bytes, mut small_bytes) = (0, 0, 0);
     let mut time_slice = TimeSlice(shared.clock.instant());
-    for record in records {
+    for mut record in records {
         let spec = match load_spec(&shared, &bucket, &record).await? {
             Ok(spec) => spec,
             Err(error) => {
@@ -118,16 +133,7 @@ pub(super) async fn fetch(
                 break;
             }
         };
-        let checked = checked_namespaces
-            .iter()
-            .find(|(namespace, _)| *namespace == spec.home);
-        let check = if let Some((_, check)) = checked {
-            check.clone()
-        } else {
-            let check = check_namespace(&shared, &spec.home).await;
-            checked_namespaces.push((Arc::clone(&spec.home), check.clone()));
-            check
-        };
+        let check = check_once(&shared, &spec.home, &mut checked_namespaces).await;
         let span = context::decide_span(record.event.traceparent.as_deref());
         let mut decision = span.in_scope(|| spec.compiled.decide(&record));
         match check {
@@ -140,29 +146,84 @@ pub(super) async fn fetch(
                 break;
             }
         }
+        let size = decision.size();
+        let reservation =
+            match large::reserve(&shared.large_events, granted.take(), &spec.home, size) {
+                Ok(reservation) => reservation,
+                Err(need) => {
+                    fetched.memory_need = Some(need);
+                    fetched.is_caught_up = false;
+                    break;
+                }
+            };
+        // The first event always fits: it is large, or no larger than what the fetch has reserved.
+        small_bytes += if reservation.is_some() { 0 } else { size };
+        if !grow_reservation(&mut fetched.memory, small_bytes, &bucket) {
+            fetched.is_caught_up = false;
+            break;
+        }
+        items += decision.items.len();
+        bytes += size;
+        record.event.body = Bytes::new();
         // With the strategy `event`, a copy in another gateway gets the same Observation name, so it needs no tracking.
         let dedups_by_name = spec.compiled.spec().dedup.strategy == Strategy::Event;
-        let decided = DecidedEvent {
-            size: decision.size(),
+        fetched.events.push(DecidedEvent {
+            size,
+            reservation,
             delivery: Delivery::of(&record).filter(|_| !dedups_by_name),
             record,
             namespace: spec.home,
             decision,
-        };
-        items += decided.decision.items.len();
-        size += decided.size;
-        fetched.events.push(decided);
+        });
         // A small body may explode into many items, so the limits apply here. The rest is fetched again later.
-        if items >= MAX_ITEMS / 2
-            || size >= MAX_BYTES / 2
-            || !grow_reservation(&mut fetched.memory, size, &bucket)
-        {
+        if items >= MAX_ITEMS / 2 || bytes >= MAX_BYTES / 2 {
             fetched.is_caught_up = false;
             break;
         }
         time_slice.yield_if_spent(&*shared.clock).await;
     }
     Ok(fetched)
+}
+
+/// Reads events from the journal, and returns the permit to keep a large body if they have one. If another queue has
+/// the permit, waits for it without the events, and reads them again.
+async fn read<'b>(
+    shared: &Shared,
+    bucket: &'b ClaimedBucket,
+    uid: &IngestorUid,
+    after: Option<Position>,
+    limit: FetchLimit,
+) -> Result<(Fetched, Option<SemaphorePermit<'b>>), SubscriptionError> {
+    let call = async || {
+        shared.running_queues.mark_fetching(uid, bucket.journal.id);
+        let call = bucket.subscription.fetch_metered(uid, after, limit);
+        bucket.journal.track_call(&*shared.clock, call).await
+    };
+    let fetched = call().await?;
+    let is_large = |record: &Record| record.event.body.len() > LARGE_EVENT_BYTES;
+    if !fetched.records.iter().any(is_large) {
+        return Ok((fetched, None));
+    }
+    if let Ok(permit) = bucket.journal.large_body_permit.try_acquire() {
+        return Ok((fetched, Some(permit)));
+    }
+    drop(fetched);
+    let permit = bucket.journal.large_body_permit.acquire().await.ok();
+    Ok((call().await?, permit))
+}
+
+/// Checks that a namespace is still the one for which events were accepted, unless `checked` has the result.
+async fn check_once(
+    shared: &Shared,
+    namespace: &Arc<TargetNamespace>,
+    checked: &mut Vec<(Arc<TargetNamespace>, NamespaceCheck)>,
+) -> NamespaceCheck {
+    if let Some((_, check)) = checked.iter().find(|(known, _)| known == namespace) {
+        return check.clone();
+    }
+    let check = check_namespace(shared, namespace).await;
+    checked.push((Arc::clone(namespace), check.clone()));
+    check
 }
 
 impl IngestorQueue {
@@ -177,6 +238,9 @@ impl IngestorQueue {
         }
         self.buffer
             .admit(record, &event.namespace, items, event.size);
+        if let Some(reservation) = event.reservation {
+            self.large_events.keep(record.id.position, reservation);
+        }
         if let Some(delivery) = event.delivery {
             self.buffer.keep_delivery(record.id.position, delivery);
         }

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{IngestorQueue, Parked, Phase};
+use super::{IngestorQueue, Parked, Phase, large::LargeEvents};
 use pacing::pace::Permission;
 
 /// Bytes of events that a queue with skipped events may keep during a long wait, to avoid reading all again.
@@ -161,6 +161,7 @@ impl IngestorQueue {
         if is_paused || (!can_write && is_long_wait && !keeps_events) {
             self.buffer.clear();
             self.memory = None;
+            self.large_events = LargeEvents::default();
             self.over_budget_permit = None;
             self.permit_request = None;
             self.write_permit = None;
