@@ -39,7 +39,10 @@ use self::{
 use api::{Destination, annotations::DELIVER_TO, destination::ANSWER};
 use base::{IngestorUid, tasks::Tasks, time::Clock};
 use journal::outgoing::{Answer, NotSent, SendRequest, Sender};
-use ops::kube::{call, date};
+use ops::{
+    kube::{call, date},
+    memory::{MemoryPool, Reservation},
+};
 
 /// Limits for a receiver's response. Slack answers within a second.
 const RESPONSE_LIMITS: Bounds = Bounds {
@@ -49,6 +52,10 @@ const RESPONSE_LIMITS: Bounds = Bounds {
 
 /// Maximum number of requests to receivers of Observations at once, each for another Destination.
 const MAX_REQUESTS: usize = 1_024;
+
+/// Maximum bytes of the messages under way, with the Observations that they are made of. One namespace may take half:
+/// twenty batches of the largest size.
+const MAX_MESSAGES_BYTES: usize = 64 * 1_024 * 1_024;
 
 /// How long a Destination, its Secret and its connection are used before they are read and the address checked anew.
 const RELOAD_EVERY: Duration = Duration::from_secs(10);
@@ -88,6 +95,7 @@ struct Dispatcher {
     region: Arc<str>,
     allowed_networks: Vec<IpNet>,
     rate_limit: Mutex<RateLimit>,
+    message_memory: MemoryPool,
     /// For each Destination: when it was last used, its receiver, and what was sent. `IngestorUid` holds its UID.
     delivery_states: Mutex<HashMap<IngestorUid, (Instant, SharedDeliveryState)>>,
 }
@@ -116,6 +124,11 @@ impl Sender for Outbound {
         let dispatcher = Arc::clone(&self.0);
         let (reply, answer) = oneshot::channel();
         let delivery = async move {
+            let bytes = request.observations.iter().map(Bytes::len).sum();
+            let _memory = match dispatcher.reserve(&request.namespace, bytes) {
+                Ok(memory) => memory,
+                Err(busy) => return drop(reply.send(Err(busy))),
+            };
             let mut state = state.lock_owned().await;
             if reply.is_closed() {
                 // The core has stopped waiting before anything was sent. Its successor repeats the request.
@@ -152,6 +165,7 @@ impl Outbound {
             region,
             allowed_networks,
             rate_limit: Mutex::default(),
+            message_memory: MemoryPool::new(MAX_MESSAGES_BYTES, MAX_MESSAGES_BYTES / 2),
             delivery_states: Mutex::default(),
         });
         let (sweeper, stop) = (Arc::clone(&inner), inner.tasks.token());
@@ -174,6 +188,14 @@ impl Dispatcher {
             .or_insert_with(|| (now, Arc::default()));
         *used_at = now;
         Arc::clone(state)
+    }
+
+    /// Reserves memory for a message. It doesn't wait, since the message is in memory already: the core retries.
+    fn reserve(&self, namespace: &str, bytes: usize) -> Result<Reservation, NotSent> {
+        self.message_memory.try_reserve(namespace, bytes).ok_or_else(|| {
+            let message = "the gateway's memory for messages is taken by others whose receivers are slow; it is tried again";
+            not_sent("GatewayBusy", message)
+        })
     }
 
     /// Closes idle connections, and forgets the Destinations and namespaces that send no more.
@@ -276,6 +298,12 @@ impl Dispatcher {
         }
         let seconds = self.clock.now().0.div_euclid(1_000);
         let request = target.request(content, seconds, style)?;
+        let bytes = request
+            .body()
+            .clone()
+            .into_inner()
+            .map_or(0, |body| body.len());
+        let _memory = self.reserve(namespace, bytes)?;
         let client = &self.http_client;
         let networks = &target.allowed_networks;
         let sending = client.send(request, RESPONSE_LIMITS, networks, connection);
