@@ -4,6 +4,7 @@ mod checks;
 mod handshakes;
 mod keys;
 mod logging;
+pub(super) mod streams;
 
 use core::net::IpAddr;
 use std::{
@@ -67,6 +68,8 @@ pub(super) struct Shared {
     /// Limits each address's connections without an accepted event. Beyond it, new ones start in the slow lane.
     pub(super) eventless_connections: FailureLimiter,
     pub(super) body_budget: Arc<BodyBudget>,
+    /// Limits the memory of HTTP/2 requests without their bodies: see [`streams`].
+    pub(super) stream_budget: Arc<BodyBudget>,
     /// Limits how many responses to senders over a rate limit are delayed at the same time: [`MAX_DELAYED`].
     pub(super) delay_permits: Semaphore,
     /// Cancelled when the gateway will stop soon. Clients are told to close their connections, but still served.
@@ -261,6 +264,7 @@ impl Shared {
         connection: ConnectionInfo<'_>,
         pending: &mut PendingRequest<'_>,
     ) -> Result<Reply, Refusal> {
+        let _stream_memory = self.reserve_stream(head, client)?;
         let lookup = self.intake.routes.load().find(head.uri.path()).cloned();
         if let Ok(route) = &lookup
             && let Some(handshake) =

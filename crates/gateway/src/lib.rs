@@ -270,6 +270,7 @@ impl PreparedGateway {
                 EVENTLESS_BURST,
             )),
             body_budget: bodies,
+            stream_budget: handler::streams::budget(),
             delay_permits: Semaphore::new(handler::MAX_DELAYED),
             terminating: CancellationToken::new(),
             draining,

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use http::{StatusCode, header::CONTENT_ENCODING, request::Parts};
 use sha2::{Digest as _, Sha256};
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tracing::{Instrument as _, Span, warn};
+use tracing::{Instrument as _, Span};
 
 use super::{
     deliver::{StoreOutcome, VerifiedRequest},
@@ -287,8 +287,10 @@ impl Intake {
             | AppendError::Disk(_)
             | AppendError::UnknownSpec(_)
             | AppendError::AlreadyReplayed) => {
-                warn!(ingestor = %route.ingestor, %error, "event not stored");
-                Kind::JournalUnavailable.because("the event could not be stored; try again")
+                // The note reaches the log with the refusal, which is logged at a limited rate.
+                Kind::JournalUnavailable
+                    .because("the event could not be stored; try again")
+                    .with_operator_note(error.to_string())
             }
         }
     }
