@@ -112,7 +112,7 @@ gateway:
   # other Pods take a throttled process for dead.
   resources:
     requests: { cpu: 50m, memory: 128Mi }
-    limits: { memory: 1Gi }
+    limits: { memory: 2Gi }
   nodeSelector: {}
   tolerations: []
   affinity: {}
@@ -150,7 +150,7 @@ core:
   # take a throttled one for dead, and take over its work.
   resources:
     requests: { cpu: 100m, memory: 96Mi }
-    limits: { memory: 512Mi }
+    limits: { memory: 1Gi }
   # This and `tolerations` also apply to the chart's Jobs.
   nodeSelector: {}
   tolerations: []

@@ -239,3 +239,31 @@ fn destinations_explains_every_reason() {
         assert!(page.contains(&format!("`{reason}`")), "{reason}");
     }
 }
+
+#[test]
+fn memory_limits_add_up_and_fit_the_chart() {
+    let page = read("docs/production.md");
+    let section = page.split("\n## ").find(|it| it.starts_with("Memory\n"));
+    let rows = section
+        .unwrap()
+        .lines()
+        .filter(|line| line.starts_with('|'));
+    let rows: Vec<Vec<&str>> = rows.skip(2).map(|row| row.split('|').collect()).collect();
+    let values: Value = serde_saphyr::from_str(&read("charts/zen-fabric/values.yaml")).unwrap();
+    for (column, role) in [(2, "gateway"), (3, "core")] {
+        let mib = |row: &Vec<&str>| {
+            row[column]
+                .replace(['*', ',', ' '], "")
+                .parse()
+                .unwrap_or(0)
+        };
+        let column: Vec<u64> = rows.iter().map(mib).collect();
+        let [parts @ .., sum, limit] = column.as_slice() else {
+            panic!("the table has no rows");
+        };
+        assert_eq!(parts.iter().sum::<u64>(), *sum, "{role}");
+        assert!(sum < limit, "{role}");
+        let in_chart = &values[role]["resources"]["limits"]["memory"];
+        assert_eq!(*in_chart, format!("{}Gi", limit / 1_024), "{role}");
+    }
+}

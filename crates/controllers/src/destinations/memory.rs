@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// Maximum size of all queued Observations of this core, in bytes: an eighth of the memory that the chart gives it.
+/// Maximum size of all queued Observations of this core, in bytes: some forty full queues.
 const MAX_QUEUED_BYTES: usize = 64 * 1_024 * 1_024;
 
 /// Size of the Observations in one Destination's queue, as a part of the total of all queues.

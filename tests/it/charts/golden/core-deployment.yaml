@@ -150,7 +150,7 @@ spec:
             capabilities: { drop: [ALL] }
           resources:
             limits:
-              memory: 512Mi
+              memory: 1Gi
             requests:
               cpu: 100m
               memory: 96Mi

@@ -150,7 +150,7 @@ spec:
             capabilities: { drop: [ALL] }
           resources:
             limits:
-              memory: 1Gi
+              memory: 2Gi
             requests:
               cpu: 50m
               memory: 128Mi
