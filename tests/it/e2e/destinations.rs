@@ -490,44 +490,34 @@ async fn alert_changes_arrive_in_order_despite_kills() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test]
 async fn slow_receivers_take_limited_memory() {
-    let (_data, dev) = Dev::fresh(&[]).await;
+    let (_dir, dev) = Dev::fresh(&["--replicas=1"]).await;
     // Connections wait in the listener's backlog, and get no answer.
     let deaf = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/in", deaf.local_addr().unwrap());
     list_receiver(&dev, &url).await;
-    // Forty bodies of a megabyte exceed the 32 MiB of one namespace.
-    let body = "lists.range(100).map(n, event.details.text)";
-    for n in 0..40 {
-        let spec = json!({ "webhook": { "url": url, "body": body } });
-        create(&dev, &format!("d{n}"), spec).await;
+    // These messages exceed the 32 MiB of one namespace: each has 850 KB as an Observation, and as much as a body.
+    let names: Vec<_> = (0..24).map(|n| format!("d{n}")).collect();
+    for name in &names {
+        create(&dev, name, json!({ "webhook": { "url": url } })).await;
     }
+    for name in &names {
+        until_ready_says(&dev, name, "True").await;
+    }
+    let large = observation("large", "high", &"x".repeat(850_000));
+    dev.observations().await.create_from(large).await;
     let destinations = dev.api::<Destination>().await;
-    let ready_reasons = async || {
+    let is_any_busy = async || {
+        tokio::time::sleep(std::time::Duration::from_millis(500)).await;
         let statuses = destinations
             .items()
             .await
             .into_iter()
             .filter_map(|it| it.status);
-        let conditions = statuses.flat_map(|status| status.conditions);
-        conditions
-            .filter(|it| it.type_ == "Ready")
-            .collect::<Vec<_>>()
+        let mut conditions = statuses.flat_map(|status| status.conditions);
+        conditions.any(|it| it.reason == "GatewayBusy")
     };
-    common::eventually("all are ready", async || {
-        let conditions = ready_reasons().await;
-        conditions.iter().filter(|it| it.status == "True").count() == 40
-    })
-    .await;
-    let large = observation("large", "high", &"x".repeat(10_000));
-    dev.observations().await.create_from(large).await;
-    common::eventually("some wait for memory", async || {
-        ready_reasons()
-            .await
-            .iter()
-            .any(|it| it.reason == "GatewayBusy")
-    })
-    .await;
+    common::eventually("one waits for memory", is_any_busy).await;
     dev.kill();
 }

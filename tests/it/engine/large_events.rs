@@ -54,9 +54,10 @@ async fn large_events_of_a_namespace_take_turns() {
 #[tokio::test(start_paused = true)]
 async fn large_bodies_of_many_ingestors_are_processed() {
     let mut rig = Rig::new().await;
+    rig.allow_large_bodies();
     let body = json!({ "kind": "push", "padding": "x".repeat(1 << 20) });
     let mut uids = Vec::new();
-    for n in 0..4 {
+    for n in 0..3 {
         let (uid, spec) = rig.accepting(&format!("i{n}"), json!({})).await;
         rig.append(&uid, spec, "first", &body).await;
         rig.push(&uid, spec, "small").await;

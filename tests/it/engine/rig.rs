@@ -160,6 +160,19 @@ impl Rig {
         journal
     }
 
+    /// Replaces the journal with one whose segments have room for events of more than a megabyte.
+    pub(super) fn allow_large_bodies(&mut self) {
+        let options = wal::Options {
+            segment_bytes: 16 << 20,
+            ..wal::Options::default()
+        };
+        self.committing.cancel();
+        self.disk = SimDisk::new(7);
+        let (disk, clock) = (Arc::new(self.disk.clone()), Arc::clone(&self.clock));
+        self.journal = Wal::open_manual(disk, options, clock, 7).unwrap();
+        self.start_committer();
+    }
+
     /// Simulates a power cut of the journal's disk, and opens the journal again. All engines must be stopped.
     pub(super) async fn cut_power(&mut self) {
         self.disk.set_faults(DiskFaults {

@@ -89,16 +89,15 @@ async fn open_requests_take_limited_memory() {
     let mut options = loopback();
     options.limits.body_timeout = Duration::from_hours(1);
     let (world, _) = World::with_github(options).await;
-    let padding = "x".repeat(30_000);
     let mut answers = futures::stream::FuturesUnordered::new();
-    // 500 of these requests exceed the 16 MiB of one address. Their bodies never come.
-    for _ in 0..5 {
+    // 3,000 of these requests exceed the 16 MiB of one address. Their bodies never come.
+    for _ in 0..30 {
         let stream = TokioIo::new(world.connect().await);
         let (mut sender, connection) = handshake(TokioExecutor::new(), stream).await.unwrap();
         tokio::spawn(async move { drop(connection.await) });
         for _ in 0..100 {
             let body = futures::stream::pending::<Result<Frame<Bytes>, Infallible>>();
-            let request = request("POST", GITHUB, &[("X-Padding", &padding)], b"");
+            let request = request("POST", GITHUB, &[], b"");
             sender.ready().await.unwrap();
             answers.push(sender.send_request(request.map(|_| StreamBody::new(body))));
         }

@@ -1,6 +1,6 @@
 //! Tests that large events are read only while the journal's limit for their memory has room.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use zen_fabric::{
     journal::{
@@ -23,14 +23,16 @@ const A_WHILE: Duration = Duration::from_millis(200);
 async fn large_fetches_wait_for_memory() {
     let disk = Arc::new(SimDisk::new(1));
     let journal = Wal::open_on(disk, Options::default(), Arc::new(clock()), 1).unwrap();
-    let mut cores = Vec::new();
+    let (mut cores, mut buckets) = (Vec::new(), BTreeSet::new());
     for (name, bytes) in [
         ("a", 24 << 20),
         ("b", 24 << 20),
         ("c", 24 << 20),
         ("small", 10),
     ] {
-        let uid = IngestorUid(name.into());
+        // Each core needs a bucket of its own.
+        let mut uids = (0..).map(|n| IngestorUid(format!("{name}{n}").into()));
+        let uid = uids.find(|uid| buckets.insert(Bucket::of(uid))).unwrap();
         let spec = journal.put_spec(&uid, "{}".into()).await.unwrap();
         accepted(journal.append(event(&uid, spec, vec![0; bytes])).await);
         let claims = subscriber::claims([Bucket::of(&uid)]);
