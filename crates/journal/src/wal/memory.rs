@@ -1,9 +1,12 @@
 //! Limits the memory for events that are read back from the journal, for all cores together. Readers wait in order.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::engine::lock;
+use crate::LARGE_EVENT_BYTES;
 
 /// Maximum bytes of large events on their way to cores: two of the largest, so that a core that stalls stops no other.
 pub(super) const LARGE_FETCHES_BYTES: u32 = 64 * 1_024 * 1_024;
@@ -51,5 +54,55 @@ struct Metered {
 impl AsRef<[u8]> for Metered {
     fn as_ref(&self) -> &[u8] {
         &self.body
+    }
+}
+
+/// Maximum number of spare buffers: as many of the largest events as the two budgets allow at once.
+const MAX_SPARE_BUFFERS: usize = 3;
+
+/// Buffers of large reads, which are used again. They are allocated on threads that then idle or end, and the allocator
+/// doesn't reuse what another thread frees of these. So new buffers would add up to the size of all waiting events.
+static SPARE_BUFFERS: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
+
+/// Memory into which entries are read from the disk.
+pub(super) struct ReadBuffer(pub(super) Vec<u8>);
+
+impl ReadBuffer {
+    /// Returns a buffer of `len` bytes. A large one may still have the bytes of an earlier read.
+    pub(super) fn with_len(len: usize) -> Self {
+        if len <= LARGE_EVENT_BYTES {
+            return Self(vec![0; len]);
+        }
+        let spare = lock(&SPARE_BUFFERS).pop();
+        // The capacity is rounded up, so that a buffer is seldom too small for the next event.
+        let spare = spare.filter(|spare| spare.capacity() >= len);
+        let mut buffer = spare.unwrap_or_else(|| vec![0; len.next_power_of_two()]);
+        buffer.resize(len, 0);
+        Self(buffer)
+    }
+
+    pub(super) fn into_bytes(mut self) -> Bytes {
+        if self.0.capacity() > LARGE_EVENT_BYTES {
+            Bytes::from_owner(self)
+        } else {
+            Bytes::from(std::mem::take(&mut self.0))
+        }
+    }
+}
+
+impl AsRef<[u8]> for ReadBuffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Drop for ReadBuffer {
+    fn drop(&mut self) {
+        if self.0.capacity() > LARGE_EVENT_BYTES {
+            let mut spare = lock(&SPARE_BUFFERS);
+            if spare.len() < MAX_SPARE_BUFFERS {
+                spare.push(std::mem::take(&mut self.0));
+            }
+        }
     }
 }

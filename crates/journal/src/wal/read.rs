@@ -10,6 +10,7 @@ use super::{
     engine::Engine,
     entry,
     format::{self, CrcSeed, ENTRY_HEADER_LEN, EntryKind, EntryLocation},
+    memory::ReadBuffer,
     stage::State,
 };
 use crate::{DeadLetter, EarlierDelivery, LetterSummary};
@@ -108,15 +109,15 @@ fn read_adjacent(
         let from = usize::try_from(location.offset - start).unwrap_or(usize::MAX);
         from..from.saturating_add(usize::try_from(location.len).unwrap_or(usize::MAX))
     };
-    let mut bytes = vec![0; locations.last().map_or(0, |last| range_of(last).end)];
-    match file.read_at(u64::from(start), &mut bytes) {
-        Ok(count) => bytes.truncate(count),
+    let mut buffer = ReadBuffer::with_len(locations.last().map_or(0, |last| range_of(last).end));
+    match file.read_at(u64::from(start), &mut buffer.0) {
+        Ok(count) => buffer.0.truncate(count),
         Err(error) => {
             let failed = |_| ReadResult::Failed(io::Error::new(error.kind(), error.to_string()));
             return locations.iter().map(failed).collect();
         }
     }
-    let bytes = Bytes::from(bytes);
+    let bytes = buffer.into_bytes();
     let verify = |range: Range<usize>| {
         if range.end > bytes.len() {
             return ReadResult::Damaged;
