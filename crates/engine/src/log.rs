@@ -29,7 +29,7 @@ use super::shared::Shared;
 /// events wait in the journal. Each journal has its own budget, so that a slow one takes no room from others.
 const BUDGET_KIB: usize = 32 * 1_024;
 
-/// Number of queues that may keep events beyond the budget while writes fail: 128 KiB each, 8 MiB in all.
+/// Number of queues that may keep events beyond the budget while writes fail: 384 KiB each, 24 MiB in all.
 const MAX_OVER_BUDGET_QUEUES: usize = 64;
 
 /// Time after which a journal counts as gone for good if its gateway has left. Until then the Observations of its

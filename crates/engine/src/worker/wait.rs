@@ -9,7 +9,7 @@ use super::{IngestorQueue, Parked, Phase, large::LargeEvents};
 use pacing::pace::Permission;
 
 /// Bytes of events that a queue with skipped events may keep during a long wait, to avoid reading all again.
-const MAX_KEPT_BYTES: usize = 128 * 1_024;
+const MAX_KEPT_BYTES: usize = 384 * 1_024;
 /// Wait beyond which a queue drops its events, to read them again later. [`super::COALESCE_FOR`] is shorter.
 const LONG_WAIT: Duration = Duration::from_millis(1_500);
 /// As `LONG_WAIT`, but after failed writes: before longer waits, events leave memory and are read again later.
