@@ -56,6 +56,8 @@ spec:
         && object.?status.?owner == oldObject.?status.?owner
         && object.?status.?refusedRequests == oldObject.?status.?refusedRequests
         && object.?status.?truncated == oldObject.?status.?truncated
+        && object.?status.?destinations == oldObject.?status.?destinations
+        && object.?status.?forwarded == oldObject.?status.?forwarded
         && object.?status.?source == oldObject.?status.?source
     - name: givesUp
       expression: >-

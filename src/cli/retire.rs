@@ -46,9 +46,13 @@ pub struct Args {
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(
-        "{left} events still wait after {waited:?}: those of Ingestors that are paused or held wait until that ends, and cores must run and reach the gateway (zen-fabric check). It stays retired, and this command can be repeated"
+        "{left} events still wait after {waited:?}{failing}: those of Ingestors that are paused or held wait until that ends, and cores must run and reach the gateway (zen-fabric check). It stays retired, and this command can be repeated"
     )]
-    EventsWait { left: u64, waited: Duration },
+    EventsWait {
+        left: u64,
+        waited: Duration,
+        failing: String,
+    },
     #[error(
         "the gateway still accepts requests after {waited:?}, until load balancers have noticed. You can repeat this command"
     )]
@@ -99,6 +103,17 @@ fn finish_undo(
     }
 }
 
+/// Returns the end of a sentence that names the Destinations which keep the journal from emptying, or nothing.
+async fn failing_destinations(client: &Client) -> String {
+    match client.failing_destinations().await {
+        Ok(failing) if !failing.is_empty() => format!(
+            ", some for these failing Destinations: {}",
+            failing.join(", ")
+        ),
+        Ok(_) | Err(_) => String::new(),
+    }
+}
+
 /// Retires the gateway (makes it refuse new events, also after a restart), and waits until its journal is empty. With
 /// `--end`, the gateway's process then exits. `--undo` takes the retirement back.
 pub(super) async fn run(
@@ -130,7 +145,8 @@ pub(super) async fn run(
             retirement = client.retirement().await?;
             let now = SystemClock.instant();
             if now.saturating_duration_since(reported_at) >= PROGRESS_INTERVAL {
-                writeln!(streams.err, "{} events wait", retirement.waiting)?;
+                let failing = failing_destinations(&client).await;
+                writeln!(streams.err, "{} events wait{failing}", retirement.waiting)?;
                 reported_at = now;
             }
         }
@@ -141,7 +157,15 @@ pub(super) async fn run(
     match (emptied, retirement.waiting) {
         (Ok(outcome), _) => outcome?,
         (Err(_), 0) => return Err(Error::StillAccepting { waited }.into()),
-        (Err(_), left) => return Err(Error::EventsWait { left, waited }.into()),
+        (Err(_), left) => {
+            let failing = failing_destinations(&client).await;
+            return Err(Error::EventsWait {
+                left,
+                waited,
+                failing,
+            }
+            .into());
+        }
     }
     let dead_letter_count = retirement.letters;
     if dead_letter_count > 0 {

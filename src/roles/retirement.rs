@@ -191,6 +191,7 @@ impl Gateway for GatewayRetirement {
             waits: unready_reasons.collect(),
             waiting: stats.backlog,
             letters: stats.letters,
+            failing_destinations: self.gateway.failing_destinations(),
             used_bytes: stats.live_bytes,
             limit_bytes: stats.limit_bytes,
         }

@@ -4,6 +4,7 @@ mod destinations;
 mod dev;
 mod examples;
 mod forged_requests;
+mod forward;
 mod health;
 mod object_health;
 mod operations;

@@ -4,6 +4,7 @@ mod crash;
 mod faults;
 mod format;
 mod memory;
+mod forward;
 mod model;
 mod panics;
 mod released;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::ingestor::{Dedup, Filter, Ingestor, Normalize};
+use super::ingestor::{Dedup, Field, Filter, Forward, Ingestor, Normalize};
 
 /// Identity of an Ingestor. The name isn't enough: an Ingestor that is deleted and created again under the same
 /// name is another one.
@@ -23,6 +23,55 @@ pub struct Identity {
     /// `metadata.name` of the Ingestor.
     pub name: String,
 }
+
+impl Identity {
+    /// Returns the identity of `ingestor`, whose namespace has the UID `namespace_uid`.
+    #[must_use]
+    pub fn of(ingestor: &Ingestor, namespace_uid: &str) -> Self {
+        let meta = &ingestor.metadata;
+        Self {
+            uid: meta.uid.clone().unwrap_or_default(),
+            namespace: meta.namespace.clone().unwrap_or_default(),
+            namespace_uid: namespace_uid.to_owned(),
+            name: meta.name.clone().unwrap_or_default(),
+        }
+    }
+}
+
+/// Spec of a forward queue, as the journal keeps it. It names the queue's owner even after the Ingestor is deleted.
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct QueueSpec {
+    /// The Ingestor whose events the queue has.
+    pub ingestor: Identity,
+    /// The last form of the entry of `output.destinations` that compiled.
+    pub forward: QueueEntry,
+}
+
+/// An entry of `output.destinations` in a [`QueueSpec`].
+#[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+pub struct QueueEntry {
+    /// Name of the Destination, in the Ingestor's namespace.
+    pub destination: String,
+    /// CEL expression that chooses the events: see [`Forward::when`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when: Option<String>,
+    /// CEL expression for an event's key: see [`Forward::key`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<String>,
+}
+
+impl From<&Forward> for QueueEntry {
+    fn from(entry: &Forward) -> Self {
+        Self {
+            destination: entry.name.clone(),
+            when: entry.when.clone(),
+            key: entry.key.clone(),
+        }
+    }
+}
+
+/// Name of the filter that drops every event of an Ingestor without `normalize`. No user's filter has a space.
+const NO_OBSERVATIONS: &str = "no normalize";
 
 /// Value of [`DecisionSpec::dialect`] for newly accepted events: the newest version of the rules by which severities and times are read.
 const DIALECT: u32 = 1;
@@ -69,23 +118,28 @@ impl DecisionSpec {
     /// Observations. `namespace_uid` is the UID of the Ingestor's namespace.
     #[must_use]
     pub fn of(ingestor: &Ingestor, namespace_uid: &str) -> Self {
-        let meta = &ingestor.metadata;
         let spec = &ingestor.spec;
+        let (normalize, filters) = if spec.normalize.is_none() {
+            mapping_that_drops_all()
+        } else {
+            (spec.normalize.clone(), spec.filters.clone())
+        };
         Self {
-            ingestor: Identity {
-                uid: meta.uid.clone().unwrap_or_default(),
-                namespace: meta.namespace.clone().unwrap_or_default(),
-                namespace_uid: namespace_uid.to_owned(),
-                name: meta.name.clone().unwrap_or_default(),
-            },
+            ingestor: Identity::of(ingestor, namespace_uid),
             explode: spec.explode.clone(),
-            normalize: spec.normalize.clone(),
-            filters: spec.filters.clone(),
+            normalize,
+            filters,
             dedup: spec.dedup.clone(),
             labels: spec.output.observation.labels.clone(),
             ttl_seconds_after_creation: spec.output.observation.ttl_seconds_after_creation,
             dialect: DIALECT,
         }
+    }
+
+    /// Returns false for the spec of an Ingestor without `normalize`, whose events are only forwarded.
+    #[must_use]
+    pub fn makes_observations(&self) -> bool {
+        !matches!(self.filters.as_slice(), [filter] if filter.name == NO_OBSERVATIONS)
     }
 
     /// Returns the decision spec (the part of an Ingestor's spec that says what its events become) as the journal's
@@ -96,4 +150,23 @@ impl DecisionSpec {
     pub fn to_text(&self) -> serde_json::Result<String> {
         serde_json::to_string(self)
     }
+}
+
+/// Returns the mapping of an Ingestor without `normalize`, in a form that cores of every release run.
+fn mapping_that_drops_all() -> (Normalize, Vec<Filter>) {
+    let constant = |value: &str| Field {
+        value: Some(value.to_owned()),
+        ..Field::default()
+    };
+    let normalize = Normalize {
+        category: constant("operations"),
+        severity: constant("info"),
+        event_type: constant("forwarded"),
+        ..Normalize::none()
+    };
+    let filter = Filter {
+        name: NO_OBSERVATIONS.to_owned(),
+        keep_if: "false".to_owned(),
+    };
+    (normalize, vec![filter])
 }

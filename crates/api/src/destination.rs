@@ -1,4 +1,8 @@
-//! Defines the kind `Destination`: a receiver to which the Observations of a namespace are sent.
+//! Defines the kind `Destination`: a receiver of the Observations of a namespace, or of the events that Ingestors forward.
+
+mod forward;
+
+pub use forward::Http;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResource;
@@ -26,7 +30,7 @@ pub const ANSWER: usize = 200;
 /// Maximum length of `namespace/name` of an Observation, in characters.
 const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
 
-/// Receiver of a namespace's Observations, and a selection of the Observations that are sent to it.
+/// Receiver of a selection of a namespace's Observations, or of the events that Ingestors forward to it.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[kube(
     group = "zen.watcher.io",
@@ -38,12 +42,12 @@ const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
     shortname = "dest",
     category = "zen",
     derive = "PartialEq",
-    doc = "Sends the Observations of its namespace to a chat, to PagerDuty or to a webhook.",
+    doc = "Sends the Observations of its namespace to a chat, to PagerDuty or to a webhook, or the events that Ingestors forward to a service.",
     validation = Rule::new(FENCE).message(FENCED).field_path(".status.owner"),
     printcolumn(
         name = "Ready",
         type_ = "string",
-        description = "Whether the receiver takes Observations.",
+        description = "Whether the receiver takes what it is sent.",
         json_path = ".status.conditions[?(@.type==\"Ready\")].status"
     ),
     printcolumn(
@@ -55,7 +59,7 @@ const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
     printcolumn(
         name = "Sent",
         type_ = "integer",
-        description = "Observations that the receiver has taken.",
+        description = "Observations or events that the receiver has taken.",
         json_path = ".status.sent"
     ),
     printcolumn(
@@ -74,15 +78,21 @@ const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
         name = "Reason",
         type_ = "string",
         priority = 1,
-        description = "Why the receiver takes Observations or doesn't.",
+        description = "Why the receiver takes what it is sent, or doesn't.",
         json_path = ".status.conditions[?(@.type==\"Ready\")].reason"
     )
 )]
 #[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = [rule(
-    "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook)].filter(x, x).size() == 1",
-    "exactly one receiver must be set: slack, teams, pagerDuty, webhook",
-)]))]
+#[schemars(extend("x-kubernetes-validations" = [
+    rule(
+        "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http)].filter(x, x).size() == 1",
+        "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http",
+    ),
+    rule(
+        "!has(self.http) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')",
+        "when, allNamespaces and minSeverity choose Observations, and this receiver gets the events of Ingestors that name it: set when in their output.destinations",
+    ),
+]))]
 pub struct DestinationSpec {
     /// A channel of Slack, or of a chat that takes the same messages. Mattermost shows only their titles and links.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,6 +106,9 @@ pub struct DestinationSpec {
     /// Any HTTP endpoint: it gets each Observation as a `CloudEvent` in JSON.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub webhook: Option<Receiver>,
+    /// An HTTP endpoint that gets no Observations, but the original requests of the Ingestors that name this Destination in `output.destinations`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<Http>,
     /// Lowest severity of the Observations that are sent.
     #[serde(default = "default_min_severity")]
     pub min_severity: Severity,
@@ -117,9 +130,17 @@ pub struct DestinationSpec {
     /// Whether to send the Observations of all namespaces. The Destination's namespace needs the right to list and watch them, as a source does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub all_namespaces: bool,
-    /// Whether Observations are sent. While it is false, they wait.
+    /// Whether Observations or events are sent. While it is false, they wait.
     #[serde(default = "default_enabled")]
     pub enabled: bool,
+}
+
+impl DestinationSpec {
+    /// Returns whether the receiver gets the events that Ingestors forward, and no Observations.
+    #[must_use]
+    pub const fn gets_forwarded_events(&self) -> bool {
+        self.http.is_some()
+    }
 }
 
 const fn default_min_severity() -> Severity {
@@ -221,7 +242,7 @@ pub struct DestinationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = MAX_URL))]
     pub to: Option<String>,
-    /// Number of Observations that the receiver has accepted.
+    /// Number of Observations or forwarded events that the receiver has accepted.
     #[serde(default)]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub sent: i64,

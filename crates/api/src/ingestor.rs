@@ -4,6 +4,7 @@ mod auth;
 mod decide;
 mod endpoint;
 mod followers;
+mod forward;
 mod informer;
 mod inside;
 mod keys;
@@ -23,6 +24,10 @@ pub use decide::{
 };
 pub use endpoint::{Endpoint, State, refusing_endpoints};
 pub use followers::{Follower, Followers, followers};
+pub use forward::{
+    DESTINATIONS, DESTINATIONS_IN_STATUS, FORWARD_MESSAGE, Forward, ForwardStatus, ForwardTotals,
+    forward_reasons,
+};
 pub use informer::{Followed, Gap, Informer, Initial, Listed, Missed};
 pub use inside::{ClusterSource, Watched};
 pub use keys::{
@@ -57,7 +62,15 @@ pub const REFUSALS: usize = 64;
 /// Maximum length of a webhook endpoint's URL, in characters: a public base URL, two DNS labels and `/hooks/`.
 const MAX_URL: usize = 2_048;
 
-/// A source of events, and the rules that make Observations of them.
+/// CEL for the number of entries in `output.destinations`.
+const DESTINATION_COUNT: &str = "(has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0)";
+
+/// CEL for the number of outputs that the journal stores an event's body for.
+fn output_count() -> String {
+    format!("({DESTINATION_COUNT} + (has(self.spec.normalize) ? 1 : 0))")
+}
+
+/// A source of events, the rules that make Observations of them, and the Destinations that get them as they came.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[kube(
     group = "zen.watcher.io",
@@ -69,7 +82,7 @@ const MAX_URL: usize = 2_048;
     shortname = "igr",
     category = "zen",
     derive = "PartialEq",
-    doc = "A source of events, and how each of them becomes an Observation in the same namespace.",
+    doc = "A source of events, and where they go: into Observations, to Destinations, or both.",
     validation = Rule::new("self.metadata.name.size() <= 63 && !self.metadata.name.contains('.')")
         .message("metadata.name must be a DNS label: at most 63 characters, no dots; it names the endpoint and the source"),
     validation = Rule::new("!has(self.spec.placement) || has(self.spec.source.webhook)")
@@ -78,6 +91,18 @@ const MAX_URL: usize = 2_048;
     validation = Rule::new("!has(self.spec.silentAfter) || !has(self.spec.placement)")
         .message("silentAfter can't stand beside placement: another region may have the events")
         .field_path(".spec.silentAfter"),
+    validation = Rule::new(format!("{} > 0", output_count()))
+        .message("events must go somewhere: set normalize for Observations, or output.destinations")
+        .field_path(".spec.normalize"),
+    validation = Rule::new(format!("{DESTINATION_COUNT} == 0 || has(self.spec.source.webhook)"))
+        .message("only requests to a webhook are forwarded: make Observations with normalize, and send those")
+        .field_path(".spec.output.destinations"),
+    validation = Rule::new(format!("!has(self.spec.source.webhook) || self.spec.source.webhook.maxBodyBytes * {} <= 67108864", output_count()))
+        .message("maxBodyBytes times the number of outputs must be at most 64 MiB, since an event is stored once for each, in one write: lower it")
+        .field_path(".spec.source.webhook.maxBodyBytes"),
+    validation = Rule::new("has(self.spec.normalize) || (!has(self.spec.explode) && (!has(self.spec.filters) || self.spec.filters.size() == 0) && (!has(self.spec.dedup) || self.spec.dedup.strategy == 'event'))")
+        .message("explode, filters and dedup are for Observations, and need normalize: choose the events to forward with output.destinations[].when")
+        .field_path(".spec.normalize"),
     validation = Rule::new(FENCE).message(FENCED).field_path(".status.owner"),
     printcolumn(
         name = "Ready",
@@ -136,6 +161,18 @@ const MAX_URL: usize = 2_048;
         priority = 1,
         description = "When the last event was accepted.",
         json_path = ".status.lastEventTime"
+    ),
+    printcolumn(
+        name = "Sent",
+        type_ = "integer",
+        description = "Forwarded events that receivers have accepted.",
+        json_path = ".status.forwarded.sent"
+    ),
+    printcolumn(
+        name = "Unsent",
+        type_ = "integer",
+        description = "Events that wait to be forwarded.",
+        json_path = ".status.forwarded.backlog"
     )
 )]
 #[serde(rename_all = "camelCase")]
@@ -149,7 +186,11 @@ pub struct IngestorSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub explode: Option<String>,
-    /// Mapping of an event to the fields of its Observation.
+    /// Mapping of an event to the fields of its Observation. Absent: events make no Observations, and are only forwarded.
+    #[serde(
+        default = "Normalize::none",
+        skip_serializing_if = "Normalize::is_none"
+    )]
     pub normalize: Normalize,
     /// Conditions that an event must meet, or it is dropped. They are evaluated after `normalize`, and can use the normalized fields as `event`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -161,7 +202,7 @@ pub struct IngestorSpec {
     /// Rules by which events count as duplicates.
     #[serde(default)]
     pub dedup: Dedup,
-    /// How long Observations are kept, how they are labelled, and how fast they are written.
+    /// Destinations that get the events, and settings for Observations.
     #[serde(default)]
     pub output: Output,
     /// Longest time without an event, 1m to 2400h, such as `26h`. After that, an Observation of the type `sender_silent` says so, and another one when the next event has come. Absent: nobody is told.
@@ -221,10 +262,20 @@ pub struct IngestorStatus {
     /// Number of events by outcome. The numbers are exact, but may be some seconds old.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counters: Option<Counters>,
-    /// Number of accepted events that aren't processed yet.
+    /// Number of accepted events that no core has processed yet. Events that wait for a Destination are in `destinations`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub backlog: Option<i64>,
+    /// Events for each entry of `output.destinations`, and why they wait. A removed entry stays while it has a backlog.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = DESTINATIONS_IN_STATUS),
+        extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
+    )]
+    pub destinations: Vec<ForwardStatus>,
+    /// Sums over `destinations`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forwarded: Option<ForwardTotals>,
     /// Number of events that wait in each gateway's journal. Gateways without waiting events are left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
@@ -265,7 +316,7 @@ pub struct Counters {
     /// Events that created an Observation.
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub observed: i64,
-    /// Events that a filter has dropped.
+    /// Events that made no Observation: a filter has dropped them, or the Ingestor has no `normalize`. They are forwarded all the same: see `destinations`.
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub filtered: i64,
     /// Events that are duplicates of an earlier one by the rules of `dedup`. With the strategy `aggregate`, the Observation counts them.

@@ -9,6 +9,21 @@ use sha2::{Digest as _, Sha256};
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IngestorUid(pub Arc<str>);
 
+impl IngestorUid {
+    /// Returns the id of the queue in which this Ingestor's events wait for a Destination: `<UID>/<name>`.
+    #[must_use]
+    pub fn forward_queue(&self, destination: &str) -> Self {
+        Self(format!("{self}/{destination}").into())
+    }
+
+    /// Splits the id of a forward queue into its Ingestor and its Destination's name. `None`: this is an Ingestor's UID.
+    #[must_use]
+    pub fn split_forward_queue(&self) -> Option<(Self, &str)> {
+        let (ingestor, destination) = self.0.split_once('/')?;
+        Some((Self(ingestor.into()), destination))
+    }
+}
+
 impl fmt::Debug for IngestorUid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)

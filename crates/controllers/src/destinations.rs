@@ -8,6 +8,7 @@
 //!
 //! The pure `delivery` decides what is sent when. A core that takes over goes on from the position in the status.
 
+mod forwarded;
 mod memory;
 mod metrics;
 mod report;
@@ -18,7 +19,7 @@ mod watch;
 
 use std::{collections::HashMap, ops::ControlFlow, pin::pin, sync::Arc};
 
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use kube::{
     Api,
     core::DeserializeGuard,
@@ -75,7 +76,11 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
             };
             loops.start(uid.clone(), generation, now, |stop, _| {
                 let (context, shared) = (Arc::clone(&context), shared.clone());
-                Box::pin(run::run(context, shared, uid, destination.clone(), stop))
+                if destination.spec.gets_forwarded_events() {
+                    forwarded::run(context, shared, uid, destination.clone(), stop).boxed()
+                } else {
+                    run::run(context, shared, uid, destination.clone(), stop).boxed()
+                }
             });
         }
     }

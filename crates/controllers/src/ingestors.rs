@@ -73,6 +73,17 @@ impl Ingestors {
             .collect()
     }
 
+    /// Returns the Ingestors of one namespace, in order of name.
+    #[must_use]
+    pub fn in_namespace(&self, namespace: &str) -> Vec<Arc<Ingestor>> {
+        self.cache
+            .read()
+            .index
+            .in_namespace(namespace)
+            .cloned()
+            .collect()
+    }
+
     /// Returns the Ingestors that belong to some buckets, bucket by bucket.
     #[must_use]
     pub fn of_buckets(&self, buckets: &BTreeSet<Bucket>) -> Vec<IngestorUid> {

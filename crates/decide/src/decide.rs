@@ -8,11 +8,12 @@ use api::{DecisionSpec, annotations, ingestor::Strategy, limits, observation::Ap
 use base::{Event, Letter, Origin, Record};
 
 use super::{
-    body,
     compiler::Compiler,
     dedup, explode,
     field::Evaluation,
-    filter, names,
+    filter,
+    inputs::request_inputs,
+    names,
     normalize::{self, timestamp, whole_seconds},
     pipeline::{
         CompileError, Decision, DedupKind, ExpressionError, Item, MAX_DECISION_BYTES, Verdict,
@@ -120,40 +121,10 @@ impl CompiledSpec {
     /// Builds those CEL variables of a request that an expression uses. An unreadable body gives a dead letter with the
     /// item index [`WHOLE`], which stands for the whole event.
     fn inputs(&self, event: &Event) -> Result<Inputs, Letter> {
-        let mut inputs = Inputs::default();
-        let mut set = |variable, make: &dyn Fn() -> Value| {
-            if self.used_variables.has(variable) {
-                inputs.set(variable, make());
-            }
-        };
-        set(Variable::Headers, &|| body::joined(&event.headers));
-        set(Variable::HeaderValues, &|| body::listed(&event.headers));
-        set(Variable::Query, &|| {
-            body::joined(&body::pairs(&event.query).unwrap_or_default())
-        });
-        set(Variable::QueryValues, &|| {
-            body::listed(&body::pairs(&event.query).unwrap_or_default())
-        });
-        set(Variable::Source, &|| Value::text(&self.spec.ingestor.name));
-        set(Variable::Now, &|| {
-            Value::Timestamp(timestamp(event.accepted_at))
-        });
-        if self.used_variables.has(Variable::Body) {
-            let header = event
-                .headers
-                .iter()
-                .find(|(name, _)| &**name == "content-type");
-            let content_type = header.map_or("", |(_, value)| value);
-            let value = body::parse(content_type, &event.body).map_err(|error| {
-                dead_letter(
-                    WHOLE,
-                    "BodyUnreadable",
-                    format!("the body of {} can't be read: {error}", event.event_id),
-                )
-            })?;
-            inputs.set(Variable::Body, value);
-        }
-        Ok(inputs)
+        request_inputs(event, &self.spec.ingestor.name, self.used_variables).map_err(|error| {
+            let message = format!("the body of {} can't be read: {error}", event.event_id);
+            dead_letter(WHOLE, "BodyUnreadable", message)
+        })
     }
 
     /// Splits an event into items by `explode`, and decides on each. At most `EXPLODED_ITEMS` (a batch) are processed

@@ -19,6 +19,8 @@ pub mod documents;
 mod explode;
 mod field;
 mod filter;
+pub mod forward;
+mod inputs;
 pub mod media;
 pub mod names;
 mod normalize;

@@ -13,6 +13,7 @@ mod digest;
 pub mod formats;
 mod outbox;
 mod rules;
+pub mod schedule;
 
 pub use digest::{MessageContent, SeverityCounts};
 pub use outbox::{Batching, Outbox, Rejection};

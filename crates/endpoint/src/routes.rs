@@ -28,7 +28,7 @@ use super::{
 };
 use api::{decision::Identity, ingestor::Auth};
 use base::{IngestorUid, SpecDigest};
-use decide::names;
+use decide::{forward::CompiledQueue, names};
 use verify::{Descriptor, Verifier};
 
 /// Number of shards of the routing table, as many as a byte has values. A change copies one shard and shares the
@@ -106,7 +106,7 @@ impl UnusableAuth {
     }
 }
 
-/// Digest of an Ingestor's decision spec, and data to predict the names of its Observations.
+/// Digest of an Ingestor's decision spec, data to predict the names of its Observations, and its forward queues.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Spec {
     pub digest: SpecDigest,
@@ -114,6 +114,10 @@ pub struct Spec {
     pub identity: Option<Arc<Identity>>,
     /// True if each event becomes one Observation with a predictable name: dedup strategy `event`, and no `explode`.
     pub named: bool,
+    /// True if the Ingestor has no `normalize`. Its own record of an event then needs neither body nor headers.
+    pub only_forwards: bool,
+    /// The entries of `output.destinations`. The journal has the spec of each.
+    pub forward_queues: Arc<[CompiledQueue]>,
 }
 
 impl Default for Table {

@@ -1,5 +1,6 @@
 //! Computes an Ingestor's status from the facts that the owning core and the gateways know. It does no I/O.
 
+mod forward;
 mod refused;
 mod silence;
 mod source;
@@ -124,12 +125,15 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
     let own_types = ConditionType::ALL.map(ConditionType::as_str);
     let is_foreign = |condition: &&Condition| !own_types.contains(&condition.type_.as_str());
     conditions.extend(old_conditions.iter().filter(is_foreign).cloned());
+    let destinations = forward::destinations(inputs);
     IngestorStatus {
         observed_generation: generation,
         endpoint: inputs.facts.and_then(|report| report.endpoint.clone()),
         owner: stored_status.and_then(|status| status.owner.clone()),
         counters: Some(counters(&inputs.tally, stored_status)),
         backlog: backlog.or_else(|| Some(saturating_i64(inputs.tally.backlog))),
+        forwarded: forward::totals(&destinations),
+        destinations,
         waiting: waiting.to_vec(),
         truncated: truncated::truncated(inputs),
         last_event_time,
@@ -176,10 +180,12 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
         && before.backlog == after.backlog
         && before.waiting == after.waiting
         && before.truncated == after.truncated
+        && before.destinations == after.destinations
         && before.last_event_time == after.last_event_time
         && before.source == after.source;
     let same_conditions = before.conditions == after.conditions
         && before.endpoint == after.endpoint
+        && forward::have_same_reasons(&before.destinations, &after.destinations)
         && before.observed_generation == after.observed_generation
         && !source::got_first_position(before.source.as_ref(), after.source.as_ref());
     match (same_conditions, same_counters) {
@@ -257,6 +263,9 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let Some(report) = inputs.facts else {
         return condition_unknown(Reason::Pending, "no gateway has it yet");
     };
+    if let Some(outdated) = forward::outdated_gateway_condition(inputs) {
+        return outdated;
+    }
     if report.serving {
         return condition_true(Reason::AsExpected, serving_message(report));
     }
@@ -321,9 +330,14 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if let Some(backoff_message) = inputs.held {
         return condition_true(Reason::WritesHeld, backoff_message);
     }
+    let behind = forward::behind_condition(inputs);
     if inputs.facts.is_some_and(|report| report.share_full) {
         let message = "the backlog has used up its share of the journal; senders get 429";
-        return condition_true(Reason::BacklogFull, message);
+        let cause = behind.map_or_else(String::new, |behind| format!("; {}", behind.message));
+        return condition_true(Reason::BacklogFull, format!("{message}{cause}"));
+    }
+    if let Some(behind) = behind {
+        return behind;
     }
     if inputs.ingestor.spec.output.observation.max_per_minute == Some(0) {
         let message = "maxPerMinute is 0; events wait in the journal";
@@ -334,6 +348,9 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     }
     if let Some(dead_letter) = message_if_recent(inputs.letter) {
         return condition_true(Reason::DeadLetters, dead_letter);
+    }
+    if let Some(problem) = forward::recent_problem_condition(inputs) {
+        return problem;
     }
     if let Some(degraded) = truncated::degraded_condition(inputs) {
         return degraded;

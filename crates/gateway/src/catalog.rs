@@ -10,6 +10,7 @@
 mod entry;
 mod input;
 mod key_objects;
+mod queue_specs;
 #[cfg(test)]
 mod tests;
 
@@ -146,7 +147,8 @@ impl Catalog {
             }
             // A write of the Ingestor's spec to the journal has ended. `put` is its digest, or `None` on failure.
             Input::SpecPut { ingestor, put } => {
-                if let Some(name) = self.by_uid.get(&ingestor)
+                let queue_owner = ingestor.split_forward_queue().map(|(owner, _)| owner);
+                if let Some(name) = self.by_uid.get(queue_owner.as_ref().unwrap_or(&ingestor))
                     && let Some(entry) = self.entries.get_mut(name)
                 {
                     entry.record_stored_spec(put);
@@ -195,10 +197,9 @@ impl Catalog {
                 || Arc::new(Tenant::new(self.default_limits)),
                 |namespace| Arc::clone(&namespace.tenant),
             );
-            if let Some(text) =
+            if let Some((ingestor, text)) =
                 namespace.and_then(|namespace_state| entry.begin_spec_write(&namespace_state.uid))
             {
-                let ingestor = entry.uid.clone();
                 self.pending_spec_writes.insert(name);
                 changes.actions.push(Action::PutSpec { ingestor, text });
             }

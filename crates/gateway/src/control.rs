@@ -251,6 +251,7 @@ impl ControlLoop {
             return;
         }
         self.has_purged_deleted_ingestors = true;
+        self.shared.intake.statuses.mark_ingestors_listed();
         for (ingestor, _) in self.endpoints.tallies() {
             let Some(spec) = self.journal.spec_in_force(&ingestor) else {
                 continue;

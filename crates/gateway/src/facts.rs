@@ -1,5 +1,7 @@
 //! Collects the gateway's facts about each Ingestor, which the core that owns the Ingestor writes into its status.
 
+mod forwards;
+
 use std::{
     cmp::Reverse,
     collections::{HashMap, HashSet},
@@ -10,6 +12,7 @@ use std::{
 use parking_lot::RwLock;
 use tokio::sync::watch;
 
+use self::forwards::ForwardFacts;
 use super::refusals::{RefusalLog, RefusedRequest, SuppressedRefusals};
 use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
@@ -47,6 +50,7 @@ struct StatusData {
     /// Ingestors with refused requests that the cores haven't been told about yet.
     with_new_refusals: HashSet<IngestorUid>,
     last_report: Option<Instant>,
+    forwards: ForwardFacts,
     change_feed: Changes<IngestorUid>,
 }
 
@@ -228,6 +232,7 @@ impl FactSource for StatusTable {
         let mut facts = state.by_ingestor.get(ingestor)?.clone();
         let refusals = state.refusals.get(ingestor);
         facts.refused_requests = refusals.map_or_else(Vec::new, |(_, log)| log.requests());
+        state.forwards.fill_in(ingestor, &mut facts.destinations);
         drop(state);
         // The stored flag says that the last event hit the journal quota. Space may have been freed since.
         facts.share_full = facts.share_full && self.is_quota_full(ingestor);

@@ -6,6 +6,7 @@
 //! ```
 
 mod accept;
+mod copies;
 mod deliver;
 pub(crate) mod region;
 
@@ -65,6 +66,9 @@ pub(crate) struct EventStore {
     pub(crate) dead_letters: Arc<dyn Letters>,
     /// Newest events, for the page on the admin port.
     pub(crate) recent: Arc<Recent>,
+    pub(crate) statuses: Arc<StatusTable>,
+    /// Held while expressions of Destinations read a large body, whose parsed form can take 100 MiB.
+    pub(crate) large_body_lock: tokio::sync::Mutex<()>,
     pub(crate) metrics: Metrics,
     pub(crate) tasks: Tasks,
     /// Tokio runtime for normal connections. Those with many refused requests have a thread of their own.

@@ -44,7 +44,7 @@ mod watch;
 mod watched_socket;
 
 use core::net::SocketAddr;
-use std::{fmt, io, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, io, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use tokio::{
@@ -72,6 +72,7 @@ use self::{
     sources::SourceLimiter,
     tls::Certificates,
 };
+use api::decision::QueueSpec;
 use base::{tasks::Tasks, time::Clock};
 use endpoint::{
     limits::{FailureLimiter, Quota},
@@ -79,7 +80,7 @@ use endpoint::{
 };
 use journal::{Journal, Parts, facts::FactSource, outgoing::Sender};
 use ops::ready::{Gate, Readiness};
-use outbound::Outbound;
+use outbound::{Outbound, forward::Forwarder};
 use region::{Regions, Taker};
 use remote::limit::SourceLimit;
 
@@ -243,6 +244,8 @@ impl PreparedGateway {
             journal: Arc::<Parts<_>>::clone(journal),
             dead_letters: Arc::<Parts<_>>::clone(journal),
             recent: Arc::new(recent),
+            statuses: Arc::clone(&statuses),
+            large_body_lock: tokio::sync::Mutex::default(),
             metrics: metrics.clone(),
             tasks: tasks.clone(),
             runtime: Runtime::current(),
@@ -327,6 +330,7 @@ impl Gateway {
             shared.options.receivers.clone(),
             Arc::clone(&shared.intake.regions.own_name),
         );
+        start_forwarding(&shared, &process)?;
         let (health, client) = (&shared.watch_health, process.client.clone());
         health.spawn_readiness_check(client, &shared.options, access_check, tasks);
         let client = process.client;
@@ -368,6 +372,23 @@ impl Gateway {
     }
 }
 
+/// Starts to send the copies that wait in the journal's forward queues.
+fn start_forwarding(shared: &Shared, process: &Surroundings<'_>) -> Result<(), Error> {
+    let Some(queues) = process.journal.forward_queues() else {
+        return Ok(());
+    };
+    let forwarder = Forwarder {
+        queues,
+        ingestors: Arc::<StatusTable>::clone(&shared.intake.statuses),
+        client: process.client.clone(),
+        clock: Arc::clone(&process.clock),
+        tasks: process.tasks.clone(),
+        fetch: shared.options.fetch.clone(),
+        allowed_networks: shared.options.receivers.clone(),
+    };
+    Ok(forwarder.start(process.registry)?)
+}
+
 /// Binds the socket for senders.
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
     let listen_error = |source| Error::Listen { address, source };
@@ -404,6 +425,24 @@ impl Handle {
     #[must_use]
     pub fn facts(&self) -> Arc<dyn FactSource> {
         Arc::<StatusTable>::clone(&self.shared.intake.statuses)
+    }
+
+    /// Returns the Destinations for which events wait because of a failure, each as `namespace/name (Reason)`.
+    #[must_use]
+    pub fn failing_destinations(&self) -> Vec<String> {
+        let intake = &self.shared.intake;
+        let queues = intake.store.journal.forward_queues();
+        let describe = |(queue, reason)| {
+            let QueueSpec { ingestor, forward } =
+                serde_json::from_str(&queues.as_ref()?.spec(&queue)?).ok()?;
+            Some(format!(
+                "{}/{} ({reason})",
+                ingestor.namespace, forward.destination
+            ))
+        };
+        let failing = intake.statuses.failing_queues().into_iter();
+        let unique: BTreeSet<String> = failing.filter_map(describe).collect();
+        unique.into_iter().collect()
     }
 
     /// Returns the rate limits for events of sources inside the cluster.

@@ -142,7 +142,16 @@ pub(super) async fn watch_ingestors(
         Ok(ingestor) => {
             let uid = IngestorUid(ingestor.metadata.uid.clone().unwrap_or_default().into());
             let in_force = journal.spec_in_force(&uid);
-            Ok(WatchedIngestor { ingestor, in_force })
+            let entries = ingestor.spec.output.destinations.iter();
+            let queues = entries.map(|entry| uid.forward_queue(&entry.name));
+            let queues_in_force = queues
+                .filter_map(|queue| journal.spec_in_force(&queue))
+                .collect();
+            Ok(WatchedIngestor {
+                ingestor,
+                in_force,
+                queues_in_force,
+            })
         }
         Err(invalid) => {
             let name = name_of(&invalid.metadata);

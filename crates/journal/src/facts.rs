@@ -101,8 +101,40 @@ pub struct RefusedRequests {
     pub detail: String,
 }
 
+/// A reason in one word for programs, and a message for people.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ForwardProblem {
+    pub reason: String,
+    pub message: String,
+}
+
+/// State of an Ingestor's forward queue for one Destination at a gateway.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ForwardState {
+    /// Name of the Destination.
+    pub name: String,
+    /// Number of copies that were stored: `sent + dead_lettered + damaged + backlog`.
+    pub queued: u64,
+    pub sent: u64,
+    pub dead_lettered: u64,
+    pub damaged: u64,
+    pub backlog: u64,
+    /// Host of the receiver. `None`: the gateway hasn't read a usable Destination.
+    pub host: Option<String>,
+    /// Why events don't reach the receiver now.
+    pub failure: Option<ForwardProblem>,
+    /// Since when events don't reach the receiver. It is set once that has lasted for ten seconds.
+    pub behind_since: Option<Millis>,
+    /// The last dead letter or failed expression, for ten minutes.
+    pub recent_problem: Option<ForwardProblem>,
+}
+
 /// State of one Ingestor at a gateway, which a core writes into the Ingestor's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent facts, each with a field in gRPC"
+)]
 pub struct IngestorState {
     /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its decision spec is in use, or
     /// was refused. `None`: the gateway serves no endpoint for the Ingestor, for example because it is disabled.
@@ -127,6 +159,10 @@ pub struct IngestorState {
     pub refused_requests: Vec<RefusedRequests>,
     /// Why no Observations are written, as the Ingestor's status says. Only for the gateway's page: cores aren't told.
     pub writes_held: Option<String>,
+    /// The entries of `output.destinations`, and removed ones whose events still wait.
+    pub destinations: Vec<ForwardState>,
+    /// True if the gateway runs a release that ignores `output.destinations`.
+    pub lacks_forwarding: bool,
 }
 
 /// Provides the state of each Ingestor at the gateway, for the engine's status updates and `events replay`.

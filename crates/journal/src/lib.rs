@@ -26,6 +26,7 @@ pub mod cases;
 pub mod changes;
 mod ends;
 pub mod facts;
+pub mod forward;
 mod letter;
 pub mod outgoing;
 mod parts;

@@ -12,6 +12,7 @@ use crate::{
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     facts::IngestorState,
+    forward::ForwardQueues,
     outgoing::{Answer, NotSent, SendRequest, StoredObservations},
     port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues},
 };
@@ -40,12 +41,21 @@ impl Log for Parts<dyn Journal> {
         Arc::clone(&self.0).append_with(event, headers)
     }
 
+    fn append_group(
+        self: Arc<Self>,
+        copies: &[Event],
+        event: &Event,
+    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+        Arc::clone(&self.0).append_group(copies, event)
+    }
+
     as_the_whole_does! {
         fn log(&self) -> LogId;
         fn put_spec(&self, ingestor: &IngestorUid, text: Arc<str>) -> BoxFuture<'_, Result<SpecDigest, AppendError>>;
         fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
         fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>>;
         fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
+        fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>>;
         fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool;
         fn subscribe(&self, holder: Holder) -> Result<Arc<dyn Subscription>, SubscriptionError>;
         fn highest_epoch(&self) -> Epoch;

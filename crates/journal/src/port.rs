@@ -24,6 +24,7 @@ use crate::{
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     facts::IngestorState,
+    forward::ForwardQueues,
     outgoing::{Answer, NotSent, SendRequest, StoredObservations},
 };
 
@@ -38,6 +39,12 @@ pub fn owned(headers: &[(&str, Cow<'_, str>)]) -> Vec<(Box<str>, Box<str>)> {
     headers
         .map(|(name, value)| ((*name).into(), (&**value).into()))
         .collect()
+}
+
+/// Returns the answer of a journal without forward queues to [`Log::append_group`].
+pub(crate) fn no_forward_queues() -> BoxFuture<'static, Result<Appended, AppendError>> {
+    let why = "this journal has no queues for Destinations";
+    async { Err(AppendError::Disk(why.to_owned())) }.boxed()
 }
 
 /// Durable storage of accepted events, and of the decision specs by which they are processed. `wal` implements it.
@@ -73,6 +80,21 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
     ) -> BoxFuture<'static, Result<Appended, AppendError>> {
         let headers = owned(headers);
         async move { self.append(Event { headers, ..event }).await }.boxed()
+    }
+
+    /// Stores `event` like [`Log::append`], together with its `copies` for forward queues: all of them, or none. A
+    /// repeated delivery stores no copy. The copies get the positions directly in front of the event's, in their order.
+    fn append_group(
+        self: Arc<Self>,
+        _copies: &[Event],
+        _event: &Event,
+    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+        no_forward_queues()
+    }
+
+    /// Opens the queues in which copies wait for Destinations. `None`: this journal has none.
+    fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>> {
+        None
     }
 
     /// Returns whether this idempotency key came before, with any payload. If so, [`Log::append`] writes nothing.

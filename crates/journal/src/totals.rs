@@ -2,7 +2,7 @@
 
 use crate::{
     Tally,
-    facts::{IngestorState, RefusedRequests, SecretState},
+    facts::{ForwardState, IngestorState, RefusedRequests, SecretState},
 };
 
 /// Adds the counts of an Ingestor's events in one journal to the sum of the others.
@@ -53,6 +53,7 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         merged.serving |= other.serving;
         merged.share_full |= other.share_full;
         merged.single |= other.single;
+        merged.lacks_forwarding |= other.lacks_forwarding;
         merged.endpoint = merged.endpoint.or(other.endpoint);
         merged.refused = merged.refused.or(other.refused);
         if other.unused.len() > merged.unused.len() {
@@ -67,8 +68,36 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         for requests in other.refused_requests {
             add_refused_requests(&mut merged.refused_requests, requests);
         }
+        for queue in other.destinations {
+            add_forward_queue(&mut merged.destinations, queue);
+        }
         merged
     })
+}
+
+/// Adds one gateway's queue for a Destination to the totals by name. The failure that has lasted longest is kept.
+fn add_forward_queue(totals: &mut Vec<ForwardState>, queue: ForwardState) {
+    let Some(total) = totals.iter_mut().find(|total| total.name == queue.name) else {
+        return totals.push(queue);
+    };
+    let pairs = [
+        (&mut total.queued, queue.queued),
+        (&mut total.sent, queue.sent),
+        (&mut total.dead_lettered, queue.dead_lettered),
+        (&mut total.damaged, queue.damaged),
+        (&mut total.backlog, queue.backlog),
+    ];
+    for (sum, count) in pairs {
+        *sum = sum.saturating_add(count);
+    }
+    let is_behind_longer = queue
+        .behind_since
+        .is_some_and(|since| total.behind_since.is_none_or(|other| since < other));
+    if is_behind_longer || total.failure.is_none() {
+        (total.failure, total.behind_since) = (queue.failure, queue.behind_since);
+    }
+    total.host = total.host.take().or(queue.host);
+    total.recent_problem = total.recent_problem.take().or(queue.recent_problem);
 }
 
 /// Adds the requests that one gateway refused to the totals by reason. The details of the latest request are kept.

@@ -216,8 +216,8 @@ impl Wal {
         let encoded = EncodedEvent::new(&event, headers_of(&event), may_replay_again, max_bytes)?;
         // Free the event: what follows needs only its encoded form.
         drop(event);
-        let attempt = self.engine.admit(&encoded)?;
-        self.finish_append(encoded, attempt).await
+        let attempt = self.engine.admit(&[], &encoded)?;
+        self.finish_append(&[], &encoded, attempt).await
     }
 
     /// Waits until an encoded event is durable, or turns out to be a duplicate delivery (`Replayed`). `attempt` is the
@@ -225,7 +225,8 @@ impl Wal {
     /// same idempotency key, this function waits for it and tries again.
     async fn finish_append(
         &self,
-        encoded: EncodedEvent,
+        copies: &[EncodedEvent],
+        encoded: &EncodedEvent,
         mut attempt: StageResult,
     ) -> Result<Appended, AppendError> {
         loop {
@@ -245,7 +246,7 @@ impl Wal {
                     None => {}
                 },
             }
-            attempt = self.engine.admit(&encoded)?;
+            attempt = self.engine.admit(copies, encoded)?;
         }
     }
 
@@ -311,30 +312,35 @@ impl Wal {
         Ok(digest)
     }
 
-    /// Stores durably that an Ingestor was deleted, unless the journal doesn't know it or knows that already.
+    /// Stores durably that an Ingestor and its forward queues were deleted, unless the journal knows that already.
     async fn forget_ingestor(&self, ingestor: IngestorUid) -> Result<(), AppendError> {
-        let commit = {
+        let mut commit = None;
+        {
             let mut state = self.engine.state();
             state.check_accepting()?;
             let Some(ingestor_id) = state.index.ingestor_id(&ingestor) else {
                 return Ok(());
             };
-            let known = state.index.ingestor(ingestor_id);
-            if known.is_none_or(|ingestor| ingestor.is_deleted) {
-                return Ok(());
+            // The Ingestor comes last: if a crash cuts the write, the next start finds it and repeats all.
+            let mut ids = state.index.forward_queues_of(ingestor_id).to_vec();
+            ids.push(ingestor_id);
+            for id in ids {
+                let known = state.index.ingestor(id).filter(|known| !known.is_deleted);
+                let Some(uid) = known.map(|known| known.uid.clone()) else {
+                    continue;
+                };
+                let (kind, effect) = (EntryKind::Deletion, Effect::Deletion { ingestor: id });
+                let payload = uid.0.as_bytes();
+                commit = Some(
+                    self.engine
+                        .stage_control(&mut state, kind, 0, payload, effect),
+                );
             }
-            let effect = Effect::Deletion {
-                ingestor: ingestor_id,
-            };
-            self.engine.stage_control(
-                &mut state,
-                EntryKind::Deletion,
-                0,
-                ingestor.0.as_bytes(),
-                effect,
-            )
-        };
-        Ok(commit.wait().await?)
+        }
+        match commit {
+            Some(commit) => Ok(commit.wait().await?),
+            None => Ok(()),
+        }
     }
 }
 

@@ -15,8 +15,9 @@ use crate::{
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     facts::IngestorState,
+    forward::ForwardQueues,
     outgoing::{Answer, NotSent, SendRequest, StoredObservations},
-    port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues, owned},
+    port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues, no_forward_queues, owned},
 };
 
 /// A gateway's journal: [`Log`], [`Endpoints`], [`Intake`] and [`Letters`] in one trait.
@@ -40,6 +41,19 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
     ) -> BoxFuture<'static, Result<Appended, AppendError>> {
         let headers = owned(headers);
         async move { self.append(Event { headers, ..event }).await }.boxed()
+    }
+
+    /// Stores an event with its copies, as [`Log::append_group`] does. The default refuses them.
+    fn append_group(
+        self: Arc<Self>,
+        _copies: &[Event],
+        _event: &Event,
+    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+        no_forward_queues()
+    }
+
+    fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>> {
+        None
     }
 
     /// Returns whether this idempotency key came before. The default, for a journal that can't tell, is false.
@@ -109,10 +123,19 @@ impl<T: Log + Endpoints + Intake + Letters> Journal for T {
         Log::append_with(self, event, headers)
     }
 
+    fn append_group(
+        self: Arc<Self>,
+        copies: &[Event],
+        event: &Event,
+    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+        Log::append_group(self, copies, event)
+    }
+
     as_a_part_does! {
         Log: fn log(&self) -> LogId;
         Log: fn put_spec(&self, ingestor: &IngestorUid, text: Arc<str>) -> BoxFuture<'_, Result<SpecDigest, AppendError>>;
         Log: fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
+        Log: fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>>;
         Log: fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool;
         Intake: fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>>;
         Log: fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;

@@ -64,6 +64,13 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
         let path = format!("filters[{index}].keepIf");
         findings.extend(context.lint_expression(&path, &filter.keep_if, must_succeed));
     }
+    for (index, entry) in spec.output.destinations.iter().enumerate() {
+        for (field, text) in [("when", &entry.when), ("key", &entry.key)] {
+            let path = format!("output.destinations[{index}].{field}");
+            let lint = |text: &String| context.lint_expression(&path, text, must_succeed);
+            findings.extend(text.iter().flat_map(lint));
+        }
+    }
     for (index, text) in spec.dedup.fields.iter().enumerate() {
         let path = format!("dedup.fields[{index}]");
         // Here a field of the Observation is written without `event.`.

@@ -217,7 +217,7 @@ async fn publish_event(
         type_: EventType::Warning,
         reason: "EventsGivenUp".to_owned(),
         note: Some(format!(
-            "{lost_count} accepted events were lost with the gateway {gateway}. They have no Observation: ask the sender to deliver them again."
+            "{lost_count} accepted events were lost with the gateway {gateway}. They have no Observation, or were not forwarded: ask the sender to deliver them again."
         )),
         action: "Abandon".to_owned(),
         secondary: None,

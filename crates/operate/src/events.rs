@@ -39,7 +39,7 @@ enum Command {
         /// Id of the dead letter, log/position/index, as `list` prints it
         id: LetterName,
     },
-    /// Process dead letters again, under the current spec of their Ingestor
+    /// Process dead letters again under the current spec of their Ingestor, or send them to their Destination again
     Replay {
         /// Ids of the dead letters, log/position/index, as `list` prints them
         #[arg(required_unless_present = "all")]
@@ -47,10 +47,26 @@ enum Command {
         /// Replay every dead letter that was not replayed before
         #[arg(long, conflicts_with_all = ["ids", "force"])]
         all: bool,
+        /// With --all: only the dead letters of forwarded events that this Destination didn't get
+        #[arg(long, requires = "all", conflicts_with = "ids", value_name = "NAMESPACE/NAME", value_parser = parse_destination)]
+        destination: Option<String>,
         /// Replay also dead letters that were replayed before
         #[arg(long)]
         force: bool,
     },
+}
+
+fn parse_destination(text: &str) -> Result<String, &'static str> {
+    match text.split_once('/') {
+        Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() => Ok(text.to_owned()),
+        _ => Err("write the Destination's namespace and name, such as shop/billing"),
+    }
+}
+
+/// Returns `namespace/name` of the Destination that didn't get a dead letter's event.
+fn destination_of(letter: &Summary) -> Option<String> {
+    let (namespace, _) = letter.ingestor.name.as_ref()?.split_once('/')?;
+    Some(format!("{namespace}/{}", letter.destination.as_ref()?))
 }
 
 pub async fn run(
@@ -66,7 +82,11 @@ pub async fn run(
             streams.print_json(&client.show(&id.to_string()).await?)?;
             Ok(Exit::Success)
         }
-        Command::Replay { all: true, .. } => replay_all(&client, streams).await,
+        Command::Replay {
+            all: true,
+            destination,
+            ..
+        } => replay_all(&client, destination.as_deref(), streams).await,
         Command::Replay { ids, force, .. } => {
             let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
             replay(&client, &ids, *force, streams).await
@@ -116,7 +136,10 @@ fn table(dead_letters: &[Summary]) -> String {
             letter.reason.clone(),
             if letter.replayed { "yes" } else { "no" }.to_owned(),
             letter.at.clone(),
-            one_line(&letter.message),
+            match &letter.destination {
+                Some(name) => format!("to {name}: {}", one_line(&letter.message)),
+                None => one_line(&letter.message),
+            },
         ]
     }));
     let min_widths = [24, 24, 18, 8, 32, 0];
@@ -158,23 +181,40 @@ async fn replay(
 /// Number of dead letters that `replay --all` reads at once.
 const REPLAY_PAGE: usize = 500;
 
-/// Replays every dead letter that wasn't replayed before, page by page.
-async fn replay_all(client: &Client, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
-    let mut exit = Exit::Success;
+/// Replays every dead letter that wasn't replayed before, page by page, or only those of `destination`.
+async fn replay_all(
+    client: &Client,
+    destination: Option<&str>,
+    streams: &mut Streams<'_>,
+) -> Result<Exit, Failure> {
+    let is_wanted = |letter: &Summary| {
+        destination.is_none() || destination_of(letter).as_deref() == destination
+    };
+    let (mut exit, mut has_found_any) = (Exit::Success, false);
     let mut cursor: Option<String> = None;
     loop {
         let Page { items, next } = client.list(cursor.as_deref(), REPLAY_PAGE).await?;
-        let pending = items.into_iter().filter(|letter| !letter.replayed);
+        let pending = items
+            .into_iter()
+            .filter(|letter| !letter.replayed && is_wanted(letter));
         let ids: Vec<String> = pending.map(|letter| letter.id).collect();
+        has_found_any |= !ids.is_empty();
         let force = false;
         if replay(client, &ids, force, streams).await? != Exit::Success {
             exit = Exit::Failure;
         }
         match next {
             Some(next) => cursor = Some(next),
-            None => return Ok(exit),
+            None => break,
         }
     }
+    if let Some(destination) = destination.filter(|_| !has_found_any) {
+        writeln!(
+            streams.err,
+            "this gateway has no dead letter of {destination} that wasn't replayed"
+        )?;
+    }
+    Ok(exit)
 }
 
 #[cfg(test)]

@@ -86,6 +86,13 @@ impl Client {
         self.request(Method::GET, "/retire", None).await
     }
 
+    /// Returns the Destinations for which events wait in a gateway because of a failure.
+    pub async fn failing_destinations(&self) -> Result<Vec<String>, Error> {
+        let status: ops::admin::gateway::Status =
+            self.request(Method::GET, "/gateway", None).await?;
+        Ok(status.failing_destinations)
+    }
+
     /// Asks a gateway to accept no more events; with `end`, also to end when its journal is empty.
     pub async fn retire(&self, end: bool) -> Result<Retirement, Error> {
         let path = format!("/retire?end={end}");

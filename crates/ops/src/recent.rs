@@ -56,6 +56,8 @@ pub struct RecentEvent {
     pub has_payload: bool,
     /// True if the sender had delivered the event before; `record` then has the position of the first delivery.
     pub is_repeat: bool,
+    /// Queues that got a copy, unless this is a repeat. The copies have the positions directly in front of `record`.
+    pub forward_queues: Vec<IngestorUid>,
 }
 
 /// A recent event, with its number and its row on the web page.

@@ -1,9 +1,10 @@
-//! Sends Observations to the receivers that Destinations name.
+//! Sends Observations to the receivers that Destinations name. [`forward`] sends them the events of Ingestors.
 //!
 //! A core chooses the Observations, and the gateway the address and format. So a core reads no Secret and names no URL.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+pub mod forward;
 mod memory;
 mod rate_limit;
 mod redact;
@@ -26,7 +27,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use http::{HeaderMap, Response, header};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::{Client, ResourceExt as _};
+use kube::Client;
 use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::sleep};
 use tracing::warn;
@@ -36,7 +37,7 @@ use self::{
     rate_limit::RateLimit,
     request::{Target, destination_read_error, not_sent, request_error, secret_read_error},
 };
-use api::{Destination, annotations::DELIVER_TO, destination::ANSWER};
+use api::{Destination, destination::ANSWER};
 use base::{IngestorUid, tasks::Tasks, time::Clock};
 use journal::outgoing::{Answer, NotSent, SendRequest, Sender};
 use ops::{
@@ -320,6 +321,11 @@ impl Dispatcher {
             let message = "another Destination has taken its name";
             return Err(not_sent("Gone", message));
         }
+        if destination.spec.gets_forwarded_events() {
+            let message =
+                "this receiver gets the events of Ingestors and no Observations: update the cores";
+            return Err(not_sent("CoreOutdated", message));
+        }
         let mut secret_data = None;
         if let Some(secret_ref) = request::referenced_secret(&destination.spec) {
             let secret = call::get::<Secret>(&self.client, Some(namespace), &secret_ref.name).await;
@@ -330,12 +336,7 @@ impl Dispatcher {
         let mut target = Target::new(destination.spec, secret_data.unwrap_or_default())?;
         let loaded = call::get::<Namespace>(&self.client, None, namespace).await;
         let loaded = loaded.map_err(|failure| not_sent("ReadFailed", &failure.to_string()))?;
-        target.allowed_networks.clone_from(&self.allowed_networks);
-        if target.is_allowlisted(loaded.annotations().get(DELIVER_TO)) {
-            target.allowed_networks.extend(PRIVATE_NETWORKS);
-        } else {
-            target.check_pager_host()?;
-        }
+        target.allow_networks(&self.allowed_networks, &loaded)?;
         Ok((target, destination.metadata.generation.unwrap_or_default()))
     }
 }

@@ -7,22 +7,30 @@ use delivery::{
     Item, MessageContent, Rules,
     formats::{self, ChatStyle},
 };
-use http::{Method, Request, Uri, header::CONTENT_TYPE};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, header::CONTENT_TYPE};
 use http_body_util::Full;
 use ipnet::IpNet;
-use k8s_openapi::{ByteString, api::core::v1::Secret};
+use k8s_openapi::{
+    ByteString,
+    api::core::v1::{Namespace, Secret},
+};
+use kube::ResourceExt as _;
 use secrecy::{ExposeSecret as _, SecretString};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
-use super::redact::redacted;
+use super::{PRIVATE_NETWORKS, redact::redacted};
 use api::{
     DestinationSpec,
     annotations::{DELIVER_TO, HOPS_HEADER},
     destination::ValueRef,
     ingestor::{Auth, SecretKey},
 };
-use decide::text::clip;
+use base::Event;
+use decide::{
+    forward::{self, WEBHOOK_ID_HEADER},
+    text::clip,
+};
 use journal::outgoing::NotSent;
 use ops::kube::failure::Failure;
 use verify::{Descriptor, Outgoing, SecretBytes, basic};
@@ -33,6 +41,9 @@ const FORBIDDEN_SECRET_TYPES: [&str; 3] = [
     "kubernetes.io/tls",
     "helm.sh/release.v1",
 ];
+
+/// GitHub's id of a delivery. A signature keeps the sender's, by which people find the delivery at GitHub.
+const GITHUB_DELIVERY: HeaderName = HeaderName::from_static("x-github-delivery");
 
 /// Longest key of an incident that PagerDuty takes, in characters.
 const MAX_INCIDENT_KEY: usize = 255;
@@ -69,7 +80,16 @@ pub(super) fn referenced_secret(spec: &DestinationSpec) -> Option<ValueRef> {
 }
 
 fn signing_auth(spec: &DestinationSpec) -> Option<&Auth> {
-    spec.webhook.as_ref()?.sign.as_ref()
+    let of_webhook = spec.webhook.as_ref().and_then(|it| it.sign.as_ref());
+    of_webhook.or_else(|| spec.http.as_ref()?.sign.as_ref())
+}
+
+/// Returns the path of the field that [`signing_auth`] reads, for messages.
+const fn sign_field(spec: &DestinationSpec) -> &'static str {
+    match spec.http {
+        Some(_) => "spec.http.sign",
+        None => "spec.webhook.sign",
+    }
 }
 
 /// Returns `user:password` from a Secret of the type `kubernetes.io/basic-auth`, which has them under two keys. `None`:
@@ -118,16 +138,16 @@ impl Target {
         mut secret_data: BTreeMap<String, ByteString>,
     ) -> Result<Self, NotSent> {
         let secret_ref = referenced_secret(&spec);
-        let sign = signing_auth(&spec);
+        let (sign, field) = (signing_auth(&spec), sign_field(&spec));
         if sign.is_some_and(|sign| sign.mtls.is_some()) {
-            let message = "spec.webhook.sign can't be mtls: gateways show receivers no certificate";
-            return Err(not_sent("SecretUnusable", message));
+            let message = format!("{field} can't be mtls: gateways show receivers no certificate");
+            return Err(not_sent("SecretUnusable", &message));
         }
         let scheme = sign.and_then(Descriptor::find);
         let needs_secret = scheme.is_some_and(|scheme| scheme.about.secret.is_some());
         if secret_ref.is_none() && needs_secret {
-            let message = "spec.webhook.sign names no Secret to sign with: set its secretRef";
-            return Err(not_sent("SecretMissing", message));
+            let message = format!("{field} names no Secret to sign with: set its secretRef");
+            return Err(not_sent("SecretMissing", &message));
         }
         if let Some(credentials) = basic_credentials(&spec, &secret_data) {
             // `secret_value` takes a Secret's only value, whatever its key.
@@ -140,6 +160,7 @@ impl Target {
         let webhook = spec.webhook.as_ref();
         let url = webhook.and_then(|webhook| webhook.url.as_deref());
         let url = url.or_else(|| spec.pager_duty.as_ref().map(|pager| &*pager.url));
+        let url = url.or_else(|| spec.http.as_ref().map(|http| &*http.url));
         // Without a URL in the spec, as for chats, the Secret holds the URL.
         let url = url.unwrap_or_else(|| secret.expose_secret());
         let uri: Result<Uri, _> = url.parse();
@@ -193,6 +214,21 @@ impl Target {
         })
     }
 
+    /// Sets the networks in which the receiver may be although they aren't public: those `of_gateway`, and the private
+    /// ones if the Destination's `namespace` lists the host.
+    pub(super) fn allow_networks(
+        &mut self,
+        of_gateway: &[IpNet],
+        namespace: &Namespace,
+    ) -> Result<(), NotSent> {
+        self.allowed_networks = of_gateway.to_vec();
+        if self.is_allowlisted(namespace.annotations().get(DELIVER_TO)) {
+            self.allowed_networks.extend(PRIVATE_NETWORKS);
+            return Ok(());
+        }
+        self.check_pager_host()
+    }
+
     /// Refuses a PagerDuty URL outside of `pagerduty.com`, so that the integration key isn't sent to another host.
     /// The caller skips this check for hosts that the Namespace's annotation lists.
     pub(super) fn check_pager_host(&self) -> Result<(), NotSent> {
@@ -236,31 +272,75 @@ impl Target {
         let hops = content.items.iter().map(Item::hops).max();
         let mut request = Request::post(&self.uri)
             .header(CONTENT_TYPE, content_type)
-            .header("webhook-id", &id)
+            .header(WEBHOOK_ID_HEADER, &id)
             .header(HOPS_HEADER, hops.unwrap_or_default().saturating_add(1))
             .body(Full::new(body.clone()))
             .map_err(cannot_build)?;
-        if let Some(sign) = signing_auth(&self.spec) {
-            let outgoing = Outgoing {
-                method: &Method::POST,
-                uri: &self.uri,
-                body: &body,
-                content_type: content_type.as_bytes(),
-                id: &id,
-                request_id: &id,
-                event: None,
-                now,
-            };
-            let scheme =
-                Descriptor::find(sign).ok_or_else(|| cannot_build("sign names no scheme"))?;
-            let headers = scheme.sign(sign, self.secret.expose_secret().as_bytes(), &outgoing);
-            let headers = headers
-                .map_err(|why| not_sent("SecretUnusable", &format!("spec.webhook.sign: {why}")))?;
-            for (name, value) in headers {
-                request.headers_mut().insert(name, value);
+        self.sign(request.headers_mut(), &body, &id, now)?;
+        Ok(request)
+    }
+
+    /// Builds and signs the request for the copy of a forwarded event. `now` is in Unix seconds.
+    pub(super) fn forward_request(
+        &self,
+        copy: &Event,
+        now: i64,
+    ) -> Result<Request<Full<Bytes>>, NotSent> {
+        let mut request = Request::new(Full::new(copy.body.clone()));
+        *request.method_mut() = Method::POST;
+        *request.uri_mut() = self.uri.clone();
+        let headers = request.headers_mut();
+        // The guard and the signature add some.
+        headers.reserve(copy.headers.len() + 8);
+        for (name, value) in &copy.headers {
+            let name = HeaderName::from_bytes(name.as_bytes());
+            // Both are valid: they came as a header, or were checked when the copy was made.
+            if let (Ok(name), Ok(value)) = (name, HeaderValue::from_bytes(value.as_bytes())) {
+                headers.append(name, value);
             }
         }
+        let senders_delivery = headers.get(GITHUB_DELIVERY).cloned();
+        let id = forward::header(copy, WEBHOOK_ID_HEADER).unwrap_or_default();
+        self.sign(headers, &copy.body, id, now)?;
+        if let Some(delivery) = senders_delivery {
+            headers.insert(GITHUB_DELIVERY, delivery);
+        }
         Ok(request)
+    }
+
+    /// Adds the Destination's signature to `headers`, if it has `sign`.
+    fn sign(
+        &self,
+        headers: &mut HeaderMap,
+        body: &[u8],
+        id: &str,
+        now: i64,
+    ) -> Result<(), NotSent> {
+        let Some(sign) = signing_auth(&self.spec) else {
+            return Ok(());
+        };
+        let outgoing = Outgoing {
+            method: &Method::POST,
+            uri: &self.uri,
+            body,
+            content_type: headers.get(CONTENT_TYPE).map_or(&[], HeaderValue::as_bytes),
+            id,
+            request_id: id,
+            event: None,
+            now,
+        };
+        let scheme = Descriptor::find(sign).ok_or_else(|| cannot_build("sign names no scheme"))?;
+        let signed = scheme.sign(sign, self.secret.expose_secret().as_bytes(), &outgoing);
+        let unusable = |why| {
+            not_sent(
+                "SecretUnusable",
+                &format!("{}: {why}", sign_field(&self.spec)),
+            )
+        };
+        for (name, value) in signed.map_err(unusable)? {
+            headers.insert(name, value);
+        }
+        Ok(())
     }
 
     /// Returns a request's media type and body: a webhook's own `body`, `CloudEvents`, PagerDuty, Teams or Slack.

@@ -55,6 +55,7 @@ fn keep(recent: &Recent, position: u64, event: &Event) {
         client: None,
         has_payload,
         is_repeat: false,
+        forward_queues: Vec::new(),
     });
 }
 

@@ -177,6 +177,8 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
         "endpoint": status.endpoint,
         "counters": status.counters,
         "backlog": status.backlog,
+        "destinations": non_empty(&status.destinations),
+        "forwarded": status.forwarded,
         "waiting": non_empty(&status.waiting),
         "truncated": status.truncated,
         "lastEventTime": status.last_event_time,

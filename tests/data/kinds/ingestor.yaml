@@ -410,10 +410,30 @@ creates:
   - name: an expression that is too long
     set: { spec: { explode: "{a*4097}" } }
     refused: spec.explode
-  - name: normalize is required
+  - name: events must go somewhere
     set: { spec: { normalize: null } }
     refused: spec.normalize
-    says: Required
+    says: events must go somewhere
+  - name: only forwarding
+    set: { spec: { normalize: null, output: { destinations: [{ name: billing, when: body.paid, key: body.id }] } } }
+  - name: filters without normalize
+    set: { spec: { normalize: null, filters: [{ name: a, keepIf: body.paid }], output: { destinations: [{ name: billing }] } } }
+    refused: spec.normalize
+    says: explode, filters and dedup are for Observations
+  - name: forwarding objects of the cluster
+    set: { spec: { source: { webhook: null, informer: { version: v1, resource: pods } }, output: { destinations: [{ name: billing }] } } }
+    refused: spec.output.destinations
+    says: only requests to a webhook are forwarded
+  - name: a Destination named observations
+    set: { spec: { output: { destinations: [{ name: observations }] } } }
+    refused: "spec.output.destinations[0].name"
+    says: the name observations is reserved
+  - name: the largest bodies for two outputs
+    set: { spec: { source: { webhook: { maxBodyBytes: 26214400 } }, output: { destinations: [{ name: a }] } } }
+  - name: the largest bodies for three outputs
+    set: { spec: { source: { webhook: { maxBodyBytes: 26214400 } }, output: { destinations: [{ name: a }, { name: b }] } } }
+    refused: spec.source.webhook.maxBodyBytes
+    says: maxBodyBytes times the number of outputs
   - name: severity is required
     set: { spec: { normalize: { severity: null } } }
     refused: spec.normalize.severity

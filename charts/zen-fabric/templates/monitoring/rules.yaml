@@ -126,16 +126,20 @@ spec:
         - alert: ZenFabricEventsDamaged
           # By the Pod's name, since a Pod that is replaced has new series: damage is mostly found when a gateway
           # starts, and would be no change in them.
-          expr: delta(max by (pod) (zen_fabric_events_ended{ {{- $here -}} ,end="damaged"})[1h:1m]) > 0
+          expr: >-
+            delta(max by (pod) (zen_fabric_events_ended{ {{- $here -}} ,end="damaged"})[1h:1m]) > 0
+            or delta(max by (pod) (zen_fabric_forward_damaged{ {{- $here -}} })[1h:1m]) > 0
           labels: { severity: critical, {{ $about }} }
           annotations:
             summary: "{{`{{ $labels.pod }} could not read accepted events back from its volume.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabriceventsdamaged
         - alert: ZenFabricDeadLetters
-          expr: delta(max by (pod) (zen_fabric_events_ended{ {{- $here -}} ,end="dead_lettered"})[1h:1m]) > 0
+          expr: >-
+            delta(max by (pod) (zen_fabric_events_ended{ {{- $here -}} ,end="dead_lettered"})[1h:1m]) > 0
+            or sum by (pod) (increase(zen_fabric_forward_dead_letters_total{ {{- $here -}} }[1h])) > 0
           labels: { severity: warning, {{ $about }} }
           annotations:
-            summary: "{{`{{ $labels.pod }} has new dead letters: events that could not be processed.`}}"
+            summary: "{{`{{ $labels.pod }} has new dead letters: events that could not be processed or forwarded.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdeadletters
         - alert: ZenFabricCertificateExpires
           # Certificates between Pods last 7 days and are renewed 56 hours before their end. Without TLS for

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::forward::{DESTINATIONS, Forward};
 use crate::{
     duration,
     limits::{
@@ -88,6 +89,29 @@ pub struct Normalize {
         )]
     ))]
     pub details: BTreeMap<String, Field>,
+}
+
+impl Normalize {
+    /// Returns the value that stands for an absent `normalize`. The CRD admits no field without a source.
+    #[must_use]
+    pub fn none() -> Self {
+        Self {
+            source: None,
+            category: Field::default(),
+            severity: Field::default(),
+            event_type: Field::default(),
+            detected_at: None,
+            ended: None,
+            resource: None,
+            details: BTreeMap::new(),
+        }
+    }
+
+    /// Returns whether `normalize` is absent, so that the Ingestor makes no Observations.
+    #[must_use]
+    pub fn is_none(&self) -> bool {
+        *self == Self::none()
+    }
 }
 
 /// The Kubernetes object or other thing that an event is about.
@@ -174,13 +198,20 @@ pub enum Strategy {
     Aggregate,
 }
 
-/// Settings for the objects that an Ingestor writes.
+/// Outputs of an Ingestor.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Output {
     /// How long Observations are kept, how they are labelled, and how fast they are written.
     #[serde(default)]
     pub observation: ObservationOutput,
+    /// Destinations that get each request as it came, at least once and in no promised order. Only for a webhook.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = DESTINATIONS),
+        extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
+    )]
+    pub destinations: Vec<Forward>,
 }
 
 /// How long Observations are kept, how they are labelled, and how fast they are written.

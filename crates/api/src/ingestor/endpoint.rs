@@ -62,7 +62,8 @@ fn endpoint_state(status: &IngestorStatus) -> State {
     let degraded = find(ConditionType::Degraded);
     let backlog_full = degraded.filter(|degraded| degraded.reason == Reason::BacklogFull.as_str());
     match ready
-        .filter(|ready| ready.status == "False")
+        // An outdated gateway still accepts events.
+        .filter(|ready| ready.status == "False" && ready.reason != GATEWAY_OUTDATED)
         .or(backlog_full)
     {
         Some(cause) => State::Closed {

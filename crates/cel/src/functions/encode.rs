@@ -8,6 +8,7 @@ use super::{EvalResult, FunctionDef, arg, global, text_arg, wrong_argument};
 use crate::{
     budget::{Budget, Fault},
     json,
+    output::{AsJson, json_len},
     value::Value,
 };
 
@@ -54,54 +55,15 @@ fn decode(args: &[Value], budget: &mut Budget) -> EvalResult {
     }
 }
 
-/// Writes a value as compact JSON text, with the conversions of [`json::to_json`]. It builds no tree, so the memory
-/// that it takes is that of the text.
+/// Writes a value as compact JSON text, as [`AsJson`] describes. It builds no tree, so the memory that it takes is that
+/// of the text.
 ///
 /// # Errors
 /// The budget is spent.
 pub fn json_text(value: &Value, budget: &mut Budget) -> Result<String, Fault> {
-    let mut text = String::new();
-    write_json(value, budget, &mut text)?;
-    Ok(text)
-}
-
-fn write_json(value: &Value, budget: &mut Budget, out: &mut String) -> Result<(), Fault> {
-    budget.charge(1)?;
-    match value {
-        Value::Optional(Some(inner)) => write_json(inner, budget, out)?,
-        Value::String(text) => write_json_string(text, budget, out)?,
-        Value::List(items) => {
-            out.push('[');
-            for (index, item) in items.iter().enumerate() {
-                if index > 0 {
-                    out.push(',');
-                }
-                write_json(item, budget, out)?;
-            }
-            out.push(']');
-        }
-        Value::Map(map) => {
-            out.push('{');
-            for (index, (key, item)) in map.iter().enumerate() {
-                if index > 0 {
-                    out.push(',');
-                }
-                write_json_string(&key.to_string(), budget, out)?;
-                out.push(':');
-                write_json(item, budget, out)?;
-            }
-            out.push('}');
-        }
-        scalar => out.push_str(&json::to_json(scalar, budget)?.to_string()),
-    }
-    Ok(())
-}
-
-fn write_json_string(text: &str, budget: &mut Budget, out: &mut String) -> Result<(), Fault> {
-    // An escaped byte takes up to six.
-    let is_escaped = |byte: &u8| *byte < b' ' || matches!(byte, b'"' | b'\\');
-    budget.charge_bytes(text.len())?;
-    budget.charge_bytes(5 * text.bytes().filter(is_escaped).count())?;
-    out.push_str(&serde_json::Value::from(text).to_string());
-    Ok(())
+    let json = AsJson::new(value, budget)?;
+    // An escaped byte takes up to six, so the text is measured before it is built.
+    budget.charge_bytes(json_len(&json))?;
+    // This can't fail: all keys are texts.
+    Ok(serde_json::to_string(&json).unwrap_or_default())
 }

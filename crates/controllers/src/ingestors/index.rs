@@ -3,7 +3,7 @@
 //! Adding, changing or deleting an Ingestor takes no pass over all the others.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
@@ -18,7 +18,7 @@ use journal::changes::Changes;
 #[derive(Debug, Default)]
 pub(super) struct IngestorIndex {
     pub(super) by_uid: BTreeMap<IngestorUid, Arc<Ingestor>>,
-    by_name: HashMap<Name, IngestorUid>,
+    by_name: BTreeMap<Name, IngestorUid>,
     pub(super) by_bucket: BTreeMap<Bucket, BTreeSet<IngestorUid>>,
     pub(super) paths: Claims,
     pub(super) changes: Changes<IngestorUid>,
@@ -56,6 +56,12 @@ impl IngestorIndex {
         bucket.insert(uid.clone());
         self.by_uid.insert(uid, ingestor);
         replaced
+    }
+
+    pub(super) fn in_namespace(&self, namespace: &str) -> impl Iterator<Item = &Arc<Ingestor>> {
+        let names = self.by_name.range((Some(namespace.to_owned()), None)..);
+        let names = names.take_while(move |((other, _), _)| other.as_deref() == Some(namespace));
+        names.filter_map(|(_, uid)| self.by_uid.get(uid))
     }
 
     pub(super) fn remove(&mut self, uid: &IngestorUid) {

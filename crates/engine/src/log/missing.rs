@@ -9,6 +9,7 @@ use std::{
 use super::{GatewayJournal, Journals, KnownJournals};
 use crate::status::waiting::{GatewayBacklog, MISSING, UNSERVED, WRITTEN, step};
 use base::{IngestorUid, LogId};
+use journal::facts::IngestorState;
 
 /// Last known state of a journal whose gateway has left, such as the number of its unfinished events.
 #[derive(Debug)]
@@ -21,15 +22,25 @@ pub(super) struct DetachedJournal {
     backlogs: HashMap<IngestorUid, u64>,
 }
 
+/// Returns the number of an Ingestor's copies that wait for Destinations.
+fn forward_backlog(state: &IngestorState) -> u64 {
+    state.destinations.iter().map(|queue| queue.backlog).sum()
+}
+
 impl DetachedJournal {
     pub(super) fn from_journal(journal: &GatewayJournal, now: Instant) -> Self {
         let tallies = journal.states.tallies().into_iter();
-        let waiting = tallies.filter(|(_, tally)| tally.backlog > 0);
+        let mut backlogs: HashMap<_, _> =
+            tallies.map(|(uid, tally)| (uid, tally.backlog)).collect();
+        for (uid, state) in journal.states.all_facts() {
+            *backlogs.entry(uid).or_default() += forward_backlog(&state);
+        }
+        backlogs.retain(|_, events| *events > 0);
         Self {
             detached_at: now,
             unreachable_since: now.checked_sub(journal.unreachable_for(now)).unwrap_or(now),
             gateway: journal.gateway_name(),
-            backlogs: waiting.map(|(uid, tally)| (uid, tally.backlog)).collect(),
+            backlogs,
         }
     }
 
@@ -72,7 +83,12 @@ impl Journals {
         let attached = attached.map(|journal| GatewayBacklog {
             log: journal.id,
             gateway: journal.gateway_name(),
-            events: journal.states.tally(uid).backlog,
+            events: journal.states.tally(uid).backlog
+                + journal
+                    .states
+                    .facts(uid)
+                    .as_ref()
+                    .map_or(0, forward_backlog),
             lost_for: journal.unreachable_for(now),
             written: journal.unreachable_for(now) >= WRITTEN,
         });

@@ -7,7 +7,12 @@ use std::sync::{
 
 use k8s_openapi::jiff::Timestamp;
 
-use super::{Name, WatchedIngestor, claimed_path, key_objects::KeyCaches, name_of};
+use super::{
+    Name, WatchedIngestor, claimed_path,
+    key_objects::KeyCaches,
+    name_of,
+    queue_specs::{QueueSpecs, QueueStep},
+};
 use crate::secrets::{KeySource, SecretRead};
 use api::{
     DecisionSpec, Ingestor,
@@ -22,7 +27,7 @@ use endpoint::{
     routes::{self, Copies, Endpoint, InvalidEndpoint, Route, Spec, State, UnusableAuth},
     tenant::Tenant,
 };
-use journal::facts::{IngestorState, MAY_READ, Refusal, SecretState, Unused};
+use journal::facts::{ForwardState, IngestorState, MAY_READ, Refusal, SecretState, Unused};
 use verify::{AuthError, Descriptor, EndpointInfo, Source, Verifier};
 
 /// Entry of the gateway's catalog: an Ingestor, and everything from which the route to its endpoint is computed.
@@ -45,6 +50,9 @@ pub(super) struct Entry {
     /// Newer decision spec, which is used as soon as the journal has stored it.
     pub(super) pending_spec: Option<Spec>,
     spec_refusal: Option<Refusal>,
+    queue_specs: QueueSpecs,
+    /// True while `active_spec` is the one from the journal, and still lacks the Ingestor's forward queues.
+    lacks_queues: bool,
     /// Newest `metadata.generation` of the Ingestor that the gateway has checked: its rules are in use or refused.
     checked_generation: Option<i64>,
     reported_status: Option<IngestorState>,
@@ -70,6 +78,8 @@ impl Entry {
                 .map(|stored| spec_from_text(stored.digest, &stored.text)),
             pending_spec: None,
             spec_refusal: None,
+            queue_specs: QueueSpecs::new(&watched.queues_in_force),
+            lacks_queues: !watched.ingestor.spec.output.destinations.is_empty(),
             checked_generation: None,
             reported_status: None,
             ingestor: watched.ingestor.clone(),
@@ -125,21 +135,39 @@ impl Entry {
         self.ingestor.spec.source.in_cluster().is_some()
     }
 
-    /// Marks the Ingestor's decision spec (its mapping and filter rules) as pending, and returns the text to write to
-    /// the journal. `None`: the spec is unchanged or invalid, the webhook settings are invalid, or a write is still
-    /// running. Only one write runs at a time, so that the last text written is the newest.
-    pub(super) fn begin_spec_write(&mut self, namespace_uid: &str) -> Option<Arc<str>> {
-        if self.pending_spec.is_some() || (self.endpoint.is_err() && !self.has_cluster_source()) {
+    /// Returns the next spec to write to the journal, with its Ingestor or forward queue. `None`: all are unchanged or
+    /// invalid, the webhook settings are invalid, or a write is still running. Only one write runs at a time, so that
+    /// the last text written is the newest.
+    ///
+    /// The queues' specs come first, and take effect together with the decision spec (the mapping and filter rules).
+    /// Otherwise an edit that replaces `normalize` by a Destination would for a moment send events nowhere.
+    pub(super) fn begin_spec_write(
+        &mut self,
+        namespace_uid: &str,
+    ) -> Option<(IngestorUid, Arc<str>)> {
+        let is_writing = self.pending_spec.is_some() || self.queue_specs.is_writing();
+        if is_writing || (self.endpoint.is_err() && !self.has_cluster_source()) {
             return None;
         }
+        let forward_queues = match self.queue_specs.next_step(&self.ingestor, namespace_uid) {
+            QueueStep::Write(queue, text) => return Some((queue, text)),
+            QueueStep::Stored(queues) => queues,
+        };
         let checked = self.check_spec(DecisionSpec::of(&self.ingestor, namespace_uid));
         self.spec_refusal = checked.as_ref().err().cloned();
         let Ok(Some(text)) = checked else {
             self.checked_generation = self.ingestor.metadata.generation;
+            if let Some(active) = &mut self.active_spec {
+                active.forward_queues = forward_queues;
+            }
+            self.lacks_queues = false;
             return None;
         };
-        self.pending_spec = Some(spec_from_text(SpecDigest::of(&text), &text));
-        Some(text.into())
+        self.pending_spec = Some(Spec {
+            forward_queues,
+            ..spec_from_text(SpecDigest::of(&text), &text)
+        });
+        Some((self.uid.clone(), text.into()))
     }
 
     /// Compiles and lints a decision spec (an Ingestor's mapping and filter rules). Returns its text if it is new, and
@@ -172,6 +200,11 @@ impl Entry {
         Ok(Some(text))
     }
 
+    fn refusal(&self) -> Option<Refusal> {
+        let of_queues = self.queue_specs.refusal.as_ref();
+        self.spec_refusal.as_ref().or(of_queues).cloned()
+    }
+
     fn is_active(&self, spec_text: &str) -> bool {
         let active = self.active_spec.as_ref();
         active.is_some_and(|spec| spec.digest == SpecDigest::of(spec_text))
@@ -180,9 +213,10 @@ impl Entry {
     /// Activates the pending decision spec (the Ingestor's mapping and filter rules) if the journal has stored it.
     /// After a failed write the pending spec is dropped, so that the catalog's next reconcile starts a new write.
     pub(super) fn record_stored_spec(&mut self, stored_digest: Option<SpecDigest>) {
+        self.queue_specs.record_write(stored_digest.is_some());
         let pending = self.pending_spec.take();
         if let Some(spec) = pending.filter(|spec| stored_digest == Some(spec.digest)) {
-            self.active_spec = Some(spec);
+            (self.active_spec, self.lacks_queues) = (Some(spec), false);
         }
     }
 
@@ -199,7 +233,8 @@ impl Entry {
         // of two regions stores its events. `writes_held`: why the core has paused writing its Observations.
         let mut status = IngestorState {
             endpoint: owns_path.then(|| format!("{}{}", info.public_url, self.path)),
-            refused: self.spec_refusal.clone(),
+            refused: self.refusal(),
+            destinations: forward_entries(&self.ingestor),
             share_full: self.is_quota_full.load(Ordering::Relaxed),
             single: self.region_copies.is_single(),
             writes_held: writes_held_message(&self.ingestor),
@@ -222,7 +257,8 @@ impl Entry {
                     // The previous route keeps serving until the keys of the edited source have been read.
                     status = IngestorState {
                         endpoint: status.endpoint,
-                        refused: self.spec_refusal.clone(),
+                        refused: self.refusal(),
+                        destinations: status.destinations,
                         share_full: status.share_full,
                         writes_held: status.writes_held,
                         ..reported.clone()
@@ -302,7 +338,12 @@ impl Entry {
             return closed(Kind::NotInSync);
         }
         let is_spec_coming = self.pending_spec.is_some() || self.spec_refusal.is_none();
-        let spec = match self.active_spec.clone() {
+        // A spec without any output remains if `normalize` doesn't compile in the edit that removes the last Destination.
+        let has_outputs = |spec: &Spec| {
+            let has_none = spec.only_forwards && spec.forward_queues.is_empty();
+            !has_none && !self.lacks_queues
+        };
+        let spec = match self.active_spec.clone().filter(has_outputs) {
             None if is_spec_coming => return closed(Kind::NotInSync),
             None => return closed(Kind::Closed),
             Some(spec) => spec,
@@ -317,6 +358,16 @@ impl Entry {
         };
         (open, all_keys_read)
     }
+}
+
+/// Returns a state without counts for each entry of `output.destinations`.
+fn forward_entries(ingestor: &Ingestor) -> Vec<ForwardState> {
+    let entries = ingestor.spec.output.destinations.iter();
+    let named = entries.map(|entry| ForwardState {
+        name: entry.name.clone(),
+        ..ForwardState::default()
+    });
+    named.collect()
 }
 
 /// Returns why the API server gets no Observations of an Ingestor, if its status says so.
@@ -421,9 +472,14 @@ fn spec_from_text(digest: SpecDigest, text: &str) -> Spec {
     let parsed: Option<DecisionSpec> = serde_json::from_str(text).ok();
     let has_predictable_name =
         |spec: &DecisionSpec| spec.explode.is_none() && spec.dedup.strategy == Strategy::Event;
+    let only_forwards = parsed
+        .as_ref()
+        .is_some_and(|spec| !spec.makes_observations());
     Spec {
         digest,
-        named: parsed.as_ref().is_some_and(has_predictable_name),
+        named: !only_forwards && parsed.as_ref().is_some_and(has_predictable_name),
+        only_forwards,
+        forward_queues: Arc::default(),
         identity: parsed.map(|spec| Arc::new(spec.ingestor)),
     }
 }

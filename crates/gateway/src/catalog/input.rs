@@ -89,6 +89,8 @@ pub struct WatchedIngestor {
     pub ingestor: Ingestor,
     /// Newest decision spec in the journal, if any. A restarted gateway continues with it without storing it again.
     pub in_force: Option<SpecText>,
+    /// Newest specs in the journal of the forward queues that the Ingestor names.
+    pub queues_in_force: Vec<SpecText>,
 }
 
 /// A call to the journal that the gateway must make because an Ingestor has changed or was deleted.
@@ -96,6 +98,7 @@ pub struct WatchedIngestor {
 pub enum Action {
     /// Store an Ingestor's rules for events in the journal, and report the result as [`Input::SpecPut`].
     PutSpec {
+        /// UID of the Ingestor, or the id of one of its forward queues.
         ingestor: IngestorUid,
         /// Rules for events (the decision spec) as JSON. The journal computes their digest.
         text: Arc<str>,

@@ -1,5 +1,6 @@
 //! Tests which endpoints the gateway serves after changes of Ingestors, namespaces and Secrets.
 
+mod forwarding;
 mod incremental;
 mod partial_keys;
 mod tenants;
@@ -53,6 +54,7 @@ fn found(name: &str, patch: Value) -> WatchedIngestor {
     WatchedIngestor {
         ingestor: ingestor(name, patch),
         in_force: None,
+        queues_in_force: Vec::new(),
     }
 }
 
@@ -64,7 +66,11 @@ fn stored(name: &str, patch: Value, dialect: Option<u32>) -> WatchedIngestor {
     let text: Arc<str> = spec.to_text().unwrap().into();
     let digest = SpecDigest::of(&text);
     let in_force = Some(SpecText { digest, text });
-    WatchedIngestor { ingestor, in_force }
+    WatchedIngestor {
+        ingestor,
+        in_force,
+        queues_in_force: Vec::new(),
+    }
 }
 
 fn applied(name: &str, patch: Value) -> Input {

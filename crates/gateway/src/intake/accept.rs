@@ -356,7 +356,7 @@ fn is_large(head: &Parts, payload: &Payload) -> bool {
 
 /// Runs a computation. If it is long, such as hashing a large body, another thread takes over the other tasks of
 /// this thread meanwhile, so that only the sender of the large body waits.
-fn run_blocking_if<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
+pub(super) fn run_blocking_if<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
     if is_long && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
         tokio::task::block_in_place(work)
     } else {

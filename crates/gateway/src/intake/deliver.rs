@@ -117,7 +117,7 @@ impl EventStore {
         let headers = verified.headers(head, route);
         let append = |delivery: &Delivery, memory| {
             let event = verified.event(delivery, head, route, spec);
-            self.append(event, &headers, route, &verified, memory)
+            self.append(event, &headers, (route, spec), &verified, memory)
         };
         let (appended, memory) = append(&verified.delivery, memory).await;
         let is_conflict = matches!(appended, Err(AppendError::Conflict(_)));
@@ -137,19 +137,29 @@ impl EventStore {
         self: &Arc<Self>,
         event: Event,
         headers: &[(&str, Cow<'_, str>)],
-        route: &Route,
+        (route, spec): (&Route, &Spec),
         verified: &VerifiedRequest,
         memory: Option<BodyMemory>,
     ) -> AppendOutcome {
         let is_duplicate_despite_body = verified.on_changed_body == Changed::Same;
         let (ingestor_name, client) = (Arc::clone(&route.endpoint.title), verified.client);
         let store = Arc::clone(self);
-        let (id, spec) = (Arc::clone(&event.event_id), event.spec);
+        let id = Arc::clone(&event.event_id);
         let recent_copy = self.recent.copy(&event).map(|(event, has_payload)| {
             let headers = owned(headers);
             Box::new((Event { headers, ..event }, has_payload))
         });
-        let storing = Arc::clone(&self.journal).append_with(event, headers);
+        let (storing, forward_queues) = if spec.forward_queues.is_empty() {
+            (
+                Arc::clone(&self.journal).append_with(event, headers),
+                Vec::new(),
+            )
+        } else {
+            let headers = owned(headers);
+            // This future is boxed, so that it doesn't enlarge that of every append.
+            Box::pin(self.store_with_copies(Event { headers, ..event }, spec)).await
+        };
+        let spec = spec.digest;
         let appending = Box::pin(async move {
             let appended = match storing.await {
                 Ok(Appended::Accepted(record)) => Ok(StoreOutcome::Stored(record, id)),
@@ -181,6 +191,7 @@ impl EventStore {
                     client,
                     has_payload,
                     is_repeat,
+                    forward_queues,
                 });
             }
             (appended, memory)

@@ -32,15 +32,16 @@ impl State {
         }
     }
 
-    /// Marks an Ingestor's queue as having a new event, for each core that subscribes to it.
+    /// Marks an Ingestor's queue as having a new event, for each core that subscribes to it, or for the gateway.
     fn mark_queue_ready(&mut self, ingestor_id: u32) {
         let Some(ingestor) = self.index.ingestor(ingestor_id) else {
             return;
         };
-        let Some(subscriber_ids) = self.subscribers.by_bucket.get(&ingestor.bucket.0) else {
-            return;
+        let subscriber_ids = match ingestor.owner {
+            Some(_) => Some(&self.subscribers.forwarders),
+            None => self.subscribers.by_bucket.get(&ingestor.bucket.0),
         };
-        for id in subscriber_ids {
+        for id in subscriber_ids.into_iter().flatten() {
             let Some(subscriber) = self.subscribers.by_id.get_mut(id) else {
                 continue;
             };

@@ -53,7 +53,7 @@ async fn stage_events(
             encoded => encoded?,
         };
         loop {
-            match engine.admit(&encoded)? {
+            match engine.admit(&[], &encoded)? {
                 StageResult::Staged(commit, _) => {
                     counts.accepted += 1;
                     let last = commits.last();

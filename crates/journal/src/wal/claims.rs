@@ -47,6 +47,8 @@ impl Subscriber {
 pub(super) struct Subscribers {
     pub(super) by_id: BTreeMap<u64, Subscriber>,
     pub(super) by_bucket: FastMap<u16, Vec<u64>>,
+    /// Subscriptions of the journal's own gateway, which claim nothing and get the forward queues.
+    pub(super) forwarders: Vec<u64>,
     next_id: u64,
     pub(super) to_wake: Vec<u64>,
 }
@@ -69,6 +71,7 @@ impl Subscribers {
     }
 
     pub(super) fn remove(&mut self, id: u64) {
+        self.forwarders.retain(|other| *other != id);
         if let Some(subscriber) = self.by_id.remove(&id) {
             for bucket in subscriber.buckets.keys() {
                 self.remove_from_bucket(*bucket, id);
@@ -182,7 +185,8 @@ impl State {
             return;
         }
         let with_backlog = (0..).zip(&self.index.ingestors).filter(|(_, ingestor)| {
-            !ingestor.queue.is_empty() && gained.contains(&ingestor.bucket.0)
+            let is_for_cores = ingestor.owner.is_none();
+            is_for_cores && !ingestor.queue.is_empty() && gained.contains(&ingestor.bucket.0)
         });
         subscriber
             .ready_ingestors

@@ -50,6 +50,10 @@ pub(super) struct Ingestor {
     pub(super) current_spec: Option<u32>,
     pub(super) is_deleted: bool,
     pub(super) letter_entries: u32,
+    /// For a forward queue, the Ingestor whose events it has. `None`: this is an Ingestor.
+    pub(super) owner: Option<u32>,
+    /// For an Ingestor, its forward queues.
+    forward_queues: Vec<u32>,
 }
 
 /// Text of a decision spec, kept while an Ingestor or an event needs it.
@@ -175,7 +179,12 @@ impl Index {
         if let Some(ingestor_id) = self.ingestor_ids.get(uid) {
             return *ingestor_id;
         }
+        let owner = uid.split_forward_queue();
+        let owner = owner.map(|(owner, _)| self.intern_ingestor(&owner));
         let ingestor_id = u32::try_from(self.ingestors.len()).unwrap_or(u32::MAX);
+        if let Some(owner) = owner.and_then(|owner| self.ingestor_mut(owner)) {
+            owner.forward_queues.push(ingestor_id);
+        }
         self.ingestors.push(Ingestor {
             uid: uid.clone(),
             bucket: Bucket::of(uid),
@@ -184,6 +193,8 @@ impl Index {
             current_spec: None,
             is_deleted: false,
             letter_entries: 0,
+            owner,
+            forward_queues: Vec::new(),
         });
         self.ingestor_ids.insert(uid.clone(), ingestor_id);
         ingestor_id
@@ -202,6 +213,11 @@ impl Index {
         let ingestor = self.ingestors.get_mut(usize::try_from(ingestor_id).ok()?)?;
         self.changed_counts.note(&ingestor_id);
         Some(ingestor)
+    }
+
+    pub(super) fn forward_queues_of(&self, ingestor_id: u32) -> &[u32] {
+        let ingestor = self.ingestor(ingestor_id);
+        ingestor.map_or(&[], |ingestor| &ingestor.forward_queues)
     }
 
     /// Returns the unfinished event at `position` in an Ingestor's queue.

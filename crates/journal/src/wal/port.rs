@@ -7,6 +7,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use super::{
     Wal, batch, committer,
     engine::lock,
+    entry::headers_of,
     index::Ingestor,
     read,
     stage::{EncodedEvent, StageResult},
@@ -18,6 +19,7 @@ use crate::{
     Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
+    forward::ForwardQueues,
     port::{Endpoints, Intake, Letters, Log},
 };
 
@@ -58,7 +60,7 @@ impl Log for Wal {
         // `true` is `may_replay_again`, which matters only for replays of dead letters.
         let encoded = EncodedEvent::new(&event, headers, true, self.engine.options.record_bytes);
         let staging = encoded.and_then(|encoded| {
-            let attempt = self.engine.admit(&encoded)?;
+            let attempt = self.engine.admit(&[], &encoded)?;
             Ok((encoded, attempt))
         });
         match staging {
@@ -70,9 +72,31 @@ impl Log for Wal {
             }
             .boxed(),
             Ok((encoded, attempt)) => {
-                async move { self.finish_append(encoded, attempt).await }.boxed()
+                async move { self.finish_append(&[], &encoded, attempt).await }.boxed()
             }
         }
+    }
+
+    fn append_group(
+        self: Arc<Self>,
+        copies: &[Event],
+        event: &Event,
+    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+        let (may_replay_again, max_bytes) = (true, self.engine.options.record_bytes);
+        let encode =
+            |event| EncodedEvent::new(event, headers_of(event), may_replay_again, max_bytes);
+        let copies: Result<Vec<_>, _> = copies.iter().map(encode).collect();
+        let encoded = encode(event);
+        async move {
+            let (copies, encoded) = (copies?, encoded?);
+            let attempt = self.engine.admit(&copies, &encoded)?;
+            self.finish_append(&copies, &encoded, attempt).await
+        }
+        .boxed()
+    }
+
+    fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>> {
+        Some(subscription::open_forward_queues(Arc::clone(&self.engine)))
     }
 
     fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool {
@@ -139,7 +163,7 @@ impl Endpoints for Wal {
         let Some(ingestor_id) = state.index.ingestor_id(ingestor) else {
             return Share { used: 0, limit };
         };
-        let used = state.backlog_bytes(ingestor_id);
+        let used = state.share_bytes(ingestor_id);
         let is_full = engine.is_reserved_for_others(&state, ingestor_id, engine.free_bytes(&state));
         Share {
             used,

@@ -308,6 +308,16 @@ impl State {
         durable + self.pending_bytes.get(&ingestor).copied().unwrap_or(0)
     }
 
+    /// Returns the bytes that count against an Ingestor's share: its own backlog, and that of its forward queues.
+    /// `ingestor` may also be one of those queues.
+    pub(super) fn share_bytes(&self, ingestor: u32) -> u64 {
+        let owner = self.index.ingestor(ingestor).and_then(|known| known.owner);
+        let owner = owner.unwrap_or(ingestor);
+        let queues = self.index.forward_queues_of(owner).iter();
+        let copies: u64 = queues.map(|queue| self.backlog_bytes(*queue)).sum();
+        self.backlog_bytes(owner) + copies
+    }
+
     pub(super) fn disk_bytes(&self) -> u64 {
         let segments = self.index.segments.values();
         segments.map(|segment| segment.bytes).sum()

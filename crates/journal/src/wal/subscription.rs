@@ -1,11 +1,13 @@
 //! Implements a core's subscription to the journal: the queues of the Ingestors whose buckets it has claimed.
 
 mod commit;
+mod forward;
 
 use std::{future::ready, num::NonZeroU32, sync::Arc};
 
 use futures::{FutureExt as _, future::BoxFuture};
 
+pub(super) use self::forward::open_forward_queues;
 use super::{
     claims,
     engine::Engine,
@@ -27,6 +29,8 @@ pub(super) struct WalSubscription {
     id: u64,
     /// Lets one large event at a time be on its way to this core.
     large_fetch: ReadBudget,
+    /// True for the journal's own gateway. It gets the forward queues without a claim, and cores get all others.
+    is_forwarder: bool,
 }
 
 /// Error text for an event that could be read only at the second try: it was moved, or the disk has recovered.
@@ -40,11 +44,11 @@ pub(super) fn subscribe(
     WalSubscription::ensure_open(&state)?;
     let id = state.subscribers.add(holder);
     drop(state);
-    let large_fetch = ReadBudget::new(1);
     Ok(Arc::new(WalSubscription {
         engine,
         id,
-        large_fetch,
+        large_fetch: ReadBudget::new(1),
+        is_forwarder: false,
     }))
 }
 
@@ -86,7 +90,13 @@ impl WalSubscription {
         Ok(())
     }
 
+    /// Returns the epoch under which this subscription commits. The gateway uses whichever is stored for the bucket,
+    /// because every release's recovery checks a commit's epoch against that.
     fn claimed_epoch(&self, state: &State, bucket: Bucket) -> Option<Epoch> {
+        if self.is_forwarder {
+            let stored = state.index.stored_claim(bucket.0);
+            return Some(stored.map_or(Epoch(0), |(epoch, _)| *epoch));
+        }
         state.subscribers.by_id.get(&self.id)?.epoch(bucket)
     }
 
@@ -109,9 +119,13 @@ impl WalSubscription {
             }
             .into());
         };
+        let is_visible = |id: &u32| {
+            let known = state.index.ingestor(*id);
+            known.is_some_and(|known| known.owner.is_some() == self.is_forwarder)
+        };
         Ok(ClaimedQueue {
             epoch,
-            ingestor_id: state.index.ingestor_id(ingestor),
+            ingestor_id: state.index.ingestor_id(ingestor).filter(is_visible),
         })
     }
 
@@ -147,7 +161,7 @@ impl WalSubscription {
         let ready_ids = std::mem::take(&mut subscriber.ready_ingestors);
         let queues = ready_ids.into_iter().filter_map(|ingestor_id| {
             let ingestor = state.index.ingestor(ingestor_id)?;
-            let is_held = subscriber.epoch(ingestor.bucket).is_some();
+            let is_held = self.is_forwarder || subscriber.epoch(ingestor.bucket).is_some();
             (is_held && !ingestor.queue.is_empty()).then(|| ingestor.uid.clone())
         });
         Ok(queues.collect())

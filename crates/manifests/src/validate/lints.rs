@@ -14,11 +14,12 @@ use super::{Complaint, documents::Document, error, server::DEFAULT_NAMESPACE, wa
 use crate::verify::lookup::secret_data;
 use api::{
     DecisionSpec, Ingestor,
+    decision::Identity,
     ingestor::{Auth, Filter, SecretRef},
     paths,
 };
 use cel::{Budget, Inputs, Program, Scope, Value, Variable};
-use decide::{pipeline::Compiled, vocabulary};
+use decide::{forward::CompiledQueue, pipeline::Compiled, vocabulary};
 use endpoint::routes::Endpoint;
 use verify::{Descriptor, GuessedKeys, SecretBytes};
 
@@ -72,7 +73,7 @@ fn lint_ingestor(ingestor: &Ingestor) -> Vec<Complaint> {
             .map(|fault| error(format!("spec.{}", fault.field), fault.message))
             .collect();
     }
-    let mut complaints = Vec::new();
+    let mut complaints = invalid_forward_entries(ingestor);
     for (index, filter) in ingestor.spec.filters.iter().enumerate() {
         if let Some((level, why)) = constant_filter_fault(filter, ingestor) {
             let field = format!("spec.filters[{index}].keepIf");
@@ -92,11 +93,24 @@ fn lint_ingestor(ingestor: &Ingestor) -> Vec<Complaint> {
     complaints
 }
 
+/// Returns an error for each entry of `output.destinations` with an expression that doesn't compile.
+fn invalid_forward_entries(ingestor: &Ingestor) -> Vec<Complaint> {
+    let entries = ingestor.spec.output.destinations.iter().enumerate();
+    let faults = entries.filter_map(|(index, entry)| {
+        let fault = CompiledQueue::new(Identity::of(ingestor, ""), entry.into()).err()?;
+        Some(error(
+            format!("spec.output.destinations[{index}].{}", fault.field),
+            fault.message,
+        ))
+    });
+    faults.collect()
+}
+
 fn missing_ttl(ingestor: &Ingestor) -> Option<Complaint> {
     let ttl = ingestor.spec.output.observation.ttl_seconds_after_creation;
     let field = "spec.output.observation.ttlSecondsAfterCreation";
     let why = "is missing: Observations stay until somebody deletes them, and fill etcd";
-    ttl.is_none().then(|| warning(field, why))
+    (ttl.is_none() && !ingestor.spec.normalize.is_none()).then(|| warning(field, why))
 }
 
 /// Returns the fault in an Ingestor's source for which an API server would refuse to list the objects.

@@ -271,7 +271,10 @@ struct IngestorEvents {
     /// True if the Ingestor's events go to another region while this one is drained.
     can_fail_over: bool,
     accepted: i64,
+    /// Events that wait for a core, and copies that wait for Destinations.
     backlog: i64,
+    /// Says for each failing Destination that it is one, as in ` (Destination billing: Unreachable)`.
+    failing_destinations: String,
 }
 
 /// Reads an Ingestor's numbers of events, and whether its placement lets events leave `own_region`.
@@ -298,11 +301,22 @@ fn ingestor_events(
     let copies = number("/spec/placement/copies").unwrap_or(1);
     let copies = usize::try_from(copies).unwrap_or(1).max(1);
     let (namespace, name) = (text("/metadata/namespace")?, text("/metadata/name")?);
+    let entries = object
+        .pointer("/status/destinations")
+        .and_then(Value::as_array);
+    let failing = entries.into_iter().flatten().filter_map(|entry| {
+        let (name, reason) = (entry.get("name")?.as_str()?, entry.get("reason")?.as_str()?);
+        Some(format!(" (Destination {name}: {reason})"))
+    });
     Some(IngestorEvents {
         name: format!("{namespace}/{name}"),
         can_fail_over: others.is_some_and(|others| others >= copies),
         accepted: number("/status/counters/accepted").unwrap_or(0),
-        backlog: number("/status/backlog").unwrap_or(0),
+        backlog: ["/status/backlog", "/status/forwarded/backlog"]
+            .into_iter()
+            .filter_map(number)
+            .sum(),
+        failing_destinations: failing.collect(),
     })
 }
 
@@ -335,7 +349,9 @@ impl AcceptedHistory {
     fn undrained_ingestors(&self, now: Instant, ingestors: &[IngestorEvents]) -> Vec<String> {
         let movable = ingestors.iter().filter(|events| events.can_fail_over);
         let undrained = movable.filter(|events| events.backlog > 0 || !self.is_quiet(now, events));
-        undrained.map(|events| events.name.clone()).collect()
+        undrained
+            .map(|events| format!("{}{}", events.name, events.failing_destinations))
+            .collect()
     }
 
     /// Returns the total backlog of the Ingestors that can't fail over to another region. Returns `None` if one of them
@@ -402,6 +418,20 @@ mod tests {
         let mut object = manifest(name, placement);
         object["status"] = json!({ "counters": { "accepted": accepted }, "backlog": backlog });
         ingestor_events(&object, Some("eu"), 2).unwrap()
+    }
+
+    #[test]
+    fn waiting_copies_keep_a_region_from_being_empty() {
+        let mut object = manifest("a", json!({}));
+        object["status"] = json!({
+            "backlog": 0, "forwarded": { "backlog": 2 },
+            "destinations": [{ "name": "audit" }, { "name": "billing", "reason": "Unreachable" }],
+        });
+        let all = [ingestor_events(&object, Some("eu"), 2).unwrap()];
+        let (mut counts, start) = (AcceptedHistory::default(), SystemClock.instant());
+        counts.record(start, &all);
+        let left = counts.undrained_ingestors(start + QUIET_PERIOD, &all);
+        assert_eq!(left, ["team/a (Destination billing: Unreachable)"]);
     }
 
     #[test]

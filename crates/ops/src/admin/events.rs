@@ -19,7 +19,7 @@ use super::{
     wire,
 };
 use crate::metrics::journal::total;
-use api::DecisionSpec;
+use api::decision::Identity;
 use base::{Event, IngestorUid, Origin, SpecDigest};
 use decide::names;
 use journal::{AppendError, DeadLetter, Journal, facts::FactSource};
@@ -101,10 +101,18 @@ impl IntoResponse for ErrorResponse {
 }
 
 impl Events {
-    /// Returns an Ingestor's UID, with its `namespace/name` if the journal still has its spec.
-    fn identify_ingestor(&self, uid: &IngestorUid) -> wire::Whose {
-        let name = self.journal.spec_in_force(uid).and_then(|spec| {
-            let spec: DecisionSpec = serde_json::from_str(&spec.text).ok()?;
+    /// Returns the UID of an Ingestor or of a forward queue's Ingestor, with its `namespace/name` if the journal still
+    /// has its spec.
+    fn identify_ingestor(&self, id: &IngestorUid) -> wire::Whose {
+        /// The part that a decision spec and a queue's spec have in common.
+        #[derive(Deserialize)]
+        struct Spec {
+            ingestor: Identity,
+        }
+        let queue_owner = id.split_forward_queue().map(|(owner, _)| owner);
+        let uid = queue_owner.as_ref().unwrap_or(id);
+        let name = self.journal.spec_in_force(id).and_then(|spec| {
+            let spec: Spec = serde_json::from_str(&spec.text).ok()?;
             let ingestor = spec.ingestor;
             Some(format!("{}/{}", ingestor.namespace, ingestor.name))
         });
@@ -232,7 +240,12 @@ async fn replay(
     let ingestor_state = events.facts.facts(uid);
     // The gateway reports a generation only for Ingestors whose endpoint it serves.
     let has_endpoint = ingestor_state.is_some_and(|state| state.generation.is_some());
-    let spec = events.journal.spec_in_force(uid).filter(|_| has_endpoint);
+    // A copy for a Destination needs no endpoint: it is ready to be sent.
+    let is_copy = uid.split_forward_queue().is_some();
+    let spec = events
+        .journal
+        .spec_in_force(uid)
+        .filter(|_| has_endpoint || is_copy);
     let Some(spec) = spec else {
         let detail = format!(
             "the Ingestor of {name} is disabled, deleted or has no decision spec in force: enable it, or let the letter age"

@@ -17,8 +17,11 @@ pub struct Status {
     /// Why the gateway is not ready, one reason in each text. Empty if it accepts events.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub waits: Vec<String>,
-    /// Accepted events that no core has finished yet.
+    /// Accepted events that no core has finished yet, and copies that wait for Destinations.
     pub waiting: u64,
+    /// Destinations for which events wait because of a failure, each as `namespace/name (Reason)`.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub failing_destinations: Vec<String>,
     /// Dead letters that the gateway keeps.
     pub letters: u64,
     /// Bytes in the gateway's journal that are still needed.

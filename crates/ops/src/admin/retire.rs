@@ -29,7 +29,7 @@ use super::{
 pub struct Retirement {
     /// True if the gateway gets no more events: new requests are refused, and those that were open are done.
     pub retired: bool,
-    /// Accepted events that no core has finished yet.
+    /// Accepted events that no core has finished yet, and copies that wait for Destinations.
     pub waiting: u64,
     /// Dead letters that the gateway keeps.
     pub letters: u64,

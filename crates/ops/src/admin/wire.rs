@@ -64,6 +64,9 @@ pub struct Summary {
     /// Name of the dead letter, `log/position/index`; see [`LetterName`].
     pub id: String,
     pub ingestor: Whose,
+    /// Name of the Destination, in the Ingestor's namespace, that didn't get the event. Absent: it made no Observation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
     /// Reason why the event is a dead letter: one stable word, such as `KeyReused`.
     pub reason: String,
     /// Explanation of the failure, and of what to do.
@@ -156,9 +159,11 @@ impl Summary {
     /// of its Ingestor, and `at` is the time of the failure.
     pub(super) fn new(dead_letter: LetterSummary, ingestor: Whose) -> Self {
         let failure = dead_letter.letter;
+        let queue = dead_letter.ingestor.split_forward_queue();
         Self {
             id: LetterName(dead_letter.id).to_string(),
             ingestor,
+            destination: queue.map(|(_, name)| name.to_owned()),
             reason: failure.reason.as_ref().to_owned(),
             message: failure.message,
             at: rfc3339(dead_letter.at),

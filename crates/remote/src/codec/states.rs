@@ -4,7 +4,9 @@ use crate::pb;
 use base::Millis;
 use journal::{
     ItemTally, Tally,
-    facts::{IngestorState, Refusal, RefusedRequests, SecretState, Unused},
+    facts::{
+        ForwardProblem, ForwardState, IngestorState, Refusal, RefusedRequests, SecretState, Unused,
+    },
 };
 
 use super::Malformed;
@@ -103,7 +105,46 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
         endpoint: state.endpoint,
         refused_requests: requests.collect(),
         writes_held: None,
+        destinations: state
+            .destinations
+            .into_iter()
+            .map(parse_forward_queue)
+            .collect(),
+        lacks_forwarding: !state.can_forward,
     })
+}
+
+fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
+    let problem = |pb::ForwardProblem { reason, message }| ForwardProblem { reason, message };
+    ForwardState {
+        name: queue.name,
+        queued: queue.queued,
+        sent: queue.sent,
+        dead_lettered: queue.dead_lettered,
+        damaged: queue.damaged,
+        backlog: queue.backlog,
+        host: queue.host,
+        failure: queue.failure.map(problem),
+        behind_since: queue.behind_since.map(Millis),
+        recent_problem: queue.recent_problem.map(problem),
+    }
+}
+
+fn encode_forward_queue(queue: &ForwardState) -> pb::ForwardQueue {
+    let problem = |ForwardProblem { reason, message }| pb::ForwardProblem { reason, message };
+    let queue = queue.clone();
+    pb::ForwardQueue {
+        name: queue.name,
+        queued: queue.queued,
+        sent: queue.sent,
+        dead_lettered: queue.dead_lettered,
+        damaged: queue.damaged,
+        backlog: queue.backlog,
+        host: queue.host,
+        failure: queue.failure.map(problem),
+        behind_since: queue.behind_since.map(|at| at.0),
+        recent_problem: queue.recent_problem.map(problem),
+    }
 }
 
 fn parse_refused_requests(requests: pb::RefusedRequests) -> RefusedRequests {
@@ -166,5 +207,11 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
         no_keys,
         refused_requests: requests.collect(),
         single: state.single,
+        destinations: state
+            .destinations
+            .iter()
+            .map(encode_forward_queue)
+            .collect(),
+        can_forward: !state.lacks_forwarding,
     }
 }

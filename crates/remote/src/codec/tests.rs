@@ -137,8 +137,30 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
             endpoint,
             refused_requests,
             writes_held: None,
+            destinations: forward_states(serving),
+            lacks_forwarding: share_full,
         }
     })
+}
+
+fn forward_states(is_filled: bool) -> Vec<journal::facts::ForwardState> {
+    let problem = |reason: &str| journal::facts::ForwardProblem {
+        reason: reason.into(),
+        message: "why".into(),
+    };
+    let state = journal::facts::ForwardState {
+        name: "billing".into(),
+        queued: 10,
+        sent: 4,
+        dead_lettered: 3,
+        damaged: 2,
+        backlog: 1,
+        host: Some("a.test".into()),
+        failure: Some(problem("Unreachable")),
+        behind_since: Some(Millis(5)),
+        recent_problem: Some(problem("DeadLetters")),
+    };
+    is_filled.then_some(state).into_iter().collect()
 }
 
 /// Accepts any result of parsing a message. The tests only require that nothing panics.

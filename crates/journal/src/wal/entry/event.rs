@@ -70,7 +70,7 @@ pub(in crate::wal) fn event_size<'a>(event: &Event, headers: impl Headers<'a>) -
         + 160
 }
 
-/// Encodes an event with these headers, up to its body, which follows as it is. The event's own headers are ignored.
+/// Encodes an event with these headers, up to the body, which must follow. The event's own headers are ignored.
 pub(in crate::wal) fn put_event_head<'a>(
     out: &mut Vec<u8>,
     event: &Event,

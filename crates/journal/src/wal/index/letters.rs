@@ -44,6 +44,11 @@ impl Index {
         }
     }
 
+    /// Returns whether dead letters of `bytes` bytes can be added without evicting others.
+    pub(in crate::wal) const fn has_room_for_letters(&self, bytes: u64) -> bool {
+        self.dead_letter_bytes + bytes <= self.letter_bytes_limit
+    }
+
     /// Drops the oldest dead letters while there are too many, or they are too old.
     pub(in crate::wal) fn evict_excess_letters(&mut self, now: Millis) {
         while let Some((failed_at, position)) = self.dead_letters_by_age.first().copied() {

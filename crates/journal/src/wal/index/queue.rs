@@ -131,6 +131,14 @@ impl Queue {
         self.slots.range(from..).filter(|slot| !slot.is_finished())
     }
 
+    /// Returns the unfinished event with the highest position below `before`.
+    pub(in crate::wal) fn newest_before(&self, before: Option<u64>) -> Option<&QueuedEvent> {
+        let end = before.map_or(self.slots.len(), |before| {
+            self.slots.partition_point(|slot| slot.position < before)
+        });
+        self.slots.range(..end).rfind(|slot| !slot.is_finished())
+    }
+
     /// Returns when the oldest queued event was accepted. A replayed event may be older than those before it.
     pub(in crate::wal) fn oldest_accepted_at(&mut self) -> Option<Millis> {
         if self.cached_oldest.is_none() {

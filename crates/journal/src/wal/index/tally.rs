@@ -25,12 +25,12 @@ impl Ingestor {
 }
 
 impl Index {
-    /// Returns the event counts of all Ingestors of which the journal keeps anything.
+    /// Returns the event counts of all Ingestors of which the journal keeps anything, without forward queues.
     pub(in crate::wal) fn tallies(&self) -> impl Iterator<Item = (IngestorUid, Tally)> {
         let kept = self
             .ingestors
             .iter()
-            .filter(|ingestor| !ingestor.is_obsolete());
+            .filter(|ingestor| ingestor.owner.is_none() && !ingestor.is_obsolete());
         kept.map(|ingestor| (ingestor.uid.clone(), ingestor.current_tally()))
     }
 
@@ -44,7 +44,7 @@ impl Index {
             return (cursor, ChangeSet::All);
         };
         let changed = ingestor_ids.into_iter().filter_map(|ingestor_id| {
-            let ingestor = self.ingestor(ingestor_id)?;
+            let ingestor = self.ingestor(ingestor_id).filter(|it| it.owner.is_none())?;
             let tally = (!ingestor.is_obsolete()).then(|| ingestor.current_tally());
             Some((ingestor.uid.clone(), tally))
         });

@@ -11,7 +11,7 @@ use crate::{
         commit_result::CommitResult,
         engine::Engine,
         entry::{self, Headers, StoredOrigin},
-        format::{ENTRY_HEADER_LEN, EntryHeader, EntryKind, EntryLocation},
+        format::{BATCH_HEADER_LEN, ENTRY_HEADER_LEN, EntryHeader, EntryKind, EntryLocation},
         index::{self, NewRecord, RecordKey, Spec, keys::KeySlot, to_u64},
         recover::digest_prefix,
     },
@@ -34,9 +34,8 @@ pub(in crate::wal) struct EncodedEvent {
     accepted_at: Millis,
     origin: StoredOrigin,
     key: Option<RecordKey>,
-    /// Encoded event up to its body.
+    /// The encoding up to the body, which comes last. An event and its copies share one body while they wait.
     head: Vec<u8>,
-    /// Body as the request has it. A copy would double the memory of requests that wait for the next commit.
     body: Bytes,
     crc: u32,
     may_replay_again: bool,
@@ -113,10 +112,15 @@ impl Drop for EncodedEvent {
 }
 
 impl Engine {
-    /// Adds an event to the next group commit. It isn't added if its idempotency key came before, if the journal
-    /// doesn't have its decision spec, or if there is no room for it.
-    pub(in crate::wal) fn admit(&self, encoded: &EncodedEvent) -> Result<StageResult, AppendError> {
-        let len = encoded.payload_len() + ENTRY_HEADER_LEN;
+    /// Adds an event and its copies for forward queues to the next group commit. None is added if the event's
+    /// idempotency key came before, if the journal lacks one of their specs, or if there is no room for all.
+    pub(in crate::wal) fn admit(
+        &self,
+        copies: &[EncodedEvent],
+        encoded: &EncodedEvent,
+    ) -> Result<StageResult, AppendError> {
+        let group = || copies.iter().chain([encoded]);
+        let len: usize = group().map(|it| it.payload_len() + ENTRY_HEADER_LEN).sum();
         let mut guard = self.state();
         let state = &mut *guard;
         state.check_accepting()?;
@@ -133,8 +137,9 @@ impl Engine {
                 return Ok(StageResult::RetryAfter(Arc::clone(commit)));
             }
         }
-        if !state.index.spec(&encoded.spec).is_some_and(Spec::has_text) {
-            return Err(AppendError::UnknownSpec(encoded.spec));
+        let has_spec = |it: &EncodedEvent| state.index.spec(&it.spec).is_some_and(Spec::has_text);
+        if let Some(without_spec) = group().find(|it| !has_spec(it)) {
+            return Err(AppendError::UnknownSpec(without_spec.spec));
         }
         if let StoredOrigin::Replay(letter) = encoded.origin
             && !encoded.may_replay_again
@@ -148,7 +153,7 @@ impl Engine {
             let commit = Arc::clone(&state.staged.events_result);
             return Ok(StageResult::RetryAfter(commit));
         }
-        if state.backlog_bytes(ingestor) + to_u64(len) > self.options.share_bytes {
+        if state.share_bytes(ingestor) + to_u64(len) > self.options.share_bytes {
             return Err(AppendError::ShareFull);
         }
         let free_bytes = self.free_bytes(state);
@@ -157,6 +162,12 @@ impl Engine {
         }
         if self.is_reserved_for_others(state, ingestor, free_bytes) {
             return Err(AppendError::ShareFull);
+        }
+        state.staged.events.bytes.reserve(BATCH_HEADER_LEN + len);
+        // The copies come first. A crash leaves a prefix of a write, so an idempotency key never survives without them.
+        for copy in copies {
+            let queue = state.index.intern_ingestor(&copy.ingestor);
+            self.stage_event(state, copy, queue);
         }
         let staged = self.stage_event(state, encoded, ingestor);
         self.wake_committer(state);

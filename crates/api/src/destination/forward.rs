@@ -1,0 +1,57 @@
+//! Receivers that get the events that Ingestors forward.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{MAX_URL, URL_PATTERN};
+use crate::{duration, ingestor::Auth, schema::rule};
+
+/// An HTTP endpoint that gets each event as a POST request, with the sender's body and headers.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Http {
+    /// URL of the endpoint. The namespace's annotation `zen.io/deliver-to` must list a host with a private address, and only such a host may have `http://`.
+    #[schemars(length(min = 1, max = MAX_URL), regex(pattern = URL_PATTERN))]
+    pub url: String,
+    /// Signature of the requests, with the same settings as an entry of an Ingestor's `auth`, but not `mtls`. Each attempt is signed anew. The sender's own signature is never forwarded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sign: Option<Auth>,
+    /// Maximum number of requests at once, from each gateway and for each Ingestor.
+    #[serde(default = "default_concurrency")]
+    #[schemars(range(min = 1, max = 256))]
+    pub concurrency: u32,
+    /// Time for the answer to a request, 1s to 60s.
+    #[serde(default = "default_timeout")]
+    #[schemars(
+        length(min = 2, max = duration::MAX_LENGTH),
+        regex(pattern = duration::PATTERN),
+        extend("x-kubernetes-validations" = [rule(
+            "duration(self) >= duration('1s') && duration(self) <= duration('60s')",
+            "must be at least 1s and at most 60s",
+        )])
+    )]
+    pub timeout: String,
+    /// Time for which an event is retried while the receiver accepts others, 1s to 168h. It then becomes a dead letter. While the receiver accepts nothing, no event is given up.
+    #[serde(default = "default_give_up_after")]
+    #[schemars(
+        length(min = 2, max = duration::MAX_LENGTH),
+        regex(pattern = duration::PATTERN),
+        extend("x-kubernetes-validations" = [rule(
+            "duration(self) >= duration('1s') && duration(self) <= duration('168h')",
+            "must be at least 1s and at most 168h",
+        )])
+    )]
+    pub give_up_after: String,
+}
+
+const fn default_concurrency() -> u32 {
+    32
+}
+
+fn default_timeout() -> String {
+    "15s".to_owned()
+}
+
+fn default_give_up_after() -> String {
+    "1h".to_owned()
+}

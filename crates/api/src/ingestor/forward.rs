@@ -1,0 +1,132 @@
+//! The Destinations to which an Ingestor forwards its events, and what its status says about each.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    limits::{EXPRESSION, SAFE_INTEGER, SUBDOMAIN},
+    schema::{self, DNS_SUBDOMAIN, rule},
+};
+
+/// Maximum number of entries in `output.destinations`. Each costs a copy of the event in one write to the journal.
+pub const DESTINATIONS: usize = 8;
+
+/// Maximum number of entries in `status.destinations`, which also lists removed entries while their events wait.
+pub const DESTINATIONS_IN_STATUS: usize = 32;
+
+/// Maximum length of `status.destinations[].message`, in characters.
+pub const FORWARD_MESSAGE: usize = 1_024;
+
+/// Reasons of forwarding, in conditions, in `status.destinations` and in dead letters.
+pub mod forward_reasons {
+    /// An Ingestor is `Degraded`: its events have failed to reach a Destination for ten seconds.
+    pub const DESTINATION_BEHIND: &str = "DestinationBehind";
+    /// An Ingestor isn't `Ready`: a gateway runs a release that doesn't forward.
+    pub const GATEWAY_OUTDATED: &str = "GatewayOutdated";
+    /// No Destination has the entry's name, or it is one that gets Observations.
+    pub const DESTINATION_MISSING: &str = "DestinationMissing";
+    /// The receiver answers with another status than 2xx.
+    pub const RECEIVER_FAILS: &str = "ReceiverFails";
+    /// The receiver doesn't answer.
+    pub const UNREACHABLE: &str = "Unreachable";
+    /// A dead letter: the receiver failed on this event for `giveUpAfter`, while it accepted others.
+    pub const RECEIVER_FAILED: &str = "ReceiverFailed";
+    /// A dead letter: both the entry and its Destination were removed while the event waited.
+    pub const DESTINATION_GONE: &str = "DestinationGone";
+    /// A dead letter: the event's namespace was deleted, and another one has its name.
+    pub const NAMESPACE_REPLACED: &str = "NamespaceReplaced";
+    /// A dead letter: the event has passed too many Destinations.
+    pub const LOOP: &str = "Loop";
+}
+
+/// A Destination that gets the Ingestor's requests as they came.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Forward {
+    /// Name of a Destination in the Ingestor's namespace that has `http`.
+    #[schemars(
+        length(min = 1, max = SUBDOMAIN),
+        regex(pattern = DNS_SUBDOMAIN),
+        extend("x-kubernetes-validations" = [rule(
+            "self != 'observations'",
+            "the name observations is reserved for the Ingestor's own Observations: rename the Destination",
+        )])
+    )]
+    pub name: String,
+    /// CEL expression over `body`, `headers` and `query`. Where it is false, the event isn't forwarded. If it fails, the event is forwarded. Default: every event.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = EXPRESSION))]
+    pub when: Option<String>,
+    /// CEL expression over `body`, `headers` and `query` that gives the event's key, at most 1 KiB. It is sent as the header `zen-key`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = EXPRESSION))]
+    pub key: Option<String>,
+}
+
+/// Events that were queued for one Destination: queued = sent + deadLettered + damaged + backlog.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ForwardStatus {
+    /// Name of the Destination.
+    #[schemars(length(min = 1, max = SUBDOMAIN))]
+    pub name: String,
+    /// Events that were stored for the Destination, replays included.
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub queued: i64,
+    /// Events that the receiver has accepted.
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub sent: i64,
+    /// Events that were given up. `zen-fabric events replay` sends them again.
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub dead_lettered: i64,
+    /// Events that were lost by a damaged disk; normally 0.
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub damaged: i64,
+    /// Events that wait to be sent.
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub backlog: i64,
+    /// Host of the receiver.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = FORWARD_MESSAGE))]
+    pub to: Option<String>,
+    /// Why events don't reach the receiver, in one word for programs. Absent: they do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = FORWARD_MESSAGE))]
+    pub reason: Option<String>,
+    /// The receiver's answer, or what keeps events from being sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = FORWARD_MESSAGE))]
+    pub message: Option<String>,
+    /// Time since which events don't reach the receiver. It is set after ten seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub behind_since: Option<String>,
+}
+
+impl ForwardStatus {
+    /// Returns whether the receiver has failed for ten seconds, or nothing can be sent to it until somebody acts.
+    #[must_use]
+    pub fn is_not_working(&self) -> bool {
+        let may_pass = [
+            forward_reasons::RECEIVER_FAILS,
+            forward_reasons::UNREACHABLE,
+        ];
+        let needs_somebody = self
+            .reason
+            .as_deref()
+            .is_some_and(|reason| !may_pass.contains(&reason));
+        needs_somebody || self.behind_since.is_some()
+    }
+}
+
+/// Sums over `status.destinations`, for the columns of `kubectl get`.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ForwardTotals {
+    /// Events that receivers have accepted. An event counts once for each Destination.
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub sent: i64,
+    /// Events that wait to be sent. An event counts once for each Destination.
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub backlog: i64,
+}

@@ -1,0 +1,189 @@
+//! Writes the status of a Destination that gets forwarded events. Gateways send those by themselves, so the status
+//! only sums up what the Ingestors of the namespace say.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use kube::ResourceExt as _;
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use super::SharedState;
+use crate::{
+    Context,
+    conditions::{ConditionState, accepted_and_ready, parse_time},
+};
+use api::{
+    Destination, DestinationStatus, Ingestor,
+    ingestor::{Followed, ForwardStatus, forward_reasons::DESTINATION_MISSING},
+};
+use base::{IngestorUid, Millis};
+use resources::status::{Target, replace_or_get};
+
+/// Shortest time between two looks at the Ingestors. Their counts change every five seconds at most.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// Keeps the status of one Destination up to date until `stop` is cancelled.
+pub(super) async fn run(
+    context: Arc<Context>,
+    shared: SharedState,
+    uid: IngestorUid,
+    mut destination: Destination,
+    stop: CancellationToken,
+) {
+    let name = [
+        destination.namespace().unwrap_or_default(),
+        destination.name_any(),
+    ];
+    let mut sent = SentCount::default();
+    let mut changes = context.ingestors.changes();
+    let reporting = async {
+        while !context.ingestors.is_complete() {
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
+        loop {
+            changes.mark_unchanged();
+            let ingestors = context.ingestors.in_namespace(&name[0]);
+            let status = compute_status(&destination, &ingestors, &mut sent, context.clock.now());
+            let behind_since = status
+                .source
+                .as_ref()
+                .and_then(|source| source.behind_since.as_deref());
+            shared
+                .metrics
+                .set_behind(&name, behind_since.and_then(parse_time));
+            if destination.status.as_ref() == Some(&status) {
+                if changes.changed().await.is_err() {
+                    return;
+                }
+            } else if let Some(owner) = context.status_owner(&uid) {
+                let (target, before) = (
+                    Target::of(&destination.metadata),
+                    destination.status.as_ref(),
+                );
+                match replace_or_get(&context.client, &target, &owner, (before, &status)).await {
+                    Ok(stored) => destination = stored,
+                    Err(failure) => {
+                        warn!(%failure, "a Destination's status can't be written; it is tried again");
+                    }
+                }
+            }
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
+    };
+    stop.run_until_cancelled(Box::pin(reporting)).await;
+    shared.metrics.set_behind(&name, None);
+}
+
+/// Adds up the events that Ingestors have sent, so that the sum doesn't fall when one of them is deleted.
+#[derive(Default)]
+struct SentCount {
+    total: i64,
+    /// Last count of each Ingestor, by UID.
+    by_ingestor: HashMap<String, i64>,
+}
+
+impl SentCount {
+    fn update(&mut self, counts: HashMap<String, i64>, stored_total: i64) -> i64 {
+        let earlier = |uid| self.by_ingestor.get(uid).unwrap_or(&0);
+        let added: i64 = counts
+            .iter()
+            .map(|(uid, count)| (count - earlier(uid)).max(0))
+            .sum();
+        self.total = (self.total + added).max(stored_total);
+        self.by_ingestor = counts;
+        self.total
+    }
+}
+
+fn compute_status(
+    destination: &Destination,
+    ingestors: &[Arc<Ingestor>],
+    sent: &mut SentCount,
+    now: Millis,
+) -> DestinationStatus {
+    let name = destination.name_any();
+    let stored = destination.status.clone().unwrap_or_default();
+    let entries: Vec<(&Ingestor, &ForwardStatus)> = ingestors
+        .iter()
+        .filter_map(|ingestor| {
+            let mut entries = ingestor.status.as_ref()?.destinations.iter();
+            Some((&**ingestor, entries.find(|entry| entry.name == name)?))
+        })
+        .collect();
+    let is_named = |ingestor: &Arc<Ingestor>| {
+        ingestor
+            .spec
+            .output
+            .destinations
+            .iter()
+            .any(|entry| entry.name == name)
+    };
+    let failing = entries
+        .iter()
+        .map(|(_, entry)| *entry)
+        .find(|entry| entry.is_not_working());
+    let to = entries.iter().find_map(|(_, entry)| entry.to.clone());
+    let ready =
+        match failing.and_then(|entry| entry.reason.as_deref().zip(entry.message.as_deref())) {
+            _ if !destination.spec.enabled => {
+                ConditionState::not_ok("Disabled", "spec.enabled is false")
+            }
+            Some((reason, message)) if reason != DESTINATION_MISSING => {
+                ConditionState::not_ok(reason, message)
+            }
+            None if to.is_some() => ConditionState::ok(
+                "AsExpected",
+                "gateways send the events of the Ingestors that name it",
+            ),
+            None if !ingestors.iter().any(is_named) => ConditionState::ok(
+                "Unused",
+                "it gets nothing until an Ingestor names it in spec.output.destinations",
+            ),
+            Some(_) | None => ConditionState::not_ok("Pending", "no gateway has read it yet"),
+        };
+    let counts = entries
+        .iter()
+        .map(|(ingestor, entry)| (ingestor.uid().unwrap_or_default(), entry.sent));
+    // The timestamps share one format, so they compare as strings.
+    let behind_since = entries
+        .iter()
+        .filter_map(|(_, entry)| entry.behind_since.clone())
+        .min();
+    let accepted = ConditionState::ok("AsExpected", "the spec is in force");
+    let generation = destination.metadata.generation;
+    DestinationStatus {
+        observed_generation: generation,
+        to,
+        sent: sent.update(counts.collect(), stored.sent),
+        source: behind_since.map(|since| Followed {
+            behind_since: Some(since),
+            ..Followed::default()
+        }),
+        conditions: accepted_and_ready(&accepted, &ready, &stored.conditions, generation, now),
+        owner: stored.owner,
+        ..DestinationStatus::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sent_events_of_a_deleted_ingestor_stay_counted() {
+        let mut sent = SentCount::default();
+        let mut update = |counts: &[(&str, i64)], stored| {
+            sent.update(
+                counts
+                    .iter()
+                    .map(|(uid, count)| (uid.to_string(), *count))
+                    .collect(),
+                stored,
+            )
+        };
+        assert_eq!(update(&[("a", 5), ("b", 7)], 20), 20);
+        assert_eq!(update(&[("a", 6), ("b", 7)], 20), 21);
+        assert_eq!(update(&[("a", 8)], 21), 23);
+        assert_eq!(update(&[("a", 8), ("c", 1)], 23), 24);
+    }
+}

@@ -1,0 +1,197 @@
+//! Decides which Destinations get an event, and makes the copy that waits for each in the journal.
+
+mod headers;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use api::decision::{Identity, QueueEntry, QueueSpec};
+use base::{Event, IngestorUid, SpecDigest};
+use cel::{Budget, Inputs, Program, Scope, Value, Variable};
+
+pub use self::headers::{KEY_HEADER, WEBHOOK_ID_HEADER, has_looped, header};
+use super::{inputs::request_inputs, pipeline::CompileError};
+
+/// Operations for all expressions of one event, some 3 ms: the sender waits for them.
+const OPERATIONS_PER_EVENT: u64 = 100_000;
+
+/// Maximum length of an event's key, in bytes.
+const MAX_KEY_BYTES: usize = 1_024;
+
+/// An entry of `output.destinations` with compiled expressions, and the queue that gets its copies.
+#[derive(Clone, Debug)]
+pub struct CompiledQueue {
+    pub id: IngestorUid,
+    /// The queue's spec as the journal stores it.
+    pub text: String,
+    digest: SpecDigest,
+    spec: QueueSpec,
+    when: Option<Program>,
+    key: Option<Program>,
+}
+
+impl PartialEq for CompiledQueue {
+    fn eq(&self, other: &Self) -> bool {
+        self.digest == other.digest
+    }
+}
+
+impl Eq for CompiledQueue {}
+
+/// The copies of one event, and the failures of expressions on it.
+#[derive(Debug, Default)]
+pub struct Copies {
+    pub events: Vec<Event>,
+    /// The queue whose expression failed, and what the status says about it.
+    pub errors: Vec<(IngestorUid, String)>,
+}
+
+impl CompiledQueue {
+    /// Compiles an entry of an Ingestor's `output.destinations`.
+    ///
+    /// # Errors
+    /// An expression doesn't compile. The error's field is `when` or `key`.
+    pub fn new(ingestor: Identity, entry: QueueEntry) -> Result<Self, CompileError> {
+        let compile = |field, text: Option<&str>| {
+            let program = text.map(|text| Program::compile(text, Scope::REQUEST));
+            let program = program.transpose();
+            program.map_err(|error| CompileError::at(field, error.to_string()))
+        };
+        let when = compile("when", entry.when.as_deref())?;
+        let key = compile("key", entry.key.as_deref())?;
+        let id = IngestorUid(ingestor.uid.as_str().into()).forward_queue(&entry.destination);
+        let spec = QueueSpec {
+            ingestor,
+            forward: entry,
+        };
+        let text = serde_json::to_string(&spec);
+        let text = text.map_err(|error| CompileError::at("name", error.to_string()))?;
+        Ok(Self {
+            id,
+            digest: SpecDigest::of(&text),
+            text,
+            spec,
+            when,
+            key,
+        })
+    }
+
+    #[must_use]
+    pub const fn spec(&self) -> &QueueSpec {
+        &self.spec
+    }
+
+    /// Returns the name of the Destination.
+    #[must_use]
+    pub fn destination(&self) -> &str {
+        &self.spec.forward.destination
+    }
+
+    fn programs(&self) -> impl Iterator<Item = &Program> {
+        self.when.iter().chain(&self.key)
+    }
+
+    /// Returns the copy of `event` for this queue, ready to be sent.
+    fn copy(&self, event: &Event, key: Option<&str>) -> Event {
+        Event {
+            ingestor: self.id.clone(),
+            spec: self.digest,
+            event_id: Arc::clone(&event.event_id),
+            // The Ingestor's own record has the idempotency key.
+            key: None,
+            payload: event.payload,
+            accepted_at: event.accepted_at,
+            origin: event.origin.clone(),
+            traceparent: None,
+            headers: headers::of_copy(event, &self.spec, key),
+            query: Box::default(),
+            body: event.body.clone(),
+        }
+    }
+}
+
+/// Returns the variables that the expressions of these queues use.
+fn used_variables(queues: &[CompiledQueue]) -> Scope {
+    let programs = queues.iter().flat_map(CompiledQueue::programs);
+    programs
+        .map(Program::uses)
+        .fold(Scope::default(), Scope::union)
+}
+
+/// Returns whether [`copies`] parses the body for these queues.
+#[must_use]
+pub fn reads_body(queues: &[CompiledQueue]) -> bool {
+    used_variables(queues).has(Variable::Body)
+}
+
+/// Returns a copy of `event` for each queue whose `when` isn't false. A failed expression loses no event.
+#[must_use]
+pub fn copies(queues: &[CompiledQueue], event: &Event) -> Copies {
+    let mut copies = Copies::default();
+    let Some(first) = queues.first() else {
+        return copies;
+    };
+    let inputs = request_inputs(event, &first.spec.ingestor.name, used_variables(queues));
+    let inputs: Result<Inputs, String> = inputs.map_err(|error| error.to_string());
+    let mut budget = Budget::new(OPERATIONS_PER_EVENT);
+    let mut evaluate = |program: &Program| {
+        let value = program.evaluate(inputs.as_ref().map_err(Clone::clone)?, &mut budget);
+        value.map_err(|fault| fault.to_string())
+    };
+    for queue in queues {
+        let name = queue.destination();
+        let mut report = |field: &str, consequence: &str, why: String| {
+            let message =
+                format!("{field} of the Destination {name} failed, so {consequence}: {why}");
+            copies.errors.push((queue.id.clone(), message));
+        };
+        match queue
+            .when
+            .as_ref()
+            .map(|when| evaluate(when).and_then(to_bool))
+        {
+            Some(Ok(false)) => continue,
+            Some(Ok(true)) | None => {}
+            Some(Err(why)) => report("`when`", "the event was forwarded", why),
+        }
+        let key = queue.key.as_ref().map(|key| evaluate(key).and_then(to_key));
+        let key = key.unwrap_or(Ok(None)).unwrap_or_else(|why| {
+            report("`key`", "the event has no key", why);
+            None
+        });
+        copies.events.push(queue.copy(event, key.as_deref()));
+    }
+    copies
+}
+
+fn to_bool(value: Value) -> Result<bool, String> {
+    if let Value::Bool(is_true) = value {
+        return Ok(is_true);
+    }
+    Err(format!(
+        "it gave a {}, not true or false",
+        value.type_name()
+    ))
+}
+
+/// Converts the result of `key`. `None`: it is null or an empty optional, so the event has no key on purpose.
+fn to_key(value: Value) -> Result<Option<String>, String> {
+    if let Value::Optional(Some(inner)) = &value {
+        return to_key(Value::clone(inner));
+    }
+    if matches!(value, Value::Null | Value::Optional(None)) {
+        return Ok(None);
+    }
+    match cel::scalar_text(&value) {
+        None => Err(format!("it gave a {}, not a text", value.type_name())),
+        Some(key) if key.len() > MAX_KEY_BYTES => Err(format!(
+            "it gave {} bytes, more than {MAX_KEY_BYTES}",
+            key.len()
+        )),
+        Some(key) if key.contains(char::is_control) => {
+            Err("it gave a text with control characters, which no header can have".to_owned())
+        }
+        Some(key) => Ok(Some(key)),
+    }
+}

@@ -1,0 +1,169 @@
+//! Chooses the headers of a forwarded event: the sender's harmless ones, and our own.
+
+use api::{annotations::HOPS_HEADER, decision::QueueSpec};
+use base::Event;
+
+use crate::{names, normalize::timestamp, text::clip};
+
+/// Header with the id by which receivers drop repeats.
+pub const WEBHOOK_ID_HEADER: &str = "webhook-id";
+
+/// Header with the result of the entry's `key`.
+pub const KEY_HEADER: &str = "zen-key";
+
+/// Number of Destinations through which an event may pass. More can only be a loop.
+const MAX_HOPS: u32 = 3;
+
+/// Maximum length of `zen-event-id`, as of the annotation `zen.io/event-id`.
+const MAX_EVENT_ID_CHARS: usize = 512;
+
+/// Headers that aren't forwarded: those about one connection, those that we set, and those that services trust
+/// although no signature covers them.
+const REMOVED: [&str; 19] = [
+    "connection",
+    "http2-settings",
+    "keep-alive",
+    "proxy-authenticate",
+    "proxy-connection",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+    "host",
+    "content-length",
+    "accept-encoding",
+    "expect",
+    "prefer",
+    "traceparent",
+    WEBHOOK_ID_HEADER,
+    "forwarded",
+    "x-real-ip",
+    "x-http-method-override",
+];
+
+/// Beginnings of the headers by which proxies, meshes, brokers and we ourselves tell a service who is calling.
+const REMOVED_PREFIXES: [&str; 16] = [
+    "x-forwarded-",
+    "x-original-",
+    "x-auth-request-",
+    "x-remote-",
+    "x-envoy-",
+    "l5d-",
+    "x-amzn-oidc-",
+    "cf-access-",
+    "x-goog-iap-",
+    "remote-",
+    "x-webauth-",
+    "x-ms-client-",
+    "ssl-client-",
+    "client-cert",
+    "nats-",
+    "zen-",
+];
+
+/// Returns the value of an event's first header with this name in lower case.
+#[must_use]
+pub fn header<'a>(event: &'a Event, name: &str) -> Option<&'a str> {
+    let mut headers = event.headers.iter();
+    headers
+        .find(|(key, _)| **key == *name)
+        .map(|(_, value)| &**value)
+}
+
+fn hops(event: &Event) -> u32 {
+    let hops = header(event, HOPS_HEADER).and_then(|hops| hops.parse().ok());
+    hops.unwrap_or_default()
+}
+
+/// Returns whether a copy has passed so many Destinations that it must not be sent.
+#[must_use]
+pub fn has_looped(copy: &Event) -> bool {
+    // A copy's header counts the Destination that it waits for, too.
+    hops(copy) > MAX_HOPS
+}
+
+fn is_removed(name: &str) -> bool {
+    // CGI and its heirs read `x_real_ip` as `x-real-ip`.
+    if name.contains('_') {
+        return is_removed(&name.replace('_', "-"));
+    }
+    REMOVED.contains(&name)
+        || REMOVED_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+}
+
+/// Returns the headers with which `event` is sent to the Destination of `queue`.
+pub(super) fn of_copy(
+    event: &Event,
+    queue: &QueueSpec,
+    key: Option<&str>,
+) -> Vec<(Box<str>, Box<str>)> {
+    // `Connection` may name further headers as belonging to the sender's connection (RFC 9110, 7.6.1).
+    let of_connection = header(event, "connection").unwrap_or_default().split(',');
+    let is_kept = |name: &str| {
+        let mut listed = of_connection.clone();
+        !is_removed(name) && !listed.any(|other| other.trim().eq_ignore_ascii_case(name))
+    };
+    let ingestor = &queue.ingestor;
+    let own = [
+        (WEBHOOK_ID_HEADER, Some(webhook_id(event, queue))),
+        (
+            "zen-ingestor",
+            Some(format!("{}/{}", ingestor.namespace, ingestor.name)),
+        ),
+        (
+            "zen-event-id",
+            Some(clip(&event.event_id, MAX_EVENT_ID_CHARS)),
+        ),
+        (
+            "zen-received-at",
+            Some(timestamp(event.accepted_at).to_string()),
+        ),
+        (HOPS_HEADER, Some(hops(event).saturating_add(1).to_string())),
+        // Most signatures don't cover the query, so it isn't appended to the receiver's URL.
+        (
+            "zen-query",
+            (!event.query.is_empty()).then(|| event.query.to_string()),
+        ),
+        (KEY_HEADER, key.map(str::to_owned)),
+        (
+            "traceparent",
+            event.traceparent.as_deref().map(str::to_owned),
+        ),
+    ];
+    let mut headers = Vec::with_capacity(event.headers.len() + own.len());
+    headers.extend(
+        event
+            .headers
+            .iter()
+            .filter(|(name, _)| is_kept(name))
+            .cloned(),
+    );
+    headers.extend(
+        own.into_iter()
+            .filter_map(|(name, value)| Some((name.into(), value?.into()))),
+    );
+    headers
+}
+
+/// Returns an id that is equal in every attempt, replay, gateway and region. So it has names in it, and no UIDs.
+fn webhook_id(event: &Event, queue: &QueueSpec) -> String {
+    // Some providers change the body when they deliver an event again.
+    let body_digest: &[u8] = if names::is_rewritten(event) {
+        &[]
+    } else {
+        &event.payload.0
+    };
+    let digest = names::digest(&[
+        queue.ingestor.namespace.as_bytes(),
+        queue.ingestor.name.as_bytes(),
+        queue.forward.destination.as_bytes(),
+        event.event_id.as_bytes(),
+        body_digest,
+    ]);
+    let bytes = digest.first_chunk().copied().unwrap_or_default();
+    uuid::Builder::from_custom_bytes(bytes)
+        .into_uuid()
+        .to_string()
+}

@@ -1,0 +1,167 @@
+use base::{Millis, Origin, PayloadDigest};
+
+use super::*;
+
+fn queue_of(uid: &str, name: &str, when: Option<&str>, key: Option<&str>) -> CompiledQueue {
+    let ingestor = Identity {
+        uid: uid.into(),
+        namespace: "shop".into(),
+        namespace_uid: uid.into(),
+        name: "stripe".into(),
+    };
+    let entry = QueueEntry {
+        destination: name.into(),
+        when: when.map(str::to_owned),
+        key: key.map(str::to_owned),
+    };
+    CompiledQueue::new(ingestor, entry).unwrap()
+}
+
+fn event(id: &str, body: &str, headers: &[(&str, &str)]) -> Event {
+    let headers = [("content-type", "application/json")].iter().chain(headers);
+    Event {
+        ingestor: IngestorUid("uid".into()),
+        spec: SpecDigest([0; 32]),
+        event_id: id.into(),
+        key: None,
+        payload: PayloadDigest(crate::names::digest(&[body.as_bytes()])),
+        accepted_at: Millis(1_500),
+        origin: Origin::Request,
+        traceparent: None,
+        headers: headers
+            .map(|&(name, value)| (name.into(), value.into()))
+            .collect(),
+        query: "".into(),
+        body: body.to_owned().into(),
+    }
+}
+
+fn copy_of(event: &Event) -> Event {
+    let queues = [queue_of("uid", "billing", None, None)];
+    copies(&queues, event).events.remove(0)
+}
+
+#[test]
+fn only_false_keeps_an_event_from_a_destination() {
+    let slow = "body.list.all(a, body.list.all(b, a + b >= 0))";
+    let queues = [
+        queue_of("uid", "all", None, None),
+        queue_of("uid", "yes", Some("body.type.startsWith('invoice.')"), None),
+        queue_of("uid", "no", Some("body.type == 'other'"), None),
+        queue_of("uid", "fails", Some("body.absent"), None),
+        queue_of("uid", "text", Some("body.type"), None),
+        queue_of("uid", "slow", Some(slow), None),
+    ];
+    let body = format!(r#"{{"type":"invoice.paid","list":{:?}}}"#, [1; 500]);
+    let made = copies(&queues, &event("header/1", &body, &[]));
+    let ids: Vec<_> = made.events.iter().map(|copy| &*copy.ingestor.0).collect();
+    assert_eq!(
+        ids,
+        ["uid/all", "uid/yes", "uid/fails", "uid/text", "uid/slow"]
+    );
+    let errors: Vec<_> = made.errors.iter().map(|(_, error)| error).collect();
+    assert_eq!(errors.len(), 3);
+    assert!(
+        errors[0].starts_with("`when` of the Destination fails failed, so the event was forwarded")
+    );
+    assert!(errors[1].contains("not true or false"));
+    assert!(errors[2].contains("operations"));
+}
+
+#[test]
+fn an_unusable_key_is_reported_and_left_out() {
+    let body = format!(
+        r#"{{"id":7,"long":"{}","lines":"a\nb"}}"#,
+        "x".repeat(1_025)
+    );
+    for (expression, key, is_error) in [
+        ("body.id", Some("7"), false),
+        ("body.?id", Some("7"), false),
+        ("body.?absent", None, false),
+        ("body.absent", None, true),
+        ("body.long", None, true),
+        ("body.lines", None, true),
+        ("body", None, true),
+    ] {
+        let queues = [queue_of("uid", "archive", None, Some(expression))];
+        let made = copies(&queues, &event("header/1", &body, &[("zen-key", "forged")]));
+        assert_eq!(header(&made.events[0], KEY_HEADER), key, "{expression}");
+        assert_eq!(made.errors.len(), usize::from(is_error), "{expression}");
+    }
+}
+
+#[test]
+fn headers_that_services_trust_are_removed() {
+    let removed = [
+        "host",
+        "transfer-encoding",
+        "x-forwarded-user",
+        "x_forwarded_for",
+        "x-real-ip",
+        "remote-user",
+        "client-cert-chain",
+        "nats-expected-stream",
+        "zen-ingestor",
+        "webhook-id",
+        "x-private",
+    ];
+    let mut headers = removed.map(|name| (name, "forged")).to_vec();
+    headers.extend([
+        ("connection", "close, X-Private"),
+        ("x-github-event", "push"),
+    ]);
+    let mut event = event("header/1", "{}", &headers);
+    event.query = "a=1".into();
+    let copy = copy_of(&event);
+    let headers: Vec<_> = copy
+        .headers
+        .iter()
+        .map(|(name, value)| (&**name, &**value))
+        .collect();
+    let id = header(&copy, WEBHOOK_ID_HEADER).unwrap();
+    let expected = [
+        ("content-type", "application/json"),
+        ("x-github-event", "push"),
+        ("webhook-id", id),
+        ("zen-ingestor", "shop/stripe"),
+        ("zen-event-id", "header/1"),
+        ("zen-received-at", "1970-01-01T00:00:01.5Z"),
+        ("zen-hops", "1"),
+        ("zen-query", "a=1"),
+    ];
+    assert_eq!(headers, expected);
+    assert!(copy.query.is_empty());
+}
+
+#[test]
+fn the_id_is_equal_in_every_region() {
+    let id = |uid, destination, event: &Event| {
+        let copy = copies(&[queue_of(uid, destination, None, None)], event)
+            .events
+            .remove(0);
+        header(&copy, WEBHOOK_ID_HEADER).unwrap().to_owned()
+    };
+    let first = event("header/1", "{}", &[]);
+    let here = id("uid", "billing", &first);
+    // Receivers have stored these ids, so the hash must never change.
+    assert_eq!(here, "9b363085-9ba8-89bc-a033-d6cc2b9a8baa");
+    assert_eq!(here, id("other-region", "billing", &first));
+    assert_ne!(here, id("uid", "archive", &first));
+    assert_ne!(here, id("uid", "billing", &event("header/2", "{}", &[])));
+    assert_ne!(here, id("uid", "billing", &event("header/1", "[]", &[])));
+    let rewritten = ["{}", "[]"].map(|body| id("uid", "billing", &event("stripe/1", body, &[])));
+    assert_eq!(rewritten[0], rewritten[1]);
+}
+
+#[test]
+fn the_fourth_destination_is_a_loop() {
+    for (hops, is_loop) in [
+        ("2", false),
+        ("3", true),
+        ("4294967295", true),
+        ("x", false),
+    ] {
+        let copy = copy_of(&event("header/1", "{}", &[("zen-hops", hops)]));
+        assert_eq!(has_looped(&copy), is_loop, "{hops}");
+    }
+}

@@ -1,0 +1,222 @@
+//! Computes what an Ingestor's status says about forwarding, from the gateways' reports. It does no I/O.
+
+use super::{StatusInputs, saturating_i64, to_timestamp};
+use api::ingestor::{
+    DESTINATIONS_IN_STATUS, ForwardStatus, ForwardTotals,
+    forward_reasons::{DESTINATION_BEHIND, GATEWAY_OUTDATED},
+};
+use controllers::conditions::ConditionState;
+use journal::facts::ForwardState;
+
+/// Returns `status.destinations`. Counts never fall: a journal may be gone, or never have been reached.
+pub(super) fn destinations(inputs: &StatusInputs<'_>) -> Vec<ForwardStatus> {
+    let stored = inputs.ingestor.status.as_ref();
+    let stored = stored.map_or(&[][..], |status| &status.destinations);
+    let Some(report) = inputs.facts.filter(|_| inputs.whole) else {
+        return stored.to_vec();
+    };
+    // The events of a gateway that is gone still wait, but only the stored status knows for which Destination.
+    let copies: u64 = report.destinations.iter().map(|state| state.backlog).sum();
+    let all_backlog: i64 = inputs.waiting.iter().map(|gateway| gateway.events).sum();
+    let is_partial = all_backlog > saturating_i64(inputs.tally.backlog + copies);
+    let entry = |state: &ForwardState| {
+        let stored = stored.iter().find(|entry| entry.name == state.name);
+        let stored = stored.cloned().unwrap_or_default();
+        let least_backlog = if is_partial { stored.backlog } else { 0 };
+        ForwardStatus {
+            name: state.name.clone(),
+            queued: saturating_i64(state.queued).max(stored.queued),
+            sent: saturating_i64(state.sent).max(stored.sent),
+            dead_lettered: saturating_i64(state.dead_lettered).max(stored.dead_lettered),
+            damaged: saturating_i64(state.damaged).max(stored.damaged),
+            backlog: saturating_i64(state.backlog).max(least_backlog),
+            to: state.host.clone().or(stored.to),
+            reason: state.failure.as_ref().map(|failure| failure.reason.clone()),
+            message: state
+                .failure
+                .as_ref()
+                .map(|failure| failure.message.clone()),
+            behind_since: state.behind_since.map(|at| to_timestamp(at).to_string()),
+        }
+    };
+    report
+        .destinations
+        .iter()
+        .take(DESTINATIONS_IN_STATUS)
+        .map(entry)
+        .collect()
+}
+
+pub(super) fn totals(destinations: &[ForwardStatus]) -> Option<ForwardTotals> {
+    (!destinations.is_empty()).then(|| ForwardTotals {
+        sent: destinations.iter().map(|entry| entry.sent).sum(),
+        backlog: destinations.iter().map(|entry| entry.backlog).sum(),
+    })
+}
+
+/// Returns whether two lists name the same Destinations with the same reasons, from which their conditions follow.
+pub(super) fn have_same_reasons(before: &[ForwardStatus], after: &[ForwardStatus]) -> bool {
+    let brief = |entry: &ForwardStatus| {
+        // A receiver's short failures come and go, and count only once they last.
+        let reason = entry.reason.clone().filter(|_| entry.is_not_working());
+        (entry.name.clone(), reason, entry.to.clone())
+    };
+    before.iter().map(brief).eq(after.iter().map(brief))
+}
+
+/// Returns `Ready=False` if a gateway would accept events without forwarding them.
+pub(super) fn outdated_gateway_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+    let forwards = !inputs.ingestor.spec.output.destinations.is_empty();
+    let message = "a gateway runs a release that forwards nothing: upgrade all gateways, or remove output.destinations";
+    (forwards && inputs.facts?.lacks_forwarding)
+        .then(|| ConditionState::new(false, GATEWAY_OUTDATED, message))
+}
+
+/// Returns `Degraded=True` if events have failed to reach a Destination for some time.
+pub(super) fn behind_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+    let describe = |state: &ForwardState| {
+        let (since, failure) = (to_timestamp(state.behind_since?), state.failure.as_ref()?);
+        let (name, reason, message) = (&state.name, &failure.reason, &failure.message);
+        Some(format!(
+            "events don't reach the Destination {name} since {since}, and wait on disk. {reason}: {message}"
+        ))
+    };
+    let messages: Vec<_> = inputs
+        .facts?
+        .destinations
+        .iter()
+        .filter_map(describe)
+        .collect();
+    (!messages.is_empty())
+        .then(|| ConditionState::new(true, DESTINATION_BEHIND, messages.join("; ")))
+}
+
+/// Returns `Degraded=True` if a forwarded event has lately become a dead letter, or an entry's expression has failed.
+pub(super) fn recent_problem_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+    let mut states = inputs.facts?.destinations.iter();
+    let problem = states.find_map(|state| state.recent_problem.as_ref())?;
+    Some(ConditionState::new(
+        true,
+        &problem.reason,
+        &*problem.message,
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::status::{
+        compute_status,
+        tests::{ingestor, inputs},
+    };
+    use api::{IngestorStatus, ingestor::Waiting};
+    use base::Millis;
+    use journal::{
+        facts::{ForwardProblem, IngestorState},
+        totals::merge,
+    };
+
+    fn gateway(sent: u64, backlog: u64, behind_since: Option<i64>) -> IngestorState {
+        let queue = ForwardState {
+            name: "billing".into(),
+            queued: sent + backlog,
+            sent,
+            backlog,
+            failure: behind_since.map(|since| ForwardProblem {
+                reason: "ReceiverFails".into(),
+                message: format!("503 at {since}"),
+            }),
+            behind_since: behind_since.map(Millis),
+            ..ForwardState::default()
+        };
+        IngestorState {
+            generation: Some(3),
+            serving: true,
+            destinations: vec![queue],
+            ..IngestorState::default()
+        }
+    }
+
+    fn status(
+        gateways: Vec<IngestorState>,
+        stored: Option<&IngestorStatus>,
+        waiting: &[Waiting],
+    ) -> IngestorStatus {
+        let mut ingestor =
+            ingestor(&json!({ "output": { "destinations": [{ "name": "billing" }] } }));
+        ingestor.status = stored.cloned();
+        let facts = merge(gateways);
+        compute_status(&StatusInputs {
+            waiting,
+            ..inputs(&ingestor, facts.as_ref())
+        })
+    }
+
+    fn counts(status: &IngestorStatus) -> [i64; 3] {
+        let entry = &status.destinations[0];
+        [entry.queued, entry.sent, entry.backlog]
+    }
+
+    #[test]
+    fn gateways_add_up_and_counts_never_fall() {
+        let both = status(vec![gateway(5, 1, None), gateway(7, 2, None)], None, &[]);
+        assert_eq!(counts(&both), [15, 12, 3]);
+        assert_eq!(
+            both.forwarded,
+            Some(ForwardTotals {
+                sent: 12,
+                backlog: 3
+            })
+        );
+        let waits = |events| Waiting {
+            events,
+            ..Waiting::default()
+        };
+        let one_is_lost = status(
+            vec![gateway(5, 1, None)],
+            Some(&both),
+            &[waits(1), waits(2)],
+        );
+        assert_eq!(counts(&one_is_lost), [15, 12, 3]);
+        let abandoned = status(vec![gateway(5, 1, None)], Some(&both), &[waits(1)]);
+        assert_eq!(counts(&abandoned), [15, 12, 1]);
+    }
+
+    #[test]
+    fn the_longest_failure_of_any_gateway_degrades_the_ingestor() {
+        let gateways = vec![
+            gateway(0, 0, None),
+            gateway(0, 1, Some(9_000)),
+            gateway(0, 1, Some(2_000)),
+        ];
+        let degraded = status(gateways, None, &[]).conditions.remove(2);
+        assert_eq!(
+            (&*degraded.status, &*degraded.reason),
+            ("True", DESTINATION_BEHIND)
+        );
+        assert!(
+            degraded
+                .message
+                .contains("billing since 1970-01-01T00:00:02Z")
+        );
+        assert!(degraded.message.ends_with("503 at 2000"));
+    }
+
+    #[test]
+    fn a_gateway_that_does_not_forward_is_named() {
+        let old = IngestorState {
+            lacks_forwarding: true,
+            destinations: Vec::new(),
+            ..gateway(0, 0, None)
+        };
+        let ready = status(vec![gateway(1, 0, None), old], None, &[])
+            .conditions
+            .remove(1);
+        assert_eq!(
+            (&*ready.status, &*ready.reason),
+            ("False", GATEWAY_OUTDATED)
+        );
+    }
+}

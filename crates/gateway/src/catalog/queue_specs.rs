@@ -1,0 +1,114 @@
+//! Keeps the specs of an Ingestor's forward queues, and finds those that the journal must still store.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use api::{
+    Ingestor,
+    decision::{Identity, QueueEntry, QueueSpec},
+    ingestor::Forward,
+};
+use base::IngestorUid;
+use decide::{forward::CompiledQueue, pipeline::CompileError};
+use journal::{SpecText, facts::Refusal};
+
+#[derive(Debug, Default)]
+pub(super) struct QueueSpecs {
+    /// Specs that the journal has, by the Destination's name. Each is the last form of its entry that compiled.
+    stored: BTreeMap<String, CompiledQueue>,
+    being_written: Option<CompiledQueue>,
+    /// Why entries aren't in force as they are written.
+    pub(super) refusal: Option<Refusal>,
+}
+
+pub(super) enum QueueStep {
+    /// The journal must store this text for this queue first.
+    Write(IngestorUid, Arc<str>),
+    /// The journal has the specs of all entries.
+    Stored(Arc<[CompiledQueue]>),
+}
+
+impl QueueSpecs {
+    pub(super) fn new(in_force: &[SpecText]) -> Self {
+        let compile = |stored: &SpecText| {
+            let spec: QueueSpec = serde_json::from_str(&stored.text).ok()?;
+            let queue = CompiledQueue::new(spec.ingestor, spec.forward).ok()?;
+            // A text that another release has worded differently is stored anew.
+            (queue.text == *stored.text).then(|| (queue.destination().to_owned(), queue))
+        };
+        Self {
+            stored: in_force.iter().filter_map(compile).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(super) const fn is_writing(&self) -> bool {
+        self.being_written.is_some()
+    }
+
+    /// Returns the next spec to store, one at a time, or else the queues of all entries of `ingestor`.
+    pub(super) fn next_step(&mut self, ingestor: &Ingestor, namespace_uid: &str) -> QueueStep {
+        let entries = &ingestor.spec.output.destinations;
+        self.stored
+            .retain(|name, _| entries.iter().any(|entry| entry.name == *name));
+        let (mut queues, mut errors) = (Vec::new(), Vec::new());
+        for (index, entry) in entries.iter().enumerate() {
+            let identity = Identity::of(ingestor, namespace_uid);
+            let stored = self.stored.get(&entry.name);
+            let (queue, error) = form_in_force(identity, entry, stored);
+            errors.extend(error.map(|error| format!("output.destinations[{index}].{error}")));
+            match queue {
+                Some(queue) if Some(&queue) == stored => queues.push(queue),
+                Some(queue) => {
+                    let step = QueueStep::Write(queue.id.clone(), queue.text.as_str().into());
+                    self.being_written = Some(queue);
+                    return step;
+                }
+                None => {}
+            }
+        }
+        self.refusal = (!errors.is_empty()).then(|| Refusal::Expression(errors.join("; ")));
+        QueueStep::Stored(queues.into())
+    }
+
+    /// Ends the write of a spec. A failed one is the next step again.
+    pub(super) fn record_write(&mut self, is_stored: bool) {
+        if let Some(queue) = self.being_written.take().filter(|_| is_stored) {
+            self.stored.insert(queue.destination().to_owned(), queue);
+        }
+    }
+}
+
+/// Returns the form in which an entry is used, and the error of an expression that doesn't compile. Such an entry
+/// keeps its last good form. Without one it loses its expressions, so that a typing mistake loses no event.
+fn form_in_force(
+    ingestor: Identity,
+    entry: &Forward,
+    stored: Option<&CompiledQueue>,
+) -> (Option<CompiledQueue>, Option<String>) {
+    let wanted = QueueEntry::from(entry);
+    if stored.is_some_and(|stored| stored.spec().forward == wanted) {
+        return (stored.cloned(), None);
+    }
+    let error: CompileError = match CompiledQueue::new(ingestor.clone(), wanted.clone()) {
+        Ok(queue) => return (Some(queue), None),
+        Err(error) => error,
+    };
+    let plain = QueueEntry {
+        // A `key` that doesn't compile is no reason to forward other events.
+        when: wanted.when.filter(|_| error.field != "when"),
+        key: None,
+        destination: wanted.destination,
+    };
+    let queue = stored
+        .cloned()
+        .or_else(|| CompiledQueue::new(ingestor, plain).ok());
+    let gets_all = queue
+        .as_ref()
+        .is_some_and(|queue| queue.spec().forward.when.is_none());
+    let consequence = if gets_all && entry.when.is_some() {
+        format!(", so {} gets every event", entry.name)
+    } else {
+        String::new()
+    };
+    (queue, Some(format!("{error}{consequence}")))
+}

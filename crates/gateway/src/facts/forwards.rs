@@ -1,0 +1,109 @@
+//! Adds the states of forward queues to the facts of their Ingestors.
+
+use std::{
+    collections::HashMap,
+    time::{Duration, Instant},
+};
+
+use super::StatusTable;
+use base::IngestorUid;
+use journal::facts::{ForwardProblem, ForwardState};
+use outbound::forward::IngestorTable;
+
+/// Time for which a status shows a dead letter or a failed expression, as it does for those of Observations.
+const PROBLEM_SHOWN_FOR: Duration = Duration::from_mins(10);
+
+/// Shortest time until a shown problem is replaced. Messages may all differ, and each costs a status write.
+const PROBLEM_REPLACED_AFTER: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+pub(super) struct ForwardFacts {
+    /// True once all Ingestors are read, so that an unknown one is a deleted one.
+    are_ingestors_listed: bool,
+    by_ingestor: HashMap<IngestorUid, Vec<ForwardState>>,
+    problems_by_queue: HashMap<IngestorUid, (Instant, ForwardProblem)>,
+}
+
+impl ForwardFacts {
+    /// Puts the queues' states in the place of an Ingestor's `entries`, and adds removed entries whose events wait.
+    pub(super) fn fill_in(&self, ingestor: &IngestorUid, entries: &mut Vec<ForwardState>) {
+        for state in self.by_ingestor.get(ingestor).into_iter().flatten() {
+            match entries.iter_mut().find(|entry| entry.name == state.name) {
+                Some(entry) => entry.clone_from(state),
+                None if state.backlog > 0 => entries.push(state.clone()),
+                None => {}
+            }
+        }
+    }
+}
+
+impl StatusTable {
+    pub(crate) fn mark_ingestors_listed(&self) {
+        self.state.write().forwards.are_ingestors_listed = true;
+    }
+
+    /// Returns the queues whose events wait because of a failure, each with the reason.
+    pub(crate) fn failing_queues(&self) -> Vec<(IngestorUid, String)> {
+        let mut failing = Vec::new();
+        for (ingestor, states) in &self.state.read().forwards.by_ingestor {
+            for state in states.iter().filter(|state| state.backlog > 0) {
+                let queue = ingestor.forward_queue(&state.name);
+                failing.extend(
+                    state
+                        .failure
+                        .as_ref()
+                        .map(|failure| (queue, failure.reason.clone())),
+                );
+            }
+        }
+        failing
+    }
+}
+
+impl IngestorTable for StatusTable {
+    fn has_entry(&self, queue: &IngestorUid) -> Option<bool> {
+        let (ingestor, name) = queue.split_forward_queue()?;
+        let state = self.state.read();
+        let facts = state.by_ingestor.get(&ingestor);
+        let has_entry =
+            facts.is_some_and(|facts| facts.destinations.iter().any(|entry| entry.name == name));
+        state.forwards.are_ingestors_listed.then_some(has_entry)
+    }
+
+    fn set_forward_states(&self, mut states: HashMap<IngestorUid, Vec<ForwardState>>) {
+        let now = self.clock.instant();
+        let mut guard = self.state.write();
+        let data = &mut *guard;
+        let problems = &mut data.forwards.problems_by_queue;
+        problems.retain(|_, (at, _)| now.saturating_duration_since(*at) < PROBLEM_SHOWN_FOR);
+        for (ingestor, queues) in &mut states {
+            for queue in queues {
+                let problem = problems.get(&ingestor.forward_queue(&queue.name));
+                queue.recent_problem = problem.map(|(_, problem)| problem.clone());
+            }
+        }
+        let before = std::mem::replace(&mut data.forwards.by_ingestor, states);
+        let after = &data.forwards.by_ingestor;
+        if before == *after {
+            return;
+        }
+        for ingestor in before.keys().chain(after.keys()) {
+            if before.get(ingestor) != after.get(ingestor)
+                && data.by_ingestor.contains_key(ingestor)
+            {
+                data.change_feed.note(ingestor);
+            }
+        }
+        drop(guard);
+        self.notify_change();
+    }
+
+    fn record_forward_problem(&self, queue: &IngestorUid, problem: ForwardProblem) {
+        let now = self.clock.instant();
+        let problems = &mut self.state.write().forwards.problems_by_queue;
+        let is_fresh = |at: &Instant| now.saturating_duration_since(*at) < PROBLEM_REPLACED_AFTER;
+        if !problems.get(queue).is_some_and(|(at, _)| is_fresh(at)) {
+            problems.insert(queue.clone(), (now, problem));
+        }
+    }
+}

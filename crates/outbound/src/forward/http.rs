@@ -1,0 +1,156 @@
+//! Sends forwarded events to the receiver of an `http` Destination.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use fetch::{Bounds, KeepAlive, SsrfGuard};
+use http::{Response, StatusCode};
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::{
+    budget::MAX_REQUESTS,
+    health::{problem, problem_of},
+};
+use crate::{
+    RESPONSE_LIMITS, redacted_answer,
+    request::{Target, request_error},
+};
+use api::{
+    destination::Http,
+    duration,
+    ingestor::forward_reasons::{RECEIVER_FAILS, UNREACHABLE},
+};
+use base::{Event, Millis};
+use delivery::schedule::Failure;
+use journal::facts::ForwardProblem;
+
+/// Maximum number of connections of all queues that stay open between two requests. Others are closed.
+const MAX_IDLE_CONNECTIONS: usize = 1_024;
+
+#[derive(Clone)]
+pub(super) struct HttpClient {
+    guard: SsrfGuard,
+    idle_connections: Arc<Semaphore>,
+}
+
+impl HttpClient {
+    pub(super) fn new(fetch: &fetch::Options) -> Self {
+        let options = fetch::Options {
+            // The networks that are allowed for fetching signature keys aren't allowed for receivers.
+            allowed: Vec::new(),
+            ..fetch.clone()
+        };
+        let max_requests = usize::try_from(MAX_REQUESTS).unwrap_or(usize::MAX);
+        Self {
+            guard: SsrfGuard::with_max_requests(options, max_requests),
+            idle_connections: Arc::new(Semaphore::new(MAX_IDLE_CONNECTIONS)),
+        }
+    }
+}
+
+/// Result of an attempt to send an event.
+pub(super) enum SendResult {
+    Accepted,
+    Failed(Failure, ForwardProblem),
+    /// No request was made, and none can be until the Destination, its Secret or its Namespace changes.
+    Held(ForwardProblem),
+}
+
+/// An `http` Destination as it was last read. Each reading opens new connections, and so checks the address anew.
+pub(super) struct HttpReceiver {
+    client: HttpClient,
+    target: Target,
+    timeout: Duration,
+    pub(super) concurrency: usize,
+    pub(super) give_up_after: Duration,
+    idle: Mutex<Vec<(KeepAlive, OwnedSemaphorePermit)>>,
+}
+
+impl HttpReceiver {
+    pub(super) fn new(
+        client: HttpClient,
+        target: Target,
+        spec: &Http,
+    ) -> Result<Self, ForwardProblem> {
+        let parse = |field: &str, text: &str| {
+            let invalid = |error| {
+                problem(
+                    "InvalidConfiguration",
+                    &format!("spec.http.{field}: {error}"),
+                )
+            };
+            duration::parse(text).map_err(invalid)
+        };
+        Ok(Self {
+            client,
+            target,
+            timeout: parse("timeout", &spec.timeout)?,
+            concurrency: usize::try_from(spec.concurrency).unwrap_or(1),
+            give_up_after: parse("giveUpAfter", &spec.give_up_after)?,
+            idle: Mutex::default(),
+        })
+    }
+
+    pub(super) fn host(&self) -> String {
+        self.target.host()
+    }
+
+    pub(super) fn close_idle_connections(&self) {
+        self.idle.lock().clear();
+    }
+
+    /// Signs the copy of an event with the time `now`, and sends it.
+    pub(super) async fn send(&self, copy: Event, now: Millis) -> SendResult {
+        let request = match self.target.forward_request(&copy, now.0.div_euclid(1_000)) {
+            Ok(request) => request,
+            Err(error) => return SendResult::Held(problem_of(&error)),
+        };
+        drop(copy);
+        let (mut connection, idle_slot) = self.idle.lock().pop().unzip();
+        let keep_alive = connection.get_or_insert_default();
+        let bounds = Bounds {
+            time: self.timeout,
+            ..RESPONSE_LIMITS
+        };
+        let networks = &self.target.allowed_networks;
+        let response = self
+            .client
+            .guard
+            .send(request, bounds, networks, keep_alive)
+            .await;
+        let new_slot = || {
+            Arc::clone(&self.client.idle_connections)
+                .try_acquire_owned()
+                .ok()
+        };
+        self.idle
+            .lock()
+            .extend(connection.zip(idle_slot.or_else(new_slot)));
+        match response.map_err(|error| problem_of(&request_error(&error))) {
+            Ok(response) if response.status().is_success() => SendResult::Accepted,
+            Ok(response) => self.failure_of(response),
+            Err(problem) if problem.reason == UNREACHABLE => {
+                SendResult::Failed(Failure::default(), problem)
+            }
+            Err(problem) => SendResult::Held(problem),
+        }
+    }
+
+    fn failure_of(&self, response: Response<Bytes>) -> SendResult {
+        let status = response.status();
+        let answer = redacted_answer(&self.target, response);
+        let failure = Failure {
+            is_rate_limit: status == StatusCode::TOO_MANY_REQUESTS,
+            retry_after: answer.retry_after,
+        };
+        let message = if status.is_redirection() {
+            format!("{status}: redirects aren't followed, so put the final URL into spec.http.url")
+        } else if answer.text.is_empty() {
+            status.to_string()
+        } else {
+            format!("{status}: {}", answer.text)
+        };
+        SendResult::Failed(failure, problem(RECEIVER_FAILS, &message))
+    }
+}

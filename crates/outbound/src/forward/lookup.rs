@@ -1,0 +1,161 @@
+//! Reads the Namespace, the Destination and the Secret of a forward queue.
+
+use std::sync::Arc;
+
+use k8s_openapi::api::core::v1::{Namespace, Secret};
+
+use super::{
+    Shared,
+    health::{problem, problem_of},
+    http::HttpReceiver,
+};
+use crate::request::{self, Target, destination_read_error, secret_read_error};
+use api::{
+    Destination, Ingestor,
+    decision::QueueSpec,
+    ingestor::forward_reasons::{DESTINATION_MISSING, NAMESPACE_REPLACED},
+};
+use journal::facts::ForwardProblem;
+use ops::kube::{
+    call,
+    failure::{Cause, Failure},
+};
+
+/// Why a queue has no receiver.
+pub(super) struct NoReceiver {
+    pub(super) cause: NoReceiverCause,
+    pub(super) problem: ForwardProblem,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum NoReceiverCause {
+    /// The Destination or its Secret exists in no form that can be used.
+    Unusable,
+    DestinationMissing,
+    NamespaceReplaced,
+    /// The API server refuses a read. One that has just started does so until it has read its roles.
+    Forbidden,
+    ApiServerFails,
+}
+
+impl From<ForwardProblem> for NoReceiver {
+    fn from(problem: ForwardProblem) -> Self {
+        let cause = NoReceiverCause::Unusable;
+        Self { cause, problem }
+    }
+}
+
+/// Returns whether the API server says that an object doesn't exist. A 404 that names no resource only says that the
+/// server doesn't serve the kind, as while it starts.
+fn is_absent(failure: &Failure) -> bool {
+    matches!(&failure.cause, Cause::Refused { code: 404, resource, .. } if !resource.is_empty())
+}
+
+fn read_failed(failure: &Failure, problem: ForwardProblem) -> NoReceiver {
+    let cause = match failure.cause.code() {
+        _ if is_absent(failure) => NoReceiverCause::Unusable,
+        Some(403) => NoReceiverCause::Forbidden,
+        _ => NoReceiverCause::ApiServerFails,
+    };
+    NoReceiver { cause, problem }
+}
+
+pub(super) async fn receiver_of(
+    shared: &Shared,
+    queue: &QueueSpec,
+) -> Result<Arc<HttpReceiver>, NoReceiver> {
+    let namespace = read_namespace(shared, queue).await?;
+    let spec = read_destination(shared, queue).await?.spec;
+    let name = &queue.forward.destination;
+    let Some(http) = spec.http.clone() else {
+        let message = format!(
+            "the Destination {name} gets Observations, and no forwarded events: name one with spec.http"
+        );
+        return Err(problem(DESTINATION_MISSING, &message).into());
+    };
+    if !spec.enabled {
+        let message = format!("spec.enabled of the Destination {name} is false");
+        return Err(problem("Disabled", &message).into());
+    }
+    let mut secret_data = None;
+    if let Some(secret_ref) = request::referenced_secret(&spec) {
+        let namespace = &queue.ingestor.namespace;
+        let secret =
+            call::get::<Secret>(&shared.gateway.client, Some(namespace), &secret_ref.name).await;
+        let secret = secret.map_err(|failure| {
+            read_failed(
+                &failure,
+                problem_of(&secret_read_error(&failure, namespace, &secret_ref)),
+            )
+        })?;
+        request::check_secret_type(&secret).map_err(|error| problem_of(&error))?;
+        secret_data = secret.data;
+    }
+    let target = Target::new(spec, secret_data.unwrap_or_default());
+    let mut target = target.map_err(|error| problem_of(&error))?;
+    let allowed = target.allow_networks(&shared.gateway.allowed_networks, &namespace);
+    allowed.map_err(|error| problem_of(&error))?;
+    Ok(Arc::new(HttpReceiver::new(
+        shared.http.clone(),
+        target,
+        &http,
+    )?))
+}
+
+/// Reads the queue's Namespace. It must be the one for which the events were accepted: another one of the same name
+/// belongs to another team, which must not get them.
+async fn read_namespace(shared: &Shared, queue: &QueueSpec) -> Result<Namespace, NoReceiver> {
+    let name = &queue.ingestor.namespace;
+    let namespace = call::get::<Namespace>(&shared.gateway.client, None, name).await;
+    let namespace = namespace.map_err(|failure| {
+        if is_absent(&failure) {
+            return destination_missing(queue);
+        }
+        read_failed(&failure, problem("ReadFailed", &failure.to_string()))
+    })?;
+    let has_stored_uid = namespace.metadata.uid.as_ref() == Some(&queue.ingestor.namespace_uid);
+    // The stored UID is outdated if the gateway saw a new Ingestor before its new Namespace.
+    if !has_stored_uid && !ingestor_exists(shared, queue).await? {
+        let message = format!(
+            "the namespace {name} was deleted while the event waited, and another one has its name"
+        );
+        return Err(NoReceiver {
+            cause: NoReceiverCause::NamespaceReplaced,
+            problem: problem(NAMESPACE_REPLACED, &message),
+        });
+    }
+    Ok(namespace)
+}
+
+async fn ingestor_exists(shared: &Shared, queue: &QueueSpec) -> Result<bool, NoReceiver> {
+    let identity = &queue.ingestor;
+    let namespace = Some(&*identity.namespace);
+    match call::get::<Ingestor>(&shared.gateway.client, namespace, &identity.name).await {
+        Ok(ingestor) => Ok(ingestor.metadata.uid.as_deref() == Some(identity.uid.as_str())),
+        Err(failure) if is_absent(&failure) => Ok(false),
+        Err(failure) => {
+            let problem = problem("ReadFailed", &failure.to_string());
+            Err(read_failed(&failure, problem))
+        }
+    }
+}
+
+async fn read_destination(shared: &Shared, queue: &QueueSpec) -> Result<Destination, NoReceiver> {
+    let (namespace, name) = (&queue.ingestor.namespace, &queue.forward.destination);
+    let destination = call::get(&shared.gateway.client, Some(namespace), name).await;
+    destination.map_err(|failure| {
+        if is_absent(&failure) {
+            return destination_missing(queue);
+        }
+        read_failed(&failure, problem_of(&destination_read_error(&failure)))
+    })
+}
+
+fn destination_missing(queue: &QueueSpec) -> NoReceiver {
+    let (namespace, name) = (&queue.ingestor.namespace, &queue.forward.destination);
+    let message = format!("there is no Destination {namespace}/{name}: create it");
+    NoReceiver {
+        cause: NoReceiverCause::DestinationMissing,
+        problem: problem(DESTINATION_MISSING, &message),
+    }
+}

@@ -1,0 +1,202 @@
+//! Keeps where a queue's events go, and decides when its Destination is read again. It does no I/O.
+
+use std::{sync::Arc, time::Duration};
+
+use crate::{
+    RELOAD_EVERY,
+    forward::{
+        health::problem,
+        http::HttpReceiver,
+        lookup::{NoReceiver, NoReceiverCause},
+    },
+};
+use api::ingestor::forward_reasons::DESTINATION_GONE;
+use journal::facts::ForwardProblem;
+
+/// Shortest wait before an unusable Destination is read again. It is often created a moment after its Ingestor.
+const FIRST_REREAD: Duration = Duration::from_millis(500);
+
+/// Interval at which the Destination of a queue without events is read, so that the status notices its deletion.
+const IDLE_RELOAD_EVERY: Duration = Duration::from_mins(5);
+
+/// Time for which reads must be refused until the right counts as revoked, as for the keys of endpoints.
+const REVOKED_AFTER: Duration = Duration::from_mins(1);
+
+/// Time for which entry and Destination must both be gone until events are given up. Applying files anew takes less.
+const GONE_AFTER: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Default)]
+pub(super) enum Route {
+    #[default]
+    Unread,
+    Open(Arc<HttpReceiver>),
+    /// Events wait, and none has failed.
+    Held(ForwardProblem),
+    /// Events become dead letters.
+    Gone(ForwardProblem),
+}
+
+/// A queue's route, and its age. Times are measured from the start of the queue's task.
+#[derive(Default)]
+pub(super) struct RouteCache {
+    pub(super) route: Route,
+    /// Time since which the queue has no receiver.
+    pub(super) closed_since: Option<Duration>,
+    forbidden_since: Option<Duration>,
+    /// Time since which both the Destination and its entry are missing.
+    gone_since: Option<Duration>,
+    read_at: Duration,
+}
+
+impl RouteCache {
+    /// Returns when the Destination is to be read again.
+    pub(super) fn reload_at(&self, is_idle: bool) -> Duration {
+        let interval = match (&self.route, self.closed_since) {
+            (Route::Unread, _) => Duration::ZERO,
+            // Waiting as long as it has been closed doubles the wait.
+            (_, Some(since)) => self
+                .read_at
+                .saturating_sub(since)
+                .clamp(FIRST_REREAD, RELOAD_EVERY),
+            (_, None) if is_idle => IDLE_RELOAD_EVERY,
+            (_, None) => RELOAD_EVERY,
+        };
+        self.read_at + interval
+    }
+
+    /// Returns whether events must wait for the next reading. A busy queue goes on while it reads.
+    pub(super) fn is_stale(&self, now: Duration, is_busy: bool) -> bool {
+        !is_busy && now > self.read_at + RELOAD_EVERY
+    }
+
+    /// Takes the result of a reading. `has_entry` is false if the Ingestor is deleted or doesn't name the Destination.
+    pub(super) fn update(
+        &mut self,
+        read: Result<Arc<HttpReceiver>, NoReceiver>,
+        has_entry: bool,
+        now: Duration,
+    ) {
+        self.read_at = now;
+        let cause = read.as_ref().err().map(|error| error.cause);
+        let is_forbidden = cause == Some(NoReceiverCause::Forbidden);
+        self.forbidden_since = is_forbidden.then(|| self.forbidden_since.unwrap_or(now));
+        let is_gone = !has_entry && cause == Some(NoReceiverCause::DestinationMissing);
+        self.gone_since = is_gone.then(|| self.gone_since.unwrap_or(now));
+        let error = match read {
+            Ok(receiver) => {
+                (self.route, self.closed_since) = (Route::Open(receiver), None);
+                return;
+            }
+            Err(error) => error,
+        };
+        let has_lasted =
+            |since: Option<Duration>, time| since.is_some_and(|since| now >= since + time);
+        let is_open = matches!(self.route, Route::Open(_));
+        self.route = match error.cause {
+            NoReceiverCause::ApiServerFails if is_open => return,
+            NoReceiverCause::Forbidden
+                if is_open && !has_lasted(self.forbidden_since, REVOKED_AFTER) =>
+            {
+                return;
+            }
+            NoReceiverCause::NamespaceReplaced => Route::Gone(error.problem),
+            NoReceiverCause::DestinationMissing if has_lasted(self.gone_since, GONE_AFTER) => {
+                let message = "the Destination and its entry in the Ingestor were both removed while the event waited";
+                Route::Gone(problem(DESTINATION_GONE, message))
+            }
+            NoReceiverCause::ApiServerFails
+            | NoReceiverCause::Forbidden
+            | NoReceiverCause::DestinationMissing
+            | NoReceiverCause::Unusable => Route::Held(error.problem),
+        };
+        self.closed_since.get_or_insert(now);
+    }
+
+    /// Stops sending until the next reading, because a request couldn't be made.
+    pub(super) fn hold(&mut self, problem: ForwardProblem) {
+        self.route = Route::Held(problem);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{forward::http::HttpClient, request::Target};
+    use api::DestinationSpec;
+
+    fn open() -> RouteCache {
+        let spec = json!({ "http": { "url": "https://a.test/" } });
+        let spec: DestinationSpec = serde_json::from_value(spec).unwrap();
+        let target = Target::new(spec.clone(), Default::default()).unwrap();
+        let client = HttpClient::new(&fetch::Options::default());
+        let receiver = HttpReceiver::new(client, target, &spec.http.unwrap()).unwrap();
+        let mut cache = RouteCache::default();
+        cache.update(Ok(Arc::new(receiver)), true, Duration::ZERO);
+        cache
+    }
+
+    /// Returns the route's state after each of these seconds, at which a reading fails.
+    fn after_failures(
+        cause: NoReceiverCause,
+        has_entry: bool,
+        seconds: &[u64],
+    ) -> Vec<&'static str> {
+        let mut cache = open();
+        let fail = |second: &u64| {
+            let problem = problem("Why", "");
+            cache.update(
+                Err(NoReceiver { cause, problem }),
+                has_entry,
+                Duration::from_secs(*second),
+            );
+            match cache.route {
+                Route::Unread => "unread",
+                Route::Open(_) => "open",
+                Route::Held(_) => "held",
+                Route::Gone(_) => "gone",
+            }
+        };
+        seconds.iter().map(fail).collect()
+    }
+
+    #[test]
+    fn only_a_lasting_answer_of_the_api_server_ends_a_route() {
+        use NoReceiverCause::*;
+        for (cause, has_entry, routes) in [
+            (ApiServerFails, false, ["open", "open", "open"]),
+            (Forbidden, false, ["open", "open", "held"]),
+            (Unusable, false, ["held", "held", "held"]),
+            (DestinationMissing, true, ["held", "held", "held"]),
+            (DestinationMissing, false, ["held", "gone", "gone"]),
+            (NamespaceReplaced, true, ["gone", "gone", "gone"]),
+        ] {
+            assert_eq!(after_failures(cause, has_entry, &[10, 20, 70]), routes);
+        }
+    }
+
+    #[test]
+    fn an_earlier_problem_does_not_shorten_the_grace_of_a_removed_destination() {
+        let mut cache = open();
+        for (cause, second) in [
+            (NoReceiverCause::Unusable, 10),
+            (NoReceiverCause::DestinationMissing, 60),
+        ] {
+            let problem = problem("Why", "");
+            let now = Duration::from_secs(second);
+            cache.update(Err(NoReceiver { cause, problem }), false, now);
+        }
+        assert!(matches!(cache.route, Route::Held(_)));
+    }
+
+    #[test]
+    fn an_idle_queue_reads_its_destination_before_it_sends() {
+        let cache = open();
+        assert_eq!(cache.reload_at(false), RELOAD_EVERY);
+        assert_eq!(cache.reload_at(true), IDLE_RELOAD_EVERY);
+        assert!(cache.is_stale(2 * RELOAD_EVERY, false));
+        assert!(!cache.is_stale(2 * RELOAD_EVERY, true));
+        assert!(!cache.is_stale(RELOAD_EVERY, false));
+    }
+}

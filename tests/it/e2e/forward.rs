@@ -1,0 +1,531 @@
+//! Tests that Ingestors forward requests to services, with receivers on the loopback interface.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+};
+
+use axum::{
+    Router,
+    extract::{DefaultBodyLimit, State},
+    routing::post,
+};
+use bytes::Bytes;
+use http::{HeaderMap, Request, StatusCode};
+use http_body_util::Full;
+use k8s_openapi::api::core::v1::{Namespace, Secret};
+use kube::Api;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use zen_fabric::{
+    api::{Destination, Ingestor, IngestorStatus, ingestor::ForwardStatus},
+    gateway::sign,
+};
+
+use super::dev::{Dev, Sender, found};
+use crate::{
+    command::{Output, zen_fabric},
+    common::{
+        self,
+        api::{ApiExt as _, ingestor_manifest},
+        assert_contains, eventually, until,
+        web::Answer,
+    },
+};
+
+/// A service that records the requests that it accepts.
+struct Service {
+    url: String,
+    state: Arc<Mutex<ServiceState>>,
+    serving: tokio::task::JoinHandle<()>,
+}
+
+#[derive(Default)]
+struct ServiceState {
+    /// Requests whose body contains this text get a 500. The empty text is an outage.
+    fails_on: Option<&'static str>,
+    accepted: Vec<(HeaderMap, Bytes)>,
+    refused: Vec<HeaderMap>,
+}
+
+async fn receive(
+    State(state): State<Arc<Mutex<ServiceState>>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> (StatusCode, &'static str) {
+    let mut state = state.lock().unwrap();
+    if state
+        .fails_on
+        .is_some_and(|text| String::from_utf8_lossy(&body).contains(text))
+    {
+        state.refused.push(headers);
+        return (StatusCode::INTERNAL_SERVER_ERROR, "out of\norder");
+    }
+    state.accepted.push((headers, body));
+    (StatusCode::NO_CONTENT, "")
+}
+
+impl Service {
+    async fn start(fails_on: Option<&'static str>) -> Self {
+        let state = Arc::new(Mutex::new(ServiceState {
+            fails_on,
+            ..ServiceState::default()
+        }));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let router = Router::new()
+            .route("/in", post(receive))
+            .layer(DefaultBodyLimit::disable());
+        let router = router.with_state(Arc::clone(&state));
+        Self {
+            url: format!("http://{}/in", listener.local_addr().unwrap()),
+            state,
+            serving: tokio::spawn(async move { axum::serve(listener, router).await.unwrap() }),
+        }
+    }
+
+    fn mend(&self) {
+        self.state.lock().unwrap().fails_on = None;
+    }
+
+    fn accepted(&self) -> Vec<(HeaderMap, Bytes)> {
+        self.state.lock().unwrap().accepted.clone()
+    }
+
+    fn bodies(&self) -> BTreeSet<Bytes> {
+        self.accepted().into_iter().map(|(_, body)| body).collect()
+    }
+
+    async fn until_it_has(&self, count: usize) -> Vec<(HeaderMap, Bytes)> {
+        until("the service has the events", || {
+            self.bodies().len() >= count
+        })
+        .await;
+        self.accepted()
+    }
+
+    async fn first_refused(&self) -> HeaderMap {
+        let first = async || self.state.lock().unwrap().refused.first().cloned();
+        found("the service has refused a request", first).await
+    }
+}
+
+impl Drop for Service {
+    fn drop(&mut self) {
+        self.serving.abort();
+    }
+}
+
+/// `dev` with an Ingestor `hook` in the namespace `shop`.
+struct Shop {
+    dir: TempDir,
+    dev: Dev,
+}
+
+impl Shop {
+    async fn start(replicas: u8) -> Self {
+        let (dir, dev) = Dev::fresh(&[&format!("--replicas={replicas}")]).await;
+        common::namespace(&dev.client().await, "shop").await;
+        Self { dir, dev }
+    }
+
+    async fn api<K: common::api::Namespaced>(&self) -> Api<K> {
+        Api::namespaced(self.dev.client().await, "shop")
+    }
+
+    async fn destination(&self, name: &str, http: Value) {
+        let object = json!({
+            "apiVersion": "zen.watcher.io/v1", "kind": "Destination",
+            "metadata": { "name": name }, "spec": { "http": http },
+        });
+        self.api::<Destination>().await.create_from(object).await;
+    }
+
+    /// Creates the Ingestor without `normalize`, and waits until it serves.
+    async fn ingestor(&self, entries: Value) {
+        let spec = json!({ "normalize": null, "output": { "destinations": entries } });
+        let manifest = ingestor_manifest("shop", "hook", spec);
+        self.api::<Ingestor>().await.create_from(manifest).await;
+        self.until_condition("Ready=True").await;
+    }
+
+    async fn post(&self, query: &str, headers: &[(&str, &str)], body: &str) -> Answer {
+        let url = format!("{}/hooks/shop/hook{query}", self.dev.ready.gateway);
+        let request = Request::post(url).header("content-type", "application/json");
+        let request = headers.iter().fold(request, |request, &(name, value)| {
+            request.header(name, value)
+        });
+        let request = request.body(Full::from(body.to_owned())).unwrap();
+        let answer = Sender::new().send(request).await.unwrap();
+        assert_eq!(answer.status, 202, "{}", answer.text());
+        answer
+    }
+
+    async fn until_status<T>(&self, what: &str, find: impl Fn(IngestorStatus) -> Option<T>) -> T {
+        let ingestors = self.api::<Ingestor>().await;
+        found(what, async || {
+            find(ingestors.get("hook").await.unwrap().status?)
+        })
+        .await
+    }
+
+    /// Waits for a condition that begins like `Type=Status Reason`, and returns its message.
+    async fn until_condition(&self, beginning: &str) -> String {
+        self.until_status(beginning, |status| {
+            let mut conditions = status.conditions.into_iter();
+            let found = conditions.find(|it| {
+                format!("{}={} {}", it.type_, it.status, it.reason).starts_with(beginning)
+            });
+            Some(found?.message)
+        })
+        .await
+    }
+
+    async fn until_entry(
+        &self,
+        name: &str,
+        matches: impl Fn(&ForwardStatus) -> bool,
+    ) -> ForwardStatus {
+        let find = |status: IngestorStatus| {
+            status
+                .destinations
+                .into_iter()
+                .find(|it| it.name == name && matches(it))
+        };
+        let entry = self
+            .until_status(&format!("another status of {name}"), find)
+            .await;
+        assert_eq!(
+            entry.queued,
+            entry.sent + entry.dead_lettered + entry.damaged + entry.backlog
+        );
+        entry
+    }
+
+    async fn until_destination(&self, name: &str, reason: &str, sent: i64) -> Value {
+        let destinations = self.api::<Destination>().await;
+        found(&format!("{name} is {reason}"), async || {
+            let status = json!(destinations.get(name).await.unwrap().status);
+            (status["conditions"][1]["reason"] == reason && status["sent"] == sent)
+                .then_some(status)
+        })
+        .await
+    }
+
+    async fn events(&self, line: &str) -> Output {
+        let data = self.dir.path().join("data");
+        zen_fabric(&format!("events {line} --data-dir {}", data.display())).await
+    }
+
+    async fn dead_letters(&self) -> Vec<Value> {
+        let lines = self.events("list --json").await.ok();
+        lines
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap())
+            .collect()
+    }
+
+    async fn until_dead_letter(&self, reason: &str) -> Value {
+        found(reason, async || {
+            self.dead_letters()
+                .await
+                .into_iter()
+                .find(|it| it["reason"] == reason)
+        })
+        .await
+    }
+}
+
+#[tokio::test]
+async fn the_request_arrives_as_it_came_and_makes_no_observation() {
+    let (shop, service) = (Shop::start(2).await, Service::start(None).await);
+    let secret =
+        json!({ "metadata": { "name": "key" }, "stringData": { "value": "a long secret" } });
+    shop.api::<Secret>().await.create_from(secret).await;
+    let sign = json!({ "github": { "secretRef": { "name": "key" } } });
+    shop.destination("billing", json!({ "url": service.url, "sign": sign }))
+        .await;
+    shop.until_destination("billing", "Unused", 0).await;
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    let body = format!("{{ \"text\" : \"ä{}\" }}\n", "x".repeat((1 << 20) - 18));
+    assert_eq!(body.len(), 1 << 20);
+    let headers = [
+        ("idempotency-key", "one"),
+        ("x-github-delivery", "the sender's"),
+        ("authorization", "Bearer secret"),
+        ("x-forwarded-user", "admin"),
+        ("zen-ingestor", "other/hook"),
+    ];
+    let answer = shop.post("?a=1", &headers, &body).await;
+    assert_eq!(answer.header("location"), None);
+    assert!(shop.post("?a=1", &headers, &body).await.is_replay());
+    let (headers, arrived) = service.until_it_has(1).await.remove(0);
+    assert!(arrived == body);
+    assert_eq!(
+        headers["x-hub-signature-256"],
+        sign::github(b"a long secret", &arrived)
+    );
+    assert_eq!(headers["x-github-delivery"], "the sender's");
+    assert_eq!(headers["zen-ingestor"], "shop/hook");
+    assert_eq!(headers["zen-event-id"], "header/one");
+    assert_eq!(headers["zen-query"], "a=1");
+    assert!(!headers.contains_key("authorization") && !headers.contains_key("x-forwarded-user"));
+    let entry = shop.until_entry("billing", |entry| entry.sent == 1).await;
+    assert_eq!((entry.queued, entry.reason), (1, None));
+    let finished =
+        |status: IngestorStatus| status.counters.filter(|counters| counters.filtered == 1);
+    assert_eq!(
+        shop.until_status("the event is counted", finished)
+            .await
+            .accepted,
+        1
+    );
+    let status = shop.until_destination("billing", "AsExpected", 1).await;
+    assert_contains(&service.url, status["to"].as_str().unwrap());
+    assert!(
+        shop.api::<zen_fabric::api::Observation>()
+            .await
+            .items()
+            .await
+            .is_empty()
+    );
+    assert_eq!(service.accepted().len(), 1);
+}
+
+#[tokio::test]
+async fn when_chooses_for_each_destination_and_observations_go_on() {
+    let shop = Shop::start(1).await;
+    let (all, paid) = (Service::start(None).await, Service::start(None).await);
+    shop.destination("all", json!({ "url": all.url })).await;
+    shop.destination("paid", json!({ "url": paid.url })).await;
+    let entries =
+        json!([{ "name": "all" }, { "name": "paid", "when": "body.paid", "key": "body.?n" }]);
+    let manifest = ingestor_manifest(
+        "shop",
+        "hook",
+        json!({ "output": { "destinations": entries } }),
+    );
+    shop.api::<Ingestor>().await.create_from(manifest).await;
+    shop.until_condition("Ready=True").await;
+    let bodies = [r#"{"paid":false}"#, r#"{"paid":true,"n":7}"#, "{}"];
+    for body in bodies {
+        shop.post("", &[], body).await;
+    }
+    all.until_it_has(3).await;
+    let arrived = paid.until_it_has(2).await;
+    assert_eq!(
+        paid.bodies(),
+        BTreeSet::from([bodies[1].into(), bodies[2].into()])
+    );
+    assert!(
+        arrived
+            .iter()
+            .any(|(headers, _)| headers.get("zen-key").is_some_and(|key| key == "7"))
+    );
+    let message = shop.until_condition("Degraded=True ExpressionErrors").await;
+    assert_contains(
+        &message,
+        "`when` of the Destination paid failed, so the event was forwarded",
+    );
+    let observations = shop.api::<zen_fabric::api::Observation>().await;
+    eventually("all are Observations", async || {
+        observations.items().await.len() == 3
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_outage_shows_everywhere_and_loses_nothing_even_if_the_gateway_is_killed() {
+    let shop = Shop::start(1).await;
+    let (works, fails) = (Service::start(None).await, Service::start(Some("")).await);
+    shop.destination("works", json!({ "url": works.url })).await;
+    shop.destination("fails", json!({ "url": fails.url, "giveUpAfter": "1s" }))
+        .await;
+    shop.ingestor(json!([{ "name": "works" }, { "name": "fails" }]))
+        .await;
+    for n in 0..50 {
+        shop.post("", &[], &format!("[{n}]")).await;
+    }
+    works.until_it_has(50).await;
+    let message = shop
+        .until_condition("Degraded=True DestinationBehind")
+        .await;
+    assert_contains(
+        &message,
+        "ReceiverFails: 500 Internal Server Error: out of order",
+    );
+    shop.until_entry("fails", |entry| entry.backlog == 50).await;
+    let status = shop.until_destination("fails", "ReceiverFails", 0).await;
+    assert!(status["source"]["behindSince"].is_string());
+    shop.until_destination("works", "AsExpected", 50).await;
+    let metrics = shop.dev.process.ask("/metrics").await.text();
+    assert_contains(&metrics, "zen_fabric_forward_backlog 50\n");
+    assert_contains(
+        &metrics,
+        "zen_fabric_forward_attempts_total{result=\"sent\"} 50\n",
+    );
+    assert_contains(
+        &metrics,
+        "behind_since_timestamp_seconds{destination=\"fails\",namespace=\"shop\"}",
+    );
+    let first_id = fails.first_refused().await["webhook-id"].clone();
+
+    let Shop { dir, dev } = shop;
+    dev.kill();
+    fails.mend();
+    let dev = Dev::start_with(&dir.path().join("data"), &["--replicas=1"]).await;
+    let shop = Shop { dir, dev };
+    let arrived = fails.until_it_has(50).await;
+    assert!(
+        arrived
+            .iter()
+            .any(|(headers, _)| headers["webhook-id"] == first_id)
+    );
+    shop.until_entry("fails", |entry| {
+        entry.sent == 50 && entry.dead_lettered == 0
+    })
+    .await;
+    shop.until_condition("Degraded=False").await;
+    assert_eq!(works.accepted().len(), 50);
+}
+
+#[tokio::test]
+async fn a_bad_event_becomes_a_dead_letter_that_can_be_sent_again() {
+    let shop = Shop::start(1).await;
+    let (billing, audit) = (
+        Service::start(Some("poison")).await,
+        Service::start(Some("poison")).await,
+    );
+    shop.destination(
+        "billing",
+        json!({ "url": billing.url, "giveUpAfter": "1s" }),
+    )
+    .await;
+    shop.destination("audit", json!({ "url": audit.url, "giveUpAfter": "1s" }))
+        .await;
+    shop.ingestor(json!([{ "name": "billing" }, { "name": "audit" }]))
+        .await;
+    shop.post("", &[], r#"["poison"]"#).await;
+    let mut good = 0;
+    let letters = found("both have given up", async || {
+        good += 1;
+        shop.post("", &[], &format!("[{good}]")).await;
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        Some(shop.dead_letters().await).filter(|letters| letters.len() == 2)
+    })
+    .await;
+    let letter = letters
+        .iter()
+        .find(|letter| letter["destination"] == "billing")
+        .unwrap();
+    assert_eq!(letter["reason"], "ReceiverFailed");
+    assert_eq!(letter["ingestor"]["name"], "shop/hook");
+    assert_contains(
+        letter["message"].as_str().unwrap(),
+        "500 Internal Server Error",
+    );
+    assert_contains(
+        &shop.until_condition("Degraded=True DeadLetters").await,
+        "events replay --all --destination shop/",
+    );
+    billing.until_it_has(good).await;
+
+    billing.mend();
+    audit.mend();
+    shop.events("replay --all --destination billing")
+        .await
+        .complains(2, "such as shop/billing");
+    shop.events("replay --all --destination other/billing")
+        .await
+        .complains(0, "no dead letter of other/billing");
+    let replayed = shop
+        .events("replay --all --destination shop/billing")
+        .await
+        .ok();
+    assert_eq!(replayed.lines().count(), 1);
+    let arrived = billing.until_it_has(good + 1).await;
+    assert_eq!(
+        arrived.last().unwrap().0["webhook-id"],
+        billing.first_refused().await["webhook-id"]
+    );
+    let all = i64::try_from(good).unwrap();
+    shop.until_entry("billing", |entry| {
+        entry.sent == all + 1 && entry.dead_lettered == 1
+    })
+    .await;
+    shop.until_entry("audit", |entry| {
+        entry.sent == all && entry.queued == all + 1
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn events_wait_for_their_destination_even_after_their_ingestor_is_deleted() {
+    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    shop.post("", &[], "[1]").await;
+    let waits_for = async |reason: &str| {
+        let matches =
+            |entry: &ForwardStatus| entry.reason.as_deref() == Some(reason) && entry.backlog == 1;
+        shop.until_entry("billing", matches).await.message.unwrap()
+    };
+    assert_eq!(
+        waits_for("DestinationMissing").await,
+        "there is no Destination shop/billing: create it"
+    );
+    let sign = json!({ "stripe": { "secretRef": { "name": "key" } } });
+    shop.destination("billing", json!({ "url": service.url, "sign": sign }))
+        .await;
+    assert_contains(&waits_for("SecretMissing").await, "shop/key");
+    shop.until_destination("billing", "SecretMissing", 0).await;
+    shop.api::<Ingestor>().await.delete_named("hook").await;
+    let secret =
+        json!({ "metadata": { "name": "key" }, "stringData": { "value": "whsec_a long secret" } });
+    shop.api::<Secret>().await.create_from(secret).await;
+    let (headers, _) = service.until_it_has(1).await.remove(0);
+    assert!(headers.contains_key("stripe-signature"));
+}
+
+#[tokio::test]
+async fn events_that_can_never_be_sent_become_dead_letters() {
+    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    shop.destination("works", json!({ "url": service.url }))
+        .await;
+    shop.ingestor(json!([{ "name": "works" }, { "name": "typo" }]))
+        .await;
+    shop.post("", &[("zen-hops", "3")], "[1]").await;
+    assert_eq!(shop.until_dead_letter("Loop").await["destination"], "works");
+    let patch = json!({ "spec": { "output": { "destinations": [{ "name": "works" }] } } });
+    shop.api::<Ingestor>()
+        .await
+        .merge_patch("hook", patch)
+        .await;
+    assert_eq!(
+        shop.until_dead_letter("DestinationGone").await["destination"],
+        "typo"
+    );
+    assert!(service.accepted().is_empty());
+}
+
+#[tokio::test]
+async fn another_team_with_the_same_namespace_gets_no_event() {
+    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    shop.post("", &[], "[1]").await;
+    let client = shop.dev.client().await;
+    let namespaces: Api<Namespace> = Api::all(client.clone());
+    namespaces
+        .delete("shop", &Default::default())
+        .await
+        .unwrap();
+    eventually("the namespace is gone", async || {
+        namespaces.get_opt("shop").await.unwrap().is_none()
+    })
+    .await;
+    common::namespace(&client, "shop").await;
+    shop.destination("billing", json!({ "url": service.url }))
+        .await;
+    // On a slow machine the gateway may give the event up before the namespace is there again.
+    let letter = found("a dead letter", async || shop.dead_letters().await.pop()).await;
+    assert!(["NamespaceReplaced", "DestinationGone"].contains(&letter["reason"].as_str().unwrap()));
+    assert!(service.accepted().is_empty());
+}
