@@ -405,10 +405,21 @@ fn check_urls_and_telemetry(config: &Config, problems: &mut Problems) {
     for (name, url) in [
         ("public-url", &config.gateway.public_url),
         ("otlp-endpoint", &telemetry.otlp_endpoint),
+        ("egress-proxy", &config.gateway.egress_proxy),
     ] {
         if let Some(problem) = url.as_deref().and_then(url_problem) {
             problems.add(name, problem);
         }
+    }
+    match &config.gateway.egress_proxy {
+        Some(url) if url.to_ascii_lowercase().starts_with("https://") => {
+            let message = "must begin with http://; TLS to the receiver runs inside the tunnel";
+            problems.add("egress-proxy", message);
+        }
+        None if config.gateway.egress_proxy_auth.is_some() => {
+            problems.add("egress-proxy-auth", "only with egress-proxy");
+        }
+        Some(_) | None => {}
     }
     if telemetry.otlp_headers.is_some() && telemetry.otlp_endpoint.is_none() {
         problems.add("otlp-headers", "only with otlp-endpoint");

@@ -99,6 +99,8 @@ const READY_FILE: &str = "File that is written when the process is ready: JSON w
 const CORE_DUMPS: &str = "Allow core dumps and debuggers, to find a fault. Both show secrets";
 const OTLP_HEADERS: &str =
     "Headers for the collector. Only a variable, because other users of the machine can see flags";
+const EGRESS_PROXY_AUTH: &str =
+    "Credentials for the proxy. Only a variable, because other users of the machine can see flags";
 const JOURNAL_SYNC: &str = "`durable`: a 2xx means that the event survives a power cut. \
     Other values are only for measurements of what that costs";
 
@@ -164,6 +166,12 @@ macro_rules! settings {
             },
             Setting {
                 flag: false,
+                ..setting("egress-proxy-auth", GATEWAY, "USER:PASSWORD", EGRESS_PROXY_AUTH, |config| {
+                    &mut config.gateway.egress_proxy_auth
+                })
+            },
+            Setting {
+                flag: false,
                 ..setting("journal-sync", GATEWAY, "durable", JOURNAL_SYNC, |config| {
                     &mut config.journal.sync
                 })
@@ -194,8 +202,12 @@ settings! {
         "client-cert-header" GATEWAY "HEADER" => client_cert_header: Option<String> = None,
         /// Private networks from which public keys may be fetched, separated by commas
         "fetch-allow" GATEWAY "CIDRS" => fetch_allow: Vec<IpNet> = Vec::new(),
-        /// PEM file with more CA certificates to trust when public keys are fetched
+        /// PEM file with more CA certificates to trust for key URLs and receivers
         "fetch-ca" GATEWAY "FILE" => fetch_ca: Option<PathBuf> = None,
+        /// HTTP proxy through which public receivers and key URLs are reached, such as http://proxy:3128
+        "egress-proxy" GATEWAY "URL" => egress_proxy: Option<String> = None,
+        /// Private networks to which the Destinations of every namespace may send, separated by commas
+        "receiver-networks" GATEWAY "CIDRS" => receiver_networks: Vec<IpNet> = Vec::new(),
         /// Maximum number of connections
         // About 50 KiB each with TLS and its buffers: 200 MiB when every one is open.
         "max-connections" GATEWAY "COUNT" => max_connections: usize = 4096,
@@ -242,6 +254,9 @@ settings! {
         "drain-timeout" GATEWAY "TIME" => drain_timeout: Duration = Duration::from_secs(25),
         /// Shutdown budget after SIGTERM. Keep it below terminationGracePeriodSeconds
         "grace-period" EVERY "TIME" => grace_period: Duration = Duration::from_secs(40),
+        no flag:
+        /// Credentials for the proxy: `user:password`.
+        egress_proxy_auth: Option<SecretString> = None,
     }
 
     /// Settings of the admin port, which serves probes, metrics and dead letters.

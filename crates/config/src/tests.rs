@@ -200,6 +200,18 @@ fn names_are_unique() {
 }
 
 #[test]
+fn proxy_has_a_plain_url_and_hidden_credentials() {
+    for url in ["https://proxy:3128", "http://user:hunter2@proxy", "proxy"] {
+        let refused = load(&format!("--egress-proxy={url}"));
+        assert_eq!(places(refused), ["egress-proxy"], "{url}");
+    }
+    let secret = "ZEN_FABRIC_EGRESS_PROXY_AUTH=user:hunter2";
+    assert_eq!(places(load(secret)), ["egress-proxy-auth"]);
+    let loaded = load(&format!("{secret} --egress-proxy=http://proxy:3128")).unwrap();
+    assert!(!format!("{loaded:?} {:?}", loaded.effective()).contains("hunter2"));
+}
+
+#[test]
 fn secrets_are_shown_nowhere() {
     let secret = "ZEN_FABRIC_OTLP_HEADERS=authorization=hunter2";
     assert_eq!(places(load(secret)), ["otlp-headers"]);

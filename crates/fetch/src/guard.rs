@@ -37,7 +37,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// HTTP client for URLs that users or senders name. It reaches only public addresses and allowed networks.
 #[derive(Clone, Debug)]
-pub struct SsrfGuard(Arc<Inner>);
+pub struct SsrfGuard {
+    inner: Arc<Inner>,
+    may_use_proxy: bool,
+}
 
 #[derive(Debug)]
 struct Inner {
@@ -67,11 +70,23 @@ impl SsrfGuard {
 
     /// Creates the SSRF-safe HTTP client, which trusts the platform's CAs and those of the file `options.ca`.
     fn with_concurrency_limit(options: Options, concurrency_limit: ConcurrencyLimit) -> Self {
-        Self(Arc::new(Inner {
-            trust_store: TrustStore::new(options.ca.clone()),
-            concurrency_limit,
-            options,
-        }))
+        Self {
+            inner: Arc::new(Inner {
+                trust_store: TrustStore::new(options.ca.clone()),
+                concurrency_limit,
+                options,
+            }),
+            may_use_proxy: true,
+        }
+    }
+
+    /// Returns a client that shares this one's limits, and never uses a proxy.
+    #[must_use]
+    pub fn direct(&self) -> Self {
+        Self {
+            inner: Arc::clone(&self.inner),
+            may_use_proxy: false,
+        }
     }
 
     /// Requests a URL with `GET`, and returns the response's body. Only a response with status 200 counts.
@@ -122,7 +137,7 @@ impl SsrfGuard {
         keep_alive: &mut KeepAlive,
     ) -> Result<Response<Bytes>, Error> {
         let host = target.host.clone();
-        let slot = self.0.concurrency_limit.acquire(&host).await;
+        let slot = self.inner.concurrency_limit.acquire(&host).await;
         let _slot = slot.map_err(|_closed| Error::Url("can't be asked any more"))?;
         for _ in 0..=MAX_REDIRECTS {
             let response = self
@@ -183,20 +198,16 @@ impl SsrfGuard {
 
     /// Connects to a checked address of the host, with TLS for https. Not resolving it again prevents DNS rebinding.
     async fn connect(&self, target: &Target, networks: &[IpNet]) -> Result<Socket, Error> {
-        let addresses = self.allowed_addresses(target, networks).await?;
+        let addresses = self.allowed_addresses(target, networks).await;
+        let proxy = self.inner.options.resolver.proxy();
+        let connected = match proxy.filter(|_| self.may_use_proxy && !target.is_http) {
+            Some(proxy) if is_for_proxy(&addresses) => proxy.connect(target).await,
+            Some(_) | None => connect_to_any(addresses?).await,
+        };
         let connect_error = |source| Error::Connect {
             host: target.host.clone(),
             source,
         };
-        let mut connected = Err(io::Error::new(io::ErrorKind::NotFound, "it has no address"));
-        for address in addresses.into_iter().take(MAX_ADDRESSES) {
-            let connecting =
-                tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
-            connected = connecting.unwrap_or_else(|elapsed| Err(elapsed.into()));
-            if connected.is_ok() {
-                break;
-            }
-        }
         let stream = connected.map_err(connect_error)?;
         // With Nagle's algorithm, the end of a request on a reused connection would wait for a delayed ACK.
         stream.set_nodelay(true).map_err(connect_error)?;
@@ -205,7 +216,7 @@ impl SsrfGuard {
         }
         let name = ServerName::try_from(target.host.clone());
         let name = name.map_err(|_broken| Error::Url("has no valid host"))?;
-        let connector = TlsConnector::from(self.0.trust_store.config().await?);
+        let connector = TlsConnector::from(self.inner.trust_store.config().await?);
         let handshake = connector.connect(name, stream).await;
         handshake.map(Socket::Right).map_err(connect_error)
     }
@@ -217,7 +228,7 @@ impl SsrfGuard {
         target: &Target,
         networks: &[IpNet],
     ) -> Result<Vec<SocketAddr>, Error> {
-        let (host, options) = (target.host.clone(), &self.0.options);
+        let (host, options) = (target.host.clone(), &self.inner.options);
         let mut addresses = match options.resolver.resolve(&host, target.port).await {
             Ok(addresses) => addresses,
             Err(source) => return Err(Error::Resolve { host, source }),
@@ -251,6 +262,28 @@ impl SsrfGuard {
             _ => Ok(addresses),
         }
     }
+}
+
+/// Returns whether a host is public, or has a name that only the proxy can resolve. Allowed private addresses are
+/// reached directly, and refused ones stay refused.
+fn is_for_proxy(addresses: &Result<Vec<SocketAddr>, Error>) -> bool {
+    let is_public = |address: &SocketAddr| address::check(address.ip(), &[]).is_ok();
+    match addresses {
+        Ok(addresses) => addresses.iter().all(is_public),
+        Err(error) => matches!(error, Error::Resolve { .. }),
+    }
+}
+
+async fn connect_to_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let mut connected = Err(io::Error::new(io::ErrorKind::NotFound, "it has no address"));
+    for address in addresses.into_iter().take(MAX_ADDRESSES) {
+        let connecting = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
+        connected = connecting.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        if connected.is_ok() {
+            break;
+        }
+    }
+    connected
 }
 
 #[cfg(test)]

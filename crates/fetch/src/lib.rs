@@ -2,13 +2,14 @@
 //!
 //! Such a URL must not become a way into networks that only the gateway can reach. So the guard uses https, checks the
 //! resolved address, and connects to that very address. It follows no redirect to another host, and limits size, time
-//! and concurrency. It uses no proxy: one would resolve names by itself.
+//! and concurrency. A [`Proxy`] resolves names by itself, so behind one the guard can only check what it resolves too.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod address;
 mod connection;
 mod guard;
+mod proxy;
 mod slots;
 mod target;
 mod trust;
@@ -20,6 +21,7 @@ use ipnet::IpNet;
 
 pub use connection::KeepAlive;
 pub use guard::SsrfGuard;
+pub use proxy::Proxy;
 
 /// Settings of [`SsrfGuard`], the HTTP client for URLs that users or senders name.
 #[derive(Clone, Debug)]
@@ -41,12 +43,18 @@ impl Default for Options {
     }
 }
 
+/// Finds the way to a host.
 pub trait Resolve: Send + Sync + fmt::Debug + 'static {
     fn resolve<'a>(
         &'a self,
         host: &'a str,
         port: u16,
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>>;
+
+    /// Returns the proxy through which public hosts are reached.
+    fn proxy(&self) -> Option<&Proxy> {
+        None
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]

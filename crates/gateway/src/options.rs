@@ -5,6 +5,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use http::HeaderName;
 use ipnet::IpNet;
+use secrecy::ExposeSecret as _;
 
 use api::tenant::{self, TenantLimits};
 use config::bounds;
@@ -239,9 +240,9 @@ impl Options {
             fetch: fetch::Options {
                 allowed: gateway.fetch_allow.clone(),
                 ca: gateway.fetch_ca.clone(),
-                ..fetch::Options::default()
+                resolver: resolver(gateway),
             },
-            receivers: Vec::new(),
+            receivers: gateway.receiver_networks.clone(),
             namespaces: Vec::new(),
             limits: Limits::from_config(gateway),
             recent_bytes: gateway.recent_bytes.0,
@@ -268,6 +269,18 @@ impl Options {
             Err(invalid)
         }
     }
+}
+
+/// Returns the way to receivers and key URLs: through the operator's proxy, if the settings name one.
+fn resolver(gateway: &config::Gateway) -> Arc<dyn fetch::Resolve> {
+    let dns = Arc::new(fetch::SystemResolver);
+    // The configuration has already refused an invalid URL.
+    let Some(Ok(url)) = gateway.egress_proxy.as_deref().map(str::parse) else {
+        return dns;
+    };
+    let credentials = gateway.egress_proxy_auth.as_ref();
+    let credentials = credentials.map(|secret| secret.expose_secret().trim_end());
+    Arc::new(fetch::Proxy::new(url, credentials, dns))
 }
 
 #[cfg(test)]

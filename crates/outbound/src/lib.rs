@@ -24,7 +24,8 @@ use delivery::{
 };
 use fetch::{Bounds, KeepAlive, SsrfGuard};
 use futures::{FutureExt as _, future::BoxFuture};
-use http::{HeaderMap, Response, header};
+use http::{HeaderMap, Request, Response, header};
+use http_body_util::Full;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::Client;
@@ -179,6 +180,22 @@ impl Outbound {
     }
 }
 
+impl Target {
+    /// Sends a request to the receiver, on the way that its Namespace allows.
+    async fn send(
+        &self,
+        guard: &SsrfGuard,
+        request: Request<Full<Bytes>>,
+        bounds: Bounds,
+        connection: &mut KeepAlive,
+    ) -> Result<Response<Bytes>, NotSent> {
+        let direct = self.is_listed.then(|| guard.direct());
+        let guard = direct.as_ref().unwrap_or(guard);
+        let sending = guard.send(request, bounds, &self.allowed_networks, connection);
+        sending.await.map_err(|error| request_error(&error))
+    }
+}
+
 impl Dispatcher {
     /// Returns a Destination's delivery state, and marks it as used. Destinations use `IngestorUid` for their UIDs too.
     fn delivery_state(&self, destination_uid: &IngestorUid) -> SharedDeliveryState {
@@ -305,10 +322,8 @@ impl Dispatcher {
             .into_inner()
             .map_or(0, |body| body.len());
         let _memory = self.reserve(namespace, bytes)?;
-        let client = &self.http_client;
-        let networks = &target.allowed_networks;
-        let sending = client.send(request, RESPONSE_LIMITS, networks, connection);
-        sending.await.map_err(|error| request_error(&error))
+        let sending = target.send(&self.http_client, request, RESPONSE_LIMITS, connection);
+        sending.await
     }
 
     /// Reads a Destination and its Secret, and returns its receiver and generation. If the Namespace's annotation

@@ -57,6 +57,8 @@ pub(super) struct Target {
     secret: SecretString,
     /// Private networks in which the receiver may be.
     pub(super) allowed_networks: Vec<IpNet>,
+    /// True if the Namespace's annotation lists the receiver. It is then reached without a proxy.
+    pub(super) is_listed: bool,
 }
 
 /// Returns the Secret that a Destination references.
@@ -184,6 +186,7 @@ impl Target {
             uri,
             secret,
             allowed_networks: Vec::new(),
+            is_listed: false,
         })
     }
 
@@ -222,7 +225,8 @@ impl Target {
         namespace: &Namespace,
     ) -> Result<(), NotSent> {
         self.allowed_networks = of_gateway.to_vec();
-        if self.is_allowlisted(namespace.annotations().get(DELIVER_TO)) {
+        self.is_listed = self.is_allowlisted(namespace.annotations().get(DELIVER_TO));
+        if self.is_listed {
             self.allowed_networks.extend(PRIVATE_NETWORKS);
             return Ok(());
         }

@@ -15,7 +15,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::Resolve;
+use crate::{NullResolver, Proxy, Resolve};
 
 const HOST: &str = "keys.example.test";
 
@@ -245,4 +245,92 @@ async fn metadata_services_are_refused_in_open_networks() {
     for address in ["fd00:ec2::254", "fd00:ec2::23", "fd20:ce::254"] {
         assert!(!permits(address).await, "{address}");
     }
+}
+
+/// HTTP proxy that tunnels to one address whatever the request names, and records the heads of the requests.
+struct TestProxy {
+    url: Uri,
+    heads: Arc<parking_lot::Mutex<Vec<String>>>,
+    _serving: tokio::task::JoinSet<()>,
+}
+
+impl TestProxy {
+    async fn to(address: SocketAddr) -> Self {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let heads = Arc::new(parking_lot::Mutex::new(Vec::new()));
+        let recorded = Arc::clone(&heads);
+        let mut serving = tokio::task::JoinSet::new();
+        serving.spawn(async move {
+            while let Ok((mut client, _)) = listener.accept().await {
+                let mut head = Vec::new();
+                while !head.ends_with(b"\r\n\r\n") && client.read_buf(&mut head).await.unwrap() > 0
+                {
+                }
+                let head = String::from_utf8(head).unwrap();
+                recorded.lock().push(head.clone());
+                // This is `user:password`.
+                if !head.contains("Proxy-Authorization: Basic dXNlcjpwYXNzd29yZA==\r\n") {
+                    client.write_all(b"HTTP/1.1 407 No\r\n\r\n").await.unwrap();
+                    continue;
+                }
+                let mut server = TcpStream::connect(address).await.unwrap();
+                client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+                drop(tokio::io::copy_bidirectional(&mut client, &mut server).await);
+            }
+        });
+        Self {
+            url: url.parse().unwrap(),
+            heads,
+            _serving: serving,
+        }
+    }
+
+    fn guard(&self, world: &World, credentials: &str, resolver: Arc<dyn Resolve>) -> SsrfGuard {
+        SsrfGuard::new(Options {
+            allowed: vec!["127.0.0.1/32".parse().unwrap()],
+            ca: Some(world.ca.path().to_owned()),
+            resolver: Arc::new(Proxy::new(self.url.clone(), Some(credentials), resolver)),
+        })
+    }
+}
+
+#[tokio::test]
+async fn proxy_reaches_names_that_only_it_resolves() {
+    let world = World::new().await;
+    let proxy = TestProxy::to(world.resolver.address).await;
+    let guard = proxy.guard(&world, "user:password", Arc::new(NullResolver));
+    assert_eq!(get(&guard, "/keys").await.unwrap(), "keys");
+    assert!(proxy.heads.lock()[0].starts_with("CONNECT keys.example.test:443 HTTP/1.1\r\n"));
+
+    let direct = get(&guard.direct(), "/keys").await;
+    assert!(matches!(direct, Err(Error::Resolve { .. })), "{direct:?}");
+
+    let guard = proxy.guard(&world, "user:wrong", Arc::new(NullResolver));
+    let error = get(&guard, "/keys").await.unwrap_err().with_causes();
+    assert!(
+        error.contains("egress-proxy gives no connection"),
+        "{error}"
+    );
+    assert!(error.contains("authorization required"), "{error}");
+}
+
+#[tokio::test]
+async fn proxy_gets_no_private_address() {
+    let world = World::new().await;
+    let proxy = TestProxy::to(world.resolver.address).await;
+    let allowed = proxy.guard(&world, "user:password", Arc::clone(&world.resolver) as _);
+    assert_eq!(get(&allowed, "/keys").await.unwrap(), "keys");
+
+    let other = FixedResolver::new(([127, 0, 0, 2], world.resolver.address.port()).into());
+    let refused = get(&proxy.guard(&world, "user:password", other), "/keys").await;
+    assert!(matches!(refused, Err(Error::Refused { .. })), "{refused:?}");
+    assert!(proxy.heads.lock().is_empty());
+}
+
+#[test]
+fn public_addresses_are_for_the_proxy() {
+    let addresses = |text: &str| Ok(vec![SocketAddr::new(text.parse().unwrap(), 443)]);
+    assert!(is_for_proxy(&addresses("93.184.215.14")));
+    assert!(!is_for_proxy(&addresses("10.0.0.1")));
 }

@@ -12,10 +12,7 @@ use super::{
     budget::MAX_REQUESTS,
     health::{problem, problem_of},
 };
-use crate::{
-    RESPONSE_LIMITS, redacted_answer,
-    request::{Target, request_error},
-};
+use crate::{RESPONSE_LIMITS, redacted_answer, request::Target};
 use api::{
     destination::Http,
     duration,
@@ -104,7 +101,8 @@ impl HttpReceiver {
     pub(super) async fn send(&self, copy: Event, now: Millis) -> SendResult {
         let request = match self.target.forward_request(&copy, now.0.div_euclid(1_000)) {
             Ok(request) => request,
-            Err(error) => return SendResult::Held(problem_of(&error)),
+            // Some schemes can't sign every body, and such an event must not hold up the others.
+            Err(error) => return SendResult::Failed(Failure::default(), problem_of(&error)),
         };
         drop(copy);
         let (mut connection, idle_slot) = self.idle.lock().pop().unzip();
@@ -113,12 +111,8 @@ impl HttpReceiver {
             time: self.timeout,
             ..RESPONSE_LIMITS
         };
-        let networks = &self.target.allowed_networks;
-        let response = self
-            .client
-            .guard
-            .send(request, bounds, networks, keep_alive)
-            .await;
+        let guard = &self.client.guard;
+        let response = self.target.send(guard, request, bounds, keep_alive).await;
         let new_slot = || {
             Arc::clone(&self.client.idle_connections)
                 .try_acquire_owned()
@@ -127,7 +121,7 @@ impl HttpReceiver {
         self.idle
             .lock()
             .extend(connection.zip(idle_slot.or_else(new_slot)));
-        match response.map_err(|error| problem_of(&request_error(&error))) {
+        match response.map_err(|error| problem_of(&error)) {
             Ok(response) if response.status().is_success() => SendResult::Accepted,
             Ok(response) => self.failure_of(response),
             Err(problem) if problem.reason == UNREACHABLE => {
