@@ -56,8 +56,8 @@ struct Running {
     /// Address at which gateways of other regions reach this one.
     region_address: Option<String>,
     cores: Cores,
-    /// Receiver of the sample Destination, whose messages are printed on the terminal.
-    chat_receiver: Receiver,
+    /// Receiver of the sample Destinations, whose messages are printed on the terminal.
+    receiver: Receiver,
     /// Secret that signs events to the sample Ingestor. `None`: a user has deleted the sample, or changed its Secret.
     secret: Option<String>,
     page_link: String,
@@ -82,7 +82,7 @@ pub async fn run(mut loaded: LoadedConfig, printer: Printer) -> Result<(), Error
     }
     // This validates the gateway's settings, so it comes before anything is started or written.
     let mut options = gateway::Options::from_config(&loaded.config.gateway);
-    options.receivers = receiver::loopback_networks();
+    options.receivers.extend(receiver::loopback_networks());
     let gateway = gateway::PreparedGateway::of(options).await?;
     let starting = start(&loaded, gateway);
     Box::pin(process::run(&loaded.config, starting, &printer)).await
@@ -105,8 +105,8 @@ async fn start(loaded: &LoadedConfig, gateway: gateway::PreparedGateway) -> Resu
     gate.shut("waiting for the API server and its kinds");
     let api_tasks = Tasks::new();
     let api = ApiServer::start(config, &base.clock, &api_tasks).await?;
-    let chat_receiver = Receiver::start(&base.tasks).await?;
-    let secret = sample::seed(&api.client, &chat_receiver.url).await?;
+    let receiver = Receiver::start(&base.tasks).await?;
+    let secret = sample::seed(&api.client, receiver.address).await?;
     sample::ensure_namespace(&api.client, &config.fleet.namespace).await?;
     gate.open();
     let regions = regions::open_dev(config, &base).await?;
@@ -126,7 +126,7 @@ async fn start(loaded: &LoadedConfig, gateway: gateway::PreparedGateway) -> Resu
         ingress,
         region_address,
         cores,
-        chat_receiver,
+        receiver,
         secret,
         page_link,
     })
@@ -171,7 +171,7 @@ impl process::Running for Running {
         loop {
             tokio::select! {
                 line = self.cores.next_message() => printer.line(&line),
-                message = self.chat_receiver.next_message() => printer.line(&message),
+                message = self.receiver.next_message() => printer.line(&message),
                 () = self.cores.changed() => if let Err(error) = self.write_ready_file(config) {
                     // The process works on, whether or not the ready file can be written.
                     warn!(%error, "what became of a core can't be told");
@@ -216,6 +216,7 @@ impl Running {
             data_dir: &config.data_dir,
             program: program.unwrap_or("zen-fabric"),
             secret: self.secret.as_deref(),
+            service_url: &receiver::service_url(self.receiver.address),
             has_examples: examples.iter().all(|file| Path::new(file).is_file()),
             cores: &self.cores.list(),
         };

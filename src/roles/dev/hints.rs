@@ -5,7 +5,7 @@ use std::{fmt, path::Path};
 use super::{
     api::ApiServer,
     children::ChildInfo,
-    sample::{INGESTOR_NAME, NAMESPACE},
+    sample::{INGESTOR_NAME, NAMESPACE, SERVICE},
 };
 use verify::sign;
 
@@ -22,6 +22,8 @@ pub(super) struct Hints<'a> {
     pub(super) program: &'a str,
     /// Secret of the sample Ingestor; `None` if the sample was deleted.
     pub(super) secret: Option<&'a str>,
+    /// URL of the receiver that prints forwarded requests.
+    pub(super) service_url: &'a str,
     /// True if [`INFORMER_EXAMPLE`] and [`REMEDIATION_EXAMPLE`] are in the current folder.
     pub(super) has_examples: bool,
     pub(super) cores: &'a [ChildInfo],
@@ -35,6 +37,31 @@ pub(super) const REMEDIATION_EXAMPLE: &str = "examples/remediation/configmap.yam
 
 /// Body of the event that the printed commands send.
 const BODY: &str = r#"{"ref":"refs/heads/main","repository":{"full_name":"octo/hello"},"sender":{"login":"mona"}}"#;
+
+impl Hints<'_> {
+    fn write_forwarding(&self, out: &mut fmt::Formatter<'_>, kubectl: &str) -> fmt::Result {
+        let kubectl = format!("{kubectl} -n {NAMESPACE}");
+        let spec = |url: &str| format!(r#""spec":{{"http":{{"url":"{url}"}}}}"#);
+        let (printing, own) = (spec(self.service_url), spec("http://localhost:3000/"));
+        writeln!(
+            out,
+            "Forward the next events to a service that prints them here:\n"
+        )?;
+        writeln!(
+            out,
+            r#"  echo '{{"apiVersion":"zen.watcher.io/v1","kind":"Destination","metadata":{{"name":"{SERVICE}"}},{printing}}}' | {kubectl} apply -f -"#
+        )?;
+        writeln!(
+            out,
+            r#"  {kubectl} patch ingestor {INGESTOR_NAME} --type merge -p '{{"spec":{{"output":{{"destinations":[{{"name":"{SERVICE}"}}]}}}}}}'"#
+        )?;
+        writeln!(out, "\nor to your own, which takes up to 10 s:\n")?;
+        writeln!(
+            out,
+            "  {kubectl} patch destination {SERVICE} --type merge -p '{{{own}}}'\n"
+        )
+    }
+}
 
 impl fmt::Display for Hints<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -68,6 +95,9 @@ impl fmt::Display for Hints<'_> {
         }
         writeln!(out, "See what became of it:\n")?;
         writeln!(out, "  {kubectl} get observations -A\n")?;
+        if self.secret.is_some() {
+            self.write_forwarding(out, &kubectl)?;
+        }
         if self.has_examples {
             writeln!(out, "Follow changes of ConfigMaps:\n")?;
             writeln!(out, "  {kubectl} apply -f {INFORMER_EXAMPLE}")?;

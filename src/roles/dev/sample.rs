@@ -1,6 +1,6 @@
 //! Creates the objects that `zen-fabric dev` puts into the API at its first start: the CRDs and a sample Ingestor.
 
-use std::time::Duration;
+use std::{net::SocketAddr, time::Duration};
 
 use futures::future::BoxFuture;
 use k8s_openapi::{
@@ -17,6 +17,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
+use super::receiver::{SERVICE_PATH, service_url};
 use api::{Destination, Ingestor};
 use verify::sign::hex;
 
@@ -31,6 +32,8 @@ const SECRET_KEY: &str = "secret";
 const INGESTOR: &str = include_str!("../../../examples/quickstart.yaml");
 /// Name of the sample Destination, which sends Observations to the terminal of `dev`, and of its Secret.
 const DESTINATION: &str = "terminal";
+/// Name of the Destination for forwarded events, which the printed commands create.
+pub(super) const SERVICE: &str = "service";
 
 /// Annotation in which `kubectl apply` stores the applied file, to learn which fields a newer one drops. Without it,
 /// applying another Ingestor of the sample's name would give a mix of both, which the API server refuses.
@@ -119,19 +122,19 @@ const DIGEST_ANNOTATION: &str = "zen.io/dev-sample-sha256";
 
 /// Creates the sample objects if the namespace `demo` does not exist yet, or was left half-made. A sample that was
 /// changed or deleted stays as it is. Returns the value of the sample's Secret, if it exists and `dev` has
-/// generated it. The sample Destination sends to the URL `chat_url`.
-pub(super) fn seed<'a>(
-    client: &'a Client,
-    chat_url: &'a str,
-) -> BoxFuture<'a, Result<Option<String>, Error>> {
+/// generated it. The sample Destinations send to `receiver`.
+pub(super) fn seed(
+    client: &Client,
+    receiver: SocketAddr,
+) -> BoxFuture<'_, Result<Option<String>, Error>> {
     // Boxed, since it calls the API for many kinds of objects, whose futures take 17 KiB together.
-    Box::pin(create_sample(client, chat_url))
+    Box::pin(create_sample(client, receiver))
 }
 
 /// Creates the sample's namespace, Secret, Ingestor and Destination, unless an earlier start has completed that.
 /// Returns the generated webhook secret. `None`: the namespace isn't `dev`'s, the Ingestor or the Secret was deleted,
 /// or a user has replaced the secret.
-async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>, Error> {
+async fn create_sample(client: &Client, receiver: SocketAddr) -> Result<Option<String>, Error> {
     let namespaces: Api<Namespace> = Api::all(client.clone());
     let stored = namespaces.get_opt(NAMESPACE).await;
     let namespace = match stored.map_err(sample_error("read the namespace", NAMESPACE))? {
@@ -159,7 +162,8 @@ async fn create_sample(client: &Client, chat_url: &str) -> Result<Option<String>
         // The namespace is somebody else's, whose Secret must not be printed.
         Some(_) | None => return Ok(None),
     }
-    point_destination_at(&destinations, &secrets, chat_url).await?;
+    point_destination_at(&destinations, &secrets, &format!("http://{receiver}/")).await?;
+    point_service_at(&destinations, &service_url(receiver)).await?;
     let stored = ingestors.get_opt(INGESTOR_NAME).await;
     let Some(stored) = stored.map_err(sample_error("read the Ingestor", INGESTOR_NAME))? else {
         return Ok(None);
@@ -194,6 +198,21 @@ async fn point_destination_at(
             .patch(DESTINATION, &PatchParams::default(), &url)
             .await;
         written.map_err(sample_error("write the Secret", DESTINATION))?;
+    }
+    Ok(())
+}
+
+/// Gives the Destination [`SERVICE`] the port of this start, unless a user has pointed it at a service of their own.
+async fn point_service_at(destinations: &Api<Destination>, url: &str) -> Result<(), Error> {
+    let service = destinations.get_opt(SERVICE).await;
+    let service = service.map_err(sample_error("read the Destination", SERVICE))?;
+    let http = service.and_then(|service| service.spec.http);
+    if http.is_some_and(|http| http.url.ends_with(SERVICE_PATH)) {
+        let url = Patch::Merge(json!({ "spec": { "http": { "url": url } } }));
+        let written = destinations
+            .patch(SERVICE, &PatchParams::default(), &url)
+            .await;
+        written.map_err(sample_error("write the Destination", SERVICE))?;
     }
     Ok(())
 }

@@ -14,7 +14,10 @@ use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::Full;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::Api;
+use kube::{
+    Api,
+    api::{Patch, PatchParams},
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use zen_fabric::{
@@ -528,4 +531,29 @@ async fn another_team_with_the_same_namespace_gets_no_event() {
     let letter = found("a dead letter", async || shop.dead_letters().await.pop()).await;
     assert!(["NamespaceReplaced", "DestinationGone"].contains(&letter["reason"].as_str().unwrap()));
     assert!(service.accepted().is_empty());
+}
+
+#[tokio::test]
+async fn printed_commands_forward_the_sample_also_after_a_restart() {
+    let (dir, mut dev) = Dev::fresh(&[]).await;
+    dev.until_printed("localhost:3000").await;
+    let output = dev.output();
+    let quoted_after = |command: &str| -> Value {
+        let (_, rest) = output.split_once(command).unwrap();
+        serde_json::from_str(rest.split('\'').nth(1).unwrap()).unwrap()
+    };
+    let destinations = dev.api::<Destination>().await;
+    destinations.create_from(quoted_after("  echo ")).await;
+    let patch = Patch::Merge(quoted_after("patch ingestor github"));
+    let ingestors = dev.api::<Ingestor>().await;
+    let patched = ingestors
+        .patch("github", &PatchParams::default(), &patch)
+        .await;
+    assert_eq!(patched.unwrap().spec.output.destinations.len(), 1);
+    dev.stop().await;
+
+    let dev = Dev::start(&dir.path().join("data")).await;
+    assert_eq!(dev.push("1", r#"{"ref":"forwarded"}"#).await.status, 202);
+    dev.until_printed(r#"│ {"ref":"forwarded"}"#).await;
+    assert_contains(&dev.output(), "│ zen-ingestor: demo/github");
 }

@@ -177,7 +177,9 @@ fn a_claim_between_staging_and_writing_loses_no_mark() {
 fn a_copy_stays_queued_if_its_dead_letter_would_evict_another() {
     let journal = Stepped::open(&SimDisk::new(1), options());
     let [own, billing, _] = ids();
-    (1..=2).for_each(|n| drop(accepted(journal.append(n, 2_000))));
+    for n in 1..=2 {
+        accepted(journal.append(n, 2_000));
+    }
     let letter = Letter {
         index: 0,
         reason: "ReceiverFailed".into(),

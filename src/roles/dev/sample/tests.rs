@@ -34,7 +34,9 @@ impl World {
     }
 
     async fn seed(&self) -> Option<String> {
-        seed(&self.client, "http://127.0.0.1:1/").await.unwrap()
+        seed(&self.client, ([127, 0, 0, 1], 1).into())
+            .await
+            .unwrap()
     }
 
     async fn stored_secret(&self) -> String {
