@@ -12,8 +12,10 @@ use harness::{
     endpoints::{LOAD, create_ingestors},
     error::{Attempt as _, Error, Result},
     ledger::{self, Ledger, Target},
+    objects::INGESTORS,
     sender::Load,
 };
+use serde_json::json;
 use zen_fabric::{
     coordination::{records::ShardMapSpec, wire::FleetNames},
     ops::tasks::Tasks,
@@ -47,6 +49,8 @@ pub struct Setup {
     pub per_second: u32,
     /// True if every request must be accepted. That can't hold in a scenario that ends the only gateway.
     pub accepts_all: bool,
+    /// Name of a Destination to which every Ingestor forwards its events.
+    pub forwards_to: Option<&'static str>,
 }
 
 impl Default for Setup {
@@ -57,6 +61,7 @@ impl Default for Setup {
             aggregates: 2,
             per_second: 8,
             accepts_all: true,
+            forwards_to: None,
         }
     }
 }
@@ -93,6 +98,12 @@ impl Run {
         let figures = Figures::new(name);
         watch::watch_all(&client, &fleet_names, LOAD, &history, &tasks);
         let keys = create_ingestors(&bed.load, setup.per_event, setup.aggregates).await?;
+        if let Some(name) = setup.forwards_to {
+            let patch = json!({ "spec": { "output": { "destinations": [{ "name": name }] } } });
+            for key in &keys {
+                bed.load.merge(INGESTORS, &key.name, &patch).await?;
+            }
+        }
         let fleet = Fleet::start(&bed, options.binary.clone(), setup.cores).await?;
         let ledger = ledger::SharedLedger::new(Ledger::new(keys.clone()).into());
         // So few in a short run that a debug build on a busy machine keeps up.

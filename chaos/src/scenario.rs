@@ -5,6 +5,7 @@
 
 mod crash;
 mod efficiency;
+mod forward;
 mod kill;
 mod outage;
 mod pause;
@@ -79,6 +80,8 @@ pub const ALL: &[Scenario] = scenarios! {
         "When the leader and another core are killed at once, the last one takes the lead and all work"
     "crash" crash::crash:
         "A gateway that is killed under load has every event that it has acknowledged"
+    "forward" forward::forward:
+        "Forwarded events survive kills of cores, of the gateway and of the receiver, and repeats have the same id"
     "pause" pause::pause:
         "A stopped core is replaced, and when it continues, its late writes are refused"
     "rolling" rolling::rolling:

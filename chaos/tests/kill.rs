@@ -41,3 +41,9 @@ async fn killed_cores_are_replaced() {
 async fn killed_gateway_loses_nothing() {
     run("crash").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs kube-apiserver: make test-all"]
+async fn forwarded_events_survive_kills() {
+    run("forward").await;
+}

@@ -14,5 +14,6 @@ pub mod ledger;
 pub mod objects;
 pub mod process;
 pub mod program;
+pub mod receiver;
 pub mod report;
 pub mod sender;

@@ -3,6 +3,7 @@
 mod accepted;
 mod destinations;
 mod footprint;
+mod forward;
 mod ingestors;
 mod neighbours;
 mod objects;
@@ -34,6 +35,8 @@ pub(crate) enum Row {
     Neighbours,
     /// Objects of the cluster that become events: the first list, and changes
     Sources,
+    /// Forwarding: CPU and events a second beside nginx, which must be installed; latency; memory
+    Forward,
 }
 
 impl Row {
@@ -48,6 +51,7 @@ impl Row {
             Self::Verification => verification::measure(bench).await,
             Self::Neighbours => neighbours::measure(bench).await,
             Self::Sources => sources::measure(bench).await,
+            Self::Forward => forward::measure(bench).await,
         }
     }
 }

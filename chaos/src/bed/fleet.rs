@@ -32,6 +32,7 @@ impl Fleet {
         // The same ports after a restart, as a Service gives them.
         args.push(format!("--gateway-port={}", free_port()?).into());
         args.push(format!("--journal-port={}", free_port()?).into());
+        args.push("--receiver-networks=127.0.0.1/32".into());
         let mut gateway = Node::new(Some(&bed.cluster), &binary, &bed.dir, &identity.pod, args)?;
         gateway.start()?;
         gateway.ready().await?;

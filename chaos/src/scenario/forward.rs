@@ -1,0 +1,140 @@
+//! Kills cores, the gateway and the receiver while events are forwarded.
+
+use std::time::Duration;
+
+use harness::{
+    error::Result,
+    objects::{DESTINATIONS, INGESTORS, eventually, name_of},
+    receiver::{Arrival, HEALTHY, Receiver},
+};
+use serde_json::Value;
+
+use super::Options;
+use crate::{
+    figures::Figures,
+    run::{Run, Setup},
+};
+
+const DESTINATION: &str = "service";
+
+/// Longest wait for events and statuses. After an outage, a queue tries again within a minute.
+const SENT_WITHIN: Duration = Duration::from_mins(2);
+
+pub(super) async fn forward(options: &Options) -> Result<Figures> {
+    let mut receiver = Receiver::start(HEALTHY)?;
+    let setup = Setup {
+        per_event: 4,
+        aggregates: 4,
+        per_second: 25,
+        accepts_all: false,
+        forwards_to: Some(DESTINATION),
+        ..Setup::default()
+    };
+    let mut run = Run::start(options, "forward", setup).await?;
+    // The events that came before it have waited on disk.
+    let destination = receiver.destination(DESTINATION);
+    run.bed.load.create(DESTINATIONS, &destination).await?;
+
+    for round in 0..options.pick(20, 2) {
+        let core = run.owner_or_leader(round)?;
+        run.fleet.core(core)?.kill()?;
+        run.figures.note(format!("{round}: killed core-{core}"));
+        run.restart(core).await?;
+        check_round(&mut run, &receiver).await?;
+    }
+    let rule = "no event arrives twice while only cores are killed";
+    check_arrivals(&mut run, &receiver, rule, |arrival| arrival.times == 1);
+
+    for round in 0..options.pick(20, 2) {
+        run.sleep(random_pause()).await?;
+        run.fleet.gateway.kill()?;
+        run.figures.note(format!("{round}: killed the gateway"));
+        run.fleet.gateway.start()?;
+        run.fleet.gateway.ready().await?;
+        check_round(&mut run, &receiver).await?;
+    }
+    for round in 0..options.pick(5, 1) {
+        receiver.kill();
+        run.figures.note(format!("{round}: killed the receiver"));
+        run.sleep(random_pause()).await?;
+        receiver.restart()?;
+        check_round(&mut run, &receiver).await?;
+    }
+    let rule = "a repeat has the webhook-id of the first request";
+    check_arrivals(&mut run, &receiver, rule, |it| !it.has_changed_id);
+
+    run.until_settled().await?;
+    run.load.stop().await;
+    check_round(&mut run, &receiver).await?;
+    check_all_sent(&mut run, &receiver).await?;
+    run.finish().await
+}
+
+fn random_pause() -> Duration {
+    Duration::from_millis(rand::random_range(300..2_000))
+}
+
+/// Checks that the events acknowledged so far arrive, and that the counts of each status add up.
+async fn check_round(run: &mut Run, receiver: &Receiver) -> Result<()> {
+    let mut missing: Vec<u64> = {
+        let ledger = run.ledger.lock();
+        let acknowledged = ledger.since(0).filter(|(_, it)| it.acknowledged.is_some());
+        acknowledged.map(|(number, _)| number).collect()
+    };
+    let arrived = eventually("the events arrive", SENT_WITHIN, || {
+        let received = receiver.received.lock();
+        missing.retain(|number| !received.arrivals.contains_key(number));
+        std::future::ready(Ok(missing.is_empty()))
+    });
+    let lost = arrived.await.is_err();
+    let lost = lost.then(|| format!("{} are missing", missing.len()));
+    run.figures.check("every acknowledged event arrives", lost);
+
+    for ingestor in run.bed.load.list(INGESTORS).await? {
+        let sum = |paths: &[&str]| paths.iter().map(|path| count(&ingestor, path)).sum::<u64>();
+        let own_ends = sum(&[
+            "counters/observed",
+            "counters/filtered",
+            "counters/deduplicated",
+            "counters/deadLettered",
+            "backlog",
+        ]);
+        let copy_ends = sum(&["destinations/0/sent", "destinations/0/backlog"]);
+        let adds_up =
+            own_ends == sum(&["counters/accepted"]) && copy_ends == sum(&["destinations/0/queued"]);
+        let wrong =
+            (!adds_up).then(|| format!("{}: {:?}", name_of(&ingestor), ingestor.get("status")));
+        let rule = "accepted = ended + backlog, and queued = sent + backlog";
+        run.figures.check(rule, wrong);
+    }
+    Ok(())
+}
+
+fn count(ingestor: &Value, path: &str) -> u64 {
+    let found = ingestor.pointer(&format!("/status/{path}"));
+    found.and_then(Value::as_u64).unwrap_or_default()
+}
+
+fn check_arrivals(run: &mut Run, receiver: &Receiver, rule: &str, holds: fn(&Arrival) -> bool) {
+    for (number, arrival) in &receiver.received.lock().arrivals {
+        let wrong = (!holds(arrival)).then(|| format!("event {number}: {arrival:?}"));
+        run.figures.check(rule, wrong);
+    }
+}
+
+/// Checks that the statuses end up with one sent copy for each accepted event, and that the receiver has just those.
+async fn check_all_sent(run: &mut Run, receiver: &Receiver) -> Result<()> {
+    let counted = eventually("the statuses count what arrived", SENT_WITHIN, async || {
+        let ingestors = run.bed.load.list(INGESTORS).await?;
+        let total = |path| ingestors.iter().map(|it| count(it, path)).sum::<u64>();
+        let arrived = harness::ledger::count(receiver.received.lock().arrivals.len());
+        Ok(total("counters/accepted") == arrived && total("destinations/0/sent") == arrived)
+    });
+    let wrong = counted.await.err().map(|error| error.chain());
+    run.figures.check("accepted = sent = arrived", wrong);
+    let received = receiver.received.lock();
+    let (requests, events) = (received.requests, received.arrivals.len());
+    run.figures
+        .note(format!("{events} events arrived in {requests} requests"));
+    Ok(())
+}

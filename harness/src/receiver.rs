@@ -1,0 +1,135 @@
+//! Service that receives forwarded events, and notes when each arrives.
+
+use std::{collections::HashMap, net::SocketAddr, sync::Arc};
+
+use axum::{Router, body::Bytes, extract::State};
+use http::{HeaderMap, StatusCode};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::{net::TcpListener, runtime::Runtime};
+
+use crate::{
+    clock::Moment,
+    error::{Attempt as _, Result},
+    ledger::DeliveryId,
+};
+
+/// Returns the status for the event with this number. `None`: the request gets no answer.
+pub type Behavior = fn(u64) -> Option<StatusCode>;
+
+/// Accepts every event, with the status that the load generator expects of a gateway.
+pub const HEALTHY: Behavior = |_| Some(StatusCode::ACCEPTED);
+
+/// An event that the receiver has accepted.
+#[derive(Clone, Debug)]
+pub struct Arrival {
+    pub first_at: Moment,
+    pub times: u32,
+    /// True if a repeat had another `webhook-id` than the first request.
+    pub has_changed_id: bool,
+    webhook_id: Vec<u8>,
+}
+
+#[derive(Debug, Default)]
+pub struct Received {
+    /// Number of accepted requests, also of those that carry no event of a sender.
+    pub requests: u64,
+    /// Accepted events by their numbers in the sender's ledger.
+    pub arrivals: HashMap<u64, Arrival>,
+}
+
+/// HTTP server on a thread of its own, so that it can end with all its connections, as a killed process does.
+#[derive(Debug)]
+pub struct Receiver {
+    pub address: SocketAddr,
+    pub received: Arc<Mutex<Received>>,
+    behavior: Behavior,
+    runtime: Option<Runtime>,
+}
+
+impl Receiver {
+    /// Starts a receiver on a free port of the loopback interface.
+    pub fn start(behavior: Behavior) -> Result<Self> {
+        let mut receiver = Self {
+            address: ([127, 0, 0, 1], 0).into(),
+            received: Arc::default(),
+            behavior,
+            runtime: None,
+        };
+        receiver.restart()?;
+        Ok(receiver)
+    }
+
+    /// Listens again on the same port, after [`Receiver::kill`].
+    pub fn restart(&mut self) -> Result<()> {
+        let attempt = "start a receiver";
+        let listener = std::net::TcpListener::bind(self.address).attempt(attempt)?;
+        listener.set_nonblocking(true).attempt(attempt)?;
+        self.address = listener.local_addr().attempt(attempt)?;
+        let state = (Arc::clone(&self.received), self.behavior);
+        let router = Router::new().fallback(receive).with_state(state);
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        let runtime = builder.worker_threads(1).enable_all().build();
+        let runtime = self.runtime.insert(runtime.attempt(attempt)?);
+        // What fails here is missing in the result.
+        runtime.spawn(async { axum::serve(TcpListener::from_std(listener)?, router).await });
+        Ok(())
+    }
+
+    /// Closes the port and all connections, whatever request they carry.
+    pub fn kill(&mut self) {
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+
+    #[must_use]
+    pub fn url(&self) -> String {
+        format!("http://{}/", self.address)
+    }
+
+    /// Returns the manifest of a Destination that forwards to this receiver, and signs as GitHub does.
+    #[must_use]
+    pub fn destination(&self, name: &str) -> Value {
+        let sign = json!({ "github": { "secretRef": { "name": "load" } } });
+        json!({
+            "apiVersion": "zen.watcher.io/v1", "kind": "Destination", "metadata": { "name": name },
+            "spec": { "http": { "url": self.url(), "sign": sign } },
+        })
+    }
+}
+
+impl Drop for Receiver {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+async fn receive(
+    State((received, behavior)): State<(Arc<Mutex<Received>>, Behavior)>,
+    headers: HeaderMap,
+    _body: Bytes,
+) -> StatusCode {
+    let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    let number = header("x-github-delivery").and_then(DeliveryId::number_of);
+    let Some(status) = behavior(number.unwrap_or_default()) else {
+        return std::future::pending().await;
+    };
+    if !status.is_success() {
+        return status;
+    }
+    let webhook_id = header("webhook-id").unwrap_or_default().as_bytes();
+    let mut received = received.lock();
+    received.requests += 1;
+    if let Some(number) = number {
+        let arrival = received.arrivals.entry(number).or_insert_with(|| Arrival {
+            first_at: Moment::now(),
+            times: 0,
+            has_changed_id: false,
+            webhook_id: webhook_id.to_vec(),
+        });
+        arrival.times += 1;
+        arrival.has_changed_id |= arrival.webhook_id != webhook_id;
+    }
+    status
+}

@@ -1,0 +1,72 @@
+//! Runs nginx as a reverse proxy: the cheapest way in which a request reaches a service.
+
+use std::{
+    net::{SocketAddr, TcpListener},
+    path::Path,
+    time::Duration,
+};
+
+use harness::{
+    error::{Attempt as _, Result},
+    objects::eventually,
+};
+use tempfile::TempDir;
+use zen_fabric::testing::cluster::Process;
+
+/// One process of nginx, which ends when this is dropped.
+pub(super) struct Nginx {
+    pub(super) address: SocketAddr,
+    pub(super) pids: Vec<u32>,
+    _process: Process,
+    _dir: TempDir,
+}
+
+impl Nginx {
+    pub(super) async fn start(scratch: &Path, upstream: SocketAddr) -> Result<Self> {
+        let attempt = "start nginx, which must be on the PATH (Debian: nginx-light)";
+        let dir = tempfile::tempdir_in(scratch).attempt(attempt)?;
+        let prefix = dir.path().canonicalize().attempt(attempt)?;
+        let address = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr());
+        let address = address.attempt(attempt)?;
+        std::fs::write(prefix.join("nginx.conf"), config(address, upstream)).attempt(attempt)?;
+        let flags = ["-e", "stderr", "-c", "nginx.conf", "-p"].map(Into::into);
+        let args = flags.into_iter().chain([prefix.clone().into()]).collect();
+        let process = Process::alone("nginx".into(), args, prefix.join("log")).attempt(attempt)?;
+        process.start().attempt(attempt)?;
+        let listens = async || Ok(tokio::net::TcpStream::connect(address).await.is_ok());
+        let listening = eventually("it listens", Duration::from_secs(10), listens);
+        listening.await.attempt(attempt)?;
+        Ok(Self {
+            address,
+            pids: process.id().into_iter().collect(),
+            _process: process,
+            _dir: dir,
+        })
+    }
+}
+
+/// Returns a configuration at its best: no log, and connections that stay open on both sides.
+fn config(listen: SocketAddr, upstream: SocketAddr) -> String {
+    format!(
+        r#"
+daemon off;
+master_process off;
+pid nginx.pid;
+events {{ worker_connections 1000; }}
+http {{
+  access_log off;
+  keepalive_requests 1000000;
+  client_body_temp_path tmp;
+  proxy_temp_path tmp;
+  fastcgi_temp_path tmp;
+  uwsgi_temp_path tmp;
+  scgi_temp_path tmp;
+  upstream receiver {{ server {upstream}; keepalive 256; keepalive_requests 1000000; }}
+  server {{
+    listen {listen};
+    location / {{ proxy_pass http://receiver; proxy_http_version 1.1; proxy_set_header Connection ""; }}
+  }}
+}}
+"#
+    )
+}
