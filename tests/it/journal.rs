@@ -3,8 +3,8 @@
 mod crash;
 mod faults;
 mod format;
-mod memory;
 mod forward;
+mod memory;
 mod model;
 mod panics;
 mod released;

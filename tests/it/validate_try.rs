@@ -135,3 +135,22 @@ async fn unusable_input_is_reported() {
     let missing = try_out(&good, "missing.json").await;
     missing.complains(2, "missing.json");
 }
+
+#[tokio::test]
+async fn forwarded_request_is_not_called_dropped() {
+    let files = Files::new();
+    let entries = json!([{ "name": "all" }, { "name": "paid", "when": "body.paid" }]);
+    let spec = json!({ "normalize": null, "output": { "destinations": entries } });
+    let ingestor = files.write(
+        "hook.json",
+        ingestor_manifest("shop", "hook", spec).to_string(),
+    );
+    let request =
+        "POST /hooks/shop/hook HTTP/1.1\r\ncontent-type: application/json\r\n\r\n{\"paid\":false}";
+    let output = try_out(&ingestor, &files.write("request.http", request)).await;
+    assert_eq!(
+        output.out,
+        "# the request is forwarded to the Destination all\n\
+         # the Destination paid doesn't get the request: its `when` is false\n"
+    );
+}

@@ -23,6 +23,13 @@ const TIME_PER_REQUEST: Duration = Duration::from_secs(1);
 /// Shortest time between two scans. A slow scan is followed by a pause of ten times its length.
 const MIN_PAUSE: Duration = Duration::from_secs(10);
 
+/// Returns the Ingestor that `id` names, or that has the forward queue `id`.
+#[must_use]
+pub fn ingestor_of(id: &IngestorUid) -> IngestorUid {
+    let queue = id.split_forward_queue();
+    queue.map_or_else(|| id.clone(), |(ingestor, _)| ingestor)
+}
+
 /// A scan of all dead letters in the journal. Several requests may take part in it, one after the other.
 #[derive(Debug, Default)]
 pub struct DeadLetterScan {
@@ -94,18 +101,18 @@ impl DeadLetters {
     /// Adds a dead letter; they must come oldest first. Each Ingestor's first one is kept in `oldest`, with the count
     /// of all. Later ones go into `newest`, whose size is limited. Of a replayed one, only the event's id is kept.
     pub fn add(&mut self, letter: LetterSummary) {
+        let ingestor = ingestor_of(&letter.ingestor);
         if letter.replayed {
             self.replayed.insert(letter.id.record);
-        } else if let Some((count, _)) = self.oldest.get_mut(&letter.ingestor) {
+        } else if let Some((count, _)) = self.oldest.get_mut(&ingestor) {
             *count += 1;
-            let ingestor = letter.ingestor.clone();
             self.newest.entry(ingestor).or_default().push_back(letter);
             self.newest_count += 1;
             if self.newest_count > MAX_NEWEST {
                 self.evict_one();
             }
         } else {
-            self.oldest.insert(letter.ingestor.clone(), (1, letter));
+            self.oldest.insert(ingestor, (1, letter));
         }
     }
 

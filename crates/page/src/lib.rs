@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  ops::recent ────────────▶ rows ─┐
+//!  forward queues ──────▶ forwards ┤
 //!  dead letters ─────────▶ letters ┤
 //!  journal, facts ─────────▶ needs ├─▶ server ─▶ page.js in the browser
 //!  statuses ──────────────▶ health ┤
@@ -14,6 +15,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod fleet;
+pub mod forwards;
 mod health;
 pub mod letters;
 pub mod needs;

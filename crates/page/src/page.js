@@ -4,7 +4,8 @@
  * @typedef {{ id: string, at: number, ingestor: string, event: string, kind: string, word: string, rest: string, facts: [string, string][] }} Row
  * @typedef {{ urgency: string, label: string, kind: string, name: string, title: string, detail: string }} Need
  * @typedef {{ gateway: string, since: number, isRecording: boolean, isNew: boolean, headline: string, needs: Need[], omissions: string[],
- *   endpoints: [string, string | null][], rows: Row[], opened: Row | null, stored: { count: number, limit: number } }} Events
+ *   endpoints: [string, string | null][], rows: Row[], opened: Row | null, stored: { count: number, limit: number },
+ *   forwarded: { sent: number, backlog: number } | null }} Events
  * @typedef {{ client: string, eventId: string, headers: [string, string][], query: string, payload: string }} Detail
  * @typedef {{ inForce: string, letters: string[], isInForce: boolean, heading: string, losesEvents: boolean, observation: string, hasObservation: boolean,
  *   mistakes: { line: number | null, message: string }[], values: { line: number, text: string, isError: boolean }[],
@@ -184,6 +185,8 @@ const drawState = now => {
   the('since', HTMLElement).textContent = `As ${now.gateway} sees it.`;
   const [count, limit] = [now.stored.count, now.stored.limit].map(number => number.toLocaleString('en'));
   the('stored', HTMLElement).textContent = now.stored.limit ? `At the last count, the cluster had ${count} of at most ${limit} Observations.` : '';
+  const [sent, backlog] = [now.forwarded?.sent, now.forwarded?.backlog].map(number => number?.toLocaleString('en'));
+  the('forwarded', HTMLElement).textContent = now.forwarded ? `Forwarded events: ${sent} sent, ${backlog} waiting.` : '';
   the('foot', HTMLElement).textContent = now.isRecording
     ? `The newest events since ${clock(now.since)} UTC, up to 200 of each Ingestor. Observations stay in the cluster: kubectl get observations -A`
     : 'This gateway keeps no processed events, only what is refused or not processed. The flag --recent-bytes changes that.';
@@ -262,8 +265,9 @@ const drawEvent = async () => {
   if (isKept) facts.push(['From', event.client], ['Event id', event.eventId]);
   if (event.query) facts.push(['Query', event.query]);
   const headers = /** @type {[string, string][]} */ (event.headers);
+  const toMapping = make('a', { href: `#mapping/${row.ingestor}/${id}` }, row.kind === 'bad' ? 'Fix the mapping' : 'Try another mapping');
   article.replaceChildren(...head,
-    make('p', { class: 'actions' }, make('a', { href: `#mapping/${row.ingestor}/${id}` }, row.kind === 'bad' ? 'Fix the mapping' : 'Try another mapping')),
+    ...(row.word === 'Not forwarded' ? [] : [make('p', { class: 'actions' }, toMapping)]),
     make('ol', { class: 'facts' }, ...facts.map(([name = '', value = '']) => fact(name, value))),
     ...drawPayload(event.payload ?? event.body ?? event.bodyBase64 ?? ''),
     make('details', {}, make('summary', {}, 'Headers'), make('ol', { class: 'facts' }, ...headers.map(([name, value]) => fact(name, value)))));

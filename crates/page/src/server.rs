@@ -17,13 +17,13 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use base::{IngestorUid, Millis, Record, SpecDigest, time::Clock};
+use base::{IngestorUid, Millis, Position, Record, RecordId, SpecDigest, time::Clock};
 use decide::pipeline::{Compiled, Decision};
 use futures::FutureExt as _;
 use journal::{Journal, LetterSummary, Tally, facts::FactSource, outgoing::StoredObservations};
 use ops::{
     admin::wire::LetterName,
-    recent::{Entry, Kind, Recent, Row},
+    recent::{Entry, Kind, Recent, RecentEvent, Row},
 };
 use parking_lot::Mutex;
 use resources::health::HealthReport;
@@ -33,6 +33,7 @@ use tokio::sync::watch;
 
 use crate::{
     fleet::Fleet,
+    forwards::{self, CopyState, NOT_FORWARDED},
     health::HealthReader,
     letters::{self, DeadLetterScan, DeadLetters},
     needs::{self, IngestorHealth},
@@ -263,6 +264,7 @@ impl PageServer {
             "headline": headline,
             "needs": problems,
             "omissions": needs::omissions(objects),
+            "forwarded": objects.and_then(|report| report.forwarded),
             "stored": *self.stored_observations.borrow(),
             "endpoints": urls.collect::<Vec<_>>(),
             "rows": rows,
@@ -307,8 +309,9 @@ impl PageServer {
         Some(mapping)
     }
 
-    /// Returns `namespace/name` of an Ingestor, or its UID if the journal has no spec of it.
-    fn ingestor_name(&self, uid: &IngestorUid) -> String {
+    /// Returns `namespace/name` of an Ingestor or of a forward queue's Ingestor, or its UID if the journal has no spec.
+    fn ingestor_name(&self, id: &IngestorUid) -> String {
+        let uid = &letters::ingestor_of(id);
         let mapping = self.current_mapping(uid);
         mapping.map_or_else(|| uid.to_string(), |mapping| mapping.name.to_string())
     }
@@ -356,6 +359,8 @@ impl PageServer {
         if !event.is_repeat {
             let (cache, record_id) = (self.state.cache.lock(), event.record.id);
             cache.dead_letters.mark_row_if_failed(&mut row, record_id);
+            drop(cache);
+            row = self.with_copies(row, event);
         }
         ListRow {
             id: entry.id.to_string(),
@@ -363,6 +368,35 @@ impl PageServer {
             ingestor: event.ingestor.to_string(),
             row,
             facts: Vec::new(),
+        }
+    }
+
+    /// Adds to `row`, which is about an event's Observation, what became of the event's copies for Destinations.
+    fn with_copies(&self, row: Row, event: &RecentEvent) -> Row {
+        let mapping = self.current_mapping(&event.record.event.ingestor);
+        let compiled = mapping.and_then(|mapping| mapping.compiled);
+        let only_forwards = compiled.is_some_and(|it| !it.spec().makes_observations());
+        let own = (!only_forwards || row.kind == Kind::Made).then_some(row);
+        let queues = event.forward_queues.iter();
+        let copies = queues
+            .zip(forwards::copy_ids(event))
+            .filter_map(|(queue, copy)| {
+                let (_, name) = queue.split_forward_queue()?;
+                Some((name, self.copy_state(queue, copy)))
+            });
+        forwards::forwarded_row(own, &copies.collect::<Vec<_>>())
+    }
+
+    fn copy_state(&self, queue: &IngestorUid, copy: RecordId) -> CopyState {
+        let previous = copy.position.0.checked_sub(1).map(Position);
+        let queues = self.journal.forward_queues();
+        let next_waiting = queues.and_then(|queues| queues.oldest_after(queue, previous));
+        if next_waiting.is_some_and(|next| next.position == copy.position) {
+            CopyState::Waits
+        } else if self.journal.unsettled(copy).is_empty() {
+            CopyState::Sent
+        } else {
+            CopyState::DeadLetter
         }
     }
 
@@ -456,17 +490,25 @@ fn refusal_rows(ingestor: &IngestorHealth) -> impl Iterator<Item = ListRow> {
 /// Returns the web page's row for a dead letter whose event is too old or too large to be among the recent events.
 /// `word` is the result's label, and `rest` its detail. `facts` are the fields that appear when the user expands it.
 fn dead_letter_row(ingestor: String, dead_letter: LetterSummary) -> ListRow {
-    let failure = dead_letter.letter;
+    let (id, failure) = (LetterName(dead_letter.id).to_string(), dead_letter.letter);
+    let mut facts = vec![("Event id", dead_letter.event_id.to_string())];
+    let (word, rest) = match dead_letter.ingestor.split_forward_queue() {
+        Some((_, name)) => {
+            facts.push(("Send again", format!("zen-fabric events replay {id}")));
+            (NOT_FORWARDED, format!("to {name}: {}", failure.message))
+        }
+        None => ("Not processed", failure.message),
+    };
     ListRow {
-        id: LetterName(dead_letter.id).to_string(),
+        id,
         at: dead_letter.accepted_at.0,
         ingestor,
         row: Row {
             event: String::new(),
             kind: Kind::Bad,
-            word: "Not processed",
-            rest: failure.message,
+            word,
+            rest,
         },
-        facts: vec![("Event id", dead_letter.event_id.to_string())],
+        facts,
     }
 }

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use self::conditions::Object;
 pub use self::conditions::{Level, ObjectProblem};
-use api::{Destination, Ingestor, RemediationRule};
+use api::{Destination, Ingestor, RemediationRule, ingestor::ForwardTotals};
 use base::Millis;
 use ops::kube::{
     call::{self, Call},
@@ -31,6 +31,8 @@ pub struct HealthReport {
     pub warning_count: usize,
     /// Kinds that couldn't be listed, each with the cause.
     pub unchecked: Vec<(String, Failure)>,
+    /// Sums over all Ingestors. `None`: none forwards events.
+    pub forwarded: Option<ForwardTotals>,
 }
 
 #[derive(Deserialize)]
@@ -87,6 +89,11 @@ impl HealthReport {
                 };
             for problem in page.items.iter().filter_map(|it| it.problem(&kind, now)) {
                 self.add(problem);
+            }
+            for own in page.items.iter().filter_map(Object::forwarded) {
+                let sums = self.forwarded.get_or_insert_default();
+                sums.sent = sums.sent.saturating_add(own.sent);
+                sums.backlog = sums.backlog.saturating_add(own.backlog);
             }
             let Some(token) = page.metadata.continue_.filter(|token| !token.is_empty()) else {
                 return;

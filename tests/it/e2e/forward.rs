@@ -23,6 +23,7 @@ use tempfile::TempDir;
 use zen_fabric::{
     api::{Destination, Ingestor, IngestorStatus, ingestor::ForwardStatus},
     gateway::sign,
+    ops::admin::token::PAGE_FILE,
 };
 
 use super::dev::{Dev, Sender, found};
@@ -556,4 +557,39 @@ async fn printed_commands_forward_the_sample_also_after_a_restart() {
     assert_eq!(dev.push("1", r#"{"ref":"forwarded"}"#).await.status, 202);
     dev.until_printed(r#"│ {"ref":"forwarded"}"#).await;
     assert_contains(&dev.output(), "│ zen-ingestor: demo/github");
+}
+
+#[tokio::test]
+async fn page_and_check_show_what_was_sent_and_what_waits() {
+    let shop = Shop::start(1).await;
+    let service = Service::start(Some("poison")).await;
+    shop.destination("billing", json!({ "url": service.url }))
+        .await;
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    for body in ["{}", r#""poison""#] {
+        shop.post("", &[], body).await;
+    }
+    let token = std::fs::read_to_string(shop.dir.path().join("data").join(PAGE_FILE)).unwrap();
+    let page = found("the page has the counts", async || {
+        let request = Request::get(format!("{}/page/events", shop.dev.ready.admin));
+        let request = request.header("authorization", format!("Bearer {}", token.trim()));
+        let answer = Sender::new()
+            .send(request.body(Full::default()).unwrap())
+            .await;
+        let page = answer.unwrap().json();
+        (page["forwarded"] == json!({ "sent": 1, "backlog": 1 })).then_some(page)
+    })
+    .await;
+    let rows = page["rows"].as_array().unwrap().iter();
+    let rows: Vec<_> = rows.map(|row| json!([row["word"], row["rest"]])).collect();
+    assert_eq!(
+        json!(rows),
+        json!([["Waits", "for billing"], ["Forwarded", "to billing"]])
+    );
+
+    shop.until_condition("Degraded=True DestinationBehind")
+        .await;
+    let checked = shop.dev.run("check --timeout=1s", "").await;
+    checked.prints(1, "forwarded events: 1 sent, 1 waiting");
+    checked.prints(1, "events don't reach the Destination billing");
 }

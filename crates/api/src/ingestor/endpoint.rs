@@ -2,7 +2,7 @@
 
 use kube::ResourceExt as _;
 
-use super::{Ingestor, IngestorStatus};
+use super::{Ingestor, IngestorStatus, forward_reasons::GATEWAY_OUTDATED};
 use crate::condition::{ConditionType, Reason};
 
 /// State of an Ingestor's webhook endpoint, derived from the Ingestor's status.

@@ -9,13 +9,18 @@ use crate::{
     verify::{self, CapturedRequest},
 };
 use ::verify::Request;
-use api::{DecisionSpec, Destination, Ingestor, RemediationRule, decision::Identity, paths};
+use api::{
+    DecisionSpec, Destination, Ingestor, RemediationRule,
+    decision::{Identity, QueueEntry},
+    paths,
+};
 use base::{
     Event, IngestorUid, LogId, Millis, Origin, PayloadDigest, Position, Record, RecordId,
     SpecDigest,
 };
 use command::cluster::text_at;
 use decide::{
+    forward::{self, CompiledQueue},
     names,
     pipeline::{Compiled, Verdict},
 };
@@ -102,7 +107,11 @@ fn dry_run_ingestor(document: &Document, ingestor: &Ingestor, sample: &Sample) -
     for event in events {
         let (log, position) = (LogId(0), Position(0));
         let id = RecordId { log, position };
+        if let Ok(event) = &event {
+            texts.extend(forward_comments(ingestor, event));
+        }
         let decision = match event {
+            Ok(_) if !compiled.spec().makes_observations() => continue,
             Ok(event) => compiled.decide(&Record { id, event }),
             Err(why) => {
                 losses.total += 1;
@@ -126,6 +135,28 @@ fn dry_run_ingestor(document: &Document, ingestor: &Ingestor, sample: &Sample) -
         }
     }
     Some(losses.heading(document) + &texts.concat())
+}
+
+/// Returns a comment for each entry of `output.destinations`: whether its Destination gets the event.
+fn forward_comments(ingestor: &Ingestor, event: &Event) -> Vec<String> {
+    let entries = ingestor.spec.output.destinations.iter();
+    let compile = |entry| CompiledQueue::new(Identity::of(ingestor, ""), QueueEntry::from(entry));
+    let queues: Vec<_> = entries.flat_map(compile).collect();
+    let copies = forward::copies(&queues, event);
+    let result = |queue: &CompiledQueue| {
+        let name = queue.destination();
+        if copies.events.iter().any(|copy| copy.ingestor == queue.id) {
+            comment(&format!(
+                "the request is forwarded to the Destination {name}"
+            ))
+        } else {
+            comment(&format!(
+                "the Destination {name} doesn't get the request: its `when` is false"
+            ))
+        }
+    };
+    let errors = copies.errors.iter().map(|(_, message)| comment(message));
+    errors.chain(queues.iter().map(result)).collect()
 }
 
 /// Counts the events that an Ingestor doesn't keep in full. Each item of a split event counts as an event.

@@ -3,6 +3,7 @@
 use resources::health::{HealthReport, Level, ObjectProblem};
 
 use super::Finding;
+use api::ingestor::ForwardTotals;
 
 /// Returns a failed finding for each object that doesn't work, and notes for warnings and for kinds that the user may
 /// not list. Ingestors in `closed` are left out, since the check of endpoints reports them.
@@ -45,6 +46,9 @@ pub(super) fn judge(report: &HealthReport, closed: &[String]) -> (Vec<Finding>, 
     if report.failure_count == 0 && report.unchecked.is_empty() {
         let text = "all enabled Ingestors, Destinations and rules work";
         findings.push(Finding::passed(text));
+    }
+    if let Some(ForwardTotals { sent, backlog }) = report.forwarded {
+        notes.push(format!("forwarded events: {sent} sent, {backlog} waiting"));
     }
     (findings, notes)
 }

@@ -67,6 +67,13 @@ pub(super) async fn dry_run(
         return (StatusCode::NOT_FOUND, why).into_response();
     };
     drop(mappings);
+    if !active.spec().makes_observations() {
+        let why = format!(
+            "{} only forwards events, so it has no mapping\n",
+            request.ingestor
+        );
+        return (StatusCode::NOT_FOUND, why).into_response();
+    }
     let selected_id = page.resolve_payload_id(request.chosen.unwrap_or_default());
     let (dead_letter_ids, events) = page.sample_events(&request.ingestor, &selected_id).await;
     let current_text = trial::mapping_text(active.spec());
@@ -110,6 +117,8 @@ impl PageServer {
             .unreplayed()
             .into_iter();
         let dead_letters: Vec<_> = dead_letters
+            // No mapping helps a copy for a Destination.
+            .filter(|letter| letter.ingestor.split_forward_queue().is_none())
             .filter(|letter| self.ingestor_name(&letter.ingestor) == ingestor)
             .collect();
         let mut recent = self.recent.newest(ingestor, usize::MAX);

@@ -5,7 +5,10 @@
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use api::{destination::Refusals, ingestor::DETAILS_TRUNCATED};
+use api::{
+    destination::Refusals,
+    ingestor::{DETAILS_TRUNCATED, ForwardTotals},
+};
 use base::Millis;
 
 /// Time in which a new or changed object must get its conditions, in milliseconds. It usually takes a second.
@@ -75,6 +78,7 @@ struct Spec {
 struct Status {
     conditions: Vec<Condition>,
     refused: Option<Refusals>,
+    forwarded: Option<ForwardTotals>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -123,6 +127,10 @@ impl Object {
             problem(judgement, "ObservationSkipped", &message)
         });
         skipped.into_iter().chain(judged).min_by_key(|it| it.level)
+    }
+
+    pub(super) const fn forwarded(&self) -> Option<ForwardTotals> {
+        self.status.forwarded
     }
 
     fn recent_refusals(&self, now: Millis) -> Option<&Refusals> {
