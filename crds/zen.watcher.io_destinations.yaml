@@ -16,7 +16,7 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: Whether the receiver takes Observations.
+    - description: Whether the receiver takes what it is sent.
       jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
@@ -24,7 +24,7 @@ spec:
       jsonPath: .status.to
       name: To
       type: string
-    - description: Observations that the receiver has taken.
+    - description: Observations or events that the receiver has taken.
       jsonPath: .status.sent
       name: Sent
       type: integer
@@ -36,7 +36,7 @@ spec:
       jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
-    - description: Why the receiver takes Observations or doesn't.
+    - description: Why the receiver takes what it is sent, or doesn't.
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       priority: 1
@@ -44,12 +44,14 @@ spec:
     name: v1
     schema:
       openAPIV3Schema:
-        description: Sends the Observations of its namespace to a chat, to PagerDuty or to a webhook.
+        description: >-
+          Sends the Observations of its namespace to a chat, to PagerDuty or to a
+          webhook, or the events that Ingestors forward to a service.
         properties:
           spec:
             description: >-
-              Receiver of a namespace's Observations, and a selection of the Observations
-              that are sent to it.
+              Receiver of a selection of a namespace's Observations, or of the events that
+              Ingestors forward to it.
             properties:
               allNamespaces:
                 description: >-
@@ -58,7 +60,7 @@ spec:
                 type: boolean
               enabled:
                 default: true
-                description: Whether Observations are sent. While it is false, they wait.
+                description: Whether Observations or events are sent. While it is false, they wait.
                 type: boolean
               every:
                 default: 10s
@@ -72,6 +74,994 @@ spec:
                 x-kubernetes-validations:
                 - message: must be at least 1s and at most 24h
                   rule: duration(self) >= duration('1s') && duration(self) <= duration('24h')
+              http:
+                description: >-
+                  An HTTP endpoint that gets no Observations, but the original requests of the
+                  Ingestors that name this Destination in `output.destinations`.
+                properties:
+                  concurrency:
+                    default: 32
+                    description: Maximum number of requests at once, from each gateway and for each Ingestor.
+                    maximum: 256.0
+                    minimum: 1.0
+                    type: integer
+                  giveUpAfter:
+                    default: 1h
+                    description: >-
+                      Time for which an event is retried while the receiver accepts others, 1s to
+                      168h. It then becomes a dead letter. While the receiver accepts nothing, no event is
+                      given up.
+                    maxLength: 18
+                    minLength: 2
+                    pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be at least 1s and at most 168h
+                      rule: duration(self) >= duration('1s') && duration(self) <= duration('168h')
+                  sign:
+                    description: >-
+                      Signature of the requests, with the same settings as an entry of an Ingestor's
+                      `auth`, but not `mtls`. Each attempt is signed anew. The sender's own signature
+                      is never forwarded.
+                    properties:
+                      apiKey:
+                        description: A shared key in a header.
+                        properties:
+                          header:
+                            description: The header that carries the key.
+                            maxLength: 128
+                            minLength: 1
+                            pattern: ^[-!#$%&'*+.^_`|~0-9A-Za-z]+$
+                            type: string
+                          secretRef:
+                            description: Secret with the keys. A value `sha256:<hex>` is the hash of a key.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - header
+                        - secretRef
+                        type: object
+                      basic:
+                        description: User and password in `Authorization` (HTTP Basic).
+                        properties:
+                          secretRef:
+                            description: >-
+                              Secret with the tokens, keys or passwords that are accepted. Several may be
+                              valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      bitbucket:
+                        description: "Bitbucket, Cloud and Data Center: HMAC-SHA256 of the body in `X-Hub-Signature`."
+                        properties:
+                          secretRef:
+                            description: >-
+                              Secret with the tokens, keys or passwords that are accepted. Several may be
+                              valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      github:
+                        description: "GitHub: HMAC-SHA256 of the body in `X-Hub-Signature-256`."
+                        properties:
+                          secretRef:
+                            description: >-
+                              Secret with the tokens, keys or passwords that are accepted. Several may be
+                              valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      gitlabToken:
+                        description: >-
+                          GitLab's secret token in `X-Gitlab-Token`. For GitLab's signing token use
+                          `standardWebhooks`.
+                        properties:
+                          secretRef:
+                            description: >-
+                              Secret with the tokens, keys or passwords that are accepted. Several may be
+                              valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      hmac:
+                        description: A configurable HMAC.
+                        properties:
+                          algorithm:
+                            default: sha256
+                            description: "Hash function; `sha1` only with `allowSha1: true`."
+                            enum:
+                            - sha1
+                            - sha256
+                            - sha512
+                            type: string
+                          allowSha1:
+                            description: "Must be true to allow `algorithm: sha1`, which is weak."
+                            type: boolean
+                          encoding:
+                            default: hex
+                            description: Encoding of the signature.
+                            enum:
+                            - hex
+                            - base64
+                            - base64url
+                            type: string
+                          header:
+                            description: The header that carries the signature, or several, separated by commas.
+                            maxLength: 128
+                            minLength: 1
+                            pattern: ^[-!#$%&'*+.^_`|~0-9A-Za-z]+$
+                            type: string
+                          idHeader:
+                            description: >-
+                              Header with the delivery's id, by which repeated deliveries are recognised. It
+                              is required if the template names `{id}`.
+                            maxLength: 128
+                            minLength: 1
+                            pattern: ^[-!#$%&'*+.^_`|~0-9A-Za-z]+$
+                            type: string
+                          prefix:
+                            description: Text before the signature in its header, such as `sha256=`.
+                            maxLength: 64
+                            minLength: 1
+                            pattern: ^[!-~]+$
+                            type: string
+                          publicUrl:
+                            description: "Part of `{url}` before the path, such as `https://hooks.example.com`. Default: the gateway's public URL."
+                            maxLength: 512
+                            minLength: 1
+                            pattern: ^https?://[^/?#@ ]+(/[^?# ]*)?$
+                            type: string
+                          secretRef:
+                            description: Secret with the shared keys. Several may be valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          template:
+                            description: "Template of the signed text. `{body}` stands for the raw body, `{timestamp}` and `{id}` for the headers named below, `{method}`, `{path}` (with the query) and `{url}` for those of the request. Default: `{body}`."
+                            maxLength: 256
+                            minLength: 1
+                            type: string
+                          timestampHeader:
+                            description: >-
+                              Header with the time of the signature, in Unix seconds or milliseconds or as
+                              RFC 3339. It is required if the template names `{timestamp}`, and may be the
+                              signature's own header.
+                            maxLength: 128
+                            minLength: 1
+                            pattern: ^[-!#$%&'*+.^_`|~0-9A-Za-z]+$
+                            type: string
+                          timestampPrefix:
+                            description: "Text before the time in the header `timestampHeader`, if that header is a list. Default: `t=` if this is also the signature's header, else nothing."
+                            maxLength: 64
+                            minLength: 1
+                            pattern: ^[!-~]+$
+                            type: string
+                          toleranceSeconds:
+                            description: "Largest difference between the timestamp and the current time, in seconds. Default: 300."
+                            maximum: 3600.0
+                            minimum: 1.0
+                            type: integer
+                        required:
+                        - header
+                        - secretRef
+                        type: object
+                        x-kubernetes-validations:
+                        - message: "sha1 is weak and is used only with allowSha1: true"
+                          rule: self.algorithm != 'sha1' || (has(self.allowSha1) && self.allowSha1)
+                        - message: "template must name {body}: else the signature does not cover what is accepted"
+                          rule: "!has(self.template) || self.template.contains('{body}')"
+                        - message: "timestampHeader is needed where template names {timestamp}, and only there: a timestamp that is not signed proves nothing"
+                          rule: >-
+                            has(self.timestampHeader) == (has(self.template) &&
+                            self.template.contains('{timestamp}'))
+                        - message: "idHeader is needed where template names {id}, and only there: idempotency.header names an id that is not signed"
+                          rule: has(self.idHeader) == (has(self.template) && self.template.contains('{id}'))
+                        - message: idHeader must be another header than the signature's
+                          rule: "!has(self.idHeader) || self.idHeader.lowerAscii() != self.header.lowerAscii()"
+                        - message: timestampPrefix needs timestampHeader
+                          rule: "!has(self.timestampPrefix) || has(self.timestampHeader)"
+                        - message: "prefix is needed where time and signature share a header: it says which value is the signature, such as v1="
+                          rule: >-
+                            has(self.prefix) || !has(self.timestampHeader) ||
+                            self.timestampHeader.lowerAscii() != self.header.lowerAscii()
+                        - message: toleranceSeconds needs timestampHeader
+                          rule: "!has(self.toleranceSeconds) || has(self.timestampHeader)"
+                      httpSignature:
+                        description: >-
+                          A signed request (HTTP Message Signatures, RFC 9421) whose `Content-Digest` is
+                          signed, too.
+                        properties:
+                          algorithms:
+                            description: "Allowed signature algorithms, the preferred one first. A key that names no algorithm is used with the first that fits it. Default: all, `rsa-pss-sha512` before `rsa-v1_5-sha256`."
+                            items:
+                              description: >-
+                                A signature algorithm of signed HTTP requests (RFC 9421). The names are those
+                                of the signature's parameter `alg`.
+                              enum:
+                              - ed25519
+                              - ecdsa-p256-sha256
+                              - ecdsa-p384-sha384
+                              - rsa-pss-sha512
+                              - rsa-v1_5-sha256
+                              - hmac-sha256
+                              type: string
+                            maxItems: 6
+                            type: array
+                            x-kubernetes-list-type: set
+                          components:
+                            default:
+                            - "@method"
+                            - "@target-uri"
+                            description: "Parts of the request that the signature must cover besides `content-digest`. `@target-uri` may be covered in parts: `@authority`, `@path` and `@query`."
+                            items:
+                              maxLength: 128
+                              minLength: 1
+                              pattern: ^@?[-!#$%&'*+.^_`|~0-9a-z]+$
+                              type: string
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-type: set
+                          keys:
+                            description: Keys of the senders.
+                            properties:
+                              configMapRef:
+                                description: "A `ConfigMap` with public keys: as a JWKS, or each in PEM under its key id."
+                                properties:
+                                  key:
+                                    description: "One key of the `ConfigMap`; absent: all of them."
+                                    maxLength: 253
+                                    minLength: 1
+                                    pattern: ^[-._a-zA-Z0-9]+$
+                                    type: string
+                                  name:
+                                    description: The `ConfigMap`'s name.
+                                    maxLength: 253
+                                    minLength: 1
+                                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                              secretRef:
+                                description: "A Secret with public or shared keys: as a JWKS, or each under its key id, in PEM or as a bare secret of at least 32 bytes."
+                                properties:
+                                  key:
+                                    description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                    items:
+                                      maxLength: 253
+                                      minLength: 1
+                                      pattern: ^[-._a-zA-Z0-9]+$
+                                      type: string
+                                    maxItems: 16
+                                    maxLength: 253
+                                    minItems: 1
+                                    minLength: 1
+                                    pattern: ^[-._a-zA-Z0-9]+$
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  name:
+                                    description: The Secret's name.
+                                    maxLength: 253
+                                    minLength: 1
+                                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                              url:
+                                description: >-
+                                  URL of a JSON Web Key Set (JWKS), with `https://`. The gateway fetches it every
+                                  10 minutes, and when a request names an unknown key.
+                                maxLength: 2048
+                                minLength: 9
+                                pattern: ^https://[!-~]+$
+                                type: string
+                            type: object
+                            x-kubernetes-validations:
+                            - message: "exactly one must be set: url, configMapRef or secretRef"
+                              rule: "[has(self.url), has(self.configMapRef), has(self.secretRef)].filter(x, x).size() == 1"
+                          maxAgeSeconds:
+                            default: 300
+                            description: "Largest age of the signature, in seconds: the difference between its parameter `created` and the current time."
+                            maximum: 3600.0
+                            minimum: 1.0
+                            type: integer
+                          tag:
+                            description: Value that the signature's parameter `tag` must have.
+                            maxLength: 255
+                            minLength: 1
+                            type: string
+                        required:
+                        - keys
+                        type: object
+                      jwt:
+                        description: A JSON Web Token, such as those of GitHub Actions and Google Pub/Sub.
+                        properties:
+                          algorithms:
+                            default:
+                            - RS256
+                            - ES256
+                            - EdDSA
+                            description: >-
+                              Allowed signature algorithms, the preferred one first. A key that names no
+                              algorithm is used with the first that fits it.
+                            items:
+                              description: >-
+                                A signature algorithm of JSON Web Tokens. The names are those of the token's
+                                header `alg`.
+                              enum:
+                              - RS256
+                              - RS384
+                              - RS512
+                              - PS256
+                              - PS384
+                              - PS512
+                              - ES256
+                              - ES384
+                              - EdDSA
+                              - HS256
+                              type: string
+                            maxItems: 10
+                            minItems: 1
+                            type: array
+                            x-kubernetes-list-type: set
+                          audiences:
+                            description: Accepted audiences. The token's claim `aud` must have one of them.
+                            items:
+                              maxLength: 2048
+                              minLength: 1
+                              type: string
+                            maxItems: 16
+                            minItems: 1
+                            type: array
+                            x-kubernetes-list-type: set
+                          claims:
+                            description: Claims that the token must have, each with one of the listed values.
+                            items:
+                              description: A claim that a token must have, and its accepted values.
+                              properties:
+                                name:
+                                  description: The claim's name, such as `repository`.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                                values:
+                                  description: >-
+                                    Accepted values. The token's claim must be one of them, or a list with one of
+                                    them. Numbers and booleans are compared as they are written, such as `true`.
+                                  items:
+                                    maxLength: 2048
+                                    type: string
+                                  maxItems: 16
+                                  minItems: 1
+                                  type: array
+                                  x-kubernetes-list-type: set
+                              required:
+                              - name
+                              - values
+                              type: object
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-map-keys:
+                            - name
+                            x-kubernetes-list-type: map
+                          header:
+                            description: "HTTP header that has the token alone. Default: `Authorization`, with `Bearer` before the token."
+                            maxLength: 128
+                            minLength: 1
+                            pattern: ^[-!#$%&'*+.^_`|~0-9A-Za-z]+$
+                            type: string
+                          issuer:
+                            description: Issuer of the token. The token's claim `iss` must be equal, byte by byte.
+                            maxLength: 2048
+                            minLength: 1
+                            type: string
+                          keys:
+                            description: Public keys of the issuer, or the secret that it shares with you.
+                            properties:
+                              configMapRef:
+                                description: "A `ConfigMap` with public keys: as a JWKS, or each in PEM under its key id."
+                                properties:
+                                  key:
+                                    description: "One key of the `ConfigMap`; absent: all of them."
+                                    maxLength: 253
+                                    minLength: 1
+                                    pattern: ^[-._a-zA-Z0-9]+$
+                                    type: string
+                                  name:
+                                    description: The `ConfigMap`'s name.
+                                    maxLength: 253
+                                    minLength: 1
+                                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                              secretRef:
+                                description: "A Secret with public or shared keys: as a JWKS, or each under its key id, in PEM or as a bare secret of at least 32 bytes."
+                                properties:
+                                  key:
+                                    description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                    items:
+                                      maxLength: 253
+                                      minLength: 1
+                                      pattern: ^[-._a-zA-Z0-9]+$
+                                      type: string
+                                    maxItems: 16
+                                    maxLength: 253
+                                    minItems: 1
+                                    minLength: 1
+                                    pattern: ^[-._a-zA-Z0-9]+$
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  name:
+                                    description: The Secret's name.
+                                    maxLength: 253
+                                    minLength: 1
+                                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                              url:
+                                description: >-
+                                  URL of a JSON Web Key Set (JWKS), with `https://`. The gateway fetches it every
+                                  10 minutes, and when a request names an unknown key.
+                                maxLength: 2048
+                                minLength: 9
+                                pattern: ^https://[!-~]+$
+                                type: string
+                            type: object
+                            x-kubernetes-validations:
+                            - message: "exactly one must be set: url, configMapRef or secretRef"
+                              rule: "[has(self.url), has(self.configMapRef), has(self.secretRef)].filter(x, x).size() == 1"
+                          singleUse:
+                            description: >-
+                              Whether a token is valid for one event only. It must then have a `jti`, which
+                              is the delivery's id.
+                            type: boolean
+                          skewSeconds:
+                            default: 120
+                            description: >-
+                              Largest tolerated difference between the issuer's clock and the gateway's, in
+                              seconds.
+                            maximum: 600.0
+                            minimum: 0.0
+                            type: integer
+                          tenantClaim:
+                            description: >-
+                              The claim that names the tenant. A token whose tenant is not the Ingestor's
+                              namespace gets 403.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          type:
+                            description: Type that the token's header `typ` must name, such as `at+jwt`.
+                            maxLength: 64
+                            minLength: 1
+                            type: string
+                        required:
+                        - audiences
+                        - issuer
+                        - keys
+                        type: object
+                        x-kubernetes-validations:
+                        - message: "HS256 needs keys.secretRef, and no other algorithm beside it: whoever verifies with a shared secret could sign with it, too"
+                          rule: "!has(self.algorithms) || !self.algorithms.exists(a, a == 'HS256') || (has(self.keys.secretRef) && self.algorithms.size() == 1)"
+                      mtls:
+                        description: A client certificate (mutual TLS).
+                        properties:
+                          ca:
+                            description: CA certificates that verify the senders' certificates.
+                            properties:
+                              configMapRef:
+                                description: A `ConfigMap` with CA certificates in PEM.
+                                properties:
+                                  key:
+                                    description: "One key of the `ConfigMap`; absent: all of them."
+                                    maxLength: 253
+                                    minLength: 1
+                                    pattern: ^[-._a-zA-Z0-9]+$
+                                    type: string
+                                  name:
+                                    description: The `ConfigMap`'s name.
+                                    maxLength: 253
+                                    minLength: 1
+                                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                              secretRef:
+                                description: >-
+                                  A Secret with CA certificates in PEM, such as the `ca.crt` of a Secret that
+                                  cert-manager writes.
+                                properties:
+                                  key:
+                                    description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                    items:
+                                      maxLength: 253
+                                      minLength: 1
+                                      pattern: ^[-._a-zA-Z0-9]+$
+                                      type: string
+                                    maxItems: 16
+                                    maxLength: 253
+                                    minItems: 1
+                                    minLength: 1
+                                    pattern: ^[-._a-zA-Z0-9]+$
+                                    x-kubernetes-preserve-unknown-fields: true
+                                  name:
+                                    description: The Secret's name.
+                                    maxLength: 253
+                                    minLength: 1
+                                    pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                            type: object
+                            x-kubernetes-validations:
+                            - message: "exactly one must be set: configMapRef or secretRef"
+                              rule: has(self.configMapRef) != has(self.secretRef)
+                          dnsNames:
+                            description: >-
+                              Accepted DNS names of the certificate, compared without case. If `dnsNames`,
+                              `uris` or `emailAddresses` has entries, the certificate must match one of them.
+                            items:
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            maxItems: 64
+                            type: array
+                            x-kubernetes-list-type: set
+                          emailAddresses:
+                            description: >-
+                              Accepted email addresses of the certificate. One match in `dnsNames`, `uris` or
+                              `emailAddresses` is enough.
+                            items:
+                              maxLength: 320
+                              minLength: 3
+                              type: string
+                            maxItems: 64
+                            type: array
+                            x-kubernetes-list-type: set
+                          uris:
+                            description: >-
+                              Accepted URIs of the certificate, such as SPIFFE ids. One match in `dnsNames`,
+                              `uris` or `emailAddresses` is enough.
+                            items:
+                              maxLength: 2048
+                              minLength: 1
+                              type: string
+                            maxItems: 64
+                            type: array
+                            x-kubernetes-list-type: set
+                        required:
+                        - ca
+                        type: object
+                      none:
+                        description: No verification at all; the Ingestor carries the condition `Unauthenticated`.
+                        type: object
+                      pagerduty:
+                        description: "PagerDuty, webhooks V3: HMAC-SHA256 of the body in `X-PagerDuty-Signature`."
+                        properties:
+                          secretRef:
+                            description: >-
+                              Secret with the tokens, keys or passwords that are accepted. Several may be
+                              valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      shopify:
+                        description: "Shopify: HMAC-SHA256 of the body in `X-Shopify-Hmac-Sha256`."
+                        properties:
+                          secretRef:
+                            description: >-
+                              Secret with the tokens, keys or passwords that are accepted. Several may be
+                              valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      slack:
+                        description: "Slack: HMAC-SHA256 of time and body in `X-Slack-Signature`."
+                        properties:
+                          secretRef:
+                            description: >-
+                              Secret with the tokens, keys or passwords that are accepted. Several may be
+                              valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      sns:
+                        description: "Amazon SNS: notifications of topics that you name. The gateway confirms their subscriptions by itself."
+                        properties:
+                          maxAgeSeconds:
+                            default: 3600
+                            description: Largest age of a notification, in seconds. SNS can be told to retry for an hour.
+                            maximum: 86400.0
+                            minimum: 60.0
+                            type: integer
+                          topicArns:
+                            description: >-
+                              ARNs of the accepted topics, such as
+                              `arn:aws:sns:eu-west-1:123456789012:alerts`.
+                            items:
+                              maxLength: 512
+                              minLength: 20
+                              pattern: ^arn:(aws|aws-cn|aws-eusc|aws-us-gov):sns:[-a-z0-9]+:[0-9]{12}:[-_.A-Za-z0-9]+$
+                              type: string
+                            maxItems: 16
+                            minItems: 1
+                            type: array
+                            x-kubernetes-list-type: set
+                        required:
+                        - topicArns
+                        type: object
+                      standardWebhooks:
+                        description: "Standard Webhooks, also with Svix headers and for GitLab's signing token: `v1` and `v1a` signatures over id, timestamp and body."
+                        properties:
+                          secretRef:
+                            description: >-
+                              Secret with the tokens, keys or passwords that are accepted. Several may be
+                              valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      stripe:
+                        description: "Stripe: HMAC-SHA256 of time and body in `Stripe-Signature`."
+                        properties:
+                          secretRef:
+                            description: >-
+                              Secret with the tokens, keys or passwords that are accepted. Several may be
+                              valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      twilio:
+                        description: "Twilio: HMAC-SHA1 of the URL and the form in `X-Twilio-Signature`."
+                        properties:
+                          publicUrl:
+                            description: "Part of the URL before `/hooks` that Twilio calls, such as `https://hooks.example.com`. Default: the gateway's public URL."
+                            maxLength: 512
+                            minLength: 1
+                            pattern: ^https?://[^/?#@ ]+(/[^?# ]*)?$
+                            type: string
+                          secretRef:
+                            description: Secret with the account's auth tokens. Several may be valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      zen:
+                        description: "The envelope `zen-v1` for senders of your own: an HMAC-SHA256 that covers method, URL, tenant, time, nonce and body."
+                        properties:
+                          secretRef:
+                            description: Secret with the shared keys. Several may be valid at once.
+                            properties:
+                              key:
+                                description: "Name of the key in the Secret whose value is accepted, or a list of such names. Default: the values of all keys; if the Secret has several, only values that are surely generated keys."
+                                items:
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[-._a-zA-Z0-9]+$
+                                  type: string
+                                maxItems: 16
+                                maxLength: 253
+                                minItems: 1
+                                minLength: 1
+                                pattern: ^[-._a-zA-Z0-9]+$
+                                x-kubernetes-preserve-unknown-fields: true
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                          tenant:
+                            description: "Tenant that a request must name in its header `X-Tenant-Id`; others get 403. Default: the Ingestor's namespace."
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[!-~]+$
+                            type: string
+                        required:
+                        - secretRef
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "exactly one scheme must be set: apiKey, basic, bitbucket, github, gitlabToken, hmac, httpSignature, jwt, mtls, none, pagerduty, shopify, slack, sns, standardWebhooks, stripe, twilio, zen"
+                      rule: "[has(self.apiKey), has(self.basic), has(self.bitbucket), has(self.github), has(self.gitlabToken), has(self.hmac), has(self.httpSignature), has(self.jwt), has(self.mtls), has(self.none), has(self.pagerduty), has(self.shopify), has(self.slack), has(self.sns), has(self.standardWebhooks), has(self.stripe), has(self.twilio), has(self.zen)].filter(x, x).size() == 1"
+                  timeout:
+                    default: 15s
+                    description: Time for the answer to a request, 1s to 60s.
+                    maxLength: 18
+                    minLength: 2
+                    pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be at least 1s and at most 60s
+                      rule: duration(self) >= duration('1s') && duration(self) <= duration('60s')
+                  url:
+                    description: >-
+                      URL of the endpoint. The namespace's annotation `zen.io/deliver-to` must list a
+                      host with a private address, and only such a host may have `http://`.
+                    maxLength: 2048
+                    minLength: 1
+                    pattern: ^https?://[^/?#@ ]+([/?][^# ]*)?$
+                    type: string
+                required:
+                - url
+                type: object
               minSeverity:
                 default: info
                 description: Lowest severity of the Observations that are sent.
@@ -1179,8 +2169,10 @@ spec:
                 type: string
             type: object
             x-kubernetes-validations:
-            - message: "exactly one receiver must be set: slack, teams, pagerDuty, webhook"
-              rule: "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook)].filter(x, x).size() == 1"
+            - message: "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http"
+              rule: "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http)].filter(x, x).size() == 1"
+            - message: "when, allNamespaces and minSeverity choose Observations, and this receiver gets the events of Ingestors that name it: set when in their output.destinations"
+              rule: "!has(self.http) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')"
           status:
             description: State of the Destination, as Zen Fabric reports it.
             properties:
@@ -1306,7 +2298,7 @@ spec:
                 type: object
               sent:
                 default: 0
-                description: Number of Observations that the receiver has accepted.
+                description: Number of Observations or forwarded events that the receiver has accepted.
                 maximum: 9007199254740991.0
                 minimum: 0.0
                 type: integer

@@ -61,6 +61,7 @@ gateway:
   - --core-dumps
   - --data-dir
   - --drain-timeout
+  - --egress-proxy
   - --fetch-allow
   - --fetch-ca
   - --fleet
@@ -97,6 +98,7 @@ gateway:
   - --peer-key
   - --public-url
   - --ready-file
+  - --receiver-networks
   - --recent-bytes
   - --region
   - --region-bind

@@ -58,15 +58,23 @@ spec:
       name: LastEvent
       priority: 1
       type: date
+    - description: Forwarded events that receivers have accepted.
+      jsonPath: .status.forwarded.sent
+      name: Sent
+      type: integer
+    - description: Events that wait to be forwarded.
+      jsonPath: .status.forwarded.backlog
+      name: Unsent
+      type: integer
     name: v1
     schema:
       openAPIV3Schema:
-        description: >-
-          A source of events, and how each of them becomes an Observation in the same
-          namespace.
+        description: "A source of events, and where they go: into Observations, to Destinations, or both."
         properties:
           spec:
-            description: A source of events, and the rules that make Observations of them.
+            description: >-
+              A source of events, the rules that make Observations of them, and the
+              Destinations that get them as they came.
             properties:
               dedup:
                 default:
@@ -147,7 +155,7 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               normalize:
-                description: Mapping of an event to the fields of its Observation.
+                description: "Mapping of an event to the fields of its Observation. Absent: events make no Observations, and are only forwarded."
                 properties:
                   category:
                     description: "Area that the event concerns: security, compliance, infrastructure, performance, operations or cost. Usual synonyms are understood."
@@ -509,10 +517,44 @@ spec:
               output:
                 default:
                   observation: {}
-                description: >-
-                  How long Observations are kept, how they are labelled, and how fast they are
-                  written.
+                description: Destinations that get the events, and settings for Observations.
                 properties:
+                  destinations:
+                    description: >-
+                      Destinations that get each request as it came, at least once and in no promised
+                      order. Only for a webhook.
+                    items:
+                      description: A Destination that gets the Ingestor's requests as they came.
+                      properties:
+                        key:
+                          description: >-
+                            CEL expression over `body`, `headers` and `query` that gives the event's key,
+                            at most 1 KiB. It is sent as the header `zen-key`.
+                          maxLength: 4096
+                          minLength: 1
+                          type: string
+                        name:
+                          description: Name of a Destination in the Ingestor's namespace that has `http`.
+                          maxLength: 253
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                          type: string
+                          x-kubernetes-validations:
+                          - message: "the name observations is reserved for the Ingestor's own Observations: rename the Destination"
+                            rule: self != 'observations'
+                        when:
+                          description: "CEL expression over `body`, `headers` and `query`. Where it is false, the event isn't forwarded. If it fails, the event is forwarded. Default: every event."
+                          maxLength: 4096
+                          minLength: 1
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   observation:
                     default: {}
                     description: >-
@@ -1761,14 +1803,15 @@ spec:
                 - message: "exactly one source must be set: webhook, informer, logs"
                   rule: "[has(self.webhook), has(self.informer), has(self.logs)].filter(x, x).size() == 1"
             required:
-            - normalize
             - source
             type: object
           status:
             description: State of the Ingestor, as Zen Fabric reports it.
             properties:
               backlog:
-                description: Number of accepted events that aren't processed yet.
+                description: >-
+                  Number of accepted events that no core has processed yet. Events that wait for
+                  a Destination are in `destinations`.
                 maximum: 9007199254740991.0
                 minimum: 0.0
                 type: integer
@@ -1855,7 +1898,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   filtered:
-                    description: Events that a filter has dropped.
+                    description: "Events that made no Observation: a filter has dropped them, or the Ingestor has no `normalize`. They are forwarded all the same: see `destinations`."
                     maximum: 9007199254740991.0
                     minimum: 0.0
                     type: integer
@@ -1871,10 +1914,96 @@ spec:
                 - filtered
                 - observed
                 type: object
+              destinations:
+                description: >-
+                  Events for each entry of `output.destinations`, and why they wait. A removed
+                  entry stays while it has a backlog.
+                items:
+                  description: "Events that were queued for one Destination: queued = sent + deadLettered + damaged + backlog."
+                  properties:
+                    backlog:
+                      description: Events that wait to be sent.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    behindSince:
+                      description: Time since which events don't reach the receiver. It is set after ten seconds.
+                      format: date-time
+                      maxLength: 35
+                      pattern: >-
+                        ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                    damaged:
+                      description: Events that were lost by a damaged disk; normally 0.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    deadLettered:
+                      description: Events that were given up. `zen-fabric events replay` sends them again.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    message:
+                      description: The receiver's answer, or what keeps events from being sent.
+                      maxLength: 1024
+                      type: string
+                    name:
+                      description: Name of the Destination.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    queued:
+                      description: Events that were stored for the Destination, replays included.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    reason:
+                      description: "Why events don't reach the receiver, in one word for programs. Absent: they do."
+                      maxLength: 1024
+                      type: string
+                    sent:
+                      description: Events that the receiver has accepted.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    to:
+                      description: Host of the receiver.
+                      maxLength: 1024
+                      type: string
+                  required:
+                  - backlog
+                  - damaged
+                  - deadLettered
+                  - name
+                  - queued
+                  - sent
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               endpoint:
                 description: The URL to give to the sender.
                 maxLength: 2048
                 type: string
+              forwarded:
+                description: Sums over `destinations`.
+                properties:
+                  backlog:
+                    description: Events that wait to be sent. An event counts once for each Destination.
+                    maximum: 9007199254740991.0
+                    minimum: 0.0
+                    type: integer
+                  sent:
+                    description: Events that receivers have accepted. An event counts once for each Destination.
+                    maximum: 9007199254740991.0
+                    minimum: 0.0
+                    type: integer
+                required:
+                - backlog
+                - sent
+                type: object
               lastEventTime:
                 description: When the last event was accepted.
                 format: date-time
@@ -2160,9 +2289,9 @@ spec:
                   description: Accepted events of an Ingestor that wait in one gateway's journal.
                   properties:
                     events:
-                      description: >-
-                        Number of the Ingestor's events in the journal that weren't processed when the
-                        gateway last answered.
+                      description: |-
+                        Number of the Ingestor's events in the journal that weren't processed when the gateway last answered.
+                        An event that waited to be forwarded counts once for each Destination.
                       maximum: 9007199254740991.0
                       minimum: 0.0
                       type: integer
@@ -2206,6 +2335,21 @@ spec:
         - fieldPath: .spec.silentAfter
           message: "silentAfter can't stand beside placement: another region may have the events"
           rule: "!has(self.spec.silentAfter) || !has(self.spec.placement)"
+        - fieldPath: .spec.normalize
+          message: "events must go somewhere: set normalize for Observations, or output.destinations"
+          rule: "((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0)) > 0"
+        - fieldPath: .spec.output.destinations
+          message: "only requests to a webhook are forwarded: make Observations with normalize, and send those"
+          rule: "(has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) == 0 || has(self.spec.source.webhook)"
+        - fieldPath: .spec.source.webhook.maxBodyBytes
+          message: "maxBodyBytes times the number of outputs must be at most 64 MiB, since an event is stored once for each, in one write: lower it"
+          rule: "!has(self.spec.source.webhook) || self.spec.source.webhook.maxBodyBytes * ((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0)) <= 67108864"
+        - fieldPath: .spec.normalize
+          message: "explode, filters and dedup are for Observations, and need normalize: choose the events to forward with output.destinations[].when"
+          rule: >-
+            has(self.spec.normalize) || (!has(self.spec.explode) &&
+            (!has(self.spec.filters) || self.spec.filters.size() == 0) && (!has(self.spec.dedup) ||
+            self.spec.dedup.strategy == 'event'))
         - fieldPath: .status.owner
           message: "never goes, its epoch never falls, and at the same epoch the holder stays: a later owner has written"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.owner) || (has(self.status) && has(self.status.owner) && (self.status.owner.epoch > oldSelf.status.owner.epoch || (self.status.owner.epoch == oldSelf.status.owner.epoch && self.status.owner.holder == oldSelf.status.owner.holder)))"
