@@ -198,7 +198,8 @@ pub(super) fn rbac_refusal(
 ) -> Option<Refusal> {
     let message = failure.cause.to_string();
     // Admission policies and quotas answer 403, too, but only RBAC says "User … cannot …".
-    if failure.cause.code() != Some(403) || !message.contains(" cannot ") {
+    let is_from_rbac = message.contains(" cannot ") && admission_text(&message).is_none();
+    if failure.cause.code() != Some(403) || !is_from_rbac {
         return None;
     }
     let why = if message.contains("cannot impersonate") {

@@ -113,6 +113,8 @@ impl Cause {
             return false;
         };
         match code {
+            // A policy's own text may say "cannot", too.
+            403 if admission_text(message).is_some() => false,
             403 => message.contains(" cannot ") || message.contains("not yet ready to handle"),
             404 => !self.is_object_missing(),
             _ => false,
