@@ -22,16 +22,11 @@ use super::{
     standby::Standby,
     start::{Options, Ports},
     storage::ObservationQuota,
+    worker::large::LargeEventPools,
     writer::Writer,
 };
-use decide::pipeline::MAX_DECISION_BYTES;
-use ops::memory::MemoryPool;
 use pacing::{account::WriteStates, limiter::Limiter};
 use resources::observations::Observations;
-
-/// Memory for the Observations of large events, in bytes: two of the largest, of which one namespace may have one.
-/// Further large events wait in their journals, and small ones of other Ingestors continue.
-const LARGE_EVENTS_BYTES: usize = 2 * MAX_DECISION_BYTES;
 
 #[derive(Debug)]
 pub(super) struct Shared {
@@ -50,7 +45,7 @@ pub(super) struct Shared {
     pub(super) limiter: Arc<Limiter>,
     pub(super) spec_cache: Specs,
     /// Memory for events that become too much for a journal's budget: see [`LARGE_EVENTS_BYTES`].
-    pub(super) large_events: MemoryPool,
+    pub(super) large_events: LargeEventPools,
     pub(super) ingestors: Arc<Ingestors>,
     pub(super) namespaces: Arc<Namespaces>,
     pub(super) write_states: WriteStates,
@@ -97,7 +92,7 @@ impl Shared {
             quota,
             limiter,
             spec_cache: Specs::default(),
-            large_events: MemoryPool::new(LARGE_EVENTS_BYTES, MAX_DECISION_BYTES),
+            large_events: LargeEventPools::default(),
             ingestors: Arc::default(),
             namespaces: Arc::default(),
             write_states: WriteStates::default(),

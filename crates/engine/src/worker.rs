@@ -3,7 +3,7 @@
 
 pub(super) mod contain;
 mod fetch;
-mod large;
+pub(super) mod large;
 mod rate_limit;
 mod tenant;
 mod wait;

@@ -20,7 +20,7 @@ use crate::{
 use api::ingestor::Strategy;
 use base::{IngestorUid, Letter, Position, Record, time::Clock};
 use decide::pipeline::{Decision, Verdict};
-use journal::{FetchLimit, Fetched, LARGE_EVENT_BYTES, SubscriptionError};
+use journal::{FetchLimit, Fetched, SubscriptionError};
 use ops::{memory::Reservation, telemetry::context};
 use pacing::hold::HoldReason;
 
@@ -200,8 +200,9 @@ async fn read<'b>(
         bucket.journal.track_call(&*shared.clock, call).await
     };
     let fetched = call().await?;
-    let is_large = |record: &Record| record.event.body.len() > LARGE_EVENT_BYTES;
-    if !fetched.records.iter().any(is_large) {
+    // The last event of a fetch may go beyond the limit for which memory is reserved.
+    let bodies = fetched.records.iter().map(|record| record.event.body.len());
+    if bodies.sum::<usize>() <= 2 * super::FETCH_BYTES {
         return Ok((fetched, None));
     }
     if let Ok(permit) = bucket.journal.large_body_permit.try_acquire() {

@@ -10,7 +10,38 @@ use futures::{FutureExt as _, future::BoxFuture};
 use super::FETCH_BYTES;
 use crate::queue::{EventBuffer, TargetNamespace};
 use base::Position;
+use decide::pipeline::MAX_DECISION_BYTES;
 use ops::memory::{MemoryPool, Reservation};
+
+/// Size up to which an event is served from a pool of its own. A throttled Ingestor keeps a huge event for many minutes,
+/// and two of them would otherwise hold up a batch of a hundred alerts in every namespace.
+const MEDIUM_BYTES: usize = 4 * 1_024 * 1_024;
+
+/// A core's memory for large events. Further ones wait in their journals, and small ones of other Ingestors continue.
+#[derive(Debug)]
+pub(crate) struct LargeEventPools {
+    medium: MemoryPool,
+    huge: MemoryPool,
+}
+
+impl Default for LargeEventPools {
+    fn default() -> Self {
+        Self {
+            medium: MemoryPool::new(8 * MEDIUM_BYTES, MEDIUM_BYTES),
+            huge: MemoryPool::new(2 * MAX_DECISION_BYTES, MAX_DECISION_BYTES),
+        }
+    }
+}
+
+impl LargeEventPools {
+    const fn for_size(&self, bytes: usize) -> &MemoryPool {
+        if bytes <= MEDIUM_BYTES {
+            &self.medium
+        } else {
+            &self.huge
+        }
+    }
+}
 
 /// Memory that a queue's next event needs.
 #[derive(Debug)]
@@ -30,8 +61,8 @@ pub(super) struct LargeEvents {
 }
 
 impl LargeEvents {
-    pub(super) fn wait_for(&mut self, need: MemoryNeed, pool: &MemoryPool) {
-        let pool = pool.clone();
+    pub(super) fn wait_for(&mut self, need: MemoryNeed, pools: &LargeEventPools) {
+        let pool = pools.for_size(need.bytes).clone();
         let request = async move { pool.reserve(&need.namespace.namespace, need.bytes).await };
         self.request = Some(request.boxed());
     }
@@ -50,7 +81,7 @@ impl LargeEvents {
 
 /// Reserves `bytes` for an event's Observations, from `granted` if that is enough. `Ok(None)`: the event isn't large.
 pub(super) fn reserve(
-    pool: &MemoryPool,
+    pools: &LargeEventPools,
     granted: Option<Reservation>,
     namespace: &Arc<TargetNamespace>,
     bytes: usize,
@@ -58,6 +89,7 @@ pub(super) fn reserve(
     if bytes <= FETCH_BYTES {
         return Ok(None);
     }
+    let pool = pools.for_size(bytes);
     let reservation = granted
         .filter(|granted| pool.is_enough(granted, bytes))
         .or_else(|| pool.try_reserve(&namespace.namespace, bytes));
@@ -65,4 +97,18 @@ pub(super) fn reserve(
         namespace: Arc::clone(namespace),
         bytes,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn huge_events_leave_room_for_medium_ones() {
+        let pools = LargeEventPools::default();
+        let take = |namespace, bytes| pools.for_size(bytes).try_reserve(namespace, bytes);
+        let _held = ["a", "b"].map(|namespace| take(namespace, MAX_DECISION_BYTES).unwrap());
+        assert!(take("c", MEDIUM_BYTES + 1).is_none());
+        assert!(take("c", MEDIUM_BYTES).is_some());
+    }
 }
