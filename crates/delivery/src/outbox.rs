@@ -353,6 +353,10 @@ impl<P: Clone> Outbox<P> {
         if was_overtaken && suspect.strikes >= MAX_STRIKES {
             let observation = suspect.item.namespaced_name();
             self.remove_set_aside(index);
+            if reply.verdict() != Verdict::Refused {
+                // An outage may have begun again, so the next skip needs another success.
+                self.set_aside.mark_overtaken(0);
+            }
             return Some(Rejection {
                 observation,
                 answer: reply.text.to_owned(),

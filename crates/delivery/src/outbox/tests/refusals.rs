@@ -168,3 +168,16 @@ fn large_refused_observations_are_bounded_and_leave_room() {
     let results = bench.run(HOUR, |number| if number < 7 { 413 } else { 200 });
     assert_eq!((results.accepted, results.skipped.len()), (vec![7, 8], 6));
 }
+
+#[test]
+fn one_success_within_an_outage_costs_at_most_one_observation() {
+    let mut bench = bench_with(1, 100);
+    bench.run(3 * HOUR, |_| 503);
+    let mut has_accepted = false;
+    let results = bench.run(3 * HOUR, |number| {
+        let accepts = number > 1 && !std::mem::replace(&mut has_accepted, true);
+        if accepts { 200 } else { 503 }
+    });
+    assert_eq!(results.accepted.len(), 1);
+    assert!(results.skipped.len() <= 1, "{:?}", results.skipped);
+}
