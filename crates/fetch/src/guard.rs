@@ -19,7 +19,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::{
-    Bounds, Error, Options, address,
+    Bounds, Error, Options, Proxy, address,
     connection::{Connection, KeepAlive, Socket},
     slots::ConcurrencyLimit,
     target::Target,
@@ -199,8 +199,7 @@ impl SsrfGuard {
     /// Connects to a checked address of the host, with TLS for https. Not resolving it again prevents DNS rebinding.
     async fn connect(&self, target: &Target, networks: &[IpNet]) -> Result<Socket, Error> {
         let addresses = self.allowed_addresses(target, networks).await;
-        let proxy = self.inner.options.resolver.proxy();
-        let connected = match proxy.filter(|_| self.may_use_proxy && !target.is_http) {
+        let connected = match self.proxy_for(target) {
             Some(proxy) if is_for_proxy(&addresses) => proxy.connect(target).await,
             Some(_) | None => connect_to_any(addresses?).await,
         };
@@ -219,6 +218,11 @@ impl SsrfGuard {
         let connector = TlsConnector::from(self.inner.trust_store.config().await?);
         let handshake = connector.connect(name, stream).await;
         handshake.map(Socket::Right).map_err(connect_error)
+    }
+
+    fn proxy_for(&self, target: &Target) -> Option<&Proxy> {
+        let proxy = self.inner.options.resolver.proxy();
+        proxy.filter(|_| self.may_use_proxy && !target.is_http)
     }
 
     /// Resolves the host of a URL, and returns the IP addresses to which requests may go. Plain http may only reach
@@ -258,7 +262,10 @@ impl SsrfGuard {
             checked.is_ok()
         });
         match refused_range {
-            Some(range) if addresses.is_empty() => Err(Error::Refused { host, range }),
+            // A proxy gets the name, and might choose the refused one of its addresses.
+            Some(range) if addresses.is_empty() || self.proxy_for(target).is_some() => {
+                Err(Error::Refused { host, range })
+            }
             _ => Ok(addresses),
         }
     }

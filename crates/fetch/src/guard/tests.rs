@@ -15,7 +15,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::{NullResolver, Proxy, Resolve};
+use crate::{NullResolver, Resolve};
 
 const HOST: &str = "keys.example.test";
 
@@ -333,4 +333,20 @@ fn public_addresses_are_for_the_proxy() {
     let addresses = |text: &str| Ok(vec![SocketAddr::new(text.parse().unwrap(), 443)]);
     assert!(is_for_proxy(&addresses("93.184.215.14")));
     assert!(!is_for_proxy(&addresses("10.0.0.1")));
+}
+
+#[tokio::test]
+async fn proxy_gets_no_name_with_a_refused_address_among_others() {
+    #[derive(Debug)]
+    struct Mixed;
+    impl Resolve for Mixed {
+        fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+            let addresses = [[127, 0, 0, 1], [127, 0, 0, 2]].map(|ip| (ip, 1).into());
+            Box::pin(std::future::ready(Ok(addresses.to_vec())))
+        }
+    }
+    let world = World::new().await;
+    let proxy = TestProxy::to(world.resolver.address).await;
+    let refused = get(&proxy.guard(&world, "", Arc::new(Mixed)), "/keys").await;
+    assert!(matches!(refused, Err(Error::Refused { .. })), "{refused:?}");
 }
