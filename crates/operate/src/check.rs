@@ -63,6 +63,10 @@ pub struct Args {
     /// How long to wait until the fleet is healthy: it may be just replacing a Pod
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = replicas::duration)]
     timeout: Duration,
+    /// Only print notes about Ingestors, Destinations and rules that don't work, and don't fail for them [env:
+    /// `ZEN_FABRIC_ONLY_FLEET=true`]
+    #[arg(long)]
+    only_fleet: bool,
     /// Print text or JSON
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     output: Format,
@@ -149,7 +153,11 @@ async fn run_checks(
     // An error is ignored: `objects::judge` reports it if Ingestors can't be listed.
     let (of_endpoints, closed) = incoming::check_endpoints(client).await.unwrap_or_default();
     let report = HealthReport::read(client, SystemClock.now()).await;
-    let (of_objects, notes) = objects::judge(&report, &closed);
+    let (mut of_objects, mut notes) = objects::judge(&report, &closed);
+    if args.only_fleet || command::variable(environment, "ZEN_FABRIC_ONLY_FLEET") == Some("true") {
+        let failed = of_objects.extract_if(.., |finding| !finding.ok);
+        notes.extend(failed.map(|finding| finding.text));
+    }
     findings.extend(of_endpoints.into_iter().chain(of_objects));
     for note in notes {
         writeln!(streams.err, "note: {note}")?;

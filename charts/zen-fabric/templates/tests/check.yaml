@@ -21,6 +21,9 @@ spec:
         - check
         - --fleet={{ .Values.fleet }}
         - --namespace={{ .Release.Namespace }}
+      env:
+        # One team's broken object must not stop a rollout. A variable, since an older image refuses unknown flags.
+        - { name: ZEN_FABRIC_ONLY_FLEET, value: "true" }
       securityContext: {{- include "zen-fabric.containerSecurity" . | nindent 8 }}
       resources:
         requests: { cpu: 10m, memory: 32Mi }

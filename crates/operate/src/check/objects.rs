@@ -48,7 +48,8 @@ pub(super) fn judge(report: &HealthReport, closed: &[String]) -> (Vec<Finding>, 
         findings.push(Finding::passed(text));
     }
     if let Some(ForwardTotals { sent, backlog }) = report.forwarded {
-        notes.push(format!("forwarded events: {sent} sent, {backlog} waiting"));
+        let text = format!("forwarded events: {sent} sent, {backlog} waiting");
+        findings.push(Finding::passed(text));
     }
     (findings, notes)
 }
