@@ -66,6 +66,12 @@ pub(crate) struct Rig {
 impl Bench {
     /// Starts `zen-fabric dev` with so many cores.
     pub(crate) async fn start(&self, api: Api, cores: u8) -> Result<Rig> {
+        self.start_with(api, cores, "--journal-share-bytes=8GiB")
+            .await
+    }
+
+    /// Starts `zen-fabric dev` with the flag that sets an Ingestor's share of the journal.
+    pub(crate) async fn start_with(&self, api: Api, cores: u8, share_flag: &str) -> Result<Rig> {
         std::fs::create_dir_all(&self.scratch).attempt("make the scratch folder")?;
         let dir = tempfile::tempdir_in(&self.scratch).attempt("make a data folder")?;
         let mut args: Vec<_> = [
@@ -74,7 +80,7 @@ impl Bench {
             "--admin-port=0",
             "--log-filter=warn",
             "--journal-total-bytes=16GiB",
-            "--journal-share-bytes=8GiB",
+            share_flag,
             // Endpoints are probed by requests without a signature.
             "--address-failures-per-second=1000000",
             "--address-failures-burst=1000000",

@@ -3,11 +3,9 @@
 mod latency;
 mod nginx;
 
-use std::time::Duration;
-
 use harness::{
     clock::{Moment, millis},
-    error::Result,
+    error::{Error, Result},
     objects::{DESTINATIONS, eventually},
     process::{cpu_of, memory_of},
     receiver::{HEALTHY, Receiver},
@@ -28,8 +26,8 @@ const EVENTS: u64 = 100_000;
 
 const TURNS: usize = 3;
 
-/// Number of copies that fill an Ingestor's default share of the journal, 2 GiB.
-const FULL_SHARE: u64 = 1_250_000;
+/// An Ingestor's default share of the journal.
+const FULL_SHARE_MIB: usize = 2_048;
 
 /// Sum of the rows in docs/production.md that a full share touches: at rest, remembered deliveries, the journal's
 /// cache, a quarter of its index, and forwarding.
@@ -38,9 +36,8 @@ const MEMORY_MIB: f64 = 55.0 + 105.0 + 96.0 + 64.0 + 128.0;
 pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let mut rows = cost(bench).await?;
     rows.extend(latency::measure(bench).await?);
-    for destinations in [1, 10] {
-        rows.push(memory(bench, destinations).await?);
-    }
+    rows.push(memory(bench, 1, 1).await?);
+    rows.push(memory(bench, 2, 5).await?);
     Ok(rows)
 }
 
@@ -199,31 +196,42 @@ async fn at_half_rate(
         .with("rate", format!("{rate}/s for 20 s")))
 }
 
-/// Fills a share with copies for Destinations whose receiver is dead, and returns the gateway's peak of memory.
-async fn memory(bench: &Bench, destinations: u64) -> Result<Measured> {
-    let rig = bench.start(Api::Real, 2).await?;
+/// Fills the share of each Ingestor with copies for Destinations whose receiver never answers, and measures the
+/// gateway's peak of memory. An Ingestor has up to eight Destinations, so ten need two.
+async fn memory(bench: &Bench, ingestors: usize, destinations_each: usize) -> Result<Measured> {
+    let share = format!("--journal-share-bytes={}MiB", FULL_SHARE_MIB / ingestors);
+    let rig = bench.start_with(Api::Real, 2, &share).await?;
     let receiver = Receiver::start(|_| None)?;
-    let names: Vec<_> = (0..destinations).map(|it| format!("d{it}")).collect();
-    for name in &names {
-        let destination = receiver.destination(name);
-        rig.load.create(DESTINATIONS, &destination).await?;
+    let mut events = 0;
+    for ingestor in 0..ingestors {
+        let name = |number| format!("d{ingestor}-{number}");
+        let names: Vec<_> = (0..destinations_each).map(name).collect();
+        for name in &names {
+            let destination = receiver.destination(name);
+            rig.load.create(DESTINATIONS, &destination).await?;
+        }
+        let names: Vec<_> = names.iter().map(String::as_str).collect();
+        let manifest = forwarder(&format!("forward-{ingestor}"), &names);
+        let mut sender = rig.create_endpoint(&manifest, CONNECTIONS).await?;
+        fill_share(&mut sender)?;
+        events += sender.ledger.acknowledged();
     }
-    let names: Vec<_> = names.iter().map(String::as_str).collect();
-    let ingestor = forwarder("forward", &names);
-    let mut sender = rig.create_endpoint(&ingestor, CONNECTIONS).await?;
-    let window = Window {
-        at_most: FULL_SHARE / destinations,
-        measure: TIMEOUT,
-        warm_up: Duration::ZERO,
-    };
-    let outcome = sender.send(Pace::Closed, window)?;
     let peak = float(rig.node.pid().map_or(0, |pid| memory_of(pid).peak) >> 20);
+    let destinations = ingestors * destinations_each;
     let row = format!("forward-memory-{destinations}");
     let what = format!(
-        "gateway's memory with a dead receiver and a full share, Destinations: {destinations}"
+        "gateway's memory with a dead receiver and 2 GiB waiting, Destinations: {destinations}"
     );
     let measured = Measured::from_value(&row, &what, "MiB", peak, &Bar::max(MEMORY_MIB));
-    Ok(measured
-        .without_errors(&outcome.errors)
-        .with("events", sender.ledger.acknowledged()))
+    Ok(measured.with("events until the 429", events))
+}
+
+fn fill_share(sender: &mut Sender) -> Result<()> {
+    for _ in 0..30 {
+        let outcome = sender.send(Pace::Closed, Window::events(EVENTS))?;
+        if outcome.errors.contains_key("429") {
+            return Ok(());
+        }
+    }
+    Err(Error::new("fill an Ingestor's share: no 429 has come"))
 }
