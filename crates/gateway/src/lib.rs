@@ -21,6 +21,7 @@ pub mod catalog;
 mod connection;
 mod control;
 mod facts;
+mod forwarding;
 mod frames;
 mod framing;
 mod gauges;
@@ -44,7 +45,7 @@ mod watch;
 mod watched_socket;
 
 use core::net::SocketAddr;
-use std::{collections::BTreeSet, fmt, io, sync::Arc, time::Duration};
+use std::{fmt, io, sync::Arc, time::Duration};
 
 use arc_swap::ArcSwap;
 use tokio::{
@@ -72,7 +73,6 @@ use self::{
     sources::SourceLimiter,
     tls::Certificates,
 };
-use api::decision::QueueSpec;
 use base::{tasks::Tasks, time::Clock};
 use endpoint::{
     limits::{FailureLimiter, Quota},
@@ -80,7 +80,7 @@ use endpoint::{
 };
 use journal::{Journal, Parts, facts::FactSource, outgoing::Sender};
 use ops::ready::{Gate, Readiness};
-use outbound::{Outbound, forward::Forwarder};
+use outbound::Outbound;
 use region::{Regions, Taker};
 use remote::limit::SourceLimit;
 
@@ -330,7 +330,7 @@ impl Gateway {
             shared.options.receivers.clone(),
             Arc::clone(&shared.intake.regions.own_name),
         );
-        start_forwarding(&shared, &process)?;
+        forwarding::start(&shared, &process)?;
         let (health, client) = (&shared.watch_health, process.client.clone());
         health.spawn_readiness_check(client, &shared.options, access_check, tasks);
         let client = process.client;
@@ -372,23 +372,6 @@ impl Gateway {
     }
 }
 
-/// Starts to send the copies that wait in the journal's forward queues.
-fn start_forwarding(shared: &Shared, process: &Surroundings<'_>) -> Result<(), Error> {
-    let Some(queues) = process.journal.forward_queues() else {
-        return Ok(());
-    };
-    let forwarder = Forwarder {
-        queues,
-        ingestors: Arc::<StatusTable>::clone(&shared.intake.statuses),
-        client: process.client.clone(),
-        clock: Arc::clone(&process.clock),
-        tasks: process.tasks.clone(),
-        fetch: shared.options.fetch.clone(),
-        allowed_networks: shared.options.receivers.clone(),
-    };
-    Ok(forwarder.start(process.registry)?)
-}
-
 /// Binds the socket for senders.
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
     let listen_error = |source| Error::Listen { address, source };
@@ -425,24 +408,6 @@ impl Handle {
     #[must_use]
     pub fn facts(&self) -> Arc<dyn FactSource> {
         Arc::<StatusTable>::clone(&self.shared.intake.statuses)
-    }
-
-    /// Returns the Destinations for which events wait because of a failure, each as `namespace/name (Reason)`.
-    #[must_use]
-    pub fn failing_destinations(&self) -> Vec<String> {
-        let intake = &self.shared.intake;
-        let queues = intake.store.journal.forward_queues();
-        let describe = |(queue, reason)| {
-            let QueueSpec { ingestor, forward } =
-                serde_json::from_str(&queues.as_ref()?.spec(&queue)?).ok()?;
-            Some(format!(
-                "{}/{} ({reason})",
-                ingestor.namespace, forward.destination
-            ))
-        };
-        let failing = intake.statuses.failing_queues().into_iter();
-        let unique: BTreeSet<String> = failing.filter_map(describe).collect();
-        unique.into_iter().collect()
     }
 
     /// Returns the rate limits for events of sources inside the cluster.

@@ -11,6 +11,8 @@ pub const NOT_FORWARDED: &str = "Not forwarded";
 pub enum CopyState {
     DeadLetter,
     Waits,
+    /// Its dead letter was queued again, under a position that the page doesn't know.
+    Replayed,
     Sent,
 }
 
@@ -45,6 +47,13 @@ pub fn forwarded_row(own: Option<Row>, copies: &[(&str, CopyState)]) -> Row {
             "Waits",
             format!("for {}", names(CopyState::Waits)),
         ),
+        Some(CopyState::Replayed) => {
+            let rest = format!(
+                "to {} at first, and then queued again",
+                names(CopyState::Replayed)
+            );
+            (Kind::None, NOT_FORWARDED, rest)
+        }
         Some(CopyState::Sent) => (
             Kind::Made,
             "Forwarded",

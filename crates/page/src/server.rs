@@ -1,6 +1,7 @@
 //! Serves the page and its data over HTTP. The caller of [`routes`] protects the data with a token.
 
 mod attempt;
+mod copies;
 
 use std::{
     collections::{HashMap, HashSet},
@@ -17,13 +18,13 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use base::{IngestorUid, Millis, Position, Record, RecordId, SpecDigest, time::Clock};
+use base::{IngestorUid, Millis, Record, SpecDigest, time::Clock};
 use decide::pipeline::{Compiled, Decision};
 use futures::FutureExt as _;
 use journal::{Journal, LetterSummary, Tally, facts::FactSource, outgoing::StoredObservations};
 use ops::{
     admin::wire::LetterName,
-    recent::{Entry, Kind, Recent, RecentEvent, Row},
+    recent::{Entry, Kind, Recent, Row},
 };
 use parking_lot::Mutex;
 use resources::health::HealthReport;
@@ -33,7 +34,7 @@ use tokio::sync::watch;
 
 use crate::{
     fleet::Fleet,
-    forwards::{self, CopyState, NOT_FORWARDED},
+    forwards::NOT_FORWARDED,
     health::HealthReader,
     letters::{self, DeadLetterScan, DeadLetters},
     needs::{self, IngestorHealth},
@@ -368,35 +369,6 @@ impl PageServer {
             ingestor: event.ingestor.to_string(),
             row,
             facts: Vec::new(),
-        }
-    }
-
-    /// Adds to `row`, which is about an event's Observation, what became of the event's copies for Destinations.
-    fn with_copies(&self, row: Row, event: &RecentEvent) -> Row {
-        let mapping = self.current_mapping(&event.record.event.ingestor);
-        let compiled = mapping.and_then(|mapping| mapping.compiled);
-        let only_forwards = compiled.is_some_and(|it| !it.spec().makes_observations());
-        let own = (!only_forwards || row.kind == Kind::Made).then_some(row);
-        let queues = event.forward_queues.iter();
-        let copies = queues
-            .zip(forwards::copy_ids(event))
-            .filter_map(|(queue, copy)| {
-                let (_, name) = queue.split_forward_queue()?;
-                Some((name, self.copy_state(queue, copy)))
-            });
-        forwards::forwarded_row(own, &copies.collect::<Vec<_>>())
-    }
-
-    fn copy_state(&self, queue: &IngestorUid, copy: RecordId) -> CopyState {
-        let previous = copy.position.0.checked_sub(1).map(Position);
-        let queues = self.journal.forward_queues();
-        let next_waiting = queues.and_then(|queues| queues.oldest_after(queue, previous));
-        if next_waiting.is_some_and(|next| next.position == copy.position) {
-            CopyState::Waits
-        } else if self.journal.unsettled(copy).is_empty() {
-            CopyState::Sent
-        } else {
-            CopyState::DeadLetter
         }
     }
 
