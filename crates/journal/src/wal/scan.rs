@@ -319,9 +319,13 @@ fn find_batch(
     while offset + to_u64(BATCH_HEADER_LEN) <= end {
         // Most of what is searched was never written and is all zeros, so skip it by blocks.
         let block = buffer.read(offset, BLOCK)?;
+        if block.is_empty() {
+            // On a full disk, a segment's file may be shorter than `end`.
+            break;
+        }
         if block == ZEROS.get(..block.len()).unwrap_or_default() {
             // No header can begin in this block, because it would not be all zeros.
-            offset += to_u64(block.len().max(1));
+            offset += to_u64(block.len());
             continue;
         }
         let bytes = buffer.read(offset, BATCH_HEADER_LEN)?;
