@@ -208,11 +208,16 @@ fn good_object(schema: &Value) -> BoxedStrategy<Value> {
 /// accepts.
 fn reads_what_is_admitted<T: DeserializeOwned>(plural: &str, kind: &str) {
     const TRIES: u32 = 600;
+    const ENOUGH: u32 = 100;
     let mut store = store();
     let mut runner = proptest::test_runner::TestRunner::deterministic();
     let specs = any_value(&schema_of(kind)["properties"]["spec"]);
     let mut admitted = 0;
-    for _ in 0..TRIES {
+    // The generator doesn't know the rules that span several fields, so a kind with many needs more tries.
+    for tries in 0..5 * TRIES {
+        if tries >= TRIES && admitted > ENOUGH {
+            break;
+        }
         let spec = specs.new_tree(&mut runner).unwrap().current();
         let object = json!({
             "apiVersion": "zen.watcher.io/v1", "kind": kind, "metadata": { "name": "any" }, "spec": spec,
@@ -224,7 +229,7 @@ fn reads_what_is_admitted<T: DeserializeOwned>(plural: &str, kind: &str) {
             }
         }
     }
-    assert!(admitted > 100, "the generator is too wild: {admitted}");
+    assert!(admitted > ENOUGH, "the generator is too wild: {admitted}");
 }
 
 #[test]
