@@ -199,7 +199,8 @@ fn every_example_is_a_sample() {
     let mut names = example_names();
     names.retain(|name| !name.contains('/') || name.starts_with("cluster/"));
     names.sort();
-    let mut known = [&samples::SAMPLES[..], &samples::SOURCES, &["quickstart"]].concat();
+    let others = ["forward", "quickstart"];
+    let mut known = [&samples::SAMPLES[..], &samples::SOURCES, &others].concat();
     known.sort_unstable();
     assert_eq!(names, known);
 }
