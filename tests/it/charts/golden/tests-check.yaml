@@ -30,6 +30,9 @@ spec:
         - check
         - --fleet=zen-fabric
         - --namespace=zen-system
+      env:
+        # One team's broken object must not stop a rollout. A variable, since an older image refuses unknown flags.
+        - { name: ZEN_FABRIC_ONLY_FLEET, value: "true" }
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
