@@ -46,6 +46,8 @@ pub struct Budget {
     expr_units_left: u64,
     /// Bytes that count against [`MAX_CREATED_BYTES`].
     created_bytes: usize,
+    /// Part of the bytes that the current expression has created which stays in `json_cache`.
+    newly_cached_bytes: usize,
     /// Bytes that were created before the first item, such as the list of items. `None`: no item has begun.
     bytes_before_items: Option<usize>,
     /// JSON texts of this event with their decoded values, so that none is decoded twice.
@@ -75,6 +77,7 @@ impl Budget {
             event_units_left: event,
             expr_units_left: 0,
             created_bytes: 0,
+            newly_cached_bytes: 0,
             bytes_before_items: None,
             json_cache: Vec::new(),
         }
@@ -87,6 +90,7 @@ impl Budget {
             event_units_left: PER_EVENT,
             expr_units_left: PER_EXPRESSION,
             created_bytes: 0,
+            newly_cached_bytes: 0,
             bytes_before_items: None,
             json_cache: Vec::new(),
         }
@@ -109,6 +113,7 @@ impl Budget {
         if self.json_cache.len() == JSON_CACHE_ENTRIES {
             self.json_cache.remove(0);
         }
+        self.newly_cached_bytes += bytes + text.len();
         self.json_cache.push(CachedJson {
             text: Arc::clone(text),
             value: value.clone(),
@@ -148,6 +153,14 @@ impl Budget {
     /// Begins a new CEL expression, which gets the full limit of work for one expression.
     pub fn begin(&mut self) {
         self.expr_units_left = PER_EXPRESSION;
+        self.newly_cached_bytes = 0;
+    }
+
+    /// Frees the memory of an expression whose result keeps none of its values. `remaining_before` is what
+    /// [`Budget::remaining_memory`] gave at its beginning.
+    pub(super) fn free_temporaries(&mut self, remaining_before: usize) {
+        let kept = MAX_CREATED_BYTES - remaining_before + self.newly_cached_bytes;
+        self.created_bytes = self.created_bytes.min(kept);
     }
 
     /// Takes `units` of work from the budget. Must be called before the work is done.

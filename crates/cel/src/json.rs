@@ -14,8 +14,11 @@ use super::{
 /// Maximum depth of nested arrays and objects in a document. Real events are less than 20 deep.
 pub const DEPTH: usize = 64;
 
-/// Most bytes of memory that one value of a document takes beside its text: an object in an object, with its key.
-const VALUE_BYTES: usize = 112;
+/// Most bytes of memory for a value's place in its list or object, whose vector may be half empty.
+const VALUE_BYTES: usize = 48;
+
+/// Most bytes that a list, an object, a key or a text takes beside its place and its characters.
+const ALLOCATED_VALUE_BYTES: usize = 64;
 
 /// Remaining limits while a document is read: levels of nesting, and number of values.
 #[derive(Clone, Copy, Debug)]
@@ -80,7 +83,10 @@ pub fn check_json(text: &str, depth: usize, values: usize) -> serde_json::Result
 /// Decodes a JSON text within the budget of an expression. Besides the cost of the text, each value costs one unit.
 pub(super) fn decode(text: &str, budget: &mut Budget) -> Result<Value, Fault> {
     budget.charge_bytes(text.len())?;
-    budget.charge_memory(text.len())?;
+    // Brackets within texts count too, which is safe, and a text has two quotes.
+    let allocations = text.matches(['[', '{']).count() + text.matches('"').count() / 2;
+    let allocations = allocations.min(budget.remaining());
+    budget.charge_memory(text.len() + allocations * ALLOCATED_VALUE_BYTES)?;
     let max_values = budget
         .remaining()
         .min(budget.remaining_memory() / VALUE_BYTES);

@@ -276,7 +276,12 @@ impl Program {
     /// An operation of the expression failed, or the budget is spent.
     pub fn evaluate(&self, inputs: &Inputs, budget: &mut Budget) -> Result<Value, Fault> {
         budget.begin();
-        eval::evaluate(&self.tree, inputs, Vec::new(), budget)
+        let memory = budget.remaining_memory();
+        let value = eval::evaluate(&self.tree, inputs, Vec::new(), budget)?;
+        if let Value::Bool(_) | Value::Int(_) | Value::Uint(_) | Value::Double(_) = value {
+            budget.free_temporaries(memory);
+        }
+        Ok(value)
     }
 }
 
