@@ -28,6 +28,9 @@ impl World {
     fn next_write(&mut self) -> (IngestorUid, Arc<str>) {
         let settled = self.catalog.reconcile();
         self.table = settled.table.unwrap();
+        for (uid, facts) in settled.facts {
+            self.facts.extend(facts.map(|facts| (uid, facts)));
+        }
         match settled.actions.as_slice() {
             [Action::PutSpec { ingestor, text }] => (ingestor.clone(), Arc::clone(text)),
             other => panic!("{other:?}"),
