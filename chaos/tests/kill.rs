@@ -11,7 +11,11 @@
 use chaos::scenario::{ALL, Options};
 use harness::{process::binary_of_tests, program::install_crypto};
 
+/// Lets one scenario run at a time. Several fleets of debug builds overload two CPUs, and then refuse requests.
+static ALONE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
 async fn run(name: &str) {
+    let _alone = ALONE.lock().await;
     install_crypto();
     let scratch = tempfile::tempdir().expect("a temporary folder");
     let options = Options {
