@@ -223,7 +223,12 @@ pub(crate) async fn may_begin_with_the_list(t: &Bench) {
     let annotations = &mark["object"]["metadata"]["annotations"];
     assert_eq!(annotations["k8s.io/initial-events-end"], "true");
     t.make("c", 1).await;
-    assert_eq!(watch.names(1).await, ["ADDED c"]);
+    // A real server may send further bookmarks at any time.
+    let mut next = watch.names(1).await;
+    while next == ["BOOKMARK "] {
+        next = watch.names(1).await;
+    }
+    assert_eq!(next, ["ADDED c"]);
 }
 
 /// A watch can show only the metadata of the changed objects.

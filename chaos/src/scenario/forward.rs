@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use harness::{
     error::Result,
-    objects::{DESTINATIONS, INGESTORS, eventually, name_of},
+    objects::{DESTINATIONS, INGESTORS, eventually},
     receiver::{Arrival, HEALTHY, Receiver},
 };
 use serde_json::Value;
@@ -90,24 +90,27 @@ async fn check_round(run: &mut Run, receiver: &Receiver) -> Result<()> {
     let lost = lost.then(|| format!("{} are missing", missing.len()));
     run.figures.check("every acknowledged event arrives", lost);
 
-    for ingestor in run.bed.load.list(INGESTORS).await? {
-        let sum = |paths: &[&str]| paths.iter().map(|path| count(&ingestor, path)).sum::<u64>();
-        let own_ends = sum(&[
-            "counters/observed",
-            "counters/filtered",
-            "counters/deduplicated",
-            "counters/deadLettered",
-            "backlog",
-        ]);
-        let copy_ends = sum(&["destinations/0/sent", "destinations/0/backlog"]);
-        let adds_up =
-            own_ends == sum(&["counters/accepted"]) && copy_ends == sum(&["destinations/0/queued"]);
-        let wrong =
-            (!adds_up).then(|| format!("{}: {:?}", name_of(&ingestor), ingestor.get("status")));
-        let rule = "accepted = ended + backlog, and queued = sent + backlog";
-        run.figures.check(rule, wrong);
-    }
+    // While a gateway or an owner changes, a status may for a moment mix old and new counts.
+    let added_up = eventually("the counts add up", SENT_WITHIN, async || {
+        Ok(run.bed.load.list(INGESTORS).await?.iter().all(adds_up))
+    });
+    let wrong = added_up.await.err().map(|error| error.chain());
+    let rule = "accepted = ended + backlog, and queued = sent + backlog";
+    run.figures.check(rule, wrong);
     Ok(())
+}
+
+fn adds_up(ingestor: &Value) -> bool {
+    let sum = |paths: &[&str]| paths.iter().map(|path| count(ingestor, path)).sum::<u64>();
+    let own_ends = sum(&[
+        "counters/observed",
+        "counters/filtered",
+        "counters/deduplicated",
+        "counters/deadLettered",
+        "backlog",
+    ]);
+    let copy_ends = sum(&["destinations/0/sent", "destinations/0/backlog"]);
+    own_ends == sum(&["counters/accepted"]) && copy_ends == sum(&["destinations/0/queued"])
 }
 
 fn count(ingestor: &Value, path: &str) -> u64 {

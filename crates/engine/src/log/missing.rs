@@ -80,22 +80,23 @@ impl Journals {
         let attached = attached
             .values()
             .filter(|journal| !journal.queues.is_local());
-        let attached = attached.map(|journal| GatewayBacklog {
-            log: journal.id,
-            gateway: journal.gateway_name(),
-            events: journal.states.tally(uid).backlog
-                + journal
-                    .states
-                    .facts(uid)
-                    .as_ref()
-                    .map_or(0, forward_backlog),
-            lost_for: journal.unreachable_for(now),
-            written: journal.unreachable_for(now) >= WRITTEN,
+        let attached = attached.map(|journal| {
+            let facts = journal.states.facts(uid);
+            let copies = facts.as_ref().map_or(0, forward_backlog);
+            GatewayBacklog {
+                log: journal.id,
+                gateway: journal.gateway_name(),
+                events: journal.states.tally(uid).backlog + copies,
+                copies,
+                lost_for: journal.unreachable_for(now),
+                written: journal.unreachable_for(now) >= WRITTEN,
+            }
         });
         let detached = detached.iter().map(|(id, journal)| GatewayBacklog {
             log: *id,
             gateway: Arc::clone(&journal.gateway),
             events: journal.backlogs.get(uid).copied().unwrap_or_default(),
+            copies: 0,
             lost_for: journal.unreachable_for(now),
             written: journal.unreachable_for(now) >= WRITTEN,
         });

@@ -48,7 +48,11 @@ impl StatusReporter {
         let stored = stored.map_or(&[][..], Vec::as_slice);
         let entries = waiting(&backlogs, stored, journals.uptime(now), wall_time);
         let events = entries.iter().flat_map(|entry| u64::try_from(entry.events));
-        tally.backlog = events.fold(tally.backlog, u64::saturating_add);
+        // Copies have counts of their own. Only those of a gateway that is gone stay in the backlog, until it is abandoned.
+        let current = backlogs.iter().filter(|backlog| !backlog.written);
+        let copies = current.map(|backlog| backlog.copies).sum();
+        let all = events.fold(tally.backlog, u64::saturating_add);
+        tally.backlog = all.saturating_sub(copies);
         (tally, entries)
     }
 

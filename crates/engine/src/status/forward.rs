@@ -16,9 +16,7 @@ pub(super) fn destinations(inputs: &StatusInputs<'_>) -> Vec<ForwardStatus> {
         return stored.to_vec();
     };
     // The events of a gateway that is gone still wait, but only the stored status knows for which Destination.
-    let copies: u64 = report.destinations.iter().map(|state| state.backlog).sum();
-    let all_backlog: i64 = inputs.waiting.iter().map(|gateway| gateway.events).sum();
-    let is_partial = all_backlog > saturating_i64(inputs.tally.backlog + copies);
+    let is_partial = inputs.waiting.iter().any(|it| it.missing_since.is_some());
     let entry = |state: &ForwardState| {
         let stored = stored.iter().find(|entry| entry.name == state.name);
         let stored = stored.cloned().unwrap_or_default();
@@ -170,17 +168,14 @@ mod tests {
                 backlog: 3
             })
         );
-        let waits = |events| Waiting {
-            events,
+        let lost = Waiting {
+            events: 2,
+            missing_since: Some("2026-01-01T00:00:00Z".to_owned()),
             ..Waiting::default()
         };
-        let one_is_lost = status(
-            vec![gateway(5, 1, None)],
-            Some(&both),
-            &[waits(1), waits(2)],
-        );
+        let one_is_lost = status(vec![gateway(5, 1, None)], Some(&both), &[lost]);
         assert_eq!(counts(&one_is_lost), [15, 12, 3]);
-        let abandoned = status(vec![gateway(5, 1, None)], Some(&both), &[waits(1)]);
+        let abandoned = status(vec![gateway(5, 1, None)], Some(&both), &[]);
         assert_eq!(counts(&abandoned), [15, 12, 1]);
     }
 

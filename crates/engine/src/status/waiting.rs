@@ -28,6 +28,8 @@ pub struct GatewayBacklog {
     pub log: LogId,
     pub gateway: Arc<str>,
     pub events: u64,
+    /// Part of `events` that `status.destinations` shows: copies that wait for Destinations.
+    pub copies: u64,
     /// How long the gateway can't be reached; zero if it can.
     pub lost_for: Duration,
     /// True if the Ingestor's status has the number of waiting events by now; it is then used instead of `events`.
@@ -108,6 +110,7 @@ mod tests {
     fn backlog(log: u32, events: u64, lost_for: Duration) -> GatewayBacklog {
         GatewayBacklog {
             log: LogId(log),
+            copies: 0,
             gateway: format!("gateway-{log}").into(),
             events,
             lost_for,
