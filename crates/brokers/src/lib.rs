@@ -1,0 +1,1 @@
+//! Writes forwarded events to Kafka and to NATS `JetStream`.
