@@ -24,6 +24,7 @@ spec:
         - stripe: { secretRef: { name: stripe-webhook } }
   # Without `normalize`, events make no Observations, and nothing is written to etcd.
   output:
+    # keepFor: 72h # to look requests up, and send them again: docs/history.md
     destinations:
       - name: billing
         # when: body.type.startsWith('invoice.') # default: every event

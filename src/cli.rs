@@ -14,8 +14,8 @@ use clap::{Parser, Subcommand};
 pub use command::{Environment, Exit, Failure, Streams, output};
 pub use manifests::{contract, crd, migrate, openapi, validate, verify};
 pub use operate::{
-    abandon, approve, certify, check, clean, config, drain, drill, events, page, region, ring,
-    send, status,
+    abandon, approve, certify, check, clean, config, drain, drill, events, history, page, region,
+    ring, send, status,
 };
 
 pub use serve::{core, dev, gateway};
@@ -77,6 +77,11 @@ pub enum Command {
     Verify(Box<verify::Args>),
     /// List, show and reprocess dead letters
     Events(events::Args),
+    /// Find the requests that an Ingestor has kept, and send them again
+    History(history::Args),
+    /// Pass the requests of --all-gateways on to the admin port, in a gateway's Pod
+    #[command(hide = true)]
+    Relay,
     /// Print the link to the page that shows a gateway's events
     Page(page::Args),
     /// Show how the work is divided among cores, and what would move
@@ -156,6 +161,8 @@ fn dispatch(
         Command::Send(args) => block_on(send::run(&args, &environment, streams)),
         Command::Verify(args) => block_on(verify::run(&args, &environment, streams)),
         Command::Events(args) => block_on(events::run(&args, &environment, streams)),
+        Command::History(args) => block_on(history::run(&args, &environment, streams)),
+        Command::Relay => block_on(operate::relay::run(&environment, streams)),
         Command::Page(args) => page::run(&args, &environment, streams),
         Command::Ring(args) => block_on(ring::run(&args, &environment, streams)),
         Command::Config(args) => config::run(&args, environment, streams),

@@ -90,5 +90,5 @@ pub mod roles;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-pub use ::{config, embedded, peer, region};
+pub use ::{config, embedded, history, peer, region};
 pub use ::engine::retention;

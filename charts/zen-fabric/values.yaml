@@ -103,6 +103,9 @@ gateway:
     size: 10Gi
     # Default: the cluster's default class.
     storageClass: ""
+  # Part of each gateway's volume for the requests of Ingestors with output.keepFor, in Mi, Gi or Ti, such as 2Gi. The
+  # journal gets that much less. 0: no history, and gateways delete the one that they have. See docs/history.md.
+  historyBytes: 0
   # Seconds for which a terminating gateway keeps accepting events, until load balancers have noticed. Must be longer
   # than the interval of their health checks times the number of failures that they wait for.
   preStopSeconds: 15

@@ -57,6 +57,7 @@ pub(crate) struct Rig {
     pub(crate) started_in: Duration,
     /// Kubernetes client for the namespace of the Ingestors.
     pub(crate) load: Objects,
+    pub(crate) data: PathBuf,
     admin: Client,
     post: HttpClient,
     _cluster: Option<RealCluster>,
@@ -70,8 +71,8 @@ impl Bench {
             .await
     }
 
-    /// Starts `zen-fabric dev` with the flag that sets an Ingestor's share of the journal.
-    pub(crate) async fn start_with(&self, api: Api, cores: u8, share_flag: &str) -> Result<Rig> {
+    /// Starts `zen-fabric dev` with further flags, separated by spaces. One sets an Ingestor's share of the journal.
+    pub(crate) async fn start_with(&self, api: Api, cores: u8, flags: &str) -> Result<Rig> {
         std::fs::create_dir_all(&self.scratch).attempt("make the scratch folder")?;
         let dir = tempfile::tempdir_in(&self.scratch).attempt("make a data folder")?;
         let mut args: Vec<_> = [
@@ -80,13 +81,13 @@ impl Bench {
             "--admin-port=0",
             "--log-filter=warn",
             "--journal-total-bytes=16GiB",
-            share_flag,
             // Endpoints are probed by requests without a signature.
             "--address-failures-per-second=1000000",
             "--address-failures-burst=1000000",
         ]
         .map(Into::into)
         .to_vec();
+        args.extend(flags.split(' ').map(Into::into));
         let data = dir.path().join("data");
         args.extend([
             flag("data-dir", &data),
@@ -122,12 +123,24 @@ impl Bench {
             started_in,
             load,
             _cluster: cluster,
+            data,
             _dir: dir,
         })
     }
 }
 
 impl Rig {
+    /// Stops the process and starts it again, on other ports. The API server must be the real one.
+    pub(crate) async fn restart(&mut self) -> Result<()> {
+        self.node.drain(TIMEOUT).await?;
+        let start = Moment::now();
+        self.node.start()?;
+        self.node.ready().await?;
+        self.started_in = start.elapsed();
+        self.admin = Client::new(&self.data, None).attempt("find the process's admin port")?;
+        Ok(())
+    }
+
     /// Creates an Ingestor that [`webhook`] has made, and waits until it receives events; returns a signing sender.
     pub(crate) async fn create_endpoint(
         &self,

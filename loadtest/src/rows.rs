@@ -37,6 +37,8 @@ pub(crate) enum Row {
     Sources,
     /// Forwarding: CPU and events a second beside nginx, which must be installed; latency; memory
     Forward,
+    /// The history: CPU for an event, what 500 MiB of it cost a gateway, and how a search grows with it
+    History,
 }
 
 impl Row {
@@ -52,6 +54,7 @@ impl Row {
             Self::Neighbours => neighbours::measure(bench).await,
             Self::Sources => sources::measure(bench).await,
             Self::Forward => forward::measure(bench).await,
+            Self::History => forward::history::measure(bench).await,
         }
     }
 }

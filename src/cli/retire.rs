@@ -167,11 +167,22 @@ pub(super) async fn run(
             .into());
         }
     }
+    let history_bytes = client
+        .gateway_status()
+        .await
+        .ok()
+        .map(|status| status.history_bytes);
     let dead_letter_count = retirement.letters;
     if dead_letter_count > 0 {
         writeln!(
             streams.out,
             "it has {dead_letter_count} dead letters, which are lost with its volume: zen-fabric events shows and reprocesses them"
+        )?;
+    }
+    if let Some(bytes @ 1..) = history_bytes {
+        writeln!(
+            streams.out,
+            "its history has {bytes} bytes, which are lost with its volume: keep it until output.keepFor is over, or save them with zen-fabric history list --payloads"
         )?;
     }
     writeln!(

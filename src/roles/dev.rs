@@ -66,6 +66,8 @@ struct Running {
 /// Memory for the newest accepted events, which the web page on the admin port shows.
 const RECENT_BYTES: Bytes = Bytes(32 * 1_024 * 1_024);
 
+const HISTORY_BYTES: Bytes = Bytes(256 * 1_024 * 1_024);
+
 /// Runs the API, a gateway and the cores on this machine until a stop signal, and prints what a new user can do
 /// next.
 ///
@@ -80,10 +82,14 @@ pub async fn run(mut loaded: LoadedConfig, printer: Printer) -> Result<(), Error
     if !loaded.is_set("recent-bytes") {
         loaded.config.gateway.recent_bytes = RECENT_BYTES;
     }
+    if !loaded.is_set("history-bytes") {
+        loaded.config.journal.history_bytes = HISTORY_BYTES;
+    }
     // This validates the gateway's settings, so it comes before anything is started or written.
     let mut options = gateway::Options::from_config(&loaded.config.gateway);
     options.receivers.extend(receiver::loopback_networks());
     let gateway = gateway::PreparedGateway::of(options).await?;
+    let gateway = gateway.with_history(ingress::history_options(&loaded.config));
     let starting = start(&loaded, gateway);
     Box::pin(process::run(&loaded.config, starting, &printer)).await
 }

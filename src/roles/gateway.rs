@@ -52,6 +52,7 @@ pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
     // This validates the gateway's settings, so it comes before anything is started or written.
     let options = gateway::Options::from_config(&config.gateway);
     let gateway = gateway::PreparedGateway::of(options).await?;
+    let gateway = gateway.with_history(ingress::history_options(&config));
     process::run(&config, start(&config, gateway), &printer).await
 }
 

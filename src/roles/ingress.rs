@@ -96,6 +96,14 @@ fn journal_options(config: &Config) -> wal::Options {
     }
 }
 
+pub(super) fn history_options(config: &Config) -> history::Options {
+    history::Options {
+        dir: config.history_dir(),
+        max_bytes: config.journal.history_bytes.0,
+        gateway_name: pod_name(config),
+    }
+}
+
 /// Loads the certificate by which other gateways and cores know this process.
 pub(super) async fn load_credentials(
     files: peer::Files,
@@ -219,8 +227,8 @@ impl GatewayStack {
             .reporting_to(self.observation_count.clone())
     }
 
-    /// Returns the admin port's routes for the dead letters and for the web page that shows events. `token` gives
-    /// access to the dead letters only, and `page_token` to both.
+    /// Returns the admin port's routes for the dead letters, the history and the web page. `token` gives access to
+    /// the first two, and `page_token` to all.
     pub(super) fn routes(
         &self,
         token: Token,
@@ -236,6 +244,7 @@ impl GatewayStack {
             journal: Arc::<Wal>::clone(&self.journal),
             fact_source: self.gateway.facts(),
             recent: self.gateway.recent(),
+            history: self.gateway.history(),
             fleet: Arc::clone(&self.fleet_view),
             health: Arc::clone(&self.health),
             stored_observations: self.observation_count.subscribe(),
@@ -247,7 +256,11 @@ impl GatewayStack {
         };
         let auth_layer = middleware::from_fn_with_state(page_token.clone(), token::guard);
         let files = page::static_files().layer(middleware::from_fn(token::require_loopback));
-        admin::events::routes(dead_letter_state, token.or(&page_token))
+        let token = token.or(&page_token);
+        let history = self.gateway.history();
+        let history = history.map(|history| history::routes(history, token.clone()));
+        admin::events::routes(dead_letter_state, token)
+            .merge(history.unwrap_or_default())
             .merge(page::routes(Arc::new(state)).layer(auth_layer))
             .merge(files)
             .layer(middleware::map_response(page::add_security_headers))

@@ -194,6 +194,7 @@ impl Gateway for GatewayRetirement {
             failing_destinations: self.gateway.failing_destinations(),
             used_bytes: stats.live_bytes,
             limit_bytes: stats.limit_bytes,
+            history_bytes: self.gateway.history().map_or(0, |history| history.bytes()),
         }
     }
 }

@@ -47,7 +47,8 @@ fn scripts_type_check() {
 #[test]
 fn sender_text_is_no_markup() {
     let read = |name: &str| fs::read_to_string(root().join("crates/page/src").join(name)).unwrap();
-    let (script, page) = (read("page.js"), read("page.html"));
+    let scripts = ["page.js", "dom.js", "event.js", "history.js", "objects.js"];
+    let (script, page) = (scripts.map(read).concat(), read("page.html"));
     for word in [
         "innerHTML",
         "outerHTML",
@@ -55,7 +56,7 @@ fn sender_text_is_no_markup() {
         "document.write",
         "eval(",
     ] {
-        assert!(!script.contains(word), "page.js has {word}");
+        assert!(!script.contains(word), "a script has {word}");
     }
     for word in [" style=", " onclick=", "<style", "javascript:"] {
         assert!(!page.contains(word), "page.html has {word}");

@@ -9,6 +9,8 @@ import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { createHmac, randomUUID } from 'node:crypto';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import { request } from 'node:https';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -46,6 +48,59 @@ const send = async (url, secret, payload) => {
   const signature = `sha256=${createHmac('sha256', secret).update(body).digest('hex')}`;
   const headers = { 'content-type': 'application/json', 'x-github-event': 'push', 'x-github-delivery': randomUUID(), 'x-hub-signature-256': signature };
   return (await fetch(url, { method: 'POST', headers, body })).status;
+};
+
+/** Sends a request to the Kubernetes API of `dev`. @param {string} method @param {string} path @param {object} body */
+const kube = async (method, path, body) => {
+  const config = await readFile(join(data, 'kubeconfig'), 'utf8');
+  const [server, token, ca = ''] = ['server', 'token', 'certificate-authority-data'].map(key => new RegExp(`${key}"?: "?([^\\s",]+)`).exec(config)?.[1]);
+  const headers = { authorization: `Bearer ${token}`, 'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json' };
+  const url = `${server}/apis/zen.watcher.io/v1/namespaces/demo/${path}`;
+  const status = await new Promise((answered, fail) => {
+    request(url, { method, headers, ca: Buffer.from(ca, 'base64') }, answer => answered(answer.resume().statusCode)).on('error', fail).end(JSON.stringify(body));
+  });
+  assert.ok(status < 300, `${method} ${path}: ${status}`);
+};
+
+/** The header `zen-resend` of each request that the service has got. @type {unknown[]} */
+const received = [];
+const service = createServer((incoming, answer) => {
+  received.push(incoming.headers['zen-resend']);
+  incoming.resume().on('end', () => answer.end());
+});
+await new Promise(listening => service.listen(0, '127.0.0.1', () => listening(null)));
+
+/** Keeps a history of the sample's events, finds one there, and sends it again.
+ * @param {import('playwright-core').Page} page @param {(name: string) => Promise<number>} sendPush */
+const useHistory = async (page, sendPush) => {
+  await page.getByRole('link', { name: 'History', exact: true }).click();
+  await page.getByText('No Ingestor keeps a history.').waitFor();
+  const { port } = /** @type {import('node:net').AddressInfo} */ (service.address());
+  await kube('POST', 'destinations', { apiVersion: 'zen.watcher.io/v1', kind: 'Destination', metadata: { name: 'billing' }, spec: { http: { url: `http://127.0.0.1:${port}/` } } });
+  await kube('PATCH', 'ingestors/github', { spec: { output: { keepFor: '1h', destinations: [{ name: 'billing' }] } } });
+  await until('a forwarded event', async () => (await sendPush('octo/first'), received.length));
+  await sendPush('octo/kept');
+  await page.getByRole('textbox', { name: 'Where, in CEL' }).fill("body.repository.full_name == 'octo/kept'");
+  await page.getByRole('button', { name: 'Search' }).click();
+  await page.getByRole('heading', { name: '1 event.' }).waitFor();
+  await page.getByText(/--where='body.repository.full_name == '\\''octo.kept'\\'{3} /).waitFor();
+  await page.locator('#kept-rows .row').click();
+  const event = page.locator('#kept-one');
+  await event.getByRole('button', { name: 'Send again to billing' }).click();
+  const run = /Queued as run (\w+)/.exec(await event.getByText('Queued as run').innerText())?.[1];
+  await until('the event again', async () => received.includes(run));
+  assert.equal(received.filter(Boolean).length, 1);
+  assert.ok((await event.getByRole('region', { name: 'Payload' }).textContent())?.includes('<img src=x onerror=alert(1)>\\u202egpj.exe'));
+  await isAccessible(page, 'history');
+
+  await page.getByRole('link', { name: 'Try a mapping on these events' }).click();
+  await page.getByRole('button', { name: 'Back to the mapping in force' }).click();
+  await page.getByText('This mapping processes the event.').waitFor();
+  await page.locator('#result').getByText('octo/kept').waitFor();
+
+  await page.getByRole('link', { name: 'Objects' }).click();
+  await page.locator('#objects li', { hasText: 'Destination demo/billing' }).getByText('Works').waitFor();
+  await isAccessible(page, 'objects');
 };
 
 /** Fails where axe finds a fault or something is wider than the page. @param {import('playwright-core').Page} page @param {string} where */
@@ -113,6 +168,8 @@ try {
     await page.getByText(/Line \d+: .*severty|severity/).first().waitFor();
     await isAccessible(page, 'mapping');
 
+    await useHistory(page, name => send(url, secret, push(name)));
+
     await page.getByRole('link', { name: 'Fleet' }).click();
     await page.getByText('Every bucket has an owner.').waitFor();
     const core = JSON.parse(await readFile(ready, 'utf8')).children[0];
@@ -122,7 +179,7 @@ try {
 
     await page.emulateMedia({ colorScheme: 'light' });
     await page.setViewportSize({ width: 420, height: 800 });
-    for (const view of ['events', 'mapping', 'fleet']) {
+    for (const view of ['events', 'history', 'mapping', 'objects', 'fleet']) {
       await page.goto(`${new URL(page.url()).origin}/#${view}`);
       await sleep(600);
       await isAccessible(page, `${view}, narrow and light`);
@@ -134,6 +191,8 @@ try {
   }
 } finally {
   await browser.close();
+  service.close();
+  service.closeAllConnections();
   dev.kill('SIGTERM');
   await new Promise(end => { if (dev.exitCode === null) dev.once('exit', end); else end(null); });
   await rm(data, { recursive: true, force: true });

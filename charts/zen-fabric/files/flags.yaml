@@ -70,6 +70,7 @@ gateway:
   - --grace-period
   - --header-timeout
   - --hide-names
+  - --history-bytes
   - --idle-timeout
   - --journal-bind
   - --journal-dir

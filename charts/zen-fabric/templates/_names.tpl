@@ -67,19 +67,31 @@ https://{{ first $gateway.httpRoute.hostnames }}
 {{- .Values.gateway.service.port | default $default | int -}}
 {{- end }}
 
+{{/* A size such as 10Gi in MiB; 0 stays 0. */}}
+{{- define "zen-fabric.toMiB" -}}
+{{- $size := toString . -}}
+{{- $units := dict "" 0 "Mi" 1 "Gi" 1024 "Ti" 1048576 -}}
+{{- $unit := regexFind "[MGT]i$" $size -}}
+{{- mul (trimSuffix $unit $size | int64) (get $units $unit) -}}
+{{- end }}
+
 {{/*
-The journal's size in MiB: 5/6 of the volume. The rest is for what lies beside it, and for segments that
-are written while others are trimmed.
+The journal's size in MiB: 5/6 of the volume, less the history. The rest is for what lies beside them, and for
+segments that are written while others are trimmed.
 */}}
 {{- define "zen-fabric.journalMiB" -}}
 {{- $size := .Values.gateway.persistence.size -}}
-{{- $units := dict "Mi" 1 "Gi" 1024 "Ti" 1048576 -}}
-{{- $unit := regexFind "[MGT]i$" $size -}}
-{{- $all := mul (trimSuffix $unit $size | int64) (get $units $unit) -}}
+{{- $all := include "zen-fabric.toMiB" $size | int64 -}}
 {{- if lt $all 1024 -}}
 {{- fail (printf "gateway.persistence.size is %s: a journal needs a volume of at least 1Gi" $size) -}}
 {{- end -}}
-{{- div (mul $all 5) 6 -}}
+{{- $history := .Values.gateway.historyBytes | default 0 -}}
+{{- $journal := sub (div (mul $all 5) 6) (include "zen-fabric.toMiB" $history | int64) -}}
+{{- /* As much as on the smallest volume. */ -}}
+{{- if lt $journal 853 -}}
+{{- fail (printf "gateway.historyBytes is %v, which leaves the journal less than 853Mi of the volume's %s: lower it, or raise gateway.persistence.size" $history $size) -}}
+{{- end -}}
+{{- $journal -}}
 {{- end }}
 
 {{/* Whether objects for the Prometheus operator are wanted: `auto` has them where the cluster knows them. Called with (list $ SETTING). */}}

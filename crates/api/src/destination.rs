@@ -136,6 +136,12 @@ pub struct DestinationSpec {
 }
 
 impl DestinationSpec {
+    /// Returns `webhook.resendSince`.
+    #[must_use]
+    pub fn resend_since(&self) -> Option<&str> {
+        self.webhook.as_ref()?.resend_since.as_deref()
+    }
+
     /// Returns whether the receiver gets the events that Ingestors forward, and no Observations.
     #[must_use]
     pub const fn gets_forwarded_events(&self) -> bool {
@@ -228,6 +234,10 @@ pub struct Receiver {
     /// Signature of the requests, with the same settings as an entry of an Ingestor's `auth`, but not `mtls`. Another Zen Fabric can verify the requests with the same entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sign: Option<Auth>,
+    /// Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored Observations that were created since then are sent again, with the same ids.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub resend_since: Option<String>,
 }
 
 /// State of the Destination, as Zen Fabric reports it.
@@ -256,6 +266,10 @@ pub struct DestinationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub newest: Option<String>,
+    /// Value of `spec.webhook.resendSince` for which sending again has begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub resent_since: Option<String>,
     /// The core that follows the Observations and writes this status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<Owner>,

@@ -5,6 +5,7 @@ mod decide;
 mod endpoint;
 mod followers;
 mod forward;
+mod history;
 mod informer;
 mod inside;
 mod keys;
@@ -28,6 +29,7 @@ pub use forward::{
     DESTINATIONS, DESTINATIONS_IN_STATUS, FORWARD_MESSAGE, Forward, ForwardStatus, ForwardTotals,
     forward_reasons,
 };
+pub use history::{HistoryStatus, history_reasons};
 pub use informer::{Followed, Gap, Informer, Initial, Listed, Missed};
 pub use inside::{ClusterSource, Watched};
 pub use keys::{
@@ -65,9 +67,12 @@ const MAX_URL: usize = 2_048;
 /// CEL for the number of entries in `output.destinations`.
 const DESTINATION_COUNT: &str = "(has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0)";
 
+/// CEL that is true if the Ingestor keeps a history.
+const HAS_HISTORY: &str = "(has(self.spec.output) && has(self.spec.output.keepFor))";
+
 /// CEL for the number of outputs that the journal stores an event's body for.
 fn output_count() -> String {
-    format!("({DESTINATION_COUNT} + (has(self.spec.normalize) ? 1 : 0))")
+    format!("({DESTINATION_COUNT} + (has(self.spec.normalize) ? 1 : 0) + ({HAS_HISTORY} ? 1 : 0))")
 }
 
 /// A source of events, the rules that make Observations of them, and the Destinations that get them as they came.
@@ -92,11 +97,14 @@ fn output_count() -> String {
         .message("silentAfter can't stand beside placement: another region may have the events")
         .field_path(".spec.silentAfter"),
     validation = Rule::new(format!("{} > 0", output_count()))
-        .message("events must go somewhere: set normalize for Observations, or output.destinations")
+        .message("events must go somewhere: set normalize for Observations, or output.destinations, or output.keepFor")
         .field_path(".spec.normalize"),
     validation = Rule::new(format!("{DESTINATION_COUNT} == 0 || has(self.spec.source.webhook)"))
         .message("only requests to a webhook are forwarded: make Observations with normalize, and send those")
         .field_path(".spec.output.destinations"),
+    validation = Rule::new(format!("!{HAS_HISTORY} || has(self.spec.source.webhook)"))
+        .message("only requests to a webhook are kept in the history")
+        .field_path(".spec.output.keepFor"),
     validation = Rule::new(format!("!has(self.spec.source.webhook) || self.spec.source.webhook.maxBodyBytes * {} <= 67108864", output_count()))
         .message("maxBodyBytes times the number of outputs must be at most 64 MiB, since an event is stored once for each, in one write: lower it")
         .field_path(".spec.source.webhook.maxBodyBytes"),
@@ -202,7 +210,7 @@ pub struct IngestorSpec {
     /// Rules by which events count as duplicates.
     #[serde(default)]
     pub dedup: Dedup,
-    /// Destinations that get the events, and settings for Observations.
+    /// Destinations that get the events, their history, and settings for Observations.
     #[serde(default)]
     pub output: Output,
     /// Longest time without an event, 1m to 2400h, such as `26h`. After that, an Observation of the type `sender_silent` says so, and another one when the next event has come. Absent: nobody is told.
@@ -276,6 +284,9 @@ pub struct IngestorStatus {
     /// Sums over `destinations`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forwarded: Option<ForwardTotals>,
+    /// The requests that gateways keep because of `output.keepFor`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<HistoryStatus>,
     /// Number of events that wait in each gateway's journal. Gateways without waiting events are left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(

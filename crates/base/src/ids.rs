@@ -9,6 +9,9 @@ use sha2::{Digest as _, Sha256};
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IngestorUid(pub Arc<str>);
 
+/// Takes the place of a Destination's name in the id of the queue whose events go to the history. No object has it.
+pub const HISTORY_QUEUE: &str = ".history";
+
 impl IngestorUid {
     /// Returns the id of the queue in which this Ingestor's events wait for a Destination: `<UID>/<name>`.
     #[must_use]
@@ -21,6 +24,13 @@ impl IngestorUid {
     pub fn split_forward_queue(&self) -> Option<(Self, &str)> {
         let (ingestor, destination) = self.0.split_once('/')?;
         Some((Self(ingestor.into()), destination))
+    }
+
+    /// Returns the Ingestor whose history this queue feeds. `None`: this is another queue, or an Ingestor's UID.
+    #[must_use]
+    pub fn history_owner(&self) -> Option<Self> {
+        let (ingestor, name) = self.split_forward_queue()?;
+        (name == HISTORY_QUEUE).then_some(ingestor)
     }
 }
 
@@ -89,6 +99,12 @@ impl Millis {
     pub fn plus(self, duration: Duration) -> Self {
         let millis = i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
         Self(self.0.saturating_add(millis))
+    }
+
+    /// Returns the time that is `duration` earlier.
+    #[must_use]
+    pub fn minus(self, duration: Duration) -> Self {
+        Self(self.0.saturating_sub(Self(0).plus(duration).0))
     }
 
     /// Returns how long after `earlier` this time is; zero if it is before it.

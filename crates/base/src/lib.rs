@@ -16,8 +16,8 @@ pub mod wait;
 
 pub use event::{Event, Key, KeyHash, Letter, Origin, Record};
 pub use ids::{
-    BUCKETS, Bucket, Epoch, Holder, IngestorUid, LetterId, LogId, Millis, PayloadDigest, Position,
-    RecordId, SpecDigest,
+    BUCKETS, Bucket, Epoch, HISTORY_QUEUE, Holder, IngestorUid, LetterId, LogId, Millis,
+    PayloadDigest, Position, RecordId, SpecDigest,
 };
 
 /// Declares structs together with their default values, which stand behind the fields.

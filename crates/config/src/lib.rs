@@ -84,6 +84,13 @@ impl Config {
             .unwrap_or_else(|| self.data_dir.join("journal"))
     }
 
+    /// Returns the folder of the history. It is on the journal's volume, also if that has a folder of its own.
+    #[must_use]
+    pub fn history_dir(&self) -> PathBuf {
+        let parent = self.journal.dir.as_ref().unwrap_or(&self.data_dir);
+        parent.join("history")
+    }
+
     /// Returns the maximum number of bytes that one accepted request takes in the journal.
     #[must_use]
     pub fn largest_record(&self) -> Bytes {

@@ -94,7 +94,7 @@ impl Setting {
 
 const SWITCH: &str = "true|false";
 
-const DATA_DIR: &str = "Directory for the journal and the admin token; with `dev` also for the API's store and the kubeconfig";
+const DATA_DIR: &str = "Directory for the journal, the history and the admin token; with `dev` also for the API's store and the kubeconfig";
 const READY_FILE: &str = "File that is written when the process is ready: JSON with its addresses";
 const CORE_DUMPS: &str = "Allow core dumps and debuggers, to find a fault. Both show secrets";
 const OTLP_HEADERS: &str =
@@ -301,6 +301,9 @@ settings! {
         "journal-letter-bytes" GATEWAY "SIZE" => letter_bytes: Bytes = Bytes::mib(256),
         /// Time after which a dead letter is removed
         "journal-letter-age" GATEWAY "TIME" => letter_age: Duration = Duration::from_hours(7 * 24),
+        /// Maximum size of the requests that are kept for Ingestors with output.keepFor; 0: none, and kept ones are
+        /// deleted. With `dev` the default is 256MiB
+        "history-bytes" GATEWAY "SIZE" => history_bytes: Bytes = Bytes(0),
         no flag:
         /// Durability of accepted events. Anything but [`SyncMode::Durable`] loses events.
         sync: SyncMode = SyncMode::Durable,

@@ -7,10 +7,10 @@ mod tests;
 use std::sync::Arc;
 
 use api::decision::{Identity, QueueEntry, QueueSpec};
-use base::{Event, IngestorUid, SpecDigest};
+use base::{Event, HISTORY_QUEUE, IngestorUid, SpecDigest};
 use cel::{Budget, Inputs, Program, Scope, Value, Variable};
 
-pub use self::headers::{KEY_HEADER, WEBHOOK_ID_HEADER, has_looped, header};
+pub use self::headers::{KEY_HEADER, WEBHOOK_ID_HEADER, has_looped, header, mark_resent};
 use super::{inputs::request_inputs, pipeline::CompileError};
 
 /// Operations for all expressions of one event, some 3 ms: the sender waits for them.
@@ -94,6 +94,14 @@ impl CompiledQueue {
 
     /// Returns the copy of `event` for this queue, ready to be sent.
     fn copy(&self, event: &Event, key: Option<&str>) -> Event {
+        if self.destination() == HISTORY_QUEUE {
+            // The history keeps the request as it is stored, and the spec by which it was decided.
+            return Event {
+                ingestor: self.id.clone(),
+                key: None,
+                ..event.clone()
+            };
+        }
         Event {
             ingestor: self.id.clone(),
             spec: self.digest,
@@ -163,6 +171,26 @@ pub fn copies(queues: &[CompiledQueue], event: &Event) -> Copies {
         copies.events.push(queue.copy(event, key.as_deref()));
     }
     copies
+}
+
+/// An expression that chooses among the events of a history, with the variables of an entry's `when`.
+#[derive(Clone, Debug)]
+pub struct Condition(Program);
+
+impl Condition {
+    /// Compiles the expression, or says what is wrong with it.
+    pub fn new(text: &str) -> Result<Self, String> {
+        let program = Program::compile(text, Scope::REQUEST);
+        program.map(Self).map_err(|error| error.to_string())
+    }
+
+    /// Evaluates the expression on an event of the Ingestor with the name `source`.
+    pub fn matches(&self, event: &Event, source: &str) -> Result<bool, String> {
+        let inputs = request_inputs(event, source, self.0.uses());
+        let inputs = inputs.map_err(|error| error.to_string())?;
+        let value = self.0.evaluate(&inputs, &mut Budget::default());
+        to_bool(value.map_err(|fault| fault.to_string())?)
+    }
 }
 
 fn to_bool(value: Value) -> Result<bool, String> {

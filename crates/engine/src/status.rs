@@ -1,6 +1,7 @@
 //! Computes an Ingestor's status from the facts that the owning core and the gateways know. It does no I/O.
 
 mod forward;
+mod history;
 mod refused;
 mod silence;
 mod source;
@@ -20,7 +21,7 @@ pub(super) use self::{
 use api::{
     Ingestor, IngestorStatus,
     condition::{ConditionType, Reason},
-    ingestor::{Counters, Waiting},
+    ingestor::{Counters, Waiting, history_reasons},
     paths,
 };
 use base::Millis;
@@ -134,6 +135,7 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
         backlog: backlog.or_else(|| Some(saturating_i64(inputs.tally.backlog))),
         forwarded: forward::totals(&destinations),
         destinations,
+        history: history::history(inputs),
         waiting: waiting.to_vec(),
         truncated: truncated::truncated(inputs),
         last_event_time,
@@ -181,6 +183,7 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
         && before.waiting == after.waiting
         && before.truncated == after.truncated
         && before.destinations == after.destinations
+        && before.history == after.history
         && before.last_event_time == after.last_event_time
         && before.source == after.source;
     let same_conditions = before.conditions == after.conditions
@@ -266,6 +269,9 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if let Some(outdated) = forward::outdated_gateway_condition(inputs) {
         return outdated;
     }
+    if let Some(closed) = history::no_output_condition(inputs) {
+        return closed;
+    }
     if report.serving {
         return condition_true(Reason::AsExpected, serving_message(report));
     }
@@ -320,7 +326,8 @@ fn gateway_missing_condition(waiting: &[Waiting]) -> Option<ConditionState> {
 }
 
 /// Computes the condition `Degraded` from the first cause that applies: writes back off after failures, the journal
-/// quota is full, a pause, a problem of the source, or a recent dead letter, truncation or expression error.
+/// quota is full, a pause, a problem of the history or the source, or a recent dead letter, truncation or expression
+/// error.
 fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let message_if_recent = |failure: Option<&(Millis, String)>| {
         failure
@@ -338,6 +345,14 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     }
     if let Some(behind) = behind {
         return behind;
+    }
+    // A full history is only a warning, and may last for ever, so it must hide no other cause.
+    let (full_history, lost_history) = match history::degraded_condition(inputs) {
+        Some(full) if full.reason == history_reasons::FULL => (Some(full), None),
+        lost => (None, lost),
+    };
+    if let Some(lost) = lost_history {
+        return lost;
     }
     if inputs.ingestor.spec.output.observation.max_per_minute == Some(0) {
         let message = "maxPerMinute is 0; events wait in the journal";
@@ -358,7 +373,7 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if let Some(error) = message_if_recent(inputs.expression) {
         return condition_true(Reason::ExpressionErrors, error);
     }
-    condition_false(Reason::AsExpected, "events are processed")
+    full_history.unwrap_or_else(|| condition_false(Reason::AsExpected, "events are processed"))
 }
 
 /// Returns the condition `Unauthenticated` if anybody can send events: without a signature, or with a public token.

@@ -47,9 +47,11 @@ struct Namespace {
 
 /// The Ingestors, namespaces and Secrets that the gateway knows, and the routes to endpoints that follow from them.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Catalog {
     public_url: String,
     any_host: bool,
+    keeps_history: bool,
     entries: BTreeMap<Name, Entry>,
     /// Ingestors that this gateway can't parse. An earlier version that it could parse stays in use.
     unparsable: BTreeMap<Name, IngestorUid>,
@@ -101,6 +103,15 @@ impl Catalog {
     #[must_use]
     pub fn at_any_host(self, any_host: bool) -> Self {
         Self { any_host, ..self }
+    }
+
+    /// Sets whether the gateway has a history for the Ingestors with `output.keepFor`.
+    #[must_use]
+    pub fn with_history(self, keeps_history: bool) -> Self {
+        Self {
+            keeps_history,
+            ..self
+        }
     }
 
     /// Records a watch event, fetched keys or the result of a journal call, and marks the affected Ingestors as dirty.
@@ -347,7 +358,7 @@ impl Catalog {
                     .extend(old_path.filter(|(path, _)| *path != entry.path));
                 entry
             }
-            None => Entry::new(uid.clone(), watched),
+            None => Entry::new(uid.clone(), watched, self.keeps_history),
         };
         for (kind, object) in entry.key_references() {
             self.key_objects

@@ -78,6 +78,7 @@ impl ControlLoop {
         Self {
             catalog: Catalog::new(public_url, namespaces)
                 .allowing(shared.options.limits.tenant)
+                .with_history(shared.keeps_history)
                 .at_any_host(shared.options.public_url.is_none()),
             journal: Arc::clone(&shared.intake.store.journal),
             shared,

@@ -1,6 +1,7 @@
 //! Collects the gateway's facts about each Ingestor, which the core that owns the Ingestor writes into its status.
 
 mod forwards;
+mod history;
 
 use std::{
     cmp::Reverse,
@@ -18,7 +19,7 @@ use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
 use journal::{
     changes::{ChangeSet, Changes, Cursor},
-    facts::{FactSource, IngestorState},
+    facts::{FactSource, HistoryState, IngestorState},
     port::Endpoints,
 };
 
@@ -51,6 +52,7 @@ struct StatusData {
     with_new_refusals: HashSet<IngestorUid>,
     last_report: Option<Instant>,
     forwards: ForwardFacts,
+    histories: HashMap<IngestorUid, HistoryState>,
     change_feed: Changes<IngestorUid>,
 }
 
@@ -70,6 +72,24 @@ impl StatusData {
             self.is_quota_full.insert(ingestor.clone(), true);
         }
         self.by_ingestor.insert(ingestor, facts);
+    }
+
+    /// Marks the known Ingestors as changed whose values differ in the two maps. Returns whether there are any.
+    fn note_differences<T: PartialEq>(
+        &mut self,
+        before: &HashMap<IngestorUid, T>,
+        after: &HashMap<IngestorUid, T>,
+    ) -> bool {
+        let mut has_any = false;
+        for ingestor in before.keys().chain(after.keys()) {
+            if before.get(ingestor) != after.get(ingestor)
+                && self.by_ingestor.contains_key(ingestor)
+            {
+                self.change_feed.note(ingestor);
+                has_any = true;
+            }
+        }
+        has_any
     }
 }
 
@@ -233,6 +253,10 @@ impl FactSource for StatusTable {
         let refusals = state.refusals.get(ingestor);
         facts.refused_requests = refusals.map_or_else(Vec::new, |(_, log)| log.requests());
         state.forwards.fill_in(ingestor, &mut facts.destinations);
+        if let (Some(history), Some(reported)) = (&mut facts.history, state.histories.get(ingestor))
+        {
+            history.clone_from(reported);
+        }
         drop(state);
         // The stored flag says that the last event hit the journal quota. Space may have been freed since.
         facts.share_full = facts.share_full && self.is_quota_full(ingestor);

@@ -1,9 +1,10 @@
-//! Connects the gateway with the tasks that send its journal's copies to Destinations.
+//! Connects the gateway with the tasks that take its journal's copies to Destinations and to the history.
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{Error, Handle, Surroundings, facts::StatusTable, handler::Shared};
+use super::{Error, Handle, PreparedGateway, Surroundings, facts::StatusTable, handler::Shared};
 use api::decision::QueueSpec;
+use history::History;
 use outbound::forward::Forwarder;
 
 /// Starts to send the copies that wait in the journal's forward queues.
@@ -23,7 +24,45 @@ pub(super) fn start(shared: &Shared, process: &Surroundings<'_>) -> Result<(), E
     Ok(forwarder.start(process.registry)?)
 }
 
+/// Starts to move the copies for the history into its files. `None`: the gateway has no folder for them.
+pub(super) fn start_history(
+    options: Option<history::Options>,
+    shared: &Shared,
+    process: &Surroundings<'_>,
+) -> Result<Option<Arc<History>>, Error> {
+    let (Some(options), Some(queues)) = (options, process.journal.forward_queues()) else {
+        return Ok(None);
+    };
+    let gateway = history::Surroundings {
+        journal: Arc::clone(&process.journal),
+        queues,
+        ingestors: Arc::<StatusTable>::clone(&shared.intake.statuses),
+        clock: Arc::clone(&process.clock),
+    };
+    Ok(Some(History::start(
+        options,
+        gateway,
+        process.tasks,
+        process.registry,
+    )?))
+}
+
+impl PreparedGateway {
+    /// Gives the gateway a folder for the history of Ingestors with `output.keepFor`.
+    #[must_use]
+    pub fn with_history(self, options: history::Options) -> Self {
+        let history = Some(options);
+        Self { history, ..self }
+    }
+}
+
 impl Handle {
+    /// Returns the history, if [`PreparedGateway::with_history`] has given it a folder.
+    #[must_use]
+    pub fn history(&self) -> Option<Arc<History>> {
+        self.history.clone()
+    }
+
     /// Returns the Destinations for which events wait because of a failure, each as `namespace/name (Reason)`.
     #[must_use]
     pub fn failing_destinations(&self) -> Vec<String> {

@@ -59,6 +59,7 @@ pub(super) const MAX_DELAYED: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) options: Options,
+    pub(super) keeps_history: bool,
     pub(super) intake: Arc<Intake>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) metrics: Metrics,
@@ -159,12 +160,13 @@ impl Shared {
         keys::copy_authority_to_host(&mut head);
         self.replace_proxy_certificate(&mut head, connection.peer);
         let span = context::request_span(&head);
+        let request_id = request_id(&head.headers);
         let mut pending = PendingRequest {
             metrics: &self.metrics,
             span: span.clone(),
+            id: request_id.to_str().unwrap_or_default(),
             is_counted: false,
         };
-        let request_id = request_id(&head.headers);
         let client = address::client(
             connection.peer,
             &head.headers,
@@ -178,6 +180,7 @@ impl Shared {
         let is_terminating = self.terminating.is_cancelled();
         match outcome {
             Ok(reply) => {
+                drop(pending);
                 let is_last = is_terminating || connection.has_unread_body.load(Ordering::Relaxed);
                 let meta = ResponseMeta::new(request_id, is_last, head.version);
                 let response = match reply {
@@ -191,6 +194,7 @@ impl Shared {
                 let refusal = refusal.with_5xx_if_needed(&head.headers);
                 let kind = refusal.problem.kind;
                 pending.is_counted = true;
+                drop(pending);
                 self.metrics.count_rejected(kind);
                 if kind.charges_address() {
                     let tenant = routes::namespace_of(head.uri.path());

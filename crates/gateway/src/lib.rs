@@ -155,6 +155,7 @@ pub struct Handle {
     listener_ended: channel::Receiver<bool>,
     abort: CancellationToken,
     outbound: Outbound,
+    history: Option<Arc<history::History>>,
 }
 
 /// Validated options of a gateway that hasn't started, and the TLS certificate that they name.
@@ -163,6 +164,7 @@ pub struct PreparedGateway {
     options: Options,
     certificates: Option<Arc<Certificates>>,
     regions: KnownRegions,
+    history: Option<history::Options>,
     is_draining: bool,
 }
 
@@ -184,6 +186,7 @@ impl PreparedGateway {
                 own_name: Arc::from(config::Fleet::default().region),
                 others: None,
             },
+            history: None,
             is_draining: false,
         })
     }
@@ -285,6 +288,7 @@ impl PreparedGateway {
             watch_health: Arc::<WatchHealth>::default(),
             tasks: tasks.clone(),
             readiness: process.readiness.clone(),
+            keeps_history: self.history.is_some_and(|history| history.max_bytes > 0),
             options: self.options,
         }))
     }
@@ -310,7 +314,7 @@ impl Gateway {
         process: Surroundings<'_>,
     ) -> Result<Handle, Error> {
         let (clock, tasks) = (&process.clock, process.tasks);
-        let certificates = prepared.certificates.clone();
+        let (certificates, history) = (prepared.certificates.clone(), prepared.history.clone());
         // `Parts` adapts the journal to its narrower traits.
         let journal = Arc::new(Parts(Arc::clone(&process.journal)));
         let shared = prepared.into_shared(&process, &journal)?;
@@ -331,6 +335,7 @@ impl Gateway {
             Arc::clone(&shared.intake.regions.own_name),
         );
         forwarding::start(&shared, &process)?;
+        let history = forwarding::start_history(history, &shared, &process)?;
         let (health, client) = (&shared.watch_health, process.client.clone());
         health.spawn_readiness_check(client, &shared.options, access_check, tasks);
         let client = process.client;
@@ -356,6 +361,7 @@ impl Gateway {
             listener_ended: ended.subscribe(),
             abort: CancellationToken::new(),
             outbound,
+            history,
         };
         let listener = Listener {
             socket,

@@ -16,6 +16,8 @@ use verify::Request;
 pub(crate) struct PendingRequest<'a> {
     pub(crate) metrics: &'a Metrics,
     pub(crate) span: Span,
+    /// The `X-Request-Id` that the answer gets.
+    pub(crate) id: &'a str,
     pub(crate) is_counted: bool,
 }
 

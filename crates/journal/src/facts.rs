@@ -2,7 +2,7 @@
 //!
 //! The gateway writes no Kubernetes object; it serves these facts beside the tallies.
 
-use std::{borrow::Cow, fmt};
+use std::{borrow::Cow, fmt, time::Duration};
 
 use super::changes::{ChangeSet, Cursor};
 use base::{IngestorUid, Millis};
@@ -129,6 +129,16 @@ pub struct ForwardState {
     pub recent_problem: Option<ForwardProblem>,
 }
 
+/// State of an Ingestor's history at a gateway.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HistoryState {
+    /// Time from which the gateway has all events that it has accepted. `None`: it keeps none, or doesn't know yet.
+    pub since: Option<Millis>,
+    pub bytes: u64,
+    /// Why events are missing that `output.keepFor` asks for.
+    pub problem: Option<ForwardProblem>,
+}
+
 /// State of one Ingestor at a gateway, which a core writes into the Ingestor's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(
@@ -163,6 +173,10 @@ pub struct IngestorState {
     pub destinations: Vec<ForwardState>,
     /// True if the gateway runs a release that ignores `output.destinations`.
     pub lacks_forwarding: bool,
+    /// The Ingestor's `output.keepFor`. Only for the gateway's history: cores aren't told.
+    pub keep_for: Option<Duration>,
+    /// `None`: the Ingestor has no `output.keepFor`, or the gateway runs a release that ignores it.
+    pub history: Option<HistoryState>,
 }
 
 /// Provides the state of each Ingestor at the gateway, for the engine's status updates and `events replay`.

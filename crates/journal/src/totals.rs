@@ -2,7 +2,7 @@
 
 use crate::{
     Tally,
-    facts::{ForwardState, IngestorState, RefusedRequests, SecretState},
+    facts::{ForwardState, HistoryState, IngestorState, RefusedRequests, SecretState},
 };
 
 /// Adds the counts of an Ingestor's events in one journal to the sum of the others.
@@ -56,6 +56,7 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         merged.lacks_forwarding |= other.lacks_forwarding;
         merged.endpoint = merged.endpoint.or(other.endpoint);
         merged.refused = merged.refused.or(other.refused);
+        merged.history = merged.history.zip(other.history).map(merge_histories);
         if other.unused.len() > merged.unused.len() {
             merged.unused = other.unused;
         }
@@ -73,6 +74,22 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         }
         merged
     })
+}
+
+/// Merges the histories of two gateways: all events are there only from the later beginning on.
+fn merge_histories((one, other): (HistoryState, HistoryState)) -> HistoryState {
+    let since = one.since.zip(other.since);
+    // The shorter history has the worse problem.
+    let (shorter, longer) = match since {
+        Some((one_since, other_since)) if one_since < other_since => (other, one),
+        None if one.since.is_some() => (other, one),
+        Some(_) | None => (one, other),
+    };
+    HistoryState {
+        since: shorter.since,
+        bytes: shorter.bytes.saturating_add(longer.bytes),
+        problem: shorter.problem.or(longer.problem),
+    }
 }
 
 /// Adds one gateway's queue for a Destination to the totals by name. The failure that has lasted longest is kept.

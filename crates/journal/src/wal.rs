@@ -10,6 +10,7 @@
 //! - `scan` and `recover` read a log at start; `base::disk` gives access to the files, real or
 //!   simulated.
 //! - `port` joins all of this to the traits that an engine implements.
+//! - `history` lends the encoding of events to the history's files, which lie outside the journal.
 //! - `subscription` serves a core the buckets that it has claimed; `claims` moves buckets between
 //!   cores.
 //! - `stage` collects what waits for the next commit, `engine` makes it durable, and `apply` then
@@ -24,6 +25,7 @@ mod committer;
 mod engine;
 mod entry;
 mod format;
+pub mod history;
 mod index;
 mod memory;
 mod options;

@@ -5,6 +5,7 @@
 //!                    └───▶ lints: expressions, filters that decide nothing, paths, Secrets
 //! ```
 
+mod kept;
 mod lints;
 mod server;
 mod trial;
@@ -41,8 +42,8 @@ pub struct Args {
     /// YAML or JSON files, which may have several documents; `-` is standard input
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Also show what valid files would do with this: a captured request, or objects as `kubectl get --output json`
-    /// prints them. Findings then go to standard error
+    /// Also show what valid files would do with this: a captured request, the lines of `history list --payloads`, or
+    /// objects as `kubectl get --output json` prints them; `-` is standard input. Findings then go to standard error
     #[arg(long = "try", value_name = "FILE")]
     pub tried: Option<PathBuf>,
 }

@@ -39,11 +39,27 @@ pub(super) async fn list_running(
     fleet: &FleetClient,
     components: &str,
 ) -> Result<Vec<AdminPod>, Failure> {
+    list(fleet, components, |pod| parse_pod(fleet.namespace(), pod)).await
+}
+
+/// Returns the names of the fleet's Pods of these components, whether they run or not.
+pub(super) async fn list_names(
+    fleet: &FleetClient,
+    components: &str,
+) -> Result<Vec<String>, Failure> {
+    let name = |pod: &Value| Some(cluster::text_at(pod, "/metadata/name").to_owned());
+    list(fleet, components, name).await
+}
+
+async fn list<T>(
+    fleet: &FleetClient,
+    components: &str,
+    parse: impl Fn(&Value) -> Option<T>,
+) -> Result<Vec<T>, Failure> {
     let (namespace, selector) = (fleet.namespace(), selector(components));
     let object = format!("pods {namespace}/{selector}");
     let selector = escape_query(&selector);
     let uri = format!("/api/v1/namespaces/{namespace}/pods?labelSelector={selector}");
-    let parse = |pod: &Value| parse_pod(namespace, pod);
     cluster::list(&fleet.client, &object, &uri, parse).await
 }
 

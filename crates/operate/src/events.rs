@@ -1,10 +1,8 @@
-//! `zen-fabric events`: lists, shows and replays the dead letters of a running process, over its admin port.
-
-use std::path::PathBuf;
+//! `zen-fabric events`: lists, shows and replays the dead letters of running gateways, over their admin ports.
 
 use super::{
+    gateways::{GatewayFlags, answer_of},
     process::{self, Client},
-    replicas,
 };
 use command::{Environment, Exit, Failure, Streams, output};
 use ops::admin::wire::{LetterName, Page, Summary};
@@ -12,13 +10,8 @@ use ops::admin::wire::{LetterName, Page, Summary};
 /// The arguments of `zen-fabric events`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
-    /// Data directory of the running process, with its admin token and URL [default: .zen-fabric/dev] [env:
-    /// `ZEN_FABRIC_DATA_DIR`]
-    #[arg(long, global = true, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
-    /// Admin URL of the process. It must lead to the same port as that in the data directory
-    #[arg(long, global = true, value_name = "URL")]
-    admin_url: Option<String>,
+    #[command(flatten)]
+    gateways: GatewayFlags,
     #[command(subcommand)]
     command: Command,
 }
@@ -74,33 +67,73 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let data_dir = replicas::data_dir(args.data_dir.as_deref(), environment)?;
-    let client = Client::new(&data_dir, args.admin_url.as_deref())?;
+    let clients = args.gateways.connect(environment).await?;
+    let mut exit = Exit::Success;
     match &args.command {
-        Command::List { limit, json } => list(&client, *limit, *json, streams).await,
+        Command::List { limit, json } => {
+            let mut dead_letters = Vec::new();
+            for client in &clients {
+                let listed = answer_of(client, oldest(client, *limit).await, &mut exit, streams)?;
+                dead_letters.extend(listed.into_iter().flatten());
+            }
+            if clients.len() > 1 {
+                dead_letters.sort_by_cached_key(|it| it.at.parse::<jiff::Timestamp>().ok());
+                dead_letters.truncate(*limit);
+            }
+            print(&dead_letters, *limit, *json, streams)?;
+        }
         Command::Show { id } => {
-            streams.print_json(&client.show(&id.to_string()).await?)?;
-            Ok(Exit::Success)
+            for (client, ids) in by_gateway(&clients, &[*id], &mut exit, streams).await? {
+                streams.print_json(&client.show(&ids.concat()).await?)?;
+            }
         }
         Command::Replay {
             all: true,
             destination,
             ..
-        } => replay_all(&client, destination.as_deref(), streams).await,
+        } => {
+            for client in &clients {
+                replay_all(client, destination.as_deref(), &mut exit, streams).await?;
+            }
+        }
         Command::Replay { ids, force, .. } => {
-            let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-            replay(&client, &ids, *force, streams).await
+            for (client, ids) in by_gateway(&clients, ids, &mut exit, streams).await? {
+                replay(client, &ids, *force, &mut exit, streams).await?;
+            }
         }
     }
+    Ok(exit)
 }
 
-/// Prints at most `limit` dead letters, as a table or as lines of JSON.
-async fn list(
-    client: &Client,
-    limit: usize,
-    json: bool,
+/// Returns the gateways that have some of these dead letters, each with their ids. An id begins with its journal's.
+async fn by_gateway<'a>(
+    clients: &'a [Client],
+    ids: &[LetterName],
+    exit: &mut Exit,
     streams: &mut Streams<'_>,
-) -> Result<Exit, Failure> {
+) -> Result<Vec<(&'a Client, Vec<String>)>, Failure> {
+    let mut ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
+    if let [only] = clients {
+        return Ok(vec![(only, ids)]);
+    }
+    let mut found = Vec::new();
+    for client in clients {
+        if let Some(tallies) = answer_of(client, client.tallies().await, exit, streams)? {
+            let own: Vec<_> = ids
+                .extract_if(.., |id| id.starts_with(&tallies.log))
+                .collect();
+            found.extend((!own.is_empty()).then_some((client, own)));
+        }
+    }
+    for id in ids {
+        writeln!(streams.err, "error: no gateway has the dead letter {id}")?;
+        *exit = Exit::Failure;
+    }
+    Ok(found)
+}
+
+/// Returns a gateway's oldest dead letters, at most `limit`.
+async fn oldest(client: &Client, limit: usize) -> Result<Vec<Summary>, process::Error> {
     let mut dead_letters = Vec::new();
     let mut cursor = None;
     while dead_letters.len() < limit {
@@ -113,16 +146,26 @@ async fn list(
             break;
         }
     }
+    Ok(dead_letters)
+}
+
+/// Prints dead letters as a table, or as lines of JSON.
+fn print(
+    dead_letters: &[Summary],
+    limit: usize,
+    json: bool,
+    streams: &mut Streams<'_>,
+) -> Result<(), Failure> {
     if json {
-        for letter in &dead_letters {
+        for letter in dead_letters {
             writeln!(streams.out, "{}", serde_json::to_string(letter)?)?;
         }
     } else if !dead_letters.is_empty() {
-        write!(streams.out, "{}", table(&dead_letters))?;
+        write!(streams.out, "{}", table(dead_letters))?;
     } else if limit > 0 {
         writeln!(streams.out, "No dead letters.")?;
     }
-    Ok(Exit::Success)
+    Ok(())
 }
 
 fn table(dead_letters: &[Summary]) -> String {
@@ -147,18 +190,18 @@ fn table(dead_letters: &[Summary]) -> String {
 }
 
 /// Replaces control characters by spaces: a dead letter's message may hold what a sender wrote.
-fn one_line(text: &str) -> String {
+pub(crate) fn one_line(text: &str) -> String {
     text.replace(char::is_control, " ")
 }
 
-/// Replays these dead letters, and fails if any is refused.
+/// Replays these dead letters, and sets `exit` if any is refused. Returns false if the gateway has stopped answering.
 async fn replay(
     client: &Client,
     ids: &[String],
     force: bool,
+    exit: &mut Exit,
     streams: &mut Streams<'_>,
-) -> Result<Exit, Failure> {
-    let mut exit = Exit::Success;
+) -> Result<bool, Failure> {
     for id in ids {
         match client.replay(id, force).await {
             Ok(replayed) => writeln!(
@@ -170,12 +213,12 @@ async fn replay(
             // A letter that can't be replayed doesn't stop the others.
             Err(process::Error::Refused { detail, .. }) => {
                 writeln!(streams.err, "{id} not replayed: {}", one_line(&detail))?;
-                exit = Exit::Failure;
+                *exit = Exit::Failure;
             }
-            Err(error) => return Err(error.into()),
+            Err(error) => return Ok(answer_of::<()>(client, Err(error), exit, streams)?.is_some()),
         }
     }
-    Ok(exit)
+    Ok(true)
 }
 
 /// Number of dead letters that `replay --all` reads at once.
@@ -185,23 +228,27 @@ const REPLAY_PAGE: usize = 500;
 async fn replay_all(
     client: &Client,
     destination: Option<&str>,
+    exit: &mut Exit,
     streams: &mut Streams<'_>,
-) -> Result<Exit, Failure> {
+) -> Result<(), Failure> {
     let is_wanted = |letter: &Summary| {
         destination.is_none() || destination_of(letter).as_deref() == destination
     };
-    let (mut exit, mut has_found_any) = (Exit::Success, false);
+    let mut has_found_any = false;
     let mut cursor: Option<String> = None;
     loop {
-        let Page { items, next } = client.list(cursor.as_deref(), REPLAY_PAGE).await?;
+        let page = client.list(cursor.as_deref(), REPLAY_PAGE).await;
+        let Some(Page { items, next }) = answer_of(client, page, exit, streams)? else {
+            return Ok(());
+        };
         let pending = items
             .into_iter()
             .filter(|letter| !letter.replayed && is_wanted(letter));
         let ids: Vec<String> = pending.map(|letter| letter.id).collect();
         has_found_any |= !ids.is_empty();
         let force = false;
-        if replay(client, &ids, force, streams).await? != Exit::Success {
-            exit = Exit::Failure;
+        if !replay(client, &ids, force, exit, streams).await? {
+            return Ok(());
         }
         match next {
             Some(next) => cursor = Some(next),
@@ -211,10 +258,11 @@ async fn replay_all(
     if let Some(destination) = destination.filter(|_| !has_found_any) {
         writeln!(
             streams.err,
-            "this gateway has no dead letter of {destination} that wasn't replayed"
+            "{} has no dead letter of {destination} that wasn't replayed",
+            client.pod().unwrap_or("this gateway")
         )?;
     }
-    Ok(exit)
+    Ok(())
 }
 
 #[cfg(test)]

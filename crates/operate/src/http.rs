@@ -22,11 +22,11 @@ use rustls::{
 use rustls_platform_verifier::BuilderVerifierExt as _;
 use secrecy::{ExposeSecret as _, SecretString};
 
-/// Maximum size of an HTTP answer that is read, in bytes: a page of 500 dead letters' summaries is far below.
-const ANSWER_LIMIT: usize = 16 << 20;
+/// Maximum size of an HTTP answer that is read, in bytes: the largest body, 25 MiB, may double as JSON.
+pub(crate) const ANSWER_LIMIT: usize = 64 << 20;
 
 /// Time limit for a request and its whole answer. With `Prefer: wait`, a server may wait 10 s for the Observation.
-const TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long a host name may take to resolve and a connection to open.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);

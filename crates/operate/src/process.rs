@@ -1,14 +1,18 @@
-//! Client for the admin port of a running process, which is found by its data directory. Requests carry its token.
+//! Client for the admin port of a running process, which is found by its data directory or by its Pod.
 
 use std::path::Path;
 
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, header};
 use http_body_util::Full;
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 
-use crate::http::{self as client, TrustError};
+use crate::{
+    http::{self as client, TrustError},
+    relay::PodRelay,
+};
 use ops::admin::{
+    history::{ResendAnswer, ResendRequest, SearchAnswer, SearchRequest},
     retire::Retirement,
     token::{FileError, Token},
     wire::{Detail, Page, Problem, Replay, Replayed, Tallies},
@@ -33,13 +37,21 @@ pub enum Error {
     Refused { status: StatusCode, detail: String },
     #[error("the admin server answered {status}: {text}")]
     Unexpected { status: StatusCode, text: String },
+    #[error("kubectl exec has failed: {0}")]
+    Relay(String),
 }
 
 #[derive(Debug)]
-pub struct Client {
-    http: client::Client,
-    base: String,
-    token: Token,
+pub struct Client(Transport);
+
+#[derive(Debug)]
+enum Transport {
+    Http {
+        http: Box<client::Client>,
+        base: String,
+        token: Token,
+    },
+    Pod(Box<PodRelay>),
 }
 
 impl Client {
@@ -49,11 +61,23 @@ impl Client {
             Some(url) => (Token::read_for(data_dir, url)?, url.to_owned()),
             None => Token::read(data_dir)?,
         };
-        Ok(Self {
-            http: client::Client::new(None)?,
+        Ok(Self(Transport::Http {
+            http: Box::new(client::Client::new(None)?),
             base: base.trim_end_matches('/').to_owned(),
             token,
-        })
+        }))
+    }
+
+    pub(crate) fn in_pod(relay: PodRelay) -> Self {
+        Self(Transport::Pod(Box::new(relay)))
+    }
+
+    /// Returns the name of the process's Pod. `None`: it is reached directly.
+    pub(crate) fn pod(&self) -> Option<&str> {
+        match &self.0 {
+            Transport::Http { .. } => None,
+            Transport::Pod(relay) => Some(&relay.pod),
+        }
     }
 
     /// Asks how many events each Ingestor has had, and what became of them.
@@ -77,8 +101,21 @@ impl Client {
     /// Has a dead letter processed again; with `force`, also if it was replayed before.
     pub async fn replay(&self, id: &str, force: bool) -> Result<Replayed, Error> {
         let path = format!("/events/{id}/replay");
-        self.request(Method::POST, &path, Some(Replay { force }))
-            .await
+        self.post(&path, &Replay { force }).await
+    }
+
+    pub(crate) async fn search_history(
+        &self,
+        request: &SearchRequest,
+    ) -> Result<SearchAnswer, Error> {
+        self.post("/history/search", request).await
+    }
+
+    pub(crate) async fn resend_history(
+        &self,
+        request: &ResendRequest,
+    ) -> Result<ResendAnswer, Error> {
+        self.post("/history/resend", request).await
     }
 
     /// Returns how far a gateway has retired: whether it still accepts events, and how many wait in it.
@@ -86,11 +123,13 @@ impl Client {
         self.request(Method::GET, "/retire", None).await
     }
 
+    pub async fn gateway_status(&self) -> Result<ops::admin::gateway::Status, Error> {
+        self.request(Method::GET, "/gateway", None).await
+    }
+
     /// Returns the Destinations for which events wait in a gateway because of a failure.
     pub async fn failing_destinations(&self) -> Result<Vec<String>, Error> {
-        let status: ops::admin::gateway::Status =
-            self.request(Method::GET, "/gateway", None).await?;
-        Ok(status.failing_destinations)
+        Ok(self.gateway_status().await?.failing_destinations)
     }
 
     /// Asks a gateway to accept no more events; with `end`, also to end when its journal is empty.
@@ -104,27 +143,53 @@ impl Client {
         self.request(Method::POST, "/retire?undo=true", None).await
     }
 
-    /// Sends a request with the admin token, and parses the JSON response. Only the replay of a dead letter has a body.
+    async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, Error> {
+        let body = serde_json::to_string(body).ok();
+        self.request(Method::POST, path, body).await
+    }
+
+    /// Sends a request with the admin token, and returns the answer's status and body.
+    pub(crate) async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        json: String,
+    ) -> Result<(StatusCode, Bytes), Error> {
+        let (http, base, token) = match &self.0 {
+            Transport::Http { http, base, token } => (http, base, token),
+            Transport::Pod(relay) => {
+                return relay
+                    .exchange(&method, path, &json)
+                    .await
+                    .map_err(Error::Relay);
+            }
+        };
+        let url = format!("{base}{path}");
+        let request = Request::builder()
+            .method(method)
+            .uri(&url)
+            .header(header::AUTHORIZATION, token.bearer())
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(Full::from(json))
+            .map_err(|source| Error::Request { url, source })?;
+        let answer = http.send(request).await?;
+        Ok((answer.status(), answer.into_body()))
+    }
+
+    /// Sends a request, and parses the JSON response.
     async fn request<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
-        body: Option<Replay>,
+        json: Option<String>,
     ) -> Result<T, Error> {
-        let url = format!("{}{path}", self.base);
-        let body = body.map_or_else(Bytes::new, |replay| {
-            Bytes::from(format!(r#"{{"force":{}}}"#, replay.force))
-        });
-        let request = Request::builder()
-            .method(method)
-            .uri(&url)
-            .header(header::AUTHORIZATION, self.token.bearer())
-            .header(header::CONTENT_TYPE, "application/json")
-            .body(Full::new(body))
-            .map_err(|source| Error::Request { url, source })?;
-        let answer = self.http.send(request).await?;
-        let status = answer.status();
-        let body = answer.into_body();
+        let (status, body) = self
+            .exchange(method, path, json.unwrap_or_default())
+            .await?;
         if status.is_success()
             && let Ok(value) = serde_json::from_slice(&body)
         {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  /livez /readyz /metrics …    anyone who reaches the port
-//!  /tallies /events …           loopback only, with the token from the data directory; 503 until
+//!  /tallies /events /history …  loopback only, with the token from the data directory; 503 until
 //!                               the journal is open
 //! ```
 //!
@@ -12,6 +12,7 @@ mod connections;
 pub mod events;
 pub mod fleet;
 pub mod gateway;
+pub mod history;
 pub mod regions;
 pub mod retire;
 pub mod token;

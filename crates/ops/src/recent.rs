@@ -2,12 +2,19 @@
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
+    fmt,
     net::IpAddr,
     sync::Arc,
+    task::Poll,
 };
 
-use base::{Event, IngestorUid, Millis, Record};
+use base::{Event, IngestorUid, Millis, Record, RecordId};
 use bytes::Bytes;
+use futures::{
+    FutureExt as _,
+    future::{BoxFuture, Shared},
+};
+use journal::{EventOutcome, port::Log};
 use parking_lot::Mutex;
 use serde::Serialize;
 
@@ -58,6 +65,38 @@ pub struct RecentEvent {
     pub is_repeat: bool,
     /// Queues that got a copy, unless this is a repeat. The copies have the positions directly in front of `record`.
     pub forward_queues: Vec<IngestorUid>,
+    /// The `X-Request-Id` of the gateway's answer. `None`: another region has answered.
+    pub request_id: Option<Box<str>>,
+    pub outcome: Option<AwaitedOutcome>,
+}
+
+/// The outcome of an event, asked for as soon as it was stored: of an event without an idempotency key, the journal
+/// tells it only to those who wait already.
+#[derive(Clone)]
+pub struct AwaitedOutcome(Shared<BoxFuture<'static, Option<EventOutcome>>>);
+
+impl AwaitedOutcome {
+    #[must_use]
+    pub fn new(journal: Arc<dyn Log>, record: RecordId) -> Self {
+        let outcome = Self(async move { journal.ended(record).await }.boxed().shared());
+        // The first poll begins the wait.
+        drop(outcome.poll());
+        outcome
+    }
+
+    /// Returns the answer of [`Log::ended`], without waiting for it.
+    pub fn poll(&self) -> Poll<Option<EventOutcome>> {
+        self.0
+            .clone()
+            .now_or_never()
+            .map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+impl fmt::Debug for AwaitedOutcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("AwaitedOutcome")
+    }
 }
 
 /// A recent event, with its number and its row on the web page.
@@ -158,6 +197,17 @@ impl Recent {
         self.store.lock().entries.get(&id).cloned()
     }
 
+    /// Returns the first delivery of an Ingestor's event by its record.
+    #[must_use]
+    pub fn find(&self, ingestor: &IngestorUid, record: RecordId) -> Option<Arc<RecentEvent>> {
+        let store = self.store.lock();
+        let ids = store.by_ingestor.get(ingestor)?.ids.iter();
+        let mut events = ids.filter_map(|id| Some(&store.entries.get(id)?.kept));
+        events
+            .find(|it| it.record.id == record && !it.is_repeat)
+            .cloned()
+    }
+
     /// Stores the row that the web page shows for an event. `is_final` says that the row can't change any more.
     pub fn cache_row(&self, id: u64, row: Row, is_final: bool) {
         if let Some(entry) = self.store.lock().entries.get_mut(&id) {
@@ -230,15 +280,30 @@ impl EventStore {
     }
 }
 
+/// Returns whether an event's body, query or id, or its request's id, has a text that is given in lower case.
+#[must_use]
+pub fn mentions(event: &Event, request_id: Option<&str>, lower_case: &str) -> bool {
+    let body = String::from_utf8_lossy(&event.body);
+    let texts = [
+        request_id.unwrap_or_default(),
+        &event.event_id,
+        &event.query,
+        &body,
+    ];
+    texts
+        .iter()
+        .any(|text| text.to_ascii_lowercase().contains(lower_case))
+}
+
 impl RecentEvent {
-    /// Returns the bytes of memory that the event takes, with 512 for its identifiers and its row.
+    /// Returns the bytes of memory that the event takes, with 1,024 for its identifiers, its outcome and its row.
     fn size(&self) -> usize {
         let event = &self.record.event;
         let headers = event.headers.iter();
         let headers: usize = headers
             .map(|(name, value)| name.len() + value.len() + 32)
             .sum();
-        event.body.len() + event.query.len() + headers + 512
+        event.body.len() + event.query.len() + headers + 1_024
     }
 }
 

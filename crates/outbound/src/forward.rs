@@ -28,7 +28,7 @@ use tokio::{sync::Notify, time::MissedTickBehavior};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use self::{budget::Budget, health::QueueHealth, http::HttpClient};
-use base::{IngestorUid, tasks::Tasks, time::Clock};
+use base::{HISTORY_QUEUE, IngestorUid, tasks::Tasks, time::Clock};
 use journal::{
     Tally,
     facts::{ForwardProblem, ForwardState},
@@ -167,7 +167,7 @@ impl Supervisor {
                 ready = queues.ready() => {
                     // The only error is that the journal is closed.
                     let Ok(ready) = ready else { return };
-                    for queue in &ready {
+                    for queue in ready.iter().filter(|it| it.history_owner().is_none()) {
                         self.link_to(queue).has_new_events.notify_one();
                     }
                 }
@@ -203,10 +203,11 @@ impl Supervisor {
         let mut states: HashMap<IngestorUid, Vec<ForwardState>> = HashMap::new();
         let (mut backlog, mut damaged) = (0, 0);
         for (queue, tally) in queues.tallies() {
-            damaged += tally.damaged;
-            let Some((ingestor, name)) = queue.split_forward_queue() else {
+            let parts = queue.split_forward_queue();
+            let Some((ingestor, name)) = parts.filter(|(_, name)| *name != HISTORY_QUEUE) else {
                 continue;
             };
+            damaged += tally.damaged;
             // An entry without events has a task too, so that a missing Secret shows before the first event.
             if tally.backlog == 0 && ingestors.has_entry(&queue) == Some(false) {
                 continue;

@@ -110,6 +110,8 @@ struct DeliveryState {
     /// Receiver, the `metadata.generation` of the Destination that it was read from, and the time of reading.
     target: Option<(Target, i64, Instant)>,
     accepted: AcceptedCache,
+    /// The Destination's `webhook.resendSince` while `accepted` was filled.
+    resend_since: Option<String>,
     connection: KeepAlive,
 }
 
@@ -250,6 +252,10 @@ impl Dispatcher {
                 state.target = None;
                 state.connection = KeepAlive::default();
                 let (target, generation) = self.load_target(&request).await?;
+                if target.resend_since() != state.resend_since.as_deref() {
+                    state.resend_since = target.resend_since().map(str::to_owned);
+                    state.accepted = AcceptedCache::default();
+                }
                 state.target = Some((target.clone(), generation, now));
                 target
             }

@@ -134,6 +134,10 @@ pub(super) fn not_sent(reason: &str, message: &str) -> NotSent {
 }
 
 impl Target {
+    pub(super) fn resend_since(&self) -> Option<&str> {
+        self.spec.resend_since()
+    }
+
     /// Creates a Destination's HTTP target from its spec and its Secret's data. Errors become the condition `Ready`.
     pub(super) fn new(
         spec: DestinationSpec,

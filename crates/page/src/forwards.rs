@@ -13,6 +13,8 @@ pub enum CopyState {
     Waits,
     /// Its dead letter was queued again, under a position that the page doesn't know.
     Replayed,
+    /// It has left the queue so long ago that its dead letter, if it had one, has expired.
+    Unknown,
     Sent,
 }
 
@@ -53,6 +55,10 @@ pub fn forwarded_row(own: Option<Row>, copies: &[(&str, CopyState)]) -> Row {
                 names(CopyState::Replayed)
             );
             (Kind::None, NOT_FORWARDED, rest)
+        }
+        Some(CopyState::Unknown) => {
+            let rest = format!("to {}, or given up long ago", names(CopyState::Unknown));
+            (Kind::None, "Forwarded", rest)
         }
         Some(CopyState::Sent) => (
             Kind::Made,

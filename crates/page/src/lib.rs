@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  ops::recent ────────────▶ rows ─┐
+//!  history ────────────────────────┤
 //!  forward queues ──────▶ forwards ┤
 //!  dead letters ─────────▶ letters ┤
 //!  journal, facts ─────────▶ needs ├─▶ server ─▶ page.js in the browser

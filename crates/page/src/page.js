@@ -1,12 +1,16 @@
 // Shows what the gateway tells by /page/…. `tests/it/page.rs` checks the types.
 
+import { answered, ask, button, clock, copier, drawn, fact, failed, fill, make, notice, offer, takeToken, the } from './dom.js';
+import { drawDetails, drawFacts, drawRow, outcome } from './event.js';
+import { keptSample, offerHistories, showHistory } from './history.js';
+import { lookAtObjects } from './objects.js';
+
 /**
- * @typedef {{ id: string, at: number, ingestor: string, event: string, kind: string, word: string, rest: string, facts: [string, string][] }} Row
+ * @typedef {import('./event.js').Row} Row
  * @typedef {{ urgency: string, label: string, kind: string, name: string, title: string, detail: string }} Need
  * @typedef {{ gateway: string, since: number, isRecording: boolean, isNew: boolean, headline: string, needs: Need[], omissions: string[],
  *   endpoints: [string, string | null][], rows: Row[], opened: Row | null, stored: { count: number, limit: number },
- *   forwarded: { sent: number, backlog: number } | null }} Events
- * @typedef {{ client: string, eventId: string, headers: [string, string][], query: string, payload: string }} Detail
+ *   forwarded: { sent: number, backlog: number } | null, found: string[], histories: string[] }} Events
  * @typedef {{ inForce: string, letters: string[], isInForce: boolean, heading: string, losesEvents: boolean, observation: string, hasObservation: boolean,
  *   mistakes: { line: number | null, message: string }[], values: { line: number, text: string, isError: boolean }[],
  *   cases: { id: string, event: string, before: string, after: string }[] }} Tried
@@ -17,107 +21,13 @@
 /** Time between an answer and the next question, in milliseconds. */
 const PAUSE = 500;
 
-// === elements ===
-
-/** Finds an element that page.html has. @template {HTMLElement} T @param {string} id @param {new () => T} type */
-const the = (id, type) => {
-  const element = document.getElementById(id);
-  if (!(element instanceof type)) throw new Error(`page.html has no ${type.name} ${id}`);
-  return element;
-};
-
-/**
- * Shows control and direction characters as their codes, so that a sender's text can't change what stands around it.
- * @param {string} text
- */
-const plain = text =>
-  text.replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g,
-    character => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
-
-/**
- * Makes an element. Strings become text, never markup.
- * @param {string} tag @param {Record<string, string | null>} attributes @param {(Node | string)[]} inside
- */
-const make = (tag, attributes = {}, ...inside) => {
-  const element = document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) if (value !== null) element.setAttribute(name, value);
-  element.append(...inside.map(part => (typeof part === 'string' ? plain(part) : part)));
-  return element;
-};
-
-/** @param {string} label @param {() => void} action @param {string} [style] */
-const button = (label, action, style) => {
-  const element = make('button', { type: 'button', class: style ?? null }, label);
-  element.addEventListener('click', action);
-  return element;
-};
-
-/** @param {string} text @param {string} [label] */
-const copier = (text, label = 'Copy') => button(label, () => void navigator.clipboard.writeText(text), 'plain');
-
-/** Makes a line of a list of facts. @param {string} name @param {(Node | string)[]} inside */
-const fact = (name, ...inside) => make('li', {}, make('span', { class: 'soft' }, name), make('span', {}, ...inside));
-
-/** What each part of the page was last drawn from. @type {Map<string, string>} */
-const drawn = new Map();
-
-/** Fills an element, unless it would stay the same: its focus and selected text would be lost. @param {string} id @param {unknown} from @param {() => Node[]} draw */
-const fill = (id, from, draw) => {
-  const text = JSON.stringify(from);
-  if (drawn.get(id) === text) return;
-  drawn.set(id, text);
-  the(id, HTMLElement).replaceChildren(...draw());
-};
-
-/** @param {number} at */
-const clock = at => new Date(at).toISOString().slice(11, 19);
-
-// === the server ===
-
-/** Takes the token out of the address. The printed link ends in it, and browsers don't send that part. */
-const takeToken = () => {
-  if (!/^#[\w-]{43}$/.test(location.hash)) return;
-  sessionStorage.setItem('token', location.hash.slice(1));
-  history.replaceState(null, '', location.pathname);
-};
-
-let lastAnswer = Date.now();
-
-/** @param {string} path @param {object} [body] */
-const ask = async (path, body) => {
-  const answer = await fetch(path, {
-    method: body ? 'POST' : 'GET',
-    headers: { authorization: `Bearer ${sessionStorage.getItem('token')}`, 'content-type': 'application/json' },
-    body: body ? JSON.stringify(body) : null,
-  });
-  lastAnswer = Date.now();
-  if (answer.status === 401) throw new Error('This link is no longer valid. The command `zen-fabric page` prints a new one.');
-  if (!answer.ok) throw new Error((await answer.text()).trim());
-  return answer.json();
-};
-
-/** Whether the notice goes away once the server answers again. */
-let isPassing = false;
-
-/** @param {string} text @param {boolean} [passes] */
-const notice = (text, passes = false) => {
-  isPassing = passes;
-  const element = the('notice', HTMLElement);
-  element.hidden = text === '';
-  if (element.textContent !== plain(text)) element.textContent = plain(text);
-};
-
-/** @param {unknown} error @param {boolean} [passes] */
-const failed = (error, passes = false) => {
-  if (error instanceof TypeError) notice(`No answer since ${clock(lastAnswer)} UTC.`, true);
-  else notice(error instanceof Error ? error.message : String(error), passes);
-};
-
 // === the view Events ===
 
 /** @type {Events | null} */
 let state = null;
 let chosen = '';
+/** The text for which the gateway has searched payloads and ids, with the result in `state.found`. */
+let searched = '';
 /** The rows as they are on the screen. @type {Row[]} */
 let listed = [];
 /** The row of the event that was opened last. @type {Row | undefined} */
@@ -128,34 +38,16 @@ const ingestor = the('ingestor', HTMLSelectElement);
 const kind = the('kind', HTMLSelectElement);
 const search = the('search', HTMLInputElement);
 
-/** @param {HTMLSelectElement} select @param {string[]} names */
-const offer = (select, names) => {
-  const known = new Set([...select.options].map(option => option.value));
-  for (const name of names) if (!known.has(name)) select.append(make('option', { value: name }, name));
-};
-
 /** @param {Row} row */
 const isWanted = row =>
   (kind.value === '' || row.kind === kind.value) &&
-  [row.ingestor, row.event, row.word, row.rest].join(' ').toLowerCase().includes(search.value.toLowerCase());
-
-const COLOURS = new Map([['bad', 'red'], ['waits', 'amber'], ['none', 'soft']]);
-
-/** @param {Row} row */
-const outcome = row => (row.rest ? `${row.word}: ${row.rest}` : row.word);
-
-/** @param {Row} row */
-const drawRow = row =>
-  make('li', {}, make('a', { class: 'row', href: `#event/${row.id}`, 'aria-current': row.id === chosen ? 'true' : null },
-    make('span', { class: 'time soft' }, clock(row.at)),
-    make('span', { class: 'whose' }, row.ingestor),
-    make('span', { class: 'type' }, row.event),
-    make('span', { class: `what ${COLOURS.get(row.kind) ?? ''}` }, outcome(row))));
+  ((searched === search.value.trim() && state?.found.includes(row.id)) ||
+    [row.ingestor, row.event, row.word, row.rest, ...row.facts.map(([, value]) => value)].join(' ').toLowerCase().includes(search.value.trim().toLowerCase()));
 
 const drawRows = () => {
   the('newer', HTMLElement).hidden = true;
   listed = (state?.rows ?? []).filter(isWanted).sort((a, b) => b.at - a.at || Number(b.id) - Number(a.id));
-  fill('rows', [chosen, listed], () => listed.map(drawRow));
+  fill('rows', [chosen, listed], () => listed.map(row => drawRow(row, clock(row.at), `#event/${row.id}`, row.id === chosen)));
 };
 
 /** Draws the list, unless somebody points at it, has the focus in it or has scrolled. */
@@ -188,11 +80,12 @@ const drawState = now => {
   const [sent, backlog] = [now.forwarded?.sent, now.forwarded?.backlog].map(number => number?.toLocaleString('en'));
   the('forwarded', HTMLElement).textContent = now.forwarded ? `Forwarded events: ${sent} sent, ${backlog} waiting.` : '';
   the('foot', HTMLElement).textContent = now.isRecording
-    ? `The newest events since ${clock(now.since)} UTC, up to 200 of each Ingestor. Observations stay in the cluster: kubectl get observations -A`
+    ? `The newest events since ${clock(now.since)} UTC, up to 200 of each Ingestor; older ones are in History. Observations stay in the cluster: kubectl get observations -A`
     : 'This gateway keeps no processed events, only what is refused or not processed. The flag --recent-bytes changes that.';
   fill('needs', [now.needs, now.omissions], () => [...now.needs.map(drawNeed), ...now.omissions.map(text => make('li', { class: 'omission soft' }, text))]);
   const names = now.endpoints.map(([name]) => name).sort();
   offer(ingestor, names);
+  offerHistories(now.histories.sort(), now.gateway);
   offer(the('mapped', HTMLSelectElement), names);
   fill('first-endpoints', now.endpoints, () => now.endpoints.flatMap(([name, url]) =>
     url ? [fact(name, make('code', {}, url), ' ', copier(url))] : []));
@@ -205,10 +98,10 @@ const drawState = now => {
 const chosenRow = () => [...state?.rows ?? [], state?.opened, ...listed, opened].find(row => row?.id === chosen) ?? undefined;
 
 const lookAtEvents = async () => {
-  const before = state;
+  const [before, text] = [state, search.value.trim()];
   /** @type {Events} */
-  const now = await ask(`/page/events?${new URLSearchParams({ ingestor: ingestor.value, event: chosen })}`);
-  state = now;
+  const now = await ask(`/page/events?${new URLSearchParams({ ingestor: ingestor.value, event: chosen, search: text })}`);
+  [state, searched] = [now, text];
   drawState(now);
   if (before?.isNew !== now.isNew) show();
   const row = chosenRow();
@@ -218,26 +111,6 @@ const lookAtEvents = async () => {
 
 // === one event ===
 
-/** Indents JSON without reading its numbers, which a browser would round. @param {string} text */
-const indent = text => {
-  try { JSON.parse(text); } catch { return text; }
-  let out = '', depth = 0;
-  for (const [part] of text.matchAll(/"(?:[^"\\]|\\.)*"|[[\]{},:]|[^\s"[\]{},:]+/g)) {
-    const line = () => `\n${'  '.repeat(Math.min(depth, 40))}`;
-    if (part === '{' || part === '[') { depth += 1; out += part + line(); }
-    else if (part === '}' || part === ']') { depth -= 1; out = /[[{]\s*$/.test(out.slice(-90)) ? out.trimEnd() + part : out + line() + part; }
-    else if (part === ',') out += part + line();
-    else out += part === ':' ? ': ' : part;
-  }
-  return out;
-};
-
-/** @param {string} payload */
-const drawPayload = payload => [
-  make('pre', { class: 'box payload', tabindex: '0', role: 'region', 'aria-label': 'Payload' }, indent(payload)),
-  copier(payload),
-];
-
 const drawEvent = async () => {
   const id = chosen;
   const row = opened = chosenRow();
@@ -245,11 +118,9 @@ const drawEvent = async () => {
   const back = make('a', { class: 'back', href: '#events' }, 'All events');
   if (!row) return article.replaceChildren(...id && state ? [back, make('p', {}, 'This event isn’t kept any more. Newer events of its Ingestor are.')] : []);
   drawn.set('one', id + outcome(row));
-  const isRefused = id.startsWith('refused/');
   const head = [back, make('h2', {}, outcome(row))];
-  const facts = [['Ingestor', row.ingestor], [isRefused ? 'Last' : 'Accepted', new Date(row.at).toISOString()], ...row.facts];
-  if (isRefused) {
-    return article.replaceChildren(...head, make('ol', { class: 'facts' }, ...facts.map(([name = '', value = '']) => fact(name, value))),
+  if (id.startsWith('refused/')) {
+    return article.replaceChildren(...head, drawFacts([['Ingestor', row.ingestor], ['Last', new Date(row.at).toISOString()], ...row.facts]),
       make('p', { class: 'soft' }, 'Bodies of refused requests aren’t kept. With a copy of a request, ', make('code', {}, 'zen-fabric verify'), ' says more.'));
   }
   const isKept = /^\d+$/.test(id);
@@ -261,22 +132,14 @@ const drawEvent = async () => {
     if (chosen === id) article.replaceChildren(...head, make('p', {}, error instanceof Error ? error.message : String(error)));
     return;
   }
-  if (chosen !== id) return;
-  if (isKept) facts.push(['From', event.client], ['Event id', event.eventId]);
-  if (event.query) facts.push(['Query', event.query]);
-  const headers = /** @type {[string, string][]} */ (event.headers);
-  const toMapping = make('a', { href: `#mapping/${row.ingestor}/${id}` }, row.kind === 'bad' ? 'Fix the mapping' : 'Try another mapping');
-  article.replaceChildren(...head,
-    ...(row.word === 'Not forwarded' ? [] : [make('p', { class: 'actions' }, toMapping)]),
-    make('ol', { class: 'facts' }, ...facts.map(([name = '', value = '']) => fact(name, value))),
-    ...drawPayload(event.payload ?? event.body ?? event.bodyBase64 ?? ''),
-    make('details', {}, make('summary', {}, 'Headers'), make('ol', { class: 'facts' }, ...headers.map(([name, value]) => fact(name, value)))));
+  if (chosen === id) article.replaceChildren(...head, ...drawDetails(row, event, `#mapping/${row.ingestor}/${id}`));
 };
 
 // === the view Mapping ===
 
 const text = the('text', HTMLTextAreaElement);
 const mapped = the('mapped', HTMLSelectElement);
+const sample = the('sample', HTMLSelectElement);
 let tested = '';
 /** The Ingestor whose mapping is in the text field. */
 let loaded = '';
@@ -319,8 +182,9 @@ const attempt = async (changed = text.value) => {
   if (isTrying) { next = { changed }; return; }
   isTrying = true;
   try {
+    const kept = sample.value === 'history' ? await keptSample(mapped.value, tested) : [];
     /** @type {Tried} */
-    const now = await ask('/page/try', { ingestor: mapped.value, text: changed, chosen: tested || null });
+    const now = await ask('/page/try', { ingestor: mapped.value, text: changed, chosen: tested || null, kept });
     if (changed === null) [text.value, loaded] = [now.inForce, mapped.value];
     text.rows = text.value.split('\n').length;
     drawTried(now);
@@ -384,27 +248,31 @@ const lookAtFleet = async () => {
 
 // === which view ===
 
+const TITLES = new Map([['history', 'History'], ['mapping', 'Mapping'], ['objects', 'Objects'], ['fleet', 'Fleet']]);
+
 const view = () => location.hash.slice(1).split('/')[0] || 'events';
 
 const show = () => {
   takeToken();
-  const [name, ...rest] = location.hash.slice(1).split('/');
-  const shown = name === 'mapping' || name === 'fleet' ? name : state?.isNew ? 'first' : 'events';
+  const [name = '', ...rest] = location.hash.slice(1).split('/');
+  const shown = TITLES.has(name) ? name : state?.isNew ? 'first' : 'events';
   for (const section of document.querySelectorAll('main > section')) if (section instanceof HTMLElement) section.hidden = section.id !== `view-${shown}`;
   for (const link of document.querySelectorAll('.top nav a')) {
     const isHere = link.getAttribute('href') === `#${shown === 'first' ? 'events' : shown}`;
     if (isHere) link.setAttribute('aria-current', 'page'); else link.removeAttribute('aria-current');
   }
-  document.title = `${shown === 'mapping' ? 'Mapping' : shown === 'fleet' ? 'Fleet' : 'Events'} · Zen Fabric`;
+  document.title = `${TITLES.get(shown) ?? 'Events'} · Zen Fabric`;
   the('view-events', HTMLElement).classList.toggle('opened', name === 'event');
   if (shown === 'events') {
     chosen = name === 'event' ? decodeURIComponent(rest.join('/')) : '';
     drawRows();
     void drawEvent().catch(failed);
   }
+  if (name === 'history') showHistory(rest.slice(0, 2).join('/'), rest.slice(2).join('/'));
   if (name === 'mapping') {
     if (rest.length >= 2) { offer(mapped, [rest.slice(0, 2).join('/')]); mapped.value = rest.slice(0, 2).join('/'); }
-    if (rest.length > 2) tested = rest.slice(2).join('/');
+    const fromHistory = rest[2] === 'history';
+    if (rest.length > 2) [tested, sample.value] = [rest.slice(fromHistory ? 3 : 2).join('/'), fromHistory ? 'history' : 'recent'];
     tryAgain();
   }
 };
@@ -414,7 +282,8 @@ const look = async () => {
     if (!document.hidden) {
       await lookAtEvents();
       if (view() === 'fleet') await lookAtFleet();
-      if (isPassing) notice('');
+      if (view() === 'objects') await lookAtObjects();
+      answered();
     }
   } catch (error) {
     failed(error, true);
@@ -425,6 +294,7 @@ const look = async () => {
 for (const field of [kind, search]) field.addEventListener('input', drawRows);
 the('newer', HTMLElement).addEventListener('click', drawRows);
 text.addEventListener('input', () => void attempt());
+sample.addEventListener('input', () => { tested = ''; tryAgain(); });
 mapped.addEventListener('input', () => { location.hash = `#mapping/${mapped.value}`; });
 the('undo', HTMLElement).addEventListener('click', () => void attempt(null));
 the('copy', HTMLElement).addEventListener('click', () => void navigator.clipboard.writeText(text.value.replace(/^(?=.)/gm, '  ')));
@@ -439,7 +309,7 @@ addEventListener('focus', () => { if (view() === 'mapping') tryAgain(); });
 addEventListener('keydown', press => {
   if (press.key !== '/' || (press.target instanceof Element && press.target.matches('input, textarea, select'))) return;
   press.preventDefault();
-  search.focus();
+  (view() === 'history' ? the('kept-contains', HTMLInputElement) : search).focus();
 });
 show();
 void look();

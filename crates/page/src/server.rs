@@ -2,6 +2,10 @@
 
 mod attempt;
 mod copies;
+mod details;
+mod kept;
+mod objects;
+mod outcome;
 
 use std::{
     collections::{HashMap, HashSet},
@@ -13,14 +17,13 @@ use std::{
 use api::DecisionSpec;
 use axum::{
     Json, Router,
-    extract::{DefaultBodyLimit, Path, Query, State},
+    extract::{DefaultBodyLimit, Query, State},
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use base::{IngestorUid, Millis, Record, SpecDigest, time::Clock};
-use decide::pipeline::{Compiled, Decision};
-use futures::FutureExt as _;
+use base::{IngestorUid, Millis, SpecDigest, time::Clock};
+use decide::pipeline::Compiled;
 use journal::{Journal, LetterSummary, Tally, facts::FactSource, outgoing::StoredObservations};
 use ops::{
     admin::wire::LetterName,
@@ -38,7 +41,6 @@ use crate::{
     health::HealthReader,
     letters::{self, DeadLetterScan, DeadLetters},
     needs::{self, IngestorHealth},
-    rows::{self, Progress},
 };
 
 /// Maximum number of events in one response, and of dead letters.
@@ -48,9 +50,6 @@ const MAX_ROWS: usize = 200;
 const MAX_MAPPINGS: usize = 4_096;
 
 const MAX_MAPPING_BYTES: usize = 64 * 1_024;
-
-/// Maximum number of bytes that the page shows of a payload that isn't text.
-const MAX_HEX_BYTES: usize = 1_024;
 
 /// Content security policy of the page: scripts and styles come only from the server, and no text becomes markup.
 const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
@@ -63,6 +62,7 @@ pub struct PageServer {
     pub journal: Arc<dyn Journal>,
     pub fact_source: Arc<dyn FactSource>,
     pub recent: Arc<Recent>,
+    pub history: Option<Arc<history::History>>,
     pub fleet: Arc<Fleet>,
     pub health: Arc<HealthReader>,
     pub stored_observations: watch::Receiver<StoredObservations>,
@@ -125,6 +125,10 @@ pub fn static_files() -> Router {
     Router::new()
         .route("/", file(html, include_str!("page.html")))
         .route("/page.js", file(script, include_str!("page.js")))
+        .route("/dom.js", file(script, include_str!("dom.js")))
+        .route("/event.js", file(script, include_str!("event.js")))
+        .route("/history.js", file(script, include_str!("history.js")))
+        .route("/objects.js", file(script, include_str!("objects.js")))
         .route("/page.css", file(css, include_str!("page.css")))
 }
 
@@ -132,7 +136,10 @@ pub fn static_files() -> Router {
 pub fn routes(page: Arc<PageServer>) -> Router {
     Router::new()
         .route("/page/events", get(events))
-        .route("/page/events/{id}", get(event_details))
+        .route("/page/events/{id}", get(details::of_recent_event))
+        .route("/page/history", post(kept::list))
+        .route("/page/history/event", post(kept::details))
+        .route("/page/objects", get(objects::list))
         .route("/page/try", post(attempt::dry_run))
         .route("/page/fleet", get(fleet))
         .layer(DefaultBodyLimit::max(MAX_MAPPING_BYTES + 4_096))
@@ -166,6 +173,9 @@ struct EventsQuery {
     /// Id of the event that the user has opened. Empty: none.
     #[serde(default)]
     event: String,
+    /// Text that the user searches for, also in payloads and request ids. Empty: none.
+    #[serde(default)]
+    search: String,
 }
 
 /// Answers `GET /page/events`, which the web page polls. Refreshes the cached dead letters first, if that is due.
@@ -174,32 +184,6 @@ async fn events(State(page): State<Arc<PageServer>>, Query(query): Query<EventsQ
     let objects = page.health.report().await;
     let list = move || page.events_json(&query, objects.as_deref());
     json_in_background("list events", list).await
-}
-
-/// Returns a recent event with its headers and its payload.
-async fn event_details(State(page): State<Arc<PageServer>>, Path(id): Path<u64>) -> Response {
-    let Some(entry) = page.recent.get(id) else {
-        let why = "This event isn't kept any more. Newer events of its Ingestor are.\n";
-        return (StatusCode::NOT_FOUND, why).into_response();
-    };
-    let (kept, event) = (&entry.kept, &entry.kept.record.event);
-    let payload = match std::str::from_utf8(&event.body) {
-        _ if !kept.has_payload => "The payload was too large to be kept.".to_owned(),
-        Ok(text) => text.to_owned(),
-        Err(_) => {
-            let first = event.body.iter().take(MAX_HEX_BYTES);
-            let first: String = first.map(|byte| format!("{byte:02x} ")).collect();
-            format!("{} bytes, beginning with:\n{first}", event.body.len())
-        }
-    };
-    Json(json!({
-        "client": kept.client.map_or_else(|| "another region".to_owned(), |client| client.to_string()),
-        "eventId": event.event_id,
-        "headers": event.headers,
-        "query": event.query,
-        "payload": payload,
-    }))
-    .into_response()
 }
 
 /// Answers with the result of `work` as JSON. It gets a thread of its own, since an expression may take long.
@@ -221,12 +205,12 @@ impl PageServer {
     /// and rows for recent events, refused requests and dead letters. `isNew` says that there is nothing to show.
     fn events_json(&self, query: &EventsQuery, objects: Option<&HealthReport>) -> Value {
         let ingestor = query.ingestor.as_str();
-        let endpoint_infos = self.fact_source.all().into_iter();
+        let endpoint_infos = self.fact_source.all();
         let ingestors = self.ingestor_states();
         let is_wanted = |name: &str| ingestor.is_empty() || name == ingestor;
         let dead_letters = self.state.cache.lock().dead_letters.unreplayed();
         let dead_ids: HashSet<_> = dead_letters.iter().map(|letter| letter.id.record).collect();
-        let mut recent_events = self.recent.newest(ingestor, MAX_ROWS);
+        let (mut recent_events, found_ids) = self.recent_events(ingestor, &query.search);
         // A failed event whose payload was too large for memory is listed as a dead letter instead, because that row
         // can load the payload from the journal.
         recent_events.retain(|Entry { kept: event, .. }| {
@@ -256,7 +240,12 @@ impl PageServer {
             self.clock.now(),
             self.dead_letter_ttl,
         );
-        let urls = endpoint_infos.map(|(uid, info)| (self.ingestor_name(&uid), info.endpoint));
+        let urls = endpoint_infos
+            .iter()
+            .map(|(uid, info)| (self.ingestor_name(uid), &info.endpoint));
+        let with_history = endpoint_infos
+            .iter()
+            .filter(|(_, info)| info.keep_for.is_some());
         json!({
             "gateway": self.gateway_name,
             "since": self.started_at.0,
@@ -269,6 +258,8 @@ impl PageServer {
             "stored": *self.stored_observations.borrow(),
             "endpoints": urls.collect::<Vec<_>>(),
             "rows": rows,
+            "found": found_ids,
+            "histories": with_history.map(|(uid, _)| self.ingestor_name(uid)).collect::<Vec<_>>(),
             "opened": self.opened_row(&query.event),
         })
     }
@@ -315,61 +306,6 @@ impl PageServer {
         let uid = &letters::ingestor_of(id);
         let mapping = self.current_mapping(uid);
         mapping.map_or_else(|| uid.to_string(), |mapping| mapping.name.to_string())
-    }
-
-    /// Runs the Ingestor's mapping on a stored event, to show which Observations it gives. Returns `None` if the
-    /// mapping is unknown, doesn't compile, or has changed since the event was accepted.
-    fn rerun_mapping(&self, record: &Record) -> Option<Decision> {
-        let mapping = self.current_mapping(&record.event.ingestor)?;
-        let is_unchanged = mapping.digest == record.event.spec;
-        Some(mapping.compiled.filter(|_| is_unchanged)?.decide(record))
-    }
-
-    /// Returns the row that says what became of a recent event. The row is cached with the event until its progress
-    /// changes.
-    fn outcome_row(&self, entry: &Entry) -> Row {
-        let event = &entry.kept;
-        let record = &event.record;
-        let progress = match &entry.row {
-            Some((row, is_final)) if *is_final => return row.clone(),
-            _ if event.is_repeat => Progress::Repeated,
-            // `ended` waits for the event's outcome, and gives `None` if the journal has forgotten it. It is polled
-            // only once: if it is pending, the browser's next request tries again.
-            _ => match self.journal.ended(record.id).now_or_never() {
-                None => Progress::Pending,
-                Some(Some(ended)) => Progress::Ended(ended.end),
-                Some(None) => Progress::ResultExpired,
-            },
-        };
-        // The event still waits, so its cached row is still right.
-        if let (Some((row, _)), Progress::Pending) = (&entry.row, progress) {
-            return row.clone();
-        }
-        let decision = event.has_payload.then(|| self.rerun_mapping(record));
-        let row = rows::event_row(progress, decision.flatten().as_ref());
-        let is_final = progress != Progress::Pending;
-        self.recent.cache_row(entry.id, row.clone(), is_final);
-        row
-    }
-
-    /// Returns a recent event's row with its id, time and Ingestor, as the browser receives it. It has no extra fields
-    /// (`facts`). A dead letter marks the row of the first delivery as failed, but not those of repeated deliveries.
-    fn list_row(&self, entry: &Entry) -> ListRow {
-        let mut row = self.outcome_row(entry);
-        let event = &entry.kept;
-        if !event.is_repeat {
-            let (cache, record_id) = (self.state.cache.lock(), event.record.id);
-            cache.dead_letters.mark_row_if_failed(&mut row, record_id);
-            drop(cache);
-            row = self.with_copies(row, event);
-        }
-        ListRow {
-            id: entry.id.to_string(),
-            at: event.record.event.accepted_at.0,
-            ingestor: event.ingestor.to_string(),
-            row,
-            facts: Vec::new(),
-        }
     }
 
     /// Refreshes the cache of dead letters from the journal, unless a scan has finished a short time ago. A long scan
@@ -455,6 +391,7 @@ fn refusal_rows(ingestor: &IngestorHealth) -> impl Iterator<Item = ListRow> {
             ("Requests", refused.count.to_string()),
             ("Last from", refused.client.clone()),
             ("Reason", refused.reason.to_string()),
+            ("Last request id", refused.request_id.clone()),
         ],
     })
 }

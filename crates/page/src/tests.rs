@@ -56,6 +56,8 @@ fn keep(recent: &Recent, position: u64, event: &Event) {
         has_payload,
         is_repeat: false,
         forward_queues: Vec::new(),
+        request_id: None,
+        outcome: None,
     });
 }
 

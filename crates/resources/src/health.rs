@@ -6,7 +6,7 @@ use kube::{Client, Resource, core::ListMeta};
 use serde::Deserialize;
 
 use self::conditions::Object;
-pub use self::conditions::{Level, ObjectProblem};
+pub use self::conditions::{Level, ObjectProblem, ObjectSummary};
 use api::{Destination, Ingestor, RemediationRule, ingestor::ForwardTotals};
 use base::Millis;
 use ops::kube::{
@@ -16,6 +16,9 @@ use ops::kube::{
 
 /// Maximum number of problems that a report lists. Each has at most 2 KiB, and all are counted.
 const MAX_LISTED: usize = 100;
+
+/// Maximum number of objects of one kind that a report sums up, 3 KiB each at most.
+const MAX_SUMMARIES: usize = 1_000;
 
 /// Number of objects in one answer of the API server. So many Ingestors have about 2 MiB.
 const PAGE_SIZE: usize = 500;
@@ -33,6 +36,10 @@ pub struct HealthReport {
     pub unchecked: Vec<(String, Failure)>,
     /// Sums over all Ingestors. `None`: none forwards events.
     pub forwarded: Option<ForwardTotals>,
+    /// The first objects of each kind, in the API server's order.
+    pub objects: Vec<ObjectSummary>,
+    /// Number of all objects, with those for which `objects` has no room.
+    pub object_count: usize,
 }
 
 #[derive(Deserialize)]
@@ -77,7 +84,7 @@ impl HealthReport {
     async fn add_kind<K: Resource<DynamicType = ()>>(&mut self, client: &Client, now: Millis) {
         let (kind, path) = (K::kind(&()), K::url_path(&(), None));
         let list_name = format!("{} of all namespaces", K::plural(&()));
-        let mut next_page = String::new();
+        let (mut next_page, mut room) = (String::new(), MAX_SUMMARIES);
         loop {
             let uri = format!("{path}?limit={PAGE_SIZE}{next_page}");
             let page: Page =
@@ -90,6 +97,10 @@ impl HealthReport {
             for problem in page.items.iter().filter_map(|it| it.problem(&kind, now)) {
                 self.add(problem);
             }
+            let summaries = page.items.iter().map(|it| it.summary(&kind, now));
+            self.objects.extend(summaries.take(room));
+            self.object_count += page.items.len();
+            room = room.saturating_sub(page.items.len());
             for own in page.items.iter().filter_map(Object::forwarded) {
                 let sums = self.forwarded.get_or_insert_default();
                 sums.sent = sums.sent.saturating_add(own.sent);

@@ -179,6 +179,11 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
         "backlog": status.backlog,
         "destinations": non_empty(&status.destinations),
         "forwarded": status.forwarded,
+        "history": status.history.as_ref().map(|history| json!({
+            "since": history.since,
+            "bytes": history.bytes,
+            "reason": history.reason,
+        })),
         "waiting": non_empty(&status.waiting),
         "truncated": status.truncated,
         "lastEventTime": status.last_event_time,

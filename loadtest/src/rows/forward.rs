@@ -1,5 +1,6 @@
 //! Measures forwarding: its CPU and its rate beside three other ways of an event, its latency, and its memory.
 
+pub(super) mod history;
 mod latency;
 mod nginx;
 

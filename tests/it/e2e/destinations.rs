@@ -521,3 +521,31 @@ async fn slow_receivers_take_limited_memory() {
     common::eventually("one waits for memory", is_any_busy).await;
     dev.kill();
 }
+
+#[tokio::test]
+async fn resend_since_sends_stored_observations_again_with_their_ids() {
+    let (_dir, dev) = Dev::fresh(&["--replicas=1"]).await;
+    let receiver = Receiver::new().await;
+    create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
+    observe(&dev, "early", "high").await;
+    // Creation times have whole seconds.
+    tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
+    let late = observe(&dev, "late", "high").await;
+    until_sent(&dev, "hook", 2).await;
+    let since = json!(late.metadata.creation_timestamp);
+    let destinations = dev.api::<Destination>().await;
+    let patch = json!({ "spec": { "webhook": { "resendSince": since } } });
+    destinations.merge_patch("hook", patch).await;
+    let status = until_sent(&dev, "hook", 3).await;
+    assert_eq!(json!(status.resent_since), since);
+    // Another change of the spec starts the loop anew, and sends nothing again.
+    let patch = json!({ "spec": { "minSeverity": "low" } });
+    destinations.merge_patch("hook", patch).await;
+    observe(&dev, "next", "high").await;
+    until_sent(&dev, "hook", 4).await;
+    assert_eq!(receiver.names(), ["early", "late", "late", "next"]);
+    assert_eq!(
+        receiver.requests().headers[2]["webhook-id"],
+        *late.uid().unwrap()
+    );
+}

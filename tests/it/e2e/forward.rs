@@ -1,5 +1,7 @@
 //! Tests that Ingestors forward requests to services, with receivers on the loopback interface.
 
+mod history;
+
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex},

@@ -58,6 +58,7 @@ spec:
         && object.?status.?truncated == oldObject.?status.?truncated
         && object.?status.?destinations == oldObject.?status.?destinations
         && object.?status.?forwarded == oldObject.?status.?forwarded
+        && object.?status.?history == oldObject.?status.?history
         && object.?status.?source == oldObject.?status.?source
     - name: givesUp
       expression: >-

@@ -62,6 +62,9 @@ spec:
             - "--gateway-bind={{ .Values.bindAddress }}"
             - "--journal-bind={{ .Values.bindAddress }}"
             - --journal-total-bytes={{ include "zen-fabric.journalMiB" . }}MiB
+            {{- with include "zen-fabric.toMiB" ($gateway.historyBytes | default 0) | int64 }}
+            - --history-bytes={{ . }}MiB
+            {{- end }}
             - {{ include "zen-fabric.url" . | printf "--public-url=%s" | quote }}
             {{- if $gateway.tls.secretName }}
             - --tls-cert=/etc/zen-fabric/tls/tls.crt

@@ -1,6 +1,6 @@
 //! Settings of an Ingestor that decide what an event becomes: `normalize`, `filters`, `dedup` and `output`.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -212,6 +212,25 @@ pub struct Output {
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub destinations: Vec<Forward>,
+    /// Time for which gateways keep each request, 1m to 720h, such as `72h`. `zen-fabric history` finds them and sends them again. Only for a webhook. Removing it deletes the kept requests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(min = 2, max = duration::MAX_LENGTH),
+        regex(pattern = duration::PATTERN),
+        extend("x-kubernetes-validations" = [rule(
+            "duration(self) >= duration('1m') && duration(self) <= duration('720h')",
+            "must be at least 1m and at most 720h",
+        )])
+    )]
+    pub keep_for: Option<String>,
+}
+
+impl Output {
+    /// Returns `keepFor`. `None`: the Ingestor has no history.
+    #[must_use]
+    pub fn retention(&self) -> Option<Duration> {
+        duration::parse(self.keep_for.as_ref()?).ok()
+    }
 }
 
 /// How long Observations are kept, how they are labelled, and how fast they are written.

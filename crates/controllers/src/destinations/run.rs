@@ -22,7 +22,7 @@ use super::{
     metrics::Name,
     report::StatusWrite,
     skipped::EventQuota,
-    status::{SendingState, SentUpTo},
+    status::{MAX_VISIBILITY_DELAY_MS, SendingState, SentUpTo},
     watch::new_informer,
 };
 use crate::{Context, conditions::ConditionState, gateway_choice::GatewaySelector, observations};
@@ -38,9 +38,6 @@ use journal::{
 };
 use ops::kube::call;
 use resources::objects;
-
-/// Longest time from an Observation's creation timestamp until lists show it. Validating webhooks take 30 s at most.
-const MAX_VISIBILITY_DELAY: Duration = Duration::from_mins(1);
 
 /// How often to look for a gateway that can send, and to check whether the Destination's status must be written.
 pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);
@@ -242,7 +239,7 @@ impl DestinationLoop {
         let created_at = Millis(item.created_millis());
         // Unlike the watch, a list also has old Observations that were only updated. They were handled before.
         let cutoff = self.watermark_before_list.map_or(0, |newest| newest.0);
-        let cutoff = cutoff - i64::try_from(MAX_VISIBILITY_DELAY.as_millis()).unwrap_or(i64::MAX);
+        let cutoff = cutoff - MAX_VISIBILITY_DELAY_MS;
         if is_from_list && created_at.0 <= cutoff {
             return;
         }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ::delivery::answer::Verdict;
-use ::feed::{Progress, WatchPosition};
+use ::feed::{ListPosition, Progress, WatchPosition};
 
 use crate::{
     conditions::{ConditionState, accepted_and_ready, created_at, parse_time, to_timestamp},
@@ -15,6 +15,9 @@ use base::{LogId, Millis};
 
 /// How often a busy Destination's progress is written. If gateway and core both die, later messages are sent again.
 const BUSY_STATUS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Longest time from an Observation's creation timestamp until lists show it. Validating webhooks take 30 s at most.
+pub(super) const MAX_VISIBILITY_DELAY_MS: i64 = 60_000;
 
 /// Reasons of `Ready` that mean that the receiver failed. Only a message that it accepts clears them, not a probe.
 const RECEIVER_FAILURES: [&str; 3] = ["ReceiverFails", "ReceiverRefuses", "Unreachable"];
@@ -36,6 +39,23 @@ pub(super) struct SentUpTo {
     pub(super) newest_created_at: Millis,
 }
 
+impl SentUpTo {
+    /// Goes back, so that the stored Observations that were created `since` then are listed and sent again.
+    fn rewind(&mut self, since: Millis, is_behind: bool) {
+        // A list leaves out what was created up to `cutoff`. That must not be later than what is surely sent.
+        let unsure_ms = if is_behind {
+            MAX_VISIBILITY_DELAY_MS
+        } else {
+            0
+        };
+        // Creation timestamps have whole seconds.
+        let before_since = since.0 - since.0.rem_euclid(1_000) - 1;
+        let cutoff = before_since.min(self.newest_created_at.0 - unsure_ms);
+        self.newest_created_at = Millis(cutoff + MAX_VISIBILITY_DELAY_MS);
+        self.progress.place = Some(WatchPosition::Within(ListPosition::default()));
+    }
+}
+
 /// State of sending to a Destination. The Destination's status keeps it for the core that owns the bucket next.
 #[derive(Clone, Debug)]
 pub(super) struct SendingState {
@@ -43,6 +63,8 @@ pub(super) struct SendingState {
     pub(super) sent: i64,
     pub(super) refused: Option<Refusals>,
     pub(super) sent_up_to: SentUpTo,
+    /// Value of `webhook.resendSince` that `sent_up_to` has obeyed. The status gets both in one write.
+    resent_since: Option<String>,
     /// Journal of the gateway that sends to the Destination. The bucket's next owner continues with that gateway.
     pub(super) journal_id: Option<LogId>,
     pub(super) behind_since: Option<Millis>,
@@ -83,14 +105,21 @@ impl SendingState {
         );
         let behind_since = source.and_then(|source| parse_time(source.behind_since.as_ref()?));
         let newest = status.newest.as_deref().and_then(parse_time);
-        let newest = newest.unwrap_or(created);
+        let mut sent_up_to = SentUpTo {
+            progress,
+            newest_created_at: newest.unwrap_or(created),
+        };
+        let resend_since = destination.spec.resend_since();
+        if resend_since != status.resent_since.as_deref()
+            && let Some(since) = resend_since.and_then(parse_time)
+        {
+            sent_up_to.rewind(since, behind_since.is_some());
+        }
         Self {
             receiver_fails: RECEIVER_FAILURES.contains(&&*ready.reason),
             behind_since,
-            sent_up_to: SentUpTo {
-                progress,
-                newest_created_at: newest,
-            },
+            sent_up_to,
+            resent_since: resend_since.map(str::to_owned),
             host: status.to,
             sent: status.sent,
             refused: status.refused,
@@ -132,6 +161,7 @@ impl SendingState {
                 )
             }),
             newest: Some(to_timestamp(self.sent_up_to.newest_created_at).to_string()),
+            resent_since: self.resent_since.clone(),
             owner: stored.and_then(|status| status.owner.clone()),
             conditions: accepted_and_ready(&self.accepted, &self.ready, old, generation, now),
         }

@@ -11,6 +11,9 @@ pub const WEBHOOK_ID_HEADER: &str = "webhook-id";
 /// Header with the result of the entry's `key`.
 pub const KEY_HEADER: &str = "zen-key";
 
+/// Header with the name of the run of `zen-fabric history resend` that has made the copy.
+const RESEND_HEADER: &str = "zen-resend";
+
 /// Number of Destinations through which an event may pass. More can only be a loop.
 const MAX_HOPS: u32 = 3;
 
@@ -155,13 +158,27 @@ fn webhook_id(event: &Event, queue: &QueueSpec) -> String {
     } else {
         &event.payload.0
     };
-    let digest = names::digest(&[
+    hash_to_uuid(&[
         queue.ingestor.namespace.as_bytes(),
         queue.ingestor.name.as_bytes(),
         queue.forward.destination.as_bytes(),
         event.event_id.as_bytes(),
         body_digest,
-    ]);
+    ])
+}
+
+/// Gives a copy the id that it has in the resend with the name `run`, so that no receiver drops it as a repeat.
+pub fn mark_resent(copy: &mut Event, run: &str) {
+    for (name, value) in &mut copy.headers {
+        if **name == *WEBHOOK_ID_HEADER {
+            *value = hash_to_uuid(&[value.as_bytes(), run.as_bytes()]).into();
+        }
+    }
+    copy.headers.push((RESEND_HEADER.into(), run.into()));
+}
+
+fn hash_to_uuid(parts: &[&[u8]]) -> String {
+    let digest = names::digest(parts);
     let bytes = digest.first_chunk().copied().unwrap_or_default();
     uuid::Builder::from_custom_bytes(bytes)
         .into_uuid()

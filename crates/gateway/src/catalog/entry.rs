@@ -11,7 +11,7 @@ use super::{
     Name, WatchedIngestor, claimed_path,
     key_objects::KeyCaches,
     name_of,
-    queue_specs::{QueueSpecs, QueueStep},
+    queue_specs::{QueueSpecs, QueueStep, forward_entries},
 };
 use crate::secrets::{KeySource, SecretRead};
 use api::{
@@ -27,7 +27,7 @@ use endpoint::{
     routes::{self, Copies, Endpoint, InvalidEndpoint, Route, Spec, State, UnusableAuth},
     tenant::Tenant,
 };
-use journal::facts::{ForwardState, IngestorState, MAY_READ, Refusal, SecretState, Unused};
+use journal::facts::{IngestorState, MAY_READ, Refusal, SecretState, Unused};
 use verify::{AuthError, Descriptor, EndpointInfo, Source, Verifier};
 
 /// Entry of the gateway's catalog: an Ingestor, and everything from which the route to its endpoint is computed.
@@ -61,7 +61,8 @@ pub(super) struct Entry {
 impl Entry {
     /// Creates the catalog entry of an Ingestor, which resumes with the spec that the journal has stored (`in_force`).
     /// The empty `path` and the `Err` in `endpoint` are placeholders that `set_ingestor` replaces.
-    pub(super) fn new(uid: IngestorUid, watched: WatchedIngestor) -> Self {
+    pub(super) fn new(uid: IngestorUid, watched: WatchedIngestor, keeps_history: bool) -> Self {
+        let queue_specs = QueueSpecs::new(&watched.queues_in_force, keeps_history);
         let mut entry = Self {
             uid,
             path: Arc::from(""),
@@ -78,8 +79,8 @@ impl Entry {
                 .map(|stored| spec_from_text(stored.digest, &stored.text)),
             pending_spec: None,
             spec_refusal: None,
-            queue_specs: QueueSpecs::new(&watched.queues_in_force),
-            lacks_queues: !watched.ingestor.spec.output.destinations.is_empty(),
+            lacks_queues: !queue_specs.entries(&watched.ingestor).is_empty(),
+            queue_specs,
             checked_generation: None,
             reported_status: None,
             ingestor: watched.ingestor.clone(),
@@ -235,6 +236,8 @@ impl Entry {
             endpoint: owns_path.then(|| format!("{}{}", info.public_url, self.path)),
             refused: self.refusal(),
             destinations: forward_entries(&self.ingestor),
+            keep_for: self.ingestor.spec.output.retention(),
+            history: self.queue_specs.history_state(&self.ingestor),
             share_full: self.is_quota_full.load(Ordering::Relaxed),
             single: self.region_copies.is_single(),
             writes_held: writes_held_message(&self.ingestor),
@@ -259,6 +262,8 @@ impl Entry {
                         endpoint: status.endpoint,
                         refused: self.refusal(),
                         destinations: status.destinations,
+                        keep_for: status.keep_for,
+                        history: status.history,
                         share_full: status.share_full,
                         writes_held: status.writes_held,
                         ..reported.clone()
@@ -337,7 +342,10 @@ impl Entry {
         if verifiers.is_empty() {
             return closed(Kind::NotInSync);
         }
-        let is_spec_coming = self.pending_spec.is_some() || self.spec_refusal.is_none();
+        let wants_output = !self.ingestor.spec.normalize.is_none()
+            || !self.queue_specs.entries(&self.ingestor).is_empty();
+        let is_spec_coming =
+            self.pending_spec.is_some() || (self.spec_refusal.is_none() && wants_output);
         // A spec without any output remains if `normalize` doesn't compile in the edit that removes the last Destination.
         let has_outputs = |spec: &Spec| {
             let has_none = spec.only_forwards && spec.forward_queues.is_empty();
@@ -358,16 +366,6 @@ impl Entry {
         };
         (open, all_keys_read)
     }
-}
-
-/// Returns a state without counts for each entry of `output.destinations`.
-fn forward_entries(ingestor: &Ingestor) -> Vec<ForwardState> {
-    let entries = ingestor.spec.output.destinations.iter();
-    let named = entries.map(|entry| ForwardState {
-        name: entry.name.clone(),
-        ..ForwardState::default()
-    });
-    named.collect()
 }
 
 /// Returns why the API server gets no Observations of an Ingestor, if its status says so.

@@ -5,17 +5,22 @@ use std::{collections::BTreeMap, sync::Arc};
 use api::{
     Ingestor,
     decision::{Identity, QueueEntry, QueueSpec},
-    ingestor::Forward,
+    ingestor::{Forward, history_reasons},
 };
-use base::IngestorUid;
+use base::{HISTORY_QUEUE, IngestorUid};
 use decide::{forward::CompiledQueue, pipeline::CompileError};
-use journal::{SpecText, facts::Refusal};
+use journal::{
+    SpecText,
+    facts::{ForwardProblem, ForwardState, HistoryState, Refusal},
+};
 
 #[derive(Debug, Default)]
 pub(super) struct QueueSpecs {
     /// Specs that the journal has, by the Destination's name. Each is the last form of its entry that compiled.
     stored: BTreeMap<String, CompiledQueue>,
     being_written: Option<CompiledQueue>,
+    /// False if the gateway has no history. `output.keepFor` then makes no queue.
+    keeps_history: bool,
     /// Why entries aren't in force as they are written.
     pub(super) refusal: Option<Refusal>,
 }
@@ -28,7 +33,7 @@ pub(super) enum QueueStep {
 }
 
 impl QueueSpecs {
-    pub(super) fn new(in_force: &[SpecText]) -> Self {
+    pub(super) fn new(in_force: &[SpecText], keeps_history: bool) -> Self {
         let compile = |stored: &SpecText| {
             let spec: QueueSpec = serde_json::from_str(&stored.text).ok()?;
             let queue = CompiledQueue::new(spec.ingestor, spec.forward).ok()?;
@@ -37,6 +42,7 @@ impl QueueSpecs {
         };
         Self {
             stored: in_force.iter().filter_map(compile).collect(),
+            keeps_history,
             ..Self::default()
         }
     }
@@ -45,9 +51,37 @@ impl QueueSpecs {
         self.being_written.is_some()
     }
 
+    /// Returns an entry for each queue of an Ingestor. That of the history is the last, as its notes require.
+    pub(super) fn entries(&self, ingestor: &Ingestor) -> Vec<Forward> {
+        let output = &ingestor.spec.output;
+        let history = (self.keeps_history && output.keep_for.is_some()).then(|| Forward {
+            name: HISTORY_QUEUE.to_owned(),
+            when: None,
+            key: None,
+        });
+        output.destinations.iter().cloned().chain(history).collect()
+    }
+
+    /// Returns the state of an Ingestor's history until the history itself reports one.
+    pub(super) fn history_state(&self, ingestor: &Ingestor) -> Option<HistoryState> {
+        let off = (!self.keeps_history).then(|| ForwardProblem {
+            reason: history_reasons::OFF.to_owned(),
+            message: history::OFF_MESSAGE.to_owned(),
+        });
+        ingestor
+            .spec
+            .output
+            .keep_for
+            .as_ref()
+            .map(|_| HistoryState {
+                problem: off,
+                ..HistoryState::default()
+            })
+    }
+
     /// Returns the next spec to store, one at a time, or else the queues of all entries of `ingestor`.
     pub(super) fn next_step(&mut self, ingestor: &Ingestor, namespace_uid: &str) -> QueueStep {
-        let entries = &ingestor.spec.output.destinations;
+        let entries = self.entries(ingestor);
         self.stored
             .retain(|name, _| entries.iter().any(|entry| entry.name == *name));
         let (mut queues, mut errors) = (Vec::new(), Vec::new());
@@ -76,6 +110,16 @@ impl QueueSpecs {
             self.stored.insert(queue.destination().to_owned(), queue);
         }
     }
+}
+
+/// Returns a state without counts for each entry of `output.destinations`.
+pub(super) fn forward_entries(ingestor: &Ingestor) -> Vec<ForwardState> {
+    let entries = ingestor.spec.output.destinations.iter();
+    let named = entries.map(|entry| ForwardState {
+        name: entry.name.clone(),
+        ..ForwardState::default()
+    });
+    named.collect()
 }
 
 /// Returns the form in which an entry is used, and the error of an expression that doesn't compile. Such an entry

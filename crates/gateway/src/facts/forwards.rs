@@ -82,20 +82,13 @@ impl IngestorTable for StatusTable {
                 queue.recent_problem = problem.map(|(_, problem)| problem.clone());
             }
         }
-        let before = std::mem::replace(&mut data.forwards.by_ingestor, states);
-        let after = &data.forwards.by_ingestor;
-        if before == *after {
-            return;
-        }
-        for ingestor in before.keys().chain(after.keys()) {
-            if before.get(ingestor) != after.get(ingestor)
-                && data.by_ingestor.contains_key(ingestor)
-            {
-                data.change_feed.note(ingestor);
-            }
-        }
+        let before = std::mem::take(&mut data.forwards.by_ingestor);
+        let has_changed = data.note_differences(&before, &states);
+        data.forwards.by_ingestor = states;
         drop(guard);
-        self.notify_change();
+        if has_changed {
+            self.notify_change();
+        }
     }
 
     fn record_forward_problem(&self, queue: &IngestorUid, problem: ForwardProblem) {

@@ -52,7 +52,8 @@ impl Intake {
         self.check_address_limit(route, client)?;
         let is_slow_to_verify = is_large(head, &payload);
         let check = || self.check_request(head, route, &mut payload, client, &pending.span);
-        let verified = run_blocking_if(is_slow_to_verify, check)?;
+        let mut verified = run_blocking_if(is_slow_to_verify, check)?;
+        verified.request_id = Some(pending.id);
         if let Some(answer) = self
             .forward_to_regions(head, route, spec, &verified)
             .await?
@@ -100,14 +101,14 @@ impl Intake {
 
     /// Verifies, decompresses and parses a request, applies the rate limits, and derives the event's id and idempotency
     /// key (`replay::delivery`). Returns the event to store. Duplicates are detected later, by the journal.
-    fn check_request(
+    fn check_request<'a>(
         &self,
         head: &Parts,
         route: &Route,
         payload: &mut Payload,
         client: IpAddr,
         span: &Span,
-    ) -> Result<VerifiedRequest, Problem> {
+    ) -> Result<VerifiedRequest<'a>, Problem> {
         let now = self.clock.now();
         let raw_body = std::mem::take(&mut payload.bytes);
         let mut verdict = self.verify(head, route, &raw_body, now);
@@ -158,6 +159,7 @@ impl Intake {
             digest,
             verified_at: now,
             client: Some(client),
+            request_id: None,
             traceparent: traceparent.map(String::into_boxed_str),
             is_unpacked: unpacked.is_some(),
             format: ResponseFormat::for_sender(accepted.scheme, content_type),

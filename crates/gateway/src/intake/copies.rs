@@ -1,4 +1,4 @@
-//! Stores an event of an Ingestor that forwards: a copy for each Destination that wants it, and its own record.
+//! Stores an event of an Ingestor with queues: copies for Destinations and for the history, and its own record.
 
 use std::sync::Arc;
 
@@ -24,6 +24,7 @@ impl EventStore {
         &self,
         mut event: Event,
         spec: &Spec,
+        request_id: Option<&str>,
     ) -> (Storing, Vec<IngestorUid>) {
         let queues = &spec.forward_queues;
         let is_slow = event.body.len() > LARGE_BODY && forward::reads_body(queues);
@@ -32,8 +33,9 @@ impl EventStore {
         } else {
             None
         };
-        let copies = run_blocking_if(is_slow, || forward::copies(queues, &event));
+        let mut copies = run_blocking_if(is_slow, || forward::copies(queues, &event));
         drop(lock);
+        history::annotate(&mut copies.events, request_id);
         for (queue, message) in copies.errors {
             let problem = ForwardProblem {
                 reason: Reason::ExpressionErrors.to_string(),

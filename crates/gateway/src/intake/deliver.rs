@@ -23,7 +23,10 @@ use endpoint::{
     routes::{Route, Spec},
 };
 use journal::{AppendError, Appended, EarlierDelivery, port::owned};
-use ops::{admin::events::replay_event, recent::RecentEvent};
+use ops::{
+    admin::events::replay_event,
+    recent::{AwaitedOutcome, RecentEvent},
+};
 
 /// Maximum number of dead letters that are replayed one by one. Each takes as much room in the journal as the whole
 /// event, so with more the whole event is replayed once.
@@ -31,7 +34,7 @@ const MAX_SINGLE_REPLAYS: usize = 16;
 
 /// A verified request, ready to be stored in the journal as an event.
 #[derive(Debug)]
-pub(super) struct VerifiedRequest {
+pub(super) struct VerifiedRequest<'a> {
     pub(super) delivery: Delivery,
     /// Meaning of a reused id with another body: the same event, another event, or a sender's mistake.
     pub(super) on_changed_body: Changed,
@@ -39,6 +42,8 @@ pub(super) struct VerifiedRequest {
     pub(super) verified_at: Millis,
     /// Address of the client. `None`: another region has verified the request.
     pub(super) client: Option<IpAddr>,
+    /// The `X-Request-Id` of the answer. `None`: another region answers.
+    pub(super) request_id: Option<&'a str>,
     pub(super) traceparent: Option<Box<str>>,
     pub(super) is_unpacked: bool,
     pub(super) format: ResponseFormat,
@@ -54,7 +59,7 @@ pub(super) enum StoreOutcome {
     Repeated(EarlierDelivery),
 }
 
-impl VerifiedRequest {
+impl VerifiedRequest<'_> {
     /// Returns the headers of the request that are stored in the journal.
     pub(super) fn headers<'a>(
         &self,
@@ -111,7 +116,7 @@ impl EventStore {
         head: &Parts,
         route: &Route,
         spec: &Spec,
-        verified: VerifiedRequest,
+        verified: VerifiedRequest<'_>,
         memory: Option<BodyMemory>,
     ) -> Result<StoreOutcome, AppendError> {
         let headers = verified.headers(head, route);
@@ -138,7 +143,7 @@ impl EventStore {
         event: Event,
         headers: &[(&str, Cow<'_, str>)],
         (route, spec): (&Route, &Spec),
-        verified: &VerifiedRequest,
+        verified: &VerifiedRequest<'_>,
         memory: Option<BodyMemory>,
     ) -> AppendOutcome {
         let is_duplicate_despite_body = verified.on_changed_body == Changed::Same;
@@ -147,7 +152,8 @@ impl EventStore {
         let id = Arc::clone(&event.event_id);
         let recent_copy = self.recent.copy(&event).map(|(event, has_payload)| {
             let headers = owned(headers);
-            Box::new((Event { headers, ..event }, has_payload))
+            let request_id = verified.request_id.map(Box::from);
+            Box::new((Event { headers, ..event }, has_payload, request_id))
         });
         let (storing, forward_queues) = if spec.forward_queues.is_empty() {
             (
@@ -157,7 +163,8 @@ impl EventStore {
         } else {
             let headers = owned(headers);
             // This future is boxed, so that it doesn't enlarge that of every append.
-            Box::pin(self.store_with_copies(Event { headers, ..event }, spec)).await
+            let event = Event { headers, ..event };
+            Box::pin(self.store_with_copies(event, spec, verified.request_id)).await
         };
         let spec = spec.digest;
         let appending = Box::pin(async move {
@@ -184,7 +191,8 @@ impl EventStore {
                 Err(_) => None,
             };
             if let (Some(recent_copy), Some((id, is_repeat))) = (recent_copy, record) {
-                let (event, has_payload) = *recent_copy;
+                let (event, has_payload, request_id) = *recent_copy;
+                let outcome = || AwaitedOutcome::new(Arc::clone(&store.journal), id);
                 store.recent.keep(RecentEvent {
                     record: Record { id, event },
                     ingestor: ingestor_name,
@@ -192,6 +200,8 @@ impl EventStore {
                     has_payload,
                     is_repeat,
                     forward_queues,
+                    request_id,
+                    outcome: (!is_repeat).then(outcome),
                 });
             }
             (appended, memory)

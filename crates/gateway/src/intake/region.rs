@@ -54,7 +54,7 @@ impl Intake {
         head: &Parts,
         route: &Route,
         spec: &Spec,
-        verified: &VerifiedRequest,
+        verified: &VerifiedRequest<'_>,
     ) -> Result<Option<Answer>, Problem> {
         let endpoint = &route.endpoint;
         let Some(placement) = &endpoint.placement else {
@@ -207,6 +207,7 @@ impl Intake {
             digest: payload,
             verified_at: self.clock.now(),
             client: None,
+            request_id: None,
             traceparent: event.traceparent,
             is_unpacked: false,
             format: ResponseFormat::Json,

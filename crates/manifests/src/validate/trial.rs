@@ -1,9 +1,13 @@
-//! Dry-runs Ingestors, Destinations and remediation rules on a captured request or on objects. Does no I/O.
+//! Dry-runs Ingestors, Destinations and remediation rules on a captured request, a history or objects. Does no I/O.
 
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{Document, Input, documents, kind};
+use super::{
+    Document, Input, documents,
+    kept::{self, KeptSample},
+    kind,
+};
 use crate::{
     migrate::one_line,
     verify::{self, CapturedRequest},
@@ -31,6 +35,7 @@ use remedy::rules::Rule;
 
 enum Sample {
     Request(CapturedRequest),
+    History(Vec<KeptSample>),
     Objects {
         observations: Vec<Item>,
         others: Vec<Value>,
@@ -38,9 +43,12 @@ enum Sample {
 }
 
 impl Sample {
-    /// Reads a file as Kubernetes objects if all its documents have an `apiVersion`, and otherwise as a captured
-    /// request.
+    /// Reads a file as the events of a history, or as Kubernetes objects if all its documents have an `apiVersion`,
+    /// and otherwise as a captured request.
     fn read(file: &Input) -> Result<Self, String> {
+        if let Some(events) = kept::read(&file.text) {
+            return events.map(Self::History);
+        }
         let is_object = |document: &Document| document.object.get("apiVersion").is_some();
         let objects = match documents::read(file) {
             Ok(objects) if objects.iter().all(is_object) => objects,
@@ -98,17 +106,28 @@ pub(super) fn run(documents: &[Document], file: &Input) -> Result<String, String
 /// Returns the Observations that an Ingestor makes of the sample as YAML, with comments on errors and dropped events.
 /// `None`: the sample isn't meant for this Ingestor.
 fn dry_run_ingestor(document: &Document, ingestor: &Ingestor, sample: &Sample) -> Option<String> {
+    let mut ids = Vec::new();
     let events = match sample {
         Sample::Request(captured) => vec![request_event(ingestor, captured)?],
+        Sample::History(all) => {
+            let own = all.iter().filter(|kept| kept.is_of(ingestor));
+            own.clone().next()?;
+            ids.extend(own.clone().map(|kept| &kept.id));
+            own.map(|kept| Ok(kept.event.clone())).collect()
+        }
         Sample::Objects { others, .. } => informer_events(ingestor, others)?,
     };
     let compiled = Compiled::new(DecisionSpec::of(ingestor, "")).ok()?;
     let (mut texts, mut losses) = (Vec::new(), Losses::default());
-    for event in events {
+    let queues = forward_queues(ingestor);
+    let mut forwarded = vec![0; queues.len()];
+    for (index, event) in events.into_iter().enumerate() {
         let (log, position) = (LogId(0), Position(0));
         let id = RecordId { log, position };
         if let Ok(event) = &event {
-            texts.extend(forward_comments(ingestor, event));
+            let title = |id| comment(&format!("event {id}, {}", event.event_id));
+            texts.extend(ids.get(index).map(title));
+            texts.extend(forward_comments(&queues, event, &mut forwarded));
         }
         let decision = match event {
             Ok(_) if !compiled.spec().makes_observations() => continue,
@@ -134,18 +153,29 @@ fn dry_run_ingestor(document: &Document, ingestor: &Ingestor, sample: &Sample) -
             });
         }
     }
-    Some(losses.heading(document) + &texts.concat())
+    let mut heading = losses.heading(document);
+    for (queue, count) in queues.iter().zip(forwarded).filter(|_| !ids.is_empty()) {
+        let (title, total, name) = (document.title(), ids.len(), queue.destination());
+        heading += &comment(&format!(
+            "{title} forwards {count} of {total} events to {name}"
+        ));
+    }
+    Some(heading + &texts.concat())
 }
 
-/// Returns a comment for each entry of `output.destinations`: whether its Destination gets the event.
-fn forward_comments(ingestor: &Ingestor, event: &Event) -> Vec<String> {
+fn forward_queues(ingestor: &Ingestor) -> Vec<CompiledQueue> {
     let entries = ingestor.spec.output.destinations.iter();
     let compile = |entry| CompiledQueue::new(Identity::of(ingestor, ""), QueueEntry::from(entry));
-    let queues: Vec<_> = entries.flat_map(compile).collect();
-    let copies = forward::copies(&queues, event);
-    let result = |queue: &CompiledQueue| {
+    entries.flat_map(compile).collect()
+}
+
+/// Returns a comment for each queue: whether its Destination gets the event. If so, its number in `counts` rises.
+fn forward_comments(queues: &[CompiledQueue], event: &Event, counts: &mut [usize]) -> Vec<String> {
+    let copies = forward::copies(queues, event);
+    let result = |(queue, count): (&CompiledQueue, &mut usize)| {
         let name = queue.destination();
         if copies.events.iter().any(|copy| copy.ingestor == queue.id) {
+            *count += 1;
             comment(&format!(
                 "the request is forwarded to the Destination {name}"
             ))
@@ -156,7 +186,9 @@ fn forward_comments(ingestor: &Ingestor, event: &Event) -> Vec<String> {
         }
     };
     let errors = copies.errors.iter().map(|(_, message)| comment(message));
-    errors.chain(queues.iter().map(result)).collect()
+    errors
+        .chain(queues.iter().zip(counts).map(result))
+        .collect()
 }
 
 /// Counts the events that an Ingestor doesn't keep in full. Each item of a split event counts as an event.
@@ -274,7 +306,7 @@ fn informer_events(ingestor: &Ingestor, objects: &[Value]) -> Option<Vec<Result<
 }
 
 /// Makes an event of a request that no gateway has accepted. Its ids, digests and time are placeholders.
-fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
+pub(super) fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
     Event {
         ingestor: IngestorUid("".into()),
         spec: SpecDigest([0; 32]),

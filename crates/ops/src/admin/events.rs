@@ -80,7 +80,8 @@ pub fn replay_event(dead_letter: &DeadLetter, spec_digest: SpecDigest) -> Event 
 // === answers ===
 
 /// An error answer of the admin port: its status, and what went wrong.
-pub(super) struct ErrorResponse(pub(super) StatusCode, pub(super) String);
+#[derive(Debug)]
+pub struct ErrorResponse(pub StatusCode, pub String);
 
 impl From<wire::NoLetterName> for ErrorResponse {
     fn from(error: wire::NoLetterName) -> Self {

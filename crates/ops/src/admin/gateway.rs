@@ -28,6 +28,9 @@ pub struct Status {
     pub used_bytes: u64,
     /// Maximum size of the gateway's journal in bytes.
     pub limit_bytes: u64,
+    /// Size of the gateway's history in bytes.
+    #[serde(default)]
+    pub history_bytes: u64,
 }
 
 /// A gateway whose status the admin server shows.

@@ -33,18 +33,21 @@ impl FromStr for LetterName {
 /// Parses the name of a dead letter, such as `7f3a0c11/4711/0`: the journal's id in hex, the event's position in that
 /// journal, and the index of the failed item within the event.
 fn parse_name(text: &str) -> Option<LetterName> {
-    let mut parts = text.split('/');
-    let log = parts.next().filter(|log| log.len() == 8)?;
-    let log = u32::from_str_radix(log, 16).ok()?;
-    let position = parts.next()?.parse().ok()?;
-    let index = parts.next()?.parse().ok()?;
-    parts.next().is_none().then_some(LetterName(LetterId {
-        record: RecordId {
-            log: LogId(log),
-            position: Position(position),
-        },
-        index,
+    let (record, index) = text.rsplit_once('/')?;
+    Some(LetterName(LetterId {
+        record: parse_record_id(record)?,
+        index: index.parse().ok()?,
     }))
+}
+
+/// Parses `log/position`, such as `7f3a0c11/4711`.
+#[must_use]
+pub fn parse_record_id(text: &str) -> Option<RecordId> {
+    let (log, position) = text.split_once('/').filter(|(log, _)| log.len() == 8)?;
+    Some(RecordId {
+        log: LogId(u32::from_str_radix(log, 16).ok()?),
+        position: Position(position.parse().ok()?),
+    })
 }
 
 /// An Ingestor in an answer: its UID, and its name if that is known.

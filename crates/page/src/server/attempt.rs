@@ -9,7 +9,11 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base::Record;
-use ops::{admin::wire::LetterName, recent::Entry};
+use history::{KeptEvent, Refusal};
+use ops::{
+    admin::{history::Selection, wire::LetterName},
+    recent::Entry,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_MAPPING_BYTES, PageServer, json_in_background};
@@ -29,6 +33,9 @@ pub(super) struct DryRunRequest {
     text: Option<String>,
     /// Id of the event for which the page shows the value of each line. `None`: the first one.
     chosen: Option<String>,
+    /// Ids of the events of the history on which to try it. Empty: recent events and dead letters.
+    #[serde(default)]
+    kept: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -75,7 +82,14 @@ pub(super) async fn dry_run(
         return (StatusCode::NOT_FOUND, why).into_response();
     }
     let selected_id = page.resolve_payload_id(request.chosen.unwrap_or_default());
-    let (dead_letter_ids, events) = page.sample_events(&request.ingestor, &selected_id).await;
+    let (dead_letter_ids, events) = if request.kept.is_empty() {
+        page.sample_events(&request.ingestor, &selected_id).await
+    } else {
+        match page.kept_events(request.ingestor, request.kept).await {
+            Ok(events) => (Vec::new(), events),
+            Err(refusal) => return refusal.into_response(),
+        }
+    };
     let current_text = trial::mapping_text(active.spec());
     let text = request.text.unwrap_or_else(|| current_text.clone());
     let clock = Arc::clone(&page.clock);
@@ -88,6 +102,22 @@ pub(super) async fn dry_run(
 }
 
 impl PageServer {
+    /// Reads events of the history for a dry run, as many as one answer of the history has.
+    async fn kept_events(
+        &self,
+        ingestor: String,
+        ids: Vec<String>,
+    ) -> Result<Vec<(String, Record)>, Refusal> {
+        let selection = Selection {
+            ingestor,
+            ids,
+            ..Selection::default()
+        };
+        let found = self.search(&selection, None, None).await?;
+        let with_id = |KeptEvent { id, event, .. }| (id.to_string(), Record { id, event });
+        Ok(found.events.into_iter().map(with_id).collect())
+    }
+
     /// Returns an id by which the selected event's payload can be loaded. That is `selected_id` itself, unless it names
     /// a recent event that is in memory without its payload and has an unreplayed dead letter: then it is that one's
     /// id.

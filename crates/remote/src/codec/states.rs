@@ -5,7 +5,8 @@ use base::Millis;
 use journal::{
     ItemTally, Tally,
     facts::{
-        ForwardProblem, ForwardState, IngestorState, Refusal, RefusedRequests, SecretState, Unused,
+        ForwardProblem, ForwardState, HistoryState, IngestorState, Refusal, RefusedRequests,
+        SecretState, Unused,
     },
 };
 
@@ -111,11 +112,24 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
             .map(parse_forward_queue)
             .collect(),
         lacks_forwarding: !state.can_forward,
+        keep_for: None,
+        history: state.history.map(|history| HistoryState {
+            since: history.since.map(Millis),
+            bytes: history.bytes,
+            problem: history.problem.map(parse_problem),
+        }),
     })
 }
 
+fn parse_problem(pb::ForwardProblem { reason, message }: pb::ForwardProblem) -> ForwardProblem {
+    ForwardProblem { reason, message }
+}
+
+fn encode_problem(ForwardProblem { reason, message }: ForwardProblem) -> pb::ForwardProblem {
+    pb::ForwardProblem { reason, message }
+}
+
 fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
-    let problem = |pb::ForwardProblem { reason, message }| ForwardProblem { reason, message };
     ForwardState {
         name: queue.name,
         queued: queue.queued,
@@ -124,14 +138,13 @@ fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
         damaged: queue.damaged,
         backlog: queue.backlog,
         host: queue.host,
-        failure: queue.failure.map(problem),
+        failure: queue.failure.map(parse_problem),
         behind_since: queue.behind_since.map(Millis),
-        recent_problem: queue.recent_problem.map(problem),
+        recent_problem: queue.recent_problem.map(parse_problem),
     }
 }
 
 fn encode_forward_queue(queue: &ForwardState) -> pb::ForwardQueue {
-    let problem = |ForwardProblem { reason, message }| pb::ForwardProblem { reason, message };
     let queue = queue.clone();
     pb::ForwardQueue {
         name: queue.name,
@@ -141,9 +154,9 @@ fn encode_forward_queue(queue: &ForwardState) -> pb::ForwardQueue {
         damaged: queue.damaged,
         backlog: queue.backlog,
         host: queue.host,
-        failure: queue.failure.map(problem),
+        failure: queue.failure.map(encode_problem),
         behind_since: queue.behind_since.map(|at| at.0),
-        recent_problem: queue.recent_problem.map(problem),
+        recent_problem: queue.recent_problem.map(encode_problem),
     }
 }
 
@@ -213,5 +226,10 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
             .map(encode_forward_queue)
             .collect(),
         can_forward: !state.lacks_forwarding,
+        history: state.history.clone().map(|history| pb::History {
+            since: history.since.map(|at| at.0),
+            bytes: history.bytes,
+            problem: history.problem.map(encode_problem),
+        }),
     }
 }

@@ -139,6 +139,14 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
             writes_held: None,
             destinations: forward_states(serving),
             lacks_forwarding: share_full,
+            keep_for: None,
+            history: forward_states(serving)
+                .pop()
+                .map(|it| journal::facts::HistoryState {
+                    since: it.behind_since,
+                    bytes: it.backlog,
+                    problem: it.failure,
+                }),
         }
     })
 }

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use api::{
     destination::Refusals,
-    ingestor::{DETAILS_TRUNCATED, ForwardTotals},
+    ingestor::{Counters, DETAILS_TRUNCATED, ForwardTotals, history_reasons},
 };
 use base::Millis;
 
@@ -21,11 +21,12 @@ const SKIPPED_MS: i64 = 10 * 60 * 1_000;
 const MAX_MESSAGE_BYTES: usize = 1_024;
 
 /// Reasons of `Degraded` with which an Ingestor still works: they are about single events, or the pause is intended.
-const WARNING_REASONS: [&str; 5] = [
+const WARNING_REASONS: [&str; 6] = [
     "ChangesMissed",
     "DeadLetters",
     DETAILS_TRUNCATED,
     "ExpressionErrors",
+    history_reasons::FULL,
     "Paused",
 ];
 
@@ -49,6 +50,18 @@ pub struct ObjectProblem {
     pub summary: &'static str,
     pub reason: String,
     pub message: String,
+}
+
+/// One object in the list of all, healthy or not.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ObjectSummary {
+    pub kind: String,
+    /// The object's `namespace/name`.
+    pub name: String,
+    pub is_enabled: bool,
+    /// Counts of its status in words, such as `350 accepted, 348 sent`.
+    pub activity: String,
+    pub problem: Option<ObjectProblem>,
 }
 
 /// The fields that the three kinds have in common, so that objects of any release can be read.
@@ -79,6 +92,9 @@ struct Status {
     conditions: Vec<Condition>,
     refused: Option<Refusals>,
     forwarded: Option<ForwardTotals>,
+    counters: Option<Counters>,
+    sent: Option<i64>,
+    to: Option<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -127,6 +143,32 @@ impl Object {
             problem(judgement, "ObservationSkipped", &message)
         });
         skipped.into_iter().chain(judged).min_by_key(|it| it.level)
+    }
+
+    pub(super) fn summary(&self, kind: &str, now: Millis) -> ObjectSummary {
+        let status = &self.status;
+        let (counters, forwarded) = (status.counters, status.forwarded);
+        let count = |count: Option<i64>, word| Some(format!("{} {word}", count?));
+        let above_zero = |number: Option<i64>, word| count(number.filter(|it| *it > 0), word);
+        let activity = [
+            count(counters.map(|it| it.accepted), "accepted"),
+            above_zero(counters.map(|it| it.observed), "observed"),
+            above_zero(counters.map(|it| it.dead_lettered), "not processed"),
+            count(forwarded.map(|it| it.sent).or(status.sent), "sent"),
+            above_zero(forwarded.map(|it| it.backlog), "waiting"),
+            status.to.as_ref().map(|to| format!("to {}", clip(to))),
+        ];
+        ObjectSummary {
+            kind: kind.to_owned(),
+            name: format!("{}/{}", self.metadata.namespace, self.metadata.name),
+            is_enabled: self.spec.enabled != Some(false),
+            activity: activity
+                .into_iter()
+                .flatten()
+                .collect::<Vec<_>>()
+                .join(", "),
+            problem: self.problem(kind, now),
+        }
     }
 
     pub(super) const fn forwarded(&self) -> Option<ForwardTotals> {

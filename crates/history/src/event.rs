@@ -1,0 +1,104 @@
+//! Defines an event of the history: the stored request, and notes on its way through the gateway. It does no I/O.
+
+use jiff::Timestamp;
+
+use base::{Event, Millis, Position, RecordId};
+use ops::admin::history::{KeptRequest, Payload};
+
+// Notes are stored as headers with names that no sender can use, so that the journal's encoding serves.
+const DESTINATIONS_NOTE: &str = ":destinations";
+const REQUEST_ID_NOTE: &str = ":request-id";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeptEvent {
+    /// Where the copy for the history was in the journal.
+    pub id: RecordId,
+    /// The event as its Ingestor's own queue got it, but without an idempotency key.
+    pub event: Event,
+    /// Names of the Destinations that got a copy, in the order of the copies' positions.
+    pub destinations: Vec<String>,
+    pub request_id: Option<Box<str>>,
+}
+
+/// Adds the notes to the last of an event's copies, if that is for the history.
+pub fn annotate(copies: &mut [Event], request_id: Option<&str>) {
+    let Some((kept, others)) = copies.split_last_mut() else {
+        return;
+    };
+    if kept.ingestor.history_owner().is_none() {
+        return;
+    }
+    let queues = others.iter().map(|copy| &copy.ingestor);
+    let names = queues.filter_map(|queue| Some(queue.split_forward_queue()?.1));
+    let names = names.collect::<Vec<_>>().join(",");
+    kept.headers.push((DESTINATIONS_NOTE.into(), names.into()));
+    let request_id = request_id.map(|id| (REQUEST_ID_NOTE.into(), id.into()));
+    kept.headers.extend(request_id);
+}
+
+pub(crate) fn to_timestamp(at: Millis) -> Timestamp {
+    Timestamp::from_millisecond(at.0).unwrap_or_default()
+}
+
+impl KeptEvent {
+    /// Takes the notes out of a copy that [`annotate`] has made.
+    pub(crate) fn from_copy(id: RecordId, mut event: Event) -> Self {
+        let mut take = |note: &str| {
+            let index = event
+                .headers
+                .iter()
+                .rposition(|(name, _)| **name == *note)?;
+            Some(event.headers.remove(index).1)
+        };
+        let (request_id, names) = (take(REQUEST_ID_NOTE), take(DESTINATIONS_NOTE));
+        let names = names.as_deref().unwrap_or_default().split_terminator(',');
+        let destinations = names.map(str::to_owned).collect();
+        event.ingestor = event.ingestor.history_owner().unwrap_or(event.ingestor);
+        Self {
+            id,
+            event,
+            destinations,
+            request_id,
+        }
+    }
+
+    /// Returns the record that the event had in its Ingestor's own queue, directly behind all copies.
+    #[must_use]
+    pub const fn own_record(&self) -> RecordId {
+        RecordId {
+            position: Position(self.id.position.0 + 1),
+            ..self.id
+        }
+    }
+
+    /// Returns the record of the copy that a Destination got when the event came, if it got one.
+    pub(crate) fn copy_record(&self, destination: &str) -> Option<RecordId> {
+        let mut backwards = self.destinations.iter().rev().zip(1..);
+        let (_, distance) = backwards.find(|(name, _)| *name == destination)?;
+        let position = Position(self.id.position.0.checked_sub(distance)?);
+        Some(RecordId {
+            position,
+            ..self.id
+        })
+    }
+
+    /// Returns about the bytes that the event takes in memory and in the journal.
+    pub(crate) fn size(&self) -> usize {
+        let headers = self.event.headers.iter();
+        let headers: usize = headers.map(|(name, value)| name.len() + value.len()).sum();
+        headers + self.event.query.len() + self.event.body.len()
+    }
+
+    pub(crate) fn to_wire(&self, ingestor: &str, gateway: &str, with_payload: bool) -> KeptRequest {
+        KeptRequest {
+            id: self.id.to_string(),
+            ingestor: ingestor.to_owned(),
+            gateway: gateway.to_owned(),
+            event_id: self.event.event_id.to_string(),
+            request_id: self.request_id.as_deref().map(str::to_owned),
+            accepted_at: to_timestamp(self.event.accepted_at),
+            bytes: self.event.body.len(),
+            payload: with_payload.then(|| Payload::of(&self.event)),
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! Keeps the requests of Ingestors with `output.keepFor` in files beside the journal (ADR 0036).
+//!
+//! ```text
+//!  journal: queue <UID>/.history ──recorder──▶ store: files ──▶ search ──▶ routes, page
+//!              queues of Destinations and cores ◀──────────────── resend
+//! ```
+//!
+//! The history never holds up a sender: what can't be written is dropped, and the Ingestor's status says so.
+
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+mod event;
+mod names;
+mod recorder;
+mod resend;
+mod routes;
+mod search;
+mod store;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::HashMap, fmt, io, path::PathBuf, sync::Arc};
+
+use parking_lot::Mutex;
+use prometheus::Registry;
+use tokio::sync::{mpsc, oneshot};
+
+pub use self::{
+    event::{KeptEvent, annotate},
+    routes::{Refusal, routes},
+    search::Found,
+};
+use self::{recorder::Metrics, store::Store};
+use api::decision::{Identity, QueueSpec};
+use base::{
+    IngestorUid,
+    disk::{Disk, RealDisk},
+    tasks::Tasks,
+    time::Clock,
+};
+use journal::{
+    Journal,
+    facts::{FactSource, HistoryState},
+    forward::ForwardQueues,
+};
+
+/// Why a gateway keeps nothing, in statuses and in answers to commands.
+pub const OFF_MESSAGE: &str = "the gateway keeps no history: set the chart's gateway.historyBytes, or the flag --history-bytes";
+
+/// Maximum number of searches that wait for the recorder's next round. Further ones don't wait.
+const MAX_WAITING_SEARCHES: usize = 16;
+
+#[derive(Clone, Debug)]
+pub struct Options {
+    pub dir: PathBuf,
+    /// Maximum size of all files. With 0 nothing is kept, and what an earlier run has kept is deleted.
+    pub max_bytes: u64,
+    /// Name of the gateway's Pod, or of this machine.
+    pub gateway_name: String,
+}
+
+/// The gateway's table of Ingestors, from which cores write their statuses.
+pub trait IngestorTable: FactSource {
+    /// Replaces the states of all histories.
+    fn set_history_states(&self, states: HashMap<IngestorUid, HistoryState>);
+}
+
+/// Parts of the gateway that the history uses.
+#[derive(Debug)]
+pub struct Surroundings {
+    pub journal: Arc<dyn Journal>,
+    pub queues: Arc<dyn ForwardQueues>,
+    pub ingestors: Arc<dyn IngestorTable>,
+    pub clock: Arc<dyn Clock>,
+}
+
+/// The history of one gateway.
+pub struct History {
+    options: Options,
+    gateway: Surroundings,
+    /// Locked during I/O, and therefore only on blocking threads.
+    store: Arc<Mutex<Store>>,
+    /// Asks the recorder for a round at once, and to say when that is over.
+    round_requests: mpsc::Sender<oneshot::Sender<()>>,
+    /// Held by the one search that runs, which bounds the memory and the CPU that searches take.
+    search_turn: Arc<tokio::sync::Mutex<()>>,
+    metrics: Metrics,
+}
+
+impl fmt::Debug for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut history = f.debug_struct("History");
+        history
+            .field("options", &self.options)
+            .finish_non_exhaustive()
+    }
+}
+
+impl History {
+    /// Starts to move events from the journal into files, until `tasks` are stopped.
+    ///
+    /// # Errors
+    /// The metrics are registered already.
+    pub fn start(
+        options: Options,
+        gateway: Surroundings,
+        tasks: &Tasks,
+        registry: &Registry,
+    ) -> prometheus::Result<Arc<Self>> {
+        let (dir, is_off) = (options.dir.clone(), options.max_bytes == 0);
+        let open_dir = move || -> io::Result<Arc<dyn Disk>> {
+            if is_off && !dir.exists() {
+                return Err(io::ErrorKind::NotFound.into());
+            }
+            let opened = RealDisk::open(&dir).map_err(|error| match error {
+                base::disk::OpenDirError::Io { source, .. } => source,
+                in_use @ base::disk::OpenDirError::InUse { .. } => io::Error::other(in_use),
+            });
+            Ok(Arc::new(opened?))
+        };
+        let store = Store::new(Box::new(open_dir), gateway.journal.log(), options.max_bytes);
+        let (round_requests, requests) = mpsc::channel(MAX_WAITING_SEARCHES);
+        let history = Arc::new(Self {
+            options,
+            gateway,
+            store: Arc::new(Mutex::new(store)),
+            round_requests,
+            search_turn: Arc::default(),
+            metrics: Metrics::register(registry)?,
+        });
+        let recording = Arc::clone(&history).record(requests);
+        let recording = tasks.token().run_until_cancelled_owned(recording);
+        tasks.spawn("gateway-history", async move {
+            recording.await;
+        });
+        Ok(history)
+    }
+
+    /// Returns the size of all files, as it was up to a second ago.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        u64::try_from(self.metrics.bytes.get()).unwrap_or_default()
+    }
+
+    /// Returns the Ingestor that has this queue.
+    fn owner_of(&self, queue: &IngestorUid) -> Option<Identity> {
+        let spec = self.gateway.journal.spec_in_force(queue)?;
+        let spec: QueueSpec = serde_json::from_str(&spec.text).ok()?;
+        Some(spec.ingestor)
+    }
+
+    /// Runs `work` on a blocking thread. `None`: the process is ending.
+    async fn with_store<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Store) -> T + Send + 'static,
+    ) -> Option<T> {
+        let store = Arc::clone(&self.store);
+        let working = tokio::task::spawn_blocking(move || work(&mut store.lock()));
+        working.await.ok()
+    }
+}

@@ -1,0 +1,77 @@
+//! Defines the names of the history's files. They are its only index, so that a start reads no file. It does no I/O.
+//!
+//! ```text
+//!  format-1-7f3a0c11-9c41…                 empty: the format, the journal's id, and the salt of all checksums
+//!  <UID>-since-<time>                      empty: from this time on, the Ingestor's events are all there
+//!  <UID>-<position>-<from>-<to>-<number>   events
+//! ```
+//!
+//! Times are milliseconds since the Unix epoch.
+
+use std::fmt;
+
+use base::{IngestorUid, LogId, Millis, Position};
+
+/// Version of the names and of the files' content. A release touches no folder of a format that it doesn't know.
+pub(crate) const FORMAT: u32 = 1;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum FileName {
+    Format { format: u32, log: LogId, salt: u64 },
+    Since(IngestorUid, Millis),
+    Events(IngestorUid, Extent),
+}
+
+/// What the name of a file says about its events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Extent {
+    /// Position of the first event. If the previous file has it too, as after a crash, only this one counts.
+    pub(crate) position: Position,
+    /// Time of acceptance of the earliest event that the file began with.
+    pub(crate) from: Millis,
+    /// Time of acceptance up to which the file takes events.
+    pub(crate) to: Millis,
+    /// Number of the Ingestor's events in front of the first one, by which a reader counts those that a file lacks.
+    pub(crate) number: u64,
+}
+
+impl FileName {
+    /// `None`: the file isn't the history's.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        if let Some(rest) = name.strip_prefix("format-") {
+            let mut parts = rest.split('-');
+            let format = parts.next()?.parse().ok()?;
+            // Another format may go on in another way.
+            let mut hex = || u64::from_str_radix(parts.next()?, 16).ok();
+            let (log, salt) = (hex().unwrap_or_default(), hex().unwrap_or_default());
+            let log = LogId(u32::try_from(log).unwrap_or_default());
+            return Some(Self::Format { format, log, salt });
+        }
+        if let Some((uid, since)) = name.split_once("-since-") {
+            let since = Millis(since.parse().ok()?);
+            return Some(Self::Since(IngestorUid(uid.into()), since));
+        }
+        let mut backwards = name.rsplitn(5, '-');
+        let extent = Extent {
+            number: backwards.next()?.parse().ok()?,
+            to: Millis(backwards.next()?.parse().ok()?),
+            from: Millis(backwards.next()?.parse().ok()?),
+            position: Position(backwards.next()?.parse().ok()?),
+        };
+        Some(Self::Events(IngestorUid(backwards.next()?.into()), extent))
+    }
+}
+
+impl fmt::Display for FileName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Format { format, log, salt } => write!(f, "format-{format}-{log}-{salt:016x}"),
+            Self::Since(uid, since) => write!(f, "{uid}-since-{}", since.0),
+            Self::Events(uid, extent) => {
+                let (position, number) = (extent.position.0, extent.number);
+                let (from, to) = (extent.from.0, extent.to.0);
+                write!(f, "{uid}-{position}-{from}-{to}-{number}")
+            }
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Queues events of the history again, for one Destination or for the Ingestor's Observations.
+
+use std::sync::Arc;
+
+use crate::{
+    History, KeptEvent, Refusal,
+    event::to_timestamp,
+    search::{Step, count_failure},
+};
+use api::{DecisionSpec, decision::QueueSpec, ingestor::Strategy};
+use base::{Event, IngestorUid, LetterId, Origin, SpecDigest};
+use decide::{
+    forward::{self, CompiledQueue},
+    pipeline::WHOLE,
+};
+use journal::AppendError;
+use ops::admin::history::{OBSERVATIONS, Progress, ResendAnswer, ResendRequest, parse_run_name};
+
+/// Number of waiting events above which a queue gets no more from the history, so that new events come first.
+const MAX_BACKLOG: u64 = 1_000;
+
+enum Target {
+    /// The Ingestor's own queue, with its decision spec in force.
+    Observations(SpecDigest),
+    Destination(Box<CompiledQueue>),
+}
+
+impl History {
+    /// Queues the next events of a selection, all of them or none.
+    pub(crate) async fn resend(&self, request: &ResendRequest) -> Result<ResendAnswer, Refusal> {
+        let run = request.run.as_deref().map(parse_run_name).transpose();
+        let run = run.map_err(|why| Refusal::Invalid(why.to_owned()))?;
+        let ingestor = self.find_ingestor(&request.selection.ingestor)?;
+        let uid = IngestorUid(ingestor.0.uid.as_str().into());
+        let target = self.target(&uid, request)?;
+        let wait = |why: String| ResendAnswer {
+            waits_for: Some(why),
+            ..ResendAnswer::default()
+        };
+        if let Some(why) = self
+            .reason_to_wait(&uid, &target)
+            .filter(|_| !request.dry_run)
+        {
+            return Ok(wait(why));
+        }
+        let quarter_share = self.gateway.journal.share(&uid).limit / 4;
+        let step = Step {
+            is_newest_first: false,
+            cursor: request.cursor,
+            max_events: usize::MAX,
+            max_bytes: usize::try_from(quarter_share).unwrap_or(usize::MAX),
+        };
+        let found = self.read(&ingestor, &request.selection, step).await?;
+        let mut answer = ResendAnswer {
+            reached: found
+                .events
+                .last()
+                .map(|it| to_timestamp(it.event.accepted_at)),
+            progress: found.progress,
+            ..ResendAnswer::default()
+        };
+        // A `when` may parse megabytes.
+        let copying = tokio::task::spawn_blocking(move || {
+            let mut copies = Vec::new();
+            for kept in found.events {
+                let copy = target.copy(&kept, run.as_deref(), &mut answer.progress);
+                let ids = if copy.is_some() {
+                    &mut answer.queued
+                } else {
+                    &mut answer.unwanted
+                };
+                ids.push(kept.id.to_string());
+                copies.extend(copy);
+            }
+            (answer, copies)
+        });
+        let (answer, copies) = copying
+            .await
+            .map_err(|error| Refusal::Unavailable(error.to_string()))?;
+        let Some((last, others)) = copies.split_last().filter(|_| !request.dry_run) else {
+            return Ok(answer);
+        };
+        match Arc::clone(&self.gateway.journal)
+            .append_group(others, last)
+            .await
+        {
+            Ok(_) => Ok(answer),
+            // The last one: the Ingestor was changed a moment ago.
+            Err(
+                error @ (AppendError::ShareFull | AppendError::Full | AppendError::UnknownSpec(_)),
+            ) => Ok(wait(error.to_string())),
+            Err(error) => Err(Refusal::Unavailable(error.to_string())),
+        }
+    }
+
+    fn target(&self, uid: &IngestorUid, request: &ResendRequest) -> Result<Target, Refusal> {
+        let (journal, name, to) = (
+            &self.gateway.journal,
+            &request.selection.ingestor,
+            &request.to,
+        );
+        let loading = || Refusal::Unavailable(format!("the gateway is loading {name}: try again"));
+        if to == OBSERVATIONS {
+            let stored = journal.spec_in_force(uid).ok_or_else(loading)?;
+            let spec: DecisionSpec =
+                serde_json::from_str(&stored.text).map_err(|_unreadable| loading())?;
+            let fault = if !spec.makes_observations() {
+                "has no normalize, so it makes no Observations"
+            } else if spec.dedup.strategy == Strategy::Aggregate {
+                "has the dedup strategy aggregate, whose Observations would count events twice"
+            } else {
+                return Ok(Target::Observations(stored.digest));
+            };
+            return Err(Refusal::Invalid(format!("{name} {fault}")));
+        }
+        let state = self.gateway.ingestors.facts(uid).unwrap_or_default();
+        let names: Vec<_> = state
+            .destinations
+            .iter()
+            .map(|entry| &*entry.name)
+            .collect();
+        if !names.contains(&&**to) {
+            let choices = [&names[..], &[OBSERVATIONS]].concat().join(", ");
+            return Err(Refusal::Invalid(format!(
+                "{name} has no entry {to} in spec.output.destinations: add it, or choose one of {choices}"
+            )));
+        }
+        let stored = journal
+            .spec_in_force(&uid.forward_queue(to))
+            .ok_or_else(loading)?;
+        let spec: QueueSpec =
+            serde_json::from_str(&stored.text).map_err(|_unreadable| loading())?;
+        let queue =
+            CompiledQueue::new(spec.ingestor, spec.forward).map_err(|_outdated| loading())?;
+        Ok(Target::Destination(Box::new(queue)))
+    }
+
+    fn reason_to_wait(&self, uid: &IngestorUid, target: &Target) -> Option<String> {
+        let (queue, taker) = match target {
+            Target::Observations(_) => (uid, "a core"),
+            Target::Destination(queue) => (&queue.id, queue.destination()),
+        };
+        let journal = &self.gateway.journal;
+        let (backlog, share) = (journal.tally(queue).backlog, journal.share(uid));
+        if backlog > MAX_BACKLOG {
+            return Some(format!("{backlog} events wait for {taker}"));
+        }
+        let half_used = "half of the Ingestor's share of the journal is used";
+        (share.used > share.limit / 2).then(|| half_used.to_owned())
+    }
+}
+
+impl Target {
+    /// Returns the event to queue. `None`: the entry's `when` is false for it.
+    fn copy(&self, kept: &KeptEvent, run: Option<&str>, progress: &mut Progress) -> Option<Event> {
+        // A dead letter of the first record counts as replayed, so that `events replay --all` doesn't send it as well.
+        let replay_of = |record| Origin::Replay {
+            letter: LetterId {
+                record,
+                index: WHOLE,
+            },
+        };
+        let queue = match self {
+            Self::Destination(queue) => &**queue,
+            Self::Observations(spec) => {
+                return Some(Event {
+                    spec: *spec,
+                    origin: replay_of(kept.own_record()),
+                    ..kept.event.clone()
+                });
+            }
+        };
+        let mut copies = forward::copies(std::slice::from_ref(queue), &kept.event);
+        for (_, message) in &copies.errors {
+            count_failure(progress, kept, message);
+        }
+        let mut copy = copies.events.pop()?;
+        copy.origin = replay_of(kept.copy_record(queue.destination()).unwrap_or(kept.id));
+        if let Some(run) = run {
+            forward::mark_resent(&mut copy, run);
+        }
+        Some(copy)
+    }
+}

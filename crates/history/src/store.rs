@@ -1,0 +1,248 @@
+//! Writes and deletes the files of all Ingestors, within one limit in bytes. Its calls block.
+
+mod files;
+mod folder;
+
+use std::{collections::HashMap, io, sync::Arc, time::Duration};
+
+use tracing::warn;
+
+use self::files::IngestorFiles;
+pub(crate) use self::{files::FileView, folder::Folder};
+use crate::names::{Extent, FileName};
+use base::{Event, IngestorUid, LogId, Millis, Position, disk::Disk};
+use journal::{Tally, facts::HistoryState};
+
+/// Size at which a new file begins. A search holds one file in memory.
+const FILE_BYTES: u64 = 8 * 1_024 * 1_024;
+
+/// Files are deleted whole, so one has at most this part of the limit in bytes, and of an Ingestor's `keepFor`.
+const PARTS: u32 = 8;
+
+pub(crate) type OpenDir = Box<dyn Fn() -> io::Result<Arc<dyn Disk>> + Send>;
+
+/// An Ingestor whose events are kept.
+#[derive(Clone, Debug)]
+pub(crate) struct Owner {
+    pub(crate) uid: IngestorUid,
+    pub(crate) namespace: String,
+    /// `None` while the gateway hasn't read the Ingestor. No file of it expires then.
+    pub(crate) keep_for: Option<Duration>,
+    /// Counts of its queue for the history.
+    pub(crate) tally: Tally,
+}
+
+/// The next events of an Ingestor's queue, in the order of their positions.
+#[derive(Debug)]
+pub(crate) struct Batch {
+    /// Number of the queue's events in front of these.
+    pub(crate) number: u64,
+    pub(crate) events: Vec<(Position, Event)>,
+}
+
+pub(crate) struct Store {
+    open_dir: OpenDir,
+    log: LogId,
+    max_bytes: u64,
+    /// `Err`: why the folder can't be used. It is tried again in each round.
+    folder: Result<Folder, String>,
+    ingestors: HashMap<IngestorUid, IngestorFiles>,
+}
+
+impl Store {
+    pub(crate) fn new(open_dir: OpenDir, log: LogId, max_bytes: u64) -> Self {
+        Self {
+            open_dir,
+            log,
+            max_bytes,
+            folder: Err("it isn't open yet".to_owned()),
+            ingestors: HashMap::new(),
+        }
+    }
+
+    /// Returns the size of a batch that lets files keep their size, about.
+    pub(crate) fn batch_bytes(max_bytes: u64) -> u64 {
+        (max_bytes / u64::from(PARTS)).min(FILE_BYTES / u64::from(PARTS))
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.ingestors.values().map(IngestorFiles::bytes).sum()
+    }
+
+    /// Opens the folder unless it is open, and returns the Ingestors that have files.
+    pub(crate) fn begin_round(&mut self, now: Millis) -> Vec<IngestorUid> {
+        if self.folder.is_err() {
+            self.reopen(now);
+        }
+        self.ingestors.keys().cloned().collect()
+    }
+
+    /// Forgets what is known of the files, and reads their names again.
+    fn reopen(&mut self, now: Millis) {
+        if let Ok(folder) = &self.folder {
+            folder.disk.release();
+        }
+        let opening =
+            (self.open_dir)().and_then(|disk| Folder::open(disk, self.log, self.max_bytes));
+        let (folder, names) = match opening {
+            Ok(opened) => opened,
+            Err(error) => return self.folder = Err(error.to_string()),
+        };
+        self.ingestors
+            .values_mut()
+            .for_each(IngestorFiles::forget_files);
+        for (name, len) in names {
+            if let FileName::Since(uid, _) | FileName::Events(uid, _) = &name {
+                let files = self.ingestors.entry(uid.clone());
+                let files = files.or_insert_with(|| IngestorFiles::new(uid.clone(), Millis(0)));
+                files.add_listed(&name, len);
+            }
+        }
+        for files in self.ingestors.values_mut() {
+            files.end_listing(now);
+        }
+        self.folder = Ok(folder);
+    }
+
+    /// Takes note of the Ingestors whose events are kept. Deletes their files whose time is over, and all of others.
+    pub(crate) fn review(&mut self, owners: Vec<Owner>, now: Millis) {
+        let mut others = std::mem::take(&mut self.ingestors);
+        for owner in owners {
+            let uid = owner.uid.clone();
+            let files = others.remove(&uid);
+            let mut files = files.unwrap_or_else(|| IngestorFiles::new(uid.clone(), now));
+            files.set_owner(owner);
+            let result = match &self.folder {
+                Ok(folder) => files.expire(folder, now).map_err(|error| error.to_string()),
+                Err(why) => Err(why.clone()),
+            };
+            if let Err(why) = result {
+                files.fail(format!("the history's folder can't be used: {why}"), now);
+            }
+            self.ingestors.insert(uid, files);
+        }
+        let Ok(folder) = &self.folder else { return };
+        for (uid, mut files) in others {
+            if let Err(error) = files.erase(folder) {
+                if !files.has_failed(now) {
+                    warn!(ingestor = %uid, %error, "a history can't be deleted; trying again");
+                }
+                files.fail(format!("files can't be deleted: {error}"), now);
+                self.ingestors.insert(uid, files);
+            }
+        }
+    }
+
+    /// Stores a batch durably. Returns false if it is lost instead, which the Ingestor's state then says.
+    pub(crate) fn append(&mut self, uid: &IngestorUid, batch: &Batch, now: Millis) -> bool {
+        let result = self.try_append(uid, batch).or_else(|error| {
+            if self.folder.is_err() {
+                return Err(error);
+            }
+            // Somebody may have deleted files, or the folder.
+            self.reopen(now);
+            self.try_append(uid, batch)
+        });
+        let Some(files) = self.ingestors.get_mut(uid) else {
+            return false;
+        };
+        let last_time = batch
+            .events
+            .iter()
+            .map(|(_, event)| event.accepted_at)
+            .max();
+        let last_time = last_time.unwrap_or_default();
+        match result {
+            Ok(true) => return true,
+            Ok(false) => files.lose_for_room(last_time),
+            Err(error) => {
+                if !files.has_failed(now) {
+                    warn!(ingestor = %uid, %error, "events are missing in the history");
+                }
+                files.lose_until(last_time);
+                files.fail(format!("events can't be written: {error}"), now);
+            }
+        }
+        files.close_last();
+        false
+    }
+
+    /// Returns false if the batch has no room, even without all older events of its namespace.
+    fn try_append(&mut self, uid: &IngestorUid, batch: &Batch) -> io::Result<bool> {
+        let folder = self.folder.clone().map_err(io::Error::other)?;
+        let encoded = folder.codec.encode(&batch.events);
+        if !self.make_room(&folder, uid, encoded.len() as u64)? {
+            return Ok(false);
+        }
+        let times = batch.events.iter().map(|(_, event)| event.accepted_at);
+        let extent = Extent {
+            position: batch.events.first().map(|(at, _)| *at).unwrap_or_default(),
+            from: times.clone().min().unwrap_or_default(),
+            to: times.max().unwrap_or_default(),
+            number: batch.number,
+        };
+        let file_bytes = FILE_BYTES.min(self.max_bytes / u64::from(PARTS));
+        let files = self.ingestors.get_mut(uid).ok_or(io::ErrorKind::NotFound)?;
+        let count = batch.events.len() as u64;
+        files.append(&folder, (extent, count), &encoded, file_bytes)?;
+        Ok(true)
+    }
+
+    /// Deletes the oldest files of the namespace that uses most, until `needed` more bytes of `writer` fit.
+    fn make_room(
+        &mut self,
+        folder: &Folder,
+        writer: &IngestorUid,
+        needed: u64,
+    ) -> io::Result<bool> {
+        while needed <= self.max_bytes && self.bytes() + needed > self.max_bytes {
+            let mut usage: HashMap<&str, u64> = HashMap::new();
+            for (uid, files) in &self.ingestors {
+                let wanted = if uid == writer { needed } else { 0 };
+                *usage.entry(files.namespace()).or_default() += files.bytes() + wanted;
+            }
+            let largest = usage.into_iter().max_by_key(|(_, bytes)| *bytes);
+            let largest = largest.map(|(namespace, _)| namespace.to_owned());
+            let candidates = self.ingestors.values_mut();
+            let candidates = candidates.filter(|it| Some(it.namespace()) == largest.as_deref());
+            let candidates = candidates.filter_map(|it| Some((it.oldest_end()?, it)));
+            let Some((_, files)) = candidates.min_by_key(|(end, _)| *end) else {
+                return Ok(false);
+            };
+            files.evict_oldest(folder)?;
+        }
+        Ok(needed <= self.max_bytes)
+    }
+
+    /// Records that a search has found events missing that were accepted up to `until`, unless that was known.
+    pub(crate) fn note_damage(
+        &mut self,
+        uid: &IngestorUid,
+        until: Millis,
+        message: String,
+        now: Millis,
+    ) {
+        if let Some(files) = self.ingestors.get_mut(uid)
+            && files.lose_until(until)
+        {
+            files.fail(message, now);
+        }
+    }
+
+    pub(crate) fn states(&self, now: Millis) -> HashMap<IngestorUid, HistoryState> {
+        let state = |(uid, files): (&IngestorUid, &IngestorFiles)| (uid.clone(), files.state(now));
+        self.ingestors.iter().map(state).collect()
+    }
+
+    /// Returns the folder, an Ingestor's files from the oldest on, and the time from which all its events are there.
+    pub(crate) fn snapshot(
+        &self,
+        uid: &IngestorUid,
+        now: Millis,
+    ) -> Result<(Folder, Vec<FileView>, Millis), String> {
+        let files = self.ingestors.get(uid);
+        let views = files.map(IngestorFiles::views).unwrap_or_default();
+        let since = files.map_or(now, |files| files.complete_since(now));
+        Ok((self.folder.clone()?, views, since))
+    }
+}

@@ -1,0 +1,330 @@
+//! Keeps the files of one Ingestor, and knows from which time on they have all its events.
+
+use std::{collections::VecDeque, io, time::Duration};
+
+use super::{Folder, Owner, PARTS};
+use crate::names::{Extent, FileName};
+use api::ingestor::{
+    FORWARD_MESSAGE,
+    history_reasons::{FAILED, FULL},
+};
+use base::{IngestorUid, Millis, Position};
+use decide::text::clip;
+use journal::facts::{ForwardProblem, HistoryState};
+
+/// Time by which an event may have been accepted before one that stands in front of it, in milliseconds.
+const DISORDER_MS: i64 = 60_000;
+
+/// Time for which a status shows a failure, as it shows a dead letter.
+const FAILURE_SHOWN_FOR: Duration = Duration::from_mins(10);
+
+/// Longest time in one file while an Ingestor's `keepFor` is unknown.
+const SPAN_IF_UNKNOWN: Duration = Duration::from_secs(10);
+
+/// A file of events, as a search needs it.
+#[derive(Clone, Debug)]
+pub(crate) struct FileView {
+    pub(crate) name: String,
+    /// Bytes that were written when the search began.
+    pub(crate) len: u64,
+    /// Positions of its events. Entries behind them are in the next file, too.
+    pub(crate) positions: std::ops::Range<Position>,
+    /// Number of events that it should have.
+    pub(crate) count: u64,
+    /// Time of acceptance of its first event, and bounds for those of all.
+    pub(crate) from: Millis,
+    pub(crate) earliest: Millis,
+    pub(crate) latest: Millis,
+    /// Time around which its last event was accepted, at the latest.
+    pub(crate) end: Millis,
+}
+
+#[derive(Debug)]
+pub(super) struct IngestorFiles {
+    uid: IngestorUid,
+    owner: Option<Owner>,
+    /// Oldest first, each with its size.
+    files: VecDeque<(Extent, u64)>,
+    bytes: u64,
+    /// Number of the event with which the last file may go on. `None`: it is closed, since its end is in doubt.
+    next_number: Option<u64>,
+    /// Time from which no event is missing, unless its time is over.
+    since: Millis,
+    /// Value of `since` in the name of its file.
+    stored_since: Option<Millis>,
+    /// Time of acceptance up to which events were deleted, or never written, for lack of room.
+    evicted_until: Option<Millis>,
+    last_failure: Option<(Millis, String)>,
+}
+
+impl IngestorFiles {
+    pub(super) const fn new(uid: IngestorUid, since: Millis) -> Self {
+        Self {
+            uid,
+            owner: None,
+            files: VecDeque::new(),
+            bytes: 0,
+            next_number: None,
+            since,
+            stored_since: None,
+            evicted_until: None,
+            last_failure: None,
+        }
+    }
+
+    pub(super) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(super) fn namespace(&self) -> &str {
+        self.owner.as_ref().map_or("", |owner| &owner.namespace)
+    }
+
+    pub(super) fn set_owner(&mut self, owner: Owner) {
+        self.owner = Some(owner);
+    }
+
+    fn name(&self, extent: Extent) -> FileName {
+        FileName::Events(self.uid.clone(), extent)
+    }
+
+    // === Reading the names ===
+
+    pub(super) fn forget_files(&mut self) {
+        self.files.clear();
+        (self.bytes, self.next_number, self.stored_since) = (0, None, None);
+    }
+
+    pub(super) fn add_listed(&mut self, name: &FileName, len: u64) {
+        match name {
+            FileName::Since(_, since) => self.stored_since = Some(*since),
+            FileName::Events(_, extent) => self.files.push_back((*extent, len)),
+            FileName::Format { .. } => {}
+        }
+        self.bytes += len;
+    }
+
+    pub(super) fn end_listing(&mut self, now: Millis) {
+        let files = self.files.make_contiguous();
+        files.sort_by_key(|(extent, _)| extent.position);
+        self.since = self.since.max(self.stored_since.unwrap_or(now));
+    }
+
+    // === Writing ===
+
+    /// Writes `encoded`, which has `count` events of this `batch`, to the end of the last file or to a new one.
+    pub(super) fn append(
+        &mut self,
+        folder: &Folder,
+        (batch, count): (Extent, u64),
+        encoded: &[u8],
+        file_bytes: u64,
+    ) -> io::Result<()> {
+        let is_next = self.next_number.take() == Some(batch.number);
+        let fits = |(file, len): &(Extent, u64)| {
+            *len < file_bytes && file.from.0 - DISORDER_MS <= batch.from.0 && batch.to <= file.to
+        };
+        if !(is_next && self.files.back().is_some_and(fits)) {
+            self.begin_file(folder, batch)?;
+        }
+        let (extent, len) = self.files.back().copied().ok_or(io::ErrorKind::NotFound)?;
+        let file = folder.disk.open(&self.name(extent).to_string())?;
+        if let Err(error) = file.write_at(len, encoded).and_then(|()| file.sync()) {
+            // A full disk would otherwise get an empty file in each round.
+            if len == 0 {
+                self.remove_newest(folder)?;
+            }
+            return Err(error);
+        }
+        let written = encoded.len() as u64;
+        if let Some((_, len)) = self.files.back_mut() {
+            *len += written;
+        }
+        self.bytes += written;
+        self.next_number = Some(batch.number + count);
+        Ok(())
+    }
+
+    fn begin_file(&mut self, folder: &Folder, batch: Extent) -> io::Result<()> {
+        // The journal hands events out again if a crash came between their write and its commit.
+        let is_superseded = |(file, _): &(Extent, u64)| file.position >= batch.position;
+        while self.files.back().is_some_and(is_superseded) {
+            self.remove_newest(folder)?;
+        }
+        let span = self.keep_for().map_or(SPAN_IF_UNKNOWN, |all| all / PARTS);
+        let extent = Extent {
+            to: batch.to.max(batch.from.plus(span)),
+            ..batch
+        };
+        folder.create_empty(&self.name(extent))?;
+        self.files.push_back((extent, 0));
+        Ok(())
+    }
+
+    pub(super) const fn close_last(&mut self) {
+        self.next_number = None;
+    }
+
+    // === Deleting ===
+
+    fn remove_newest(&mut self, folder: &Folder) -> io::Result<()> {
+        if let Some((extent, len)) = self.files.back().copied() {
+            folder.remove(&self.name(extent))?;
+            self.files.pop_back();
+            self.bytes -= len;
+        }
+        Ok(())
+    }
+
+    /// Deletes the oldest file. `since` is stored first, so that no crash leaves it too early.
+    fn remove_oldest(&mut self, folder: &Folder) -> io::Result<()> {
+        let (Some(end), Some((extent, len))) = (self.oldest_end(), self.files.front().copied())
+        else {
+            return Ok(());
+        };
+        self.lose_until(end);
+        // A full disk may refuse a new name, and must still get the file's room.
+        let stored = self.store_since(folder);
+        folder.remove(&self.name(extent))?;
+        self.files.pop_front();
+        self.bytes -= len;
+        stored
+    }
+
+    pub(super) fn evict_oldest(&mut self, folder: &Folder) -> io::Result<()> {
+        self.evicted_until = self.oldest_end();
+        self.remove_oldest(folder)
+    }
+
+    /// Deletes the files whose events are all older than `keepFor`, and stores `since` if that has changed.
+    pub(super) fn expire(&mut self, folder: &Folder, now: Millis) -> io::Result<()> {
+        let oldest_wanted = self.oldest_wanted(now);
+        while self.view(0).is_some_and(|file| file.latest < oldest_wanted) {
+            self.remove_oldest(folder)?;
+        }
+        self.store_since(folder)
+    }
+
+    pub(super) fn erase(&mut self, folder: &Folder) -> io::Result<()> {
+        while !self.files.is_empty() {
+            self.remove_newest(folder)?;
+        }
+        let marker = self
+            .stored_since
+            .map(|since| FileName::Since(self.uid.clone(), since));
+        marker.map_or(Ok(()), |name| folder.remove(&name))
+    }
+
+    fn store_since(&mut self, folder: &Folder) -> io::Result<()> {
+        let name = |since| FileName::Since(self.uid.clone(), since);
+        match self.stored_since {
+            Some(stored) if stored == self.since => return Ok(()),
+            Some(stored) => {
+                let (from, to) = (name(stored).to_string(), name(self.since).to_string());
+                match folder.disk.rename(&from, &to) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                        folder.create_empty(&name(self.since))?;
+                    }
+                    renamed => renamed.and_then(|()| folder.disk.sync_dir())?,
+                }
+            }
+            None => folder.create_empty(&name(self.since))?,
+        }
+        self.stored_since = Some(self.since);
+        Ok(())
+    }
+
+    // === What is there ===
+
+    /// Records that events up to this time of acceptance may be missing. Returns false if that was known.
+    pub(super) fn lose_until(&mut self, accepted_at: Millis) -> bool {
+        let is_new = self.since <= accepted_at;
+        self.since = self.since.max(Millis(accepted_at.0 + 1));
+        is_new
+    }
+
+    pub(super) fn lose_for_room(&mut self, accepted_at: Millis) {
+        self.evicted_until = Some(accepted_at);
+        self.lose_until(accepted_at);
+    }
+
+    pub(super) fn fail(&mut self, message: String, now: Millis) {
+        self.last_failure = Some((now, clip(&message, FORWARD_MESSAGE)));
+    }
+
+    pub(super) fn has_failed(&self, now: Millis) -> bool {
+        let is_recent = |(at, _): &(Millis, String)| now.since(*at) < FAILURE_SHOWN_FOR;
+        self.last_failure.as_ref().is_some_and(is_recent)
+    }
+
+    fn keep_for(&self) -> Option<Duration> {
+        self.owner.as_ref()?.keep_for
+    }
+
+    fn oldest_wanted(&self, now: Millis) -> Millis {
+        self.keep_for()
+            .map_or(Millis(0), |keep_for| now.minus(keep_for))
+    }
+
+    pub(super) fn complete_since(&self, now: Millis) -> Millis {
+        self.since.max(self.oldest_wanted(now))
+    }
+
+    pub(super) fn oldest_end(&self) -> Option<Millis> {
+        Some(self.view(0)?.end)
+    }
+
+    fn view(&self, index: usize) -> Option<FileView> {
+        let (file, len) = self.files.get(index)?;
+        let next = self.files.get(index + 1).map(|(next, _)| next);
+        let tally = self.owner.as_ref().map(|owner| owner.tally);
+        // Events that have left the queue are in the last file, or lost.
+        let ended = tally.map_or(0, |tally| tally.requests.saturating_sub(tally.backlog));
+        let next_number = next.map(|next| next.number).or(self.next_number);
+        let newest = tally.and_then(|tally| tally.last_accepted_at);
+        let bound = newest.map_or(file.to, |newest| newest.min(file.to));
+        Some(FileView {
+            name: self.name(*file).to_string(),
+            len: *len,
+            positions: file.position..next.map_or(Position(u64::MAX), |next| next.position),
+            count: next_number.unwrap_or(ended).saturating_sub(file.number),
+            from: file.from,
+            earliest: Millis(file.from.0 - DISORDER_MS),
+            latest: next.map_or(bound, |next| bound.min(Millis(next.from.0 + DISORDER_MS))),
+            end: next.map_or(bound, |next| bound.min(next.from)),
+        })
+    }
+
+    pub(super) fn views(&self) -> Vec<FileView> {
+        (0..self.files.len())
+            .filter_map(|index| self.view(index))
+            .collect()
+    }
+
+    pub(super) fn state(&self, now: Millis) -> HistoryState {
+        let oldest_wanted = self.oldest_wanted(now);
+        let problem = |reason: &str, message: &str| ForwardProblem {
+            reason: reason.to_owned(),
+            message: message.to_owned(),
+        };
+        let failure = self.last_failure.as_ref().filter(|_| self.has_failed(now));
+        let failure = failure.map(|(_, message)| problem(FAILED, message));
+        let is_full = self
+            .evicted_until
+            .is_some_and(|until| until >= oldest_wanted);
+        let full = "the history is full, and events are deleted before keepFor is over: raise the chart's gateway.historyBytes, or lower keepFor";
+        // Each change costs a write of the status, so expiry moves `since` in steps, and ahead of time.
+        let step = (self.keep_for().unwrap_or_default() / 64).max(Duration::from_secs(30));
+        let since = round_up(self.since, Duration::from_secs(1)).max(round_up(oldest_wanted, step));
+        HistoryState {
+            since: Some(since),
+            bytes: self.bytes,
+            problem: failure.or_else(|| is_full.then(|| problem(FULL, full))),
+        }
+    }
+}
+
+fn round_up(time: Millis, step: Duration) -> Millis {
+    let step_ms = Millis(0).plus(step).0;
+    Millis(time.0 + (-time.0).rem_euclid(step_ms))
+}

@@ -1,0 +1,72 @@
+//! Opens the history's folder, and checks that its files are of this format and of this journal.
+
+use std::{io, sync::Arc};
+
+use tracing::warn;
+
+use crate::names::{FORMAT, FileName};
+use base::{LogId, disk::Disk};
+use journal::wal::history::Codec;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Folder {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) codec: Codec,
+}
+
+impl Folder {
+    /// Returns the folder, and the names of its files with their sizes. All are deleted if `max_bytes` is 0, or if they
+    /// come from another journal, whose positions would mix with this one's.
+    pub(super) fn open(
+        disk: Arc<dyn Disk>,
+        own_log: LogId,
+        max_bytes: u64,
+    ) -> io::Result<(Self, Vec<(FileName, u64)>)> {
+        let names = disk.list()?;
+        let mut names: Vec<_> = names.iter().filter_map(|it| FileName::parse(it)).collect();
+        let mut own_salt = None;
+        for name in &names {
+            match name {
+                FileName::Format { format, .. } if *format != FORMAT => {
+                    let why = format!(
+                        "its files have format {format}, and this release knows only {FORMAT}: upgrade the gateway"
+                    );
+                    return Err(io::Error::other(why));
+                }
+                FileName::Format { log, salt, .. } if *log == own_log => own_salt = Some(*salt),
+                FileName::Format { .. } | FileName::Since(..) | FileName::Events(..) => {}
+            }
+        }
+        let own_salt = own_salt.filter(|_| max_bytes > 0);
+        let salt = own_salt.unwrap_or_else(rand::random);
+        let codec = Codec::new(salt);
+        let folder = Self { disk, codec };
+        if own_salt.is_none() {
+            if names.len() > 1 {
+                warn!("deleting the history: it is turned off, or belongs to another journal");
+            }
+            names.drain(..).try_for_each(|name| folder.remove(&name))?;
+            let (format, log) = (FORMAT, own_log);
+            folder.create_empty(&FileName::Format { format, log, salt })?;
+        }
+        let with_len = |name: FileName| {
+            let len = folder.disk.open(&name.to_string())?.len()?;
+            Ok((name, len))
+        };
+        let names = names.into_iter().map(with_len).collect::<io::Result<_>>()?;
+        Ok((folder, names))
+    }
+
+    pub(super) fn create_empty(&self, name: &FileName) -> io::Result<()> {
+        self.disk.create(&name.to_string(), 0)?;
+        self.disk.sync_dir()
+    }
+
+    /// Removes a file, unless somebody else has done so.
+    pub(super) fn remove(&self, name: &FileName) -> io::Result<()> {
+        match self.disk.remove(&name.to_string()) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,538 @@
+//! Tests the store and the search on a simulated disk.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use crate::{
+    Found, KeptEvent, annotate,
+    names::FileName,
+    search::{Filter, Step, scan},
+    store::{Batch, Owner, Store},
+};
+use base::{
+    Event, HISTORY_QUEUE, IngestorUid, LogId, Millis, Origin, PayloadDigest, Position, RecordId,
+    SpecDigest,
+    disk::Disk,
+    testing::{
+        clock::ManualClock,
+        disk::{Faults, SimDisk},
+    },
+};
+use journal::{Tally, facts::HistoryState, wal::history::Codec};
+use ops::admin::history::Selection;
+
+const LOG: LogId = LogId(0x7f3a_0c11);
+const START: Millis = Millis(1_800_000_000_000);
+const HOUR: Duration = Duration::from_hours(1);
+const MIB: u64 = 1 << 20;
+
+fn uid(name: &str) -> IngestorUid {
+    IngestorUid(name.into())
+}
+
+fn event(ingestor: &str, body: String, accepted_at: Millis) -> Event {
+    Event {
+        ingestor: uid(ingestor).forward_queue(HISTORY_QUEUE),
+        spec: SpecDigest([1; 32]),
+        event_id: "header/one".into(),
+        key: None,
+        payload: PayloadDigest([2; 32]),
+        accepted_at,
+        origin: Origin::Request,
+        traceparent: None,
+        headers: vec![("content-type".into(), "application/json".into())],
+        query: "".into(),
+        body: body.into(),
+    }
+}
+
+/// A store, and what the recorder would know. An Ingestor's UID is `<namespace>-<name>`.
+struct Bench {
+    disk: SimDisk,
+    store: Store,
+    now: Millis,
+    next_position: u64,
+    tallies: BTreeMap<&'static str, Tally>,
+}
+
+fn store_on(disk: &SimDisk, log: LogId, max_bytes: u64) -> Store {
+    let disk = disk.clone();
+    let open = move || Ok(Arc::new(disk.clone()) as Arc<dyn Disk>);
+    Store::new(Box::new(open), log, max_bytes)
+}
+
+impl Bench {
+    fn new(max_bytes: u64, ingestors: &[&'static str]) -> Self {
+        let disk = SimDisk::new(1);
+        let mut bench = Self {
+            store: store_on(&disk, LOG, max_bytes),
+            disk,
+            now: START,
+            next_position: 0,
+            tallies: ingestors.iter().map(|it| (*it, Tally::default())).collect(),
+        };
+        bench.review();
+        bench
+    }
+
+    fn review(&mut self) {
+        let owner = |(name, tally): (&&str, &Tally)| Owner {
+            uid: uid(name),
+            namespace: name.split('-').next().unwrap().to_owned(),
+            keep_for: Some(8 * HOUR),
+            tally: *tally,
+        };
+        self.store.begin_round(self.now);
+        self.store
+            .review(self.tallies.iter().map(owner).collect(), self.now);
+    }
+
+    fn restart(&mut self, log: LogId, max_bytes: u64) {
+        self.store = store_on(&self.disk, log, max_bytes);
+        self.review();
+    }
+
+    fn wait(&mut self, time: Duration) {
+        self.now = self.now.plus(time);
+        self.review();
+    }
+
+    /// Accepts events whose bodies have their positions, and returns them as they wait in the queue.
+    fn accept(&mut self, ingestor: &'static str, count: u64, padding: usize) -> Batch {
+        let positions = self.next_position..self.next_position + count;
+        self.next_position += count;
+        let body = |n| format!(r#"{{"n":{n},"pad":"{}"}}"#, "x".repeat(padding));
+        let events = positions.map(|n| (Position(n), event(ingestor, body(n), self.now)));
+        let tally = self.tallies.get_mut(ingestor).unwrap();
+        let number = tally.requests;
+        tally.requests += count;
+        tally.backlog += count;
+        tally.last_accepted_at = Some(self.now);
+        Batch {
+            number,
+            events: events.collect(),
+        }
+    }
+
+    fn write(&mut self, ingestor: &'static str, batch: &Batch) -> bool {
+        self.review();
+        let is_stored = self.store.append(&uid(ingestor), batch, self.now);
+        self.tallies.get_mut(ingestor).unwrap().backlog -= batch.events.len() as u64;
+        self.review();
+        is_stored
+    }
+
+    fn keep(&mut self, ingestor: &'static str, count: u64, padding: usize) -> bool {
+        let batch = self.accept(ingestor, count, padding);
+        self.write(ingestor, &batch)
+    }
+
+    fn step(&self, ingestor: &str, selection: &Selection, step: Step) -> (Found, Vec<String>) {
+        let (folder, files, _) = self.store.snapshot(&uid(ingestor), self.now).unwrap();
+        let filter = Filter::new(selection, LOG, self.now.minus(8 * HOUR)).unwrap();
+        let (found, damage) = scan(&folder, files, &filter, step, &ManualClock::at(self.now));
+        (found, damage.into_iter().map(|it| it.message).collect())
+    }
+
+    /// Returns the positions of a selection, read in steps of seven, and the damage on the way.
+    fn find(
+        &self,
+        ingestor: &str,
+        selection: &Selection,
+        is_newest_first: bool,
+    ) -> (Vec<u64>, Vec<String>) {
+        let (mut positions, mut all_damage, mut cursor) = (Vec::new(), Vec::new(), None);
+        loop {
+            let step = Step {
+                is_newest_first,
+                cursor,
+                max_events: 7,
+                max_bytes: usize::MAX,
+            };
+            let (found, damage) = self.step(ingestor, selection, step);
+            positions.extend(found.events.iter().map(|it| it.id.position.0));
+            all_damage.extend(damage);
+            all_damage.dedup();
+            cursor = found.progress.next;
+            if cursor.is_none() {
+                return (positions, all_damage);
+            }
+        }
+    }
+
+    fn all(&self, ingestor: &str) -> (Vec<u64>, Vec<String>) {
+        self.find(ingestor, &Selection::default(), false)
+    }
+
+    fn state(&self, ingestor: &str) -> HistoryState {
+        self.store.states(self.now)[&uid(ingestor)].clone()
+    }
+
+    fn reason(&self, ingestor: &str) -> Option<String> {
+        self.state(ingestor).problem.map(|problem| problem.reason)
+    }
+
+    fn event_files(&self) -> Vec<(String, usize)> {
+        let mut files = self.disk.files();
+        files.retain(|(name, _)| matches!(FileName::parse(name), Some(FileName::Events(..))));
+        files
+    }
+}
+
+fn whole(positions: std::ops::Range<u64>) -> (Vec<u64>, Vec<String>) {
+    (positions.collect(), Vec::new())
+}
+
+fn timestamp(at: Millis) -> Option<jiff::Timestamp> {
+    jiff::Timestamp::from_millisecond(at.0).ok()
+}
+
+#[test]
+fn selections_find_their_events_in_both_directions_over_many_files() {
+    let mut bench = Bench::new(64 * MIB, &["a-x"]);
+    for _ in 0..6 {
+        bench.keep("a-x", 10, 0);
+        bench.wait(HOUR + HOUR / 60);
+    }
+    assert_eq!(bench.event_files().len(), 6);
+    assert_eq!(bench.all("a-x"), whole(0..60));
+    let newest_first = |selection: Selection| bench.find("a-x", &selection, true).0;
+    assert_eq!(
+        newest_first(Selection::default()),
+        Vec::from_iter((0..60).rev())
+    );
+    let round = |number: u32| timestamp(START.plus((HOUR + HOUR / 60) * number));
+    let (since, until) = (round(2), round(4));
+    assert_eq!(
+        newest_first(Selection {
+            since,
+            until,
+            ..Selection::default()
+        }),
+        Vec::from_iter((20..40).rev())
+    );
+    let condition = Some("int(body.n) % 25 == 0".to_owned());
+    assert_eq!(
+        newest_first(Selection {
+            condition,
+            ..Selection::default()
+        }),
+        [50, 25, 0]
+    );
+    let contains = Some(r#""N":17,"#.to_owned());
+    assert_eq!(
+        newest_first(Selection {
+            contains,
+            ..Selection::default()
+        }),
+        [17]
+    );
+    let ids = ["7f3a0c11/3", "7f3a0c11/44", "00000001/5"]
+        .map(str::to_owned)
+        .to_vec();
+    assert_eq!(
+        newest_first(Selection {
+            ids,
+            ..Selection::default()
+        }),
+        [44, 3]
+    );
+}
+
+#[test]
+fn a_failing_condition_matches_nothing_and_is_counted() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    bench.keep("a-x", 3, 0);
+    let condition = Some("body.customer == 'cus_1'".to_owned());
+    let step = Step {
+        is_newest_first: true,
+        cursor: None,
+        max_events: 9,
+        max_bytes: usize::MAX,
+    };
+    let (found, _) = bench.step(
+        "a-x",
+        &Selection {
+            condition,
+            ..Selection::default()
+        },
+        step,
+    );
+    assert_eq!((found.events.len(), found.progress.failures), (0, 3));
+    assert!(
+        found
+            .progress
+            .first_failure
+            .unwrap()
+            .starts_with("7f3a0c11/2: `where` failed")
+    );
+}
+
+#[test]
+fn the_last_minute_reads_at_most_three_files_and_a_start_none() {
+    let mut bench = Bench::new(1_024 * MIB, &["a-x"]);
+    for _ in 0..7 * 60 {
+        bench.wait(Duration::from_mins(1));
+        bench.keep("a-x", 1, 0);
+    }
+    assert!(bench.event_files().len() >= 7);
+    let reads = |count| Faults {
+        reads: Some(count),
+        ..Faults::default()
+    };
+    bench.disk.set_faults(reads(0));
+    bench.restart(LOG, 1_024 * MIB);
+    assert_eq!(bench.reason("a-x"), None);
+    bench.disk.set_faults(reads(3));
+    let since = timestamp(bench.now.minus(Duration::from_mins(1)));
+    assert_eq!(
+        bench.find(
+            "a-x",
+            &Selection {
+                since,
+                ..Selection::default()
+            },
+            false
+        ),
+        whole(418..420)
+    );
+}
+
+#[test]
+fn a_power_cut_at_any_moment_leaves_each_event_once() {
+    for operations in 0..12 {
+        let mut bench = Bench::new(MIB, &["a-x"]);
+        bench.keep("a-x", 5, 100);
+        // With an odd number, the batch begins a file.
+        bench.wait(HOUR * u32::try_from(operations % 2 * 2).unwrap());
+        let uncommitted = bench.accept("a-x", 5, 700);
+        bench.review();
+        bench.disk.set_faults(Faults {
+            crash_after: Some(operations / 2),
+            ..Faults::default()
+        });
+        bench.store.append(&uid("a-x"), &uncommitted, bench.now);
+        bench.disk.crash();
+        bench.restart(LOG, MIB);
+        assert!(bench.write("a-x", &uncommitted));
+        bench.keep("a-x", 5, 100);
+        assert_eq!(bench.all("a-x"), whole(0..15), "{operations}");
+        assert_eq!(bench.state("a-x").since, Some(START));
+    }
+}
+
+#[test]
+fn a_flipped_bit_costs_one_event_and_is_named() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    bench.keep("a-x", 3, 0);
+    let (name, len) = bench.event_files().remove(0);
+    for offset in 0..len {
+        bench.disk.damage(&name, offset);
+        let (positions, damage) = bench.all("a-x");
+        let lost = (offset / (len / 3)) as u64;
+        assert_eq!(positions, Vec::from_iter((0..3).filter(|it| *it != lost)));
+        assert!(damage[0].starts_with("1 of 3 events") && damage[0].contains(&name));
+        bench.disk.damage(&name, offset);
+    }
+}
+
+#[test]
+fn a_cut_file_is_named_even_if_it_ends_between_two_events() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    bench.keep("a-x", 3, 0);
+    let (name, len) = bench.event_files().remove(0);
+    for new_len in (0..len).rev() {
+        bench
+            .disk
+            .open(&name)
+            .unwrap()
+            .truncate(new_len as u64)
+            .unwrap();
+        bench.restart(LOG, MIB);
+        let (positions, damage) = bench.all("a-x");
+        let left = (new_len / (len / 3)) as u64;
+        assert_eq!(positions, Vec::from_iter(0..left));
+        assert!(damage[0].starts_with(&format!("{} of 3 events", 3 - left)));
+    }
+}
+
+#[test]
+fn old_events_are_hidden_at_once_and_deleted_with_their_file() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    bench.keep("a-x", 1, 0);
+    bench.wait(HOUR / 2);
+    bench.keep("a-x", 1, 0);
+    bench.wait(7 * HOUR + HOUR * 3 / 4);
+    assert_eq!(
+        (bench.all("a-x"), bench.event_files().len()),
+        (whole(1..2), 1)
+    );
+    assert!(bench.state("a-x").since.unwrap() >= bench.now.minus(8 * HOUR));
+    bench.wait(HOUR / 2);
+    assert_eq!((bench.event_files().len(), bench.store.bytes()), (0, 0));
+    assert_eq!(bench.reason("a-x"), None);
+}
+
+#[test]
+fn a_full_history_takes_from_the_namespace_that_uses_most() {
+    let mut bench = Bench::new(MIB, &["busy-x", "busy-y", "quiet-z"]);
+    bench.keep("quiet-z", 10, 1_000);
+    for round in 0..100 {
+        bench.wait(Duration::from_secs(1));
+        assert!(bench.keep(["busy-x", "busy-y"][round % 2], 30, 1_000));
+        let on_disk: usize = bench.disk.files().iter().map(|(_, len)| len).sum();
+        assert!(on_disk as u64 <= MIB && on_disk as u64 == bench.store.bytes());
+    }
+    assert_eq!(
+        (bench.all("quiet-z"), bench.reason("quiet-z")),
+        (whole(0..10), None)
+    );
+    let (positions, damage) = bench.all("busy-y");
+    assert_eq!((positions.last(), damage), (Some(&3_009), Vec::new()));
+    assert_eq!(bench.reason("busy-y").unwrap(), "HistoryFull");
+    let since = bench.state("busy-y").since;
+    assert!(since > Some(START.plus(Duration::from_secs(60))));
+    // An event that can never fit pushes out no other.
+    assert!(!bench.keep("busy-x", 1, 2 << 20));
+    bench.restart(LOG, MIB);
+    assert_eq!(
+        (bench.all("busy-y").0, bench.state("busy-y").since),
+        (positions, since)
+    );
+}
+
+#[test]
+fn a_failed_write_is_reported_and_the_history_goes_on() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    bench.keep("a-x", 2, 0);
+    bench.wait(Duration::from_secs(5));
+    bench.disk.set_faults(Faults {
+        capacity: Some(bench.store.bytes()),
+        ..Faults::default()
+    });
+    assert!(!bench.keep("a-x", 2, 0) && !bench.keep("a-x", 2, 0));
+    assert_eq!(
+        (bench.reason("a-x").unwrap(), bench.event_files().len()),
+        ("HistoryFailed".to_owned(), 1)
+    );
+    assert!(bench.state("a-x").since > Some(bench.now));
+    bench.disk.set_faults(Faults::default());
+    bench.wait(Duration::from_mins(10));
+    assert!(bench.keep("a-x", 2, 0));
+    let (positions, damage) = bench.all("a-x");
+    assert_eq!((positions, bench.reason("a-x")), (vec![0, 1, 6, 7], None));
+    assert!(damage[0].starts_with("4 of 6 events"));
+}
+
+#[test]
+fn files_go_with_their_ingestor_their_journal_or_the_flag() {
+    let kept = || {
+        let mut bench = Bench::new(MIB, &["a-x", "a-y"]);
+        bench.keep("a-x", 1, 0);
+        bench.keep("a-y", 1, 0);
+        bench.disk.create("notes.txt", 0).unwrap();
+        bench
+    };
+    let mut bench = kept();
+    bench.tallies.remove("a-x");
+    bench.review();
+    assert!(
+        bench
+            .disk
+            .files()
+            .iter()
+            .all(|(name, _)| !name.contains("a-x"))
+    );
+    assert_eq!(bench.all("a-y"), whole(1..2));
+    for (log, max_bytes) in [(LogId(1), MIB), (LOG, 0)] {
+        let mut bench = kept();
+        bench.restart(log, max_bytes);
+        assert_eq!(bench.event_files(), []);
+        assert!(bench.disk.open("notes.txt").is_ok());
+    }
+}
+
+#[test]
+fn a_later_format_is_left_alone() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    bench.keep("a-x", 1, 0);
+    bench.disk.create("format-2-whatever", 0).unwrap();
+    let before = bench.disk.files();
+    bench.restart(LOG, MIB);
+    assert!(!bench.keep("a-x", 1, 0));
+    assert!(
+        bench
+            .state("a-x")
+            .problem
+            .unwrap()
+            .message
+            .contains("format 2")
+    );
+    assert_eq!(bench.disk.files(), before);
+}
+
+/// These names and bytes are what gateways have on their disks, so they must not change with the code.
+#[test]
+fn format_1_opens() {
+    let disk = SimDisk::new(1);
+    let hex = concat!(
+        "cf000000010000000700000000000000cb4e8ed8982006c60c000000612d782f2e686973746f727901010101",
+        "0101010101010101010101010101010101010101010101010101010102020202020202020202020202020202",
+        "0202020202020202020202020202020200505c18a3010000000a0000006865616465722f6f6e65030000000c",
+        "000000636f6e74656e742d74797065100000006170706c69636174696f6e2f6a736f6e0d0000003a64657374",
+        "696e6174696f6e730700000062696c6c696e670b0000003a726571756573742d69640b0000007468652d7265",
+        "7175657374000000007b7d",
+    );
+    let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+    let bytes: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+    let mut copies = [
+        event("a-x", String::new(), START),
+        event("a-x", "{}".to_owned(), START),
+    ];
+    copies[0].ingestor = uid("a-x/billing");
+    let plain = Event {
+        ingestor: uid("a-x"),
+        ..copies[1].clone()
+    };
+    annotate(&mut copies, Some("the-request"));
+    assert_eq!(
+        Codec::new(42).encode(&[(Position(7), copies[1].clone())]),
+        bytes
+    );
+    disk.create("format-1-7f3a0c11-000000000000002a", 0)
+        .unwrap();
+    disk.create("a-x-since-1799999999000", 0).unwrap();
+    let file = disk
+        .create("a-x-7-1800000000000-1800003600000-0", 0)
+        .unwrap();
+    file.write_at(0, &bytes).unwrap();
+    let mut bench = Bench {
+        disk,
+        ..Bench::new(MIB, &["a-x"])
+    };
+    bench.restart(LOG, MIB);
+    let step = Step {
+        is_newest_first: true,
+        cursor: None,
+        max_events: 9,
+        max_bytes: usize::MAX,
+    };
+    let record = |position| RecordId {
+        log: LOG,
+        position: Position(position),
+    };
+    let expected = KeptEvent {
+        id: record(7),
+        event: plain,
+        destinations: vec!["billing".to_owned()],
+        request_id: Some("the-request".into()),
+    };
+    assert_eq!(
+        (expected.copy_record("billing"), expected.own_record()),
+        (Some(record(6)), record(8))
+    );
+    assert_eq!(
+        bench.step("a-x", &Selection::default(), step).0.events,
+        [expected]
+    );
+    assert_eq!(bench.state("a-x").since, Some(Millis(1_799_999_999_000)));
+}

@@ -1,0 +1,70 @@
+//! Encodes the files of the history: the journal's entries of events, one after the other, with nothing around them.
+
+use super::{
+    entry::{headers_of, put_event_head, read_event},
+    format::{CrcSeed, ENTRY_HEADER_LEN, EntryKind, decode_entry, push_entry},
+};
+use base::{Event, Position};
+
+/// Writes and reads entries. Its salt seeds their checksums, so that no sender's body passes for an entry when a
+/// reader looks for the next one behind damage.
+#[derive(Clone, Copy, Debug)]
+pub struct Codec(CrcSeed);
+
+/// An entry whose checksums are right.
+#[derive(Clone, Copy, Debug)]
+pub struct Entry<'a> {
+    pub position: Position,
+    payload: &'a [u8],
+}
+
+impl Entry<'_> {
+    #[must_use]
+    pub fn event(&self) -> Option<Event> {
+        read_event(self.payload)
+    }
+}
+
+impl Codec {
+    #[must_use]
+    pub fn new(salt: u64) -> Self {
+        Self(CrcSeed::for_log(salt))
+    }
+
+    /// Returns the entries of these events.
+    #[must_use]
+    pub fn encode(self, events: &[(Position, Event)]) -> Vec<u8> {
+        let (mut out, mut payload) = (Vec::new(), Vec::new());
+        for (position, event) in events {
+            payload.clear();
+            put_event_head(&mut payload, event, headers_of(event));
+            payload.extend_from_slice(&event.body);
+            let crc = crc32c::crc32c(&payload);
+            push_entry(
+                &mut out,
+                self.0,
+                EntryKind::Event,
+                position.0,
+                &payload,
+                crc,
+            );
+        }
+        out
+    }
+
+    /// Returns the whole entries of a file, in their order. Damaged bytes are passed over.
+    #[must_use]
+    pub fn decode(self, mut file: &[u8]) -> Vec<Entry<'_>> {
+        let mut entries = Vec::new();
+        while file.len() >= ENTRY_HEADER_LEN {
+            let mut step = 1;
+            if let Some((header, payload)) = decode_entry(file, self.0) {
+                let position = Position(header.position);
+                entries.push(Entry { position, payload });
+                step = ENTRY_HEADER_LEN + payload.len();
+            }
+            file = file.get(step..).unwrap_or_default();
+        }
+        entries
+    }
+}

@@ -1,0 +1,117 @@
+//! Finds the gateways that `events` and `history` ask: the one of a data directory, or all Pods of a cluster.
+
+use std::path::PathBuf;
+
+use http::StatusCode;
+
+use crate::{
+    admin_pods,
+    fleet::FleetClient,
+    process::{self, Client},
+    relay::PodRelay,
+    replicas,
+};
+use command::{
+    Environment, Exit, Failure, Streams,
+    connection::{ClusterAccess, choose_access},
+};
+
+#[derive(clap::Args, Debug)]
+#[command(next_help_heading = "Which gateways")]
+pub(crate) struct GatewayFlags {
+    /// Data directory of the running process, with its admin token and URL [default: .zen-fabric/dev] [env:
+    /// `ZEN_FABRIC_DATA_DIR`]
+    #[arg(long, global = true, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Admin URL of the process. It must lead to the same port as that in the data directory
+    #[arg(long, global = true, value_name = "URL")]
+    admin_url: Option<String>,
+    /// Ask each gateway of the cluster instead, by `kubectl exec`. Exits with 1 if one doesn't answer
+    #[arg(long, global = true)]
+    all_gateways: bool,
+    /// With --all-gateways: kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default:
+    /// ~/.kube/config]
+    #[arg(long, global = true, value_name = "FILE")]
+    kubeconfig: Option<PathBuf>,
+    /// With --all-gateways: namespace of the gateways' Pods [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]
+    #[arg(long, global = true, value_name = "NAMESPACE")]
+    namespace: Option<String>,
+}
+
+impl GatewayFlags {
+    /// Returns a client for each gateway: at least one.
+    pub(crate) async fn connect(&self, environment: &Environment) -> Result<Vec<Client>, Failure> {
+        // clap can't relate global flags that stand on both sides of a subcommand.
+        if !self.all_gateways {
+            if self.kubeconfig.is_some() || self.namespace.is_some() {
+                return Err(Failure::usage(
+                    "--kubeconfig and --namespace need --all-gateways",
+                ));
+            }
+            let data_dir = replicas::data_dir(self.data_dir.as_deref(), environment)?;
+            let client = Client::new(&data_dir, self.admin_url.as_deref())
+                .map_err(|source| NoLocalGateway { source })?;
+            return Ok(vec![client]);
+        }
+        if self.data_dir.is_some() || self.admin_url.is_some() {
+            return Err(Failure::usage(
+                "--data-dir and --admin-url name one gateway: remove them, or --all-gateways",
+            ));
+        }
+        let (kubeconfig, namespace) = (self.kubeconfig.as_deref(), self.namespace.as_deref());
+        let fleet = FleetClient::connect(kubeconfig, namespace, None, environment).await?;
+        let (pods, namespace) = (
+            admin_pods::list_names(&fleet, "gateway").await?,
+            fleet.namespace(),
+        );
+        if pods.is_empty() {
+            let advice = "name the gateways' namespace with --namespace";
+            return Err(format!("there is no gateway Pod in {namespace}: {advice}").into());
+        }
+        // kubectl must take the cluster whose Pods were listed.
+        let kubeconfig = match choose_access(kubeconfig, environment) {
+            Some(ClusterAccess::Kubeconfig(path)) => Some(path),
+            Some(ClusterAccess::Pod) | None => None,
+        };
+        let start = |pod| {
+            let relay = PodRelay::start(pod, namespace, kubeconfig.as_deref(), environment);
+            let relay =
+                relay.map_err(|error| format!("--all-gateways needs kubectl on the PATH: {error}"));
+            Ok(Client::in_pod(relay?))
+        };
+        pods.into_iter().map(start).collect()
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("no gateway runs here; for those of a cluster, add --all-gateways")]
+struct NoLocalGateway {
+    source: process::Error,
+}
+
+/// Returns a gateway's answer. The error of one among several is printed and sets `exit`, and the others go on.
+pub(crate) fn answer_of<T>(
+    client: &Client,
+    result: Result<T, process::Error>,
+    exit: &mut Exit,
+    streams: &mut Streams<'_>,
+) -> Result<Option<T>, Failure> {
+    match (result, client.pod()) {
+        (Ok(answer), _) => Ok(Some(answer)),
+        // All gateways would say the same.
+        (
+            Err(process::Error::Refused {
+                status: StatusCode::BAD_REQUEST,
+                detail,
+            }),
+            _,
+        ) => Err(Failure::usage(detail)),
+        (Err(error), None) => Err(error.into()),
+        (Err(error), Some(pod)) => {
+            let why = Failure::from(error).in_one_line();
+            writeln!(streams.err, "error: gateway {pod} is left out: {why}")?;
+            *exit = Exit::Failure;
+            Ok(None)
+        }
+    }
+}

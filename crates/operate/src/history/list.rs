@@ -1,0 +1,184 @@
+//! `zen-fabric history list` and `show`: merges the events of the gateways as they come, and prints them.
+
+use std::collections::VecDeque;
+
+use super::{ListArgs, ShowArgs, notes::Notes};
+use crate::{events::one_line, gateways::answer_of, process::Client};
+use command::{Exit, Failure, Streams};
+use ops::admin::history::{KeptRequest, SearchRequest, Selection};
+
+/// The events of one gateway that aren't printed yet.
+struct Source<'a> {
+    client: &'a Client,
+    fetched: VecDeque<KeptRequest>,
+    /// `None`: the gateway has no further events, or has failed.
+    next: Option<SearchRequest>,
+}
+
+/// The events of all gateways, the newest first. It holds one answer of each.
+struct Merged<'a> {
+    sources: Vec<Source<'a>>,
+    notes: Notes,
+    exit: Exit,
+}
+
+impl<'a> Merged<'a> {
+    fn new(clients: &'a [Client], request: &SearchRequest) -> Self {
+        let source = |client| Source {
+            client,
+            fetched: VecDeque::new(),
+            next: Some(request.clone()),
+        };
+        Self {
+            sources: clients.iter().map(source).collect(),
+            notes: Notes::default(),
+            exit: Exit::Success,
+        }
+    }
+
+    async fn next(&mut self, streams: &mut Streams<'_>) -> Result<Option<KeptRequest>, Failure> {
+        for Source {
+            client,
+            fetched,
+            next,
+        } in &mut self.sources
+        {
+            while let Some(request) = next.take_if(|_| fetched.is_empty()) {
+                let result = client.search_history(&request).await;
+                let Some(answer) = answer_of(client, result, &mut self.exit, streams)? else {
+                    break;
+                };
+                let cursor = answer.progress.next;
+                self.notes
+                    .add(client, &request.selection, answer.progress, streams)?;
+                *fetched = answer.events.into();
+                *next = cursor.map(|_| SearchRequest { cursor, ..request });
+            }
+        }
+        let fetched = self.sources.iter_mut().map(|source| &mut source.fetched);
+        let newest = fetched.max_by_key(|events| events.front().map(|event| event.accepted_at));
+        Ok(newest.and_then(VecDeque::pop_front))
+    }
+
+    fn may_have_more(&self) -> bool {
+        let mut sources = self.sources.iter();
+        sources.any(|source| !source.fetched.is_empty() || source.next.is_some())
+    }
+}
+
+pub(super) async fn list(
+    clients: &[Client],
+    selection: Selection,
+    args: &ListArgs,
+    streams: &mut Streams<'_>,
+) -> Result<Exit, Failure> {
+    let limit = Some(args.limit).filter(|limit| *limit > 0);
+    let request = SearchRequest {
+        selection,
+        cursor: None,
+        limit,
+        payloads: args.payloads,
+    };
+    let is_json = args.json || args.payloads;
+    let (mut events, mut count) = (Merged::new(clients, &request), 0);
+    while Some(count) != limit
+        && let Some(event) = events.next(streams).await?
+    {
+        if is_json {
+            writeln!(streams.out, "{}", serde_json::to_string(&event)?)?;
+        } else {
+            // Rows are printed as they come, so the first one decides the widths.
+            let row = |cells: [&str; 5]| {
+                let ([id, at, gateway, bytes, event_id], width) =
+                    (cells, event.gateway.len().max(7));
+                format!("{id:<18} {at:<24}  {gateway:<width$}  {bytes:>8}  {event_id}")
+            };
+            if count == 0 {
+                writeln!(
+                    streams.out,
+                    "{}",
+                    row(["ID", "ACCEPTED", "GATEWAY", "BYTES", "EVENT ID"])
+                )?;
+            }
+            let (at, bytes) = (format!("{:.3}", event.accepted_at), event.bytes.to_string());
+            let cells = [
+                &*event.id,
+                &at,
+                &event.gateway,
+                &bytes,
+                &one_line(&event.event_id),
+            ];
+            writeln!(streams.out, "{}", row(cells))?;
+        }
+        count += 1;
+    }
+    events.notes.print_failures(streams)?;
+    if events.may_have_more() {
+        writeln!(
+            streams.err,
+            "note: stopped at {count} events; --limit 0 lists all"
+        )?;
+    } else if count == 0 && !is_json && events.exit == Exit::Success {
+        writeln!(streams.out, "No events.")?;
+    }
+    Ok(events.exit)
+}
+
+pub(super) async fn show(
+    clients: &[Client],
+    args: &ShowArgs,
+    streams: &mut Streams<'_>,
+) -> Result<Exit, Failure> {
+    let ShowArgs { ingestor, id, json } = args;
+    let request = SearchRequest {
+        selection: Selection {
+            ingestor: ingestor.clone(),
+            ids: vec![id.clone()],
+            ..Selection::default()
+        },
+        payloads: true,
+        ..SearchRequest::default()
+    };
+    let mut events = Merged::new(clients, &request);
+    let event = events.next(streams).await?;
+    let event = event.ok_or_else(|| not_found(id, ingestor))?;
+    if *json {
+        writeln!(streams.out, "{}", serde_json::to_string(&event)?)?;
+    } else {
+        write!(streams.out, "{}", describe(event))?;
+    }
+    Ok(events.exit)
+}
+
+pub(super) fn not_found(id: &str, ingestor: &str) -> String {
+    format!(
+        "the history of {ingestor} has no event {id}: its time may be over, or another gateway has it (--all-gateways)"
+    )
+}
+
+/// Returns an event for people: its facts, its headers and its body, with empty lines between them.
+fn describe(event: KeptRequest) -> String {
+    let Some(payload) = event.payload else {
+        return String::new();
+    };
+    let facts = [
+        ("Id:", Some(event.id)),
+        ("Ingestor:", Some(event.ingestor)),
+        ("Gateway:", Some(event.gateway)),
+        ("Accepted:", Some(format!("{:.3}", event.accepted_at))),
+        ("Event id:", Some(event.event_id)),
+        ("Request id:", event.request_id),
+        ("Query:", Some(payload.query).filter(|it| !it.is_empty())),
+        (
+            "Body:",
+            payload.body_base64.as_ref().map(|_| "in base64".to_owned()),
+        ),
+    ];
+    let fact =
+        |(name, value): (_, Option<String>)| Some(format!("{name:<12}{}\n", one_line(&value?)));
+    let facts: String = facts.into_iter().filter_map(fact).collect();
+    let header = |(name, value): &(String, String)| format!("{name}: {}\n", one_line(value));
+    let headers: String = payload.headers.iter().map(header).collect();
+    let body = payload.body.or(payload.body_base64).unwrap_or_default();
+    format!("{facts}\n{headers}\n{}\n", body.trim_end_matches('\n'))
+}

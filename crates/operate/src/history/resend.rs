@@ -1,0 +1,188 @@
+//! `zen-fabric history resend`: has each gateway queue the events again, part by part. It stops when the command does.
+
+use std::{
+    collections::{BTreeSet, VecDeque},
+    io::{self, IsTerminal as _, Write as _},
+    time::{Duration, Instant},
+};
+
+use super::{ResendArgs, list::not_found, notes::Notes};
+use crate::{gateways::answer_of, process::Client};
+use base::time::{Clock as _, SystemClock};
+use command::{Exit, Failure, Streams};
+use ops::admin::history::{OBSERVATIONS, ResendRequest, Selection};
+
+/// Pause before a gateway whose queue is long is asked again.
+const WAIT: Duration = Duration::from_millis(100);
+
+/// Time between two lines of progress where standard error is no terminal.
+const LOG_EVERY: Duration = Duration::from_secs(10);
+
+/// What the gateways have done so far.
+struct Run {
+    queued: usize,
+    unwanted: usize,
+    /// Ids that the user has named, and no gateway has found yet.
+    unseen: BTreeSet<String>,
+    notes: Notes,
+    exit: Exit,
+}
+
+pub(super) async fn resend(
+    clients: &[Client],
+    selection: Selection,
+    args: &ResendArgs,
+    streams: &mut Streams<'_>,
+) -> Result<Exit, Failure> {
+    let random = || format!("{:08x}", uuid::Uuid::new_v4().as_fields().0);
+    let has_new_ids = !args.same_id && !args.dry_run && args.to != OBSERVATIONS;
+    let request = ResendRequest {
+        selection,
+        cursor: None,
+        to: args.to.clone(),
+        run: has_new_ids.then(|| args.run.clone().unwrap_or_else(random)),
+        dry_run: args.dry_run,
+    };
+    let mut run = Run {
+        queued: 0,
+        unwanted: 0,
+        unseen: args.ids.iter().cloned().collect(),
+        notes: Notes::default(),
+        exit: Exit::Success,
+    };
+    if let Some(name) = &request.run {
+        let times = request.selection.since.zip(request.selection.until);
+        let times = times.map(|(since, until)| format!(" --since {since} --until {until}"));
+        let flags = format!("--run {name}{}", times.unwrap_or_default());
+        writeln!(
+            streams.out,
+            "run {name}: to repeat it with the same ids, use {flags}"
+        )?;
+    }
+    let result = run.drive(clients, &request, streams).await;
+    // A refusal of the first request needs no summary.
+    if result.is_ok() || run.queued > 0 {
+        run.print_summary(&request, result.is_ok(), streams)?;
+    }
+    result?;
+    let is_complete = run.unseen.is_empty() && !run.notes.has_damage;
+    Ok(Exit::from_success(is_complete && run.exit == Exit::Success))
+}
+
+impl Run {
+    /// Asks the gateways in turn, until each has ended or failed.
+    async fn drive(
+        &mut self,
+        clients: &[Client],
+        first: &ResendRequest,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        let mut turns: VecDeque<_> = clients.iter().map(|it| (it, first.clone())).collect();
+        let mut line = ProgressLine::new();
+        while let Some((client, mut request)) = turns.pop_front() {
+            let result = client.resend_history(&request).await;
+            line.clear();
+            let Some(answer) = answer_of(client, result, &mut self.exit, streams)? else {
+                continue;
+            };
+            let verb = if request.dry_run { "counted" } else { "queued" };
+            if let Some(why) = answer.waits_for {
+                line.show(
+                    &format!("{} events {verb}; waiting, since {why}", self.queued),
+                    streams,
+                )?;
+                turns.push_back((client, request));
+                tokio::time::sleep(WAIT).await;
+                continue;
+            }
+            self.queued += answer.queued.len();
+            self.unwanted += answer.unwanted.len();
+            for id in answer.queued.iter().chain(&answer.unwanted) {
+                self.unseen.remove(id);
+            }
+            request.cursor = answer.progress.next;
+            self.notes
+                .add(client, &request.selection, answer.progress, streams)?;
+            let reached = answer.reached.map(|at| format!(", up to {at:.0}"));
+            line.show(
+                &format!(
+                    "{} events {verb}{}",
+                    self.queued,
+                    reached.unwrap_or_default()
+                ),
+                streams,
+            )?;
+            turns.extend(request.cursor.map(|_| (client, request)));
+        }
+        Ok(())
+    }
+
+    fn print_summary(
+        &self,
+        request: &ResendRequest,
+        has_ended: bool,
+        streams: &mut Streams<'_>,
+    ) -> io::Result<()> {
+        let (queued, unwanted, to) = (self.queued, self.unwanted, &request.to);
+        self.notes.print_failures(streams)?;
+        for id in self.unseen.iter().filter(|_| has_ended) {
+            writeln!(
+                streams.err,
+                "error: {}",
+                not_found(id, &request.selection.ingestor)
+            )?;
+        }
+        if unwanted > 0 {
+            writeln!(
+                streams.err,
+                "note: {unwanted} events are left out, since the `when` of {to} is false"
+            )?;
+        }
+        let verb = if request.dry_run {
+            "would resend"
+        } else {
+            "resent"
+        };
+        writeln!(streams.out, "{verb} {queued} events to {to}")
+    }
+}
+
+/// Shows the progress on standard error: as one line that changes on a terminal, and else as a line now and then.
+struct ProgressLine {
+    is_terminal: bool,
+    logged_at: Instant,
+}
+
+impl ProgressLine {
+    fn new() -> Self {
+        Self {
+            is_terminal: io::stderr().is_terminal(),
+            logged_at: SystemClock.instant(),
+        }
+    }
+
+    fn show(&mut self, text: &str, streams: &mut Streams<'_>) -> io::Result<()> {
+        let now = SystemClock.instant();
+        if self.is_terminal {
+            return write!(streams.err, "{text}");
+        }
+        if now.saturating_duration_since(self.logged_at) < LOG_EVERY {
+            return Ok(());
+        }
+        self.logged_at = now;
+        writeln!(streams.err, "{text}")
+    }
+
+    fn clear(&self) {
+        if self.is_terminal {
+            // A command's streams escape control characters, so these go past them.
+            drop(io::stderr().write_all(b"\r\x1b[K"));
+        }
+    }
+}
+
+impl Drop for ProgressLine {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}

@@ -1,0 +1,162 @@
+//! The JSON of the admin port's routes `POST /history/search` and `POST /history/resend`. The crate `history` serves
+//! them. Each call does a bounded part of the work, and its answer says where the next one goes on.
+
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use base::Event;
+
+/// Value of [`ResendRequest::to`] for the Ingestor's own Observations. No entry of `output.destinations` has this name.
+pub const OBSERVATIONS: &str = "observations";
+
+/// Chooses events of one Ingestor's history. An event must meet all conditions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub struct Selection {
+    /// `namespace/name` of the Ingestor.
+    pub ingestor: String,
+    /// Earliest time of acceptance, which is included.
+    pub since: Option<Timestamp>,
+    /// Latest time of acceptance, which is not included.
+    pub until: Option<Timestamp>,
+    /// CEL expression over `body`, `headers` and `query`. An event on which it fails isn't chosen.
+    #[serde(rename = "where")]
+    pub condition: Option<String>,
+    /// Text in the body, the query, the event's id or the request's id, in any case.
+    pub contains: Option<String>,
+    /// Ids as `log/position`. Those of other gateways choose nothing. Empty: any.
+    pub ids: Vec<String>,
+}
+
+/// Asks for the next events of a selection, the newest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub struct SearchRequest {
+    pub selection: Selection,
+    /// [`Progress::next`] of the previous answer.
+    pub cursor: Option<u64>,
+    /// Most events in the answer, which never has more than 256. Absent: as many.
+    pub limit: Option<usize>,
+    pub payloads: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SearchAnswer {
+    pub events: Vec<KeptRequest>,
+    pub progress: Progress,
+}
+
+/// Asks to queue the next events of a selection again, the oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub struct ResendRequest {
+    pub selection: Selection,
+    /// [`Progress::next`] of the previous answer.
+    pub cursor: Option<u64>,
+    /// Name of an entry of the Ingestor's `output.destinations`, or [`OBSERVATIONS`].
+    pub to: String,
+    /// Name of the run, from which the events get new ids. Absent: they keep their first ones.
+    pub run: Option<String>,
+    pub dry_run: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct ResendAnswer {
+    /// Why nothing was queued this time. The same request is to be made again in a moment.
+    pub waits_for: Option<String>,
+    /// Ids of the events that were queued, or would have been.
+    pub queued: Vec<String>,
+    /// Ids of chosen events for which the entry's `when` is false.
+    pub unwanted: Vec<String>,
+    /// Time of acceptance of the last event that was chosen.
+    pub reached: Option<Timestamp>,
+    pub progress: Progress,
+}
+
+/// How far a call has come in the history, and what it has noticed on its way.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Progress {
+    /// Cursor for the next call. Absent: the selection has no more events.
+    pub next: Option<u64>,
+    /// Time from which the gateway has all events that it has accepted.
+    pub complete_since: Timestamp,
+    /// A sentence for each file that lacks events. A later call may repeat it.
+    pub damage: Vec<String>,
+    /// Number of events on which an expression has failed.
+    pub failures: u64,
+    /// The first of these failures, and what became of the event.
+    pub first_failure: Option<String>,
+}
+
+/// An event of the history, as `zen-fabric history` prints it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KeptRequest {
+    /// `log/position`, where `log` is the id of the gateway's journal.
+    pub id: String,
+    /// `namespace/name` of the Ingestor.
+    pub ingestor: String,
+    /// Name of the gateway's Pod.
+    pub gateway: String,
+    pub event_id: String,
+    /// The `X-Request-Id` of the gateway's answer. Absent: another region has answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request_id: Option<String>,
+    pub accepted_at: Timestamp,
+    /// Size of the body.
+    pub bytes: usize,
+    #[serde(flatten)]
+    pub payload: Option<Payload>,
+}
+
+/// The content of a request, without credentials.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Payload {
+    pub headers: Vec<(String, String)>,
+    pub query: String,
+    /// The body, if it is text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub body: Option<String>,
+    /// The body in base64, if it is not text.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub body_base64: Option<String>,
+}
+
+impl Payload {
+    #[must_use]
+    pub fn of(event: &Event) -> Self {
+        // JSON takes six bytes for most control characters.
+        let is_binary = |byte: &u8| *byte < b' ' && !byte.is_ascii_whitespace();
+        let text = std::str::from_utf8(&event.body).ok();
+        let text = text.filter(|_| !event.body.iter().any(is_binary));
+        let headers = event.headers.iter();
+        Self {
+            headers: headers
+                .map(|(name, value)| (name.to_string(), value.to_string()))
+                .collect(),
+            query: event.query.to_string(),
+            body_base64: text.is_none().then(|| BASE64_STANDARD.encode(&event.body)),
+            body: text.map(str::to_owned),
+        }
+    }
+
+    /// Returns the bytes of the body. `None`: there is none, or it is no base64.
+    #[must_use]
+    pub fn body_bytes(&self) -> Option<Vec<u8>> {
+        let decoded = || BASE64_STANDARD.decode(self.body_base64.as_ref()?).ok();
+        self.body.clone().map(String::into_bytes).or_else(decoded)
+    }
+}
+
+/// Checks the name of a run, which becomes the value of a header.
+pub fn parse_run_name(name: &str) -> Result<String, &'static str> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if (1..=64).contains(&name.len()) && name.bytes().all(is_allowed) {
+        return Ok(name.to_owned());
+    }
+    Err("the name of a run has 1 to 64 letters, digits, dots, dashes and underscores")
+}

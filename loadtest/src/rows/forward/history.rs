@@ -1,0 +1,228 @@
+//! Measures what the history costs: beside forwarding, for the rest of a gateway, and in a search.
+
+use std::{fs, process::Command};
+
+use harness::{
+    clock::{Moment, millis},
+    error::{Attempt as _, Error, Result},
+    objects::DESTINATIONS,
+    process::{flag, memory_of},
+    receiver::{HEALTHY, Receiver},
+    report::{Bar, Measured},
+};
+use serde_json::{Value, json};
+
+use super::{CONNECTIONS, Cost, EVENTS, TURNS, forwarder};
+use crate::{
+    generator::{Pace, Sender, Window},
+    rig::{Api, Bench, Rig, float, webhook},
+};
+
+const FLAGS: &str = "--journal-share-bytes=8GiB --history-bytes=2GiB";
+
+/// Number of events that make a history of some 500 MiB.
+const KEPT_EVENTS: u64 = 380_000;
+
+/// Number of times that a start or a search is timed. The shortest counts.
+const REPEATS: usize = 3;
+
+pub(crate) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
+    let mut rows = vec![cpu(bench).await?];
+    let (without, _) = footprint(bench, false).await?;
+    let (with, searches) = footprint(bench, true).await?;
+    let ratio = |row, what, with: f64, without: f64, unit: &str| {
+        Measured::from_value(row, what, "×", with / without, &Bar::max(1.2))
+            .with("without", format!("{without:.0} {unit}"))
+    };
+    let (start, written) = (
+        "start with 500 MiB of history, against none",
+        "bytes written for other events with 500 MiB of history, against none",
+    );
+    let (memory, more_mib) = (
+        "memory that 500 MiB of history add",
+        with.memory_mib - without.memory_mib,
+    );
+    rows.extend([
+        ratio(
+            "history-start",
+            start,
+            with.start_ms,
+            without.start_ms,
+            "ms",
+        )
+        .with("history", format!("{} MiB", with.history_mib)),
+        ratio(
+            "history-written",
+            written,
+            with.written_mib,
+            without.written_mib,
+            "MiB",
+        ),
+        Measured::from_value("history-memory", memory, "MiB", more_mib, &Bar::max(10.0)),
+    ]);
+    if let [small, large] = &searches[..] {
+        let what = "`history list --where` over ten times the events";
+        let text =
+            |it: &Search| format!("{:.0} ms, {:.0} MiB more at the peak", it.ms, it.peak_mib);
+        let row = Measured::from_value(
+            "history-search",
+            what,
+            "×",
+            large.ms / small.ms,
+            &Bar::max(12.0),
+        );
+        rows.push(
+            row.with("38,000 events", text(small))
+                .with("380,000 events", text(large)),
+        );
+    }
+    Ok(rows)
+}
+
+fn keeping(mut ingestor: Value) -> Value {
+    ingestor["spec"]["output"]["keepFor"] = json!("72h");
+    ingestor
+}
+
+/// Returns an Ingestor whose filter drops all events, so that they leave the journal at once.
+fn dropping(name: &str) -> Value {
+    let mut ingestor = webhook(name, None);
+    ingestor["spec"]["filters"] = json!([{ "name": "none", "keepIf": "false" }]);
+    ingestor
+}
+
+async fn cpu(bench: &Bench) -> Result<Measured> {
+    let rig = bench.start_with(Api::Real, 2, FLAGS).await?;
+    let fleet = [rig.node.children(), rig.node.pid().into_iter().collect()].concat();
+    let receiver = Receiver::start(HEALTHY)?;
+    let destination = receiver.destination("service");
+    rig.load.create(DESTINATIONS, &destination).await?;
+    let manifests = [
+        forwarder("forward", &["service"]),
+        keeping(forwarder("keep", &["service"])),
+    ];
+    let mut ways = Vec::new();
+    for manifest in &manifests {
+        ways.push((
+            rig.create_endpoint(manifest, CONNECTIONS).await?,
+            Cost::default(),
+        ));
+    }
+    for _ in 0..TURNS {
+        for (sender, cost) in &mut ways {
+            cost.add_turn(&rig, (sender, EVENTS), Some(&receiver), &fleet)
+                .await?;
+        }
+    }
+    let (forward, keep) = (&ways[0].1, &ways[1].1);
+    let (what, ratio) = (
+        "CPU of a forwarded event with `keepFor`, against one without",
+        keep.micros() / forward.micros(),
+    );
+    let row = Measured::from_value("history-cpu", what, "×", ratio, &Bar::max(1.25));
+    Ok(row
+        .with("with", keep.text())
+        .with("without", forward.text()))
+}
+
+struct Footprint {
+    history_mib: u64,
+    start_ms: f64,
+    /// Resident memory after the start.
+    memory_mib: f64,
+    /// Bytes that the gateway writes for the events of another Ingestor.
+    written_mib: f64,
+}
+
+struct Search {
+    ms: f64,
+    /// Growth of the gateway's resident memory while it searches.
+    peak_mib: f64,
+}
+
+/// Sends the same events with or without `keepFor`, searches them on the way, and restarts the gateway.
+async fn footprint(bench: &Bench, keeps: bool) -> Result<(Footprint, Vec<Search>)> {
+    let mut rig = bench.start_with(Api::Real, 2, FLAGS).await?;
+    let manifest = if keeps {
+        keeping(dropping("kept"))
+    } else {
+        dropping("kept")
+    };
+    let mut sender = rig.create_endpoint(&manifest, CONNECTIONS).await?;
+    let mut searches = Vec::new();
+    for events in [KEPT_EVENTS / 10, KEPT_EVENTS / 10 * 9] {
+        send(&rig, &mut sender, events).await?;
+        if keeps {
+            searches.push(search(bench, &rig)?);
+        }
+    }
+    drop(sender);
+    let (mut start_ms, mut memory_mib) = (f64::MAX, f64::MAX);
+    for _ in 0..REPEATS {
+        rig.restart().await?;
+        start_ms = start_ms.min(millis(rig.started_in));
+        memory_mib = memory_mib.min(mib(memory_of(pid(&rig)).current));
+    }
+    let mut other = rig.create_endpoint(&dropping("other"), CONNECTIONS).await?;
+    let written_before = written_bytes(&rig)?;
+    send(&rig, &mut other, 2 * EVENTS).await?;
+    let files = fs::read_dir(rig.data.join("history")).attempt("list the history")?;
+    let history_bytes: u64 = files
+        .flatten()
+        .flat_map(|it| it.metadata())
+        .map(|it| it.len())
+        .sum();
+    let footprint = Footprint {
+        history_mib: history_bytes >> 20,
+        start_ms,
+        memory_mib,
+        written_mib: mib(written_bytes(&rig)? - written_before),
+    };
+    Ok((footprint, searches))
+}
+
+async fn send(rig: &Rig, sender: &mut Sender, events: u64) -> Result<()> {
+    sender.send(Pace::Closed, Window::events(events))?;
+    rig.until_drained().await
+}
+
+/// Runs a search that parses every event, and finds none.
+fn search(bench: &Bench, rig: &Rig) -> Result<Search> {
+    let mut command = Command::new(&bench.binary);
+    command.args([
+        "history",
+        "list",
+        "--ingestor=load/kept",
+        "--where=body.ref == ''",
+    ]);
+    command.arg(flag("data-dir", &rig.data));
+    fs::write(format!("/proc/{}/clear_refs", pid(rig)), "5").attempt("reset the peak of memory")?;
+    let (before, mut ms) = (memory_of(pid(rig)).current, f64::MAX);
+    for _ in 0..REPEATS {
+        let start = Moment::now();
+        let output = command.output().attempt("run history list")?;
+        ms = ms.min(millis(start.elapsed()));
+        if output.stdout != b"No events.\n" || !output.stderr.is_empty() {
+            return Err(Error::new(format!("search the history: {output:?}")));
+        }
+    }
+    let peak_mib = mib(memory_of(pid(rig)).peak.saturating_sub(before));
+    Ok(Search { ms, peak_mib })
+}
+
+fn pid(rig: &Rig) -> u32 {
+    rig.node.pid().unwrap_or_default()
+}
+
+fn mib(bytes: u64) -> f64 {
+    float(bytes) / float(1 << 20)
+}
+
+/// Returns the bytes that the gateway has written to its disk.
+fn written_bytes(rig: &Rig) -> Result<u64> {
+    let counters =
+        fs::read_to_string(format!("/proc/{}/io", pid(rig))).attempt("read the gateway's I/O")?;
+    let mut lines = counters.lines();
+    let written = lines.find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok());
+    written.ok_or_else(|| Error::new("find write_bytes among the gateway's I/O"))
+}
