@@ -77,7 +77,7 @@ const useHistory = async (page, sendPush) => {
   await page.getByText('No Ingestor keeps a history.').waitFor();
   const { port } = /** @type {import('node:net').AddressInfo} */ (service.address());
   await kube('POST', 'destinations', { apiVersion: 'zen.watcher.io/v1', kind: 'Destination', metadata: { name: 'billing' }, spec: { http: { url: `http://127.0.0.1:${port}/` } } });
-  await kube('PATCH', 'ingestors/github', { spec: { output: { keepFor: '1h', destinations: [{ name: 'billing' }] } } });
+  await kube('PATCH', 'ingestors/github', { spec: { source: { webhook: { maxBodyBytes: 1 << 20 } }, output: { keepFor: '1h', destinations: [{ name: 'billing' }] } } });
   await until('a forwarded event', async () => (await sendPush('octo/first'), received.length));
   await sendPush('octo/kept');
   await page.getByRole('textbox', { name: 'Where, in CEL' }).fill("body.repository.full_name == 'octo/kept'");

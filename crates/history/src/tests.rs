@@ -409,7 +409,7 @@ fn a_failed_write_is_reported_and_the_history_goes_on() {
         capacity: Some(bench.store.bytes()),
         ..Faults::default()
     });
-    assert!(!bench.keep("a-x", 2, 0) && !bench.keep("a-x", 2, 0));
+    assert!(!bench.keep("a-x", 2, 9_000) && !bench.keep("a-x", 2, 9_000));
     assert_eq!(
         (bench.reason("a-x").unwrap(), bench.event_files().len()),
         ("HistoryFailed".to_owned(), 1)

@@ -456,7 +456,7 @@ async fn an_unwritable_history_holds_up_neither_senders_nor_retire() {
     let mut gateway = installation.gateway(SECOND_GATEWAY, &[]);
     let ready: Value = gateway.ready().await;
     let core_flags = format!(
-        "--fleet=zen-fabric --pod-name=core-0 --peer-port=0 --namespace=shop --gateways={}",
+        "--pod-name=core-0 --pod-uid=uid --peer-port=0 --namespace=shop --gateways={}",
         text(&ready, "journal")
     );
     let _core = installation.start("core", &core_flags, &[]);
@@ -468,7 +468,7 @@ async fn an_unwritable_history_holds_up_neither_senders_nor_retire() {
     let list = installation.run("history list --ingestor shop/hook").await;
     list.fails(1, "the history's folder can't be used");
     installation
-        .run("retire")
+        .run("retire --timeout 1m")
         .await
         .prints(0, "the gateway can be removed");
     assert_contains(
@@ -558,7 +558,7 @@ async fn post_number(url: &str, number: u64) -> Option<u16> {
     let answer = Sender::new()
         .send(request.body(Full::from(numbered_body(number))).unwrap())
         .await;
-    Some(answer.ok()?.status.as_u16())
+    Some(answer.ok()?.status)
 }
 
 /// A cluster as `--all-gateways` sees it: an API server that lists Pods, and a `kubectl` that runs commands here.

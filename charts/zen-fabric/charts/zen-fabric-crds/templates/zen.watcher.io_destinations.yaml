@@ -1187,6 +1187,15 @@ spec:
                     maxLength: 4096
                     minLength: 1
                     type: string
+                  resendSince:
+                    description: >-
+                      Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored
+                      Observations that were created since then are sent again, with the same ids.
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
                   secretRef:
                     description: Secret with the URL, for an endpoint where everybody who knows the URL can send.
                     properties:
@@ -2298,6 +2307,13 @@ spec:
                 - count
                 - last
                 type: object
+              resentSince:
+                description: Value of `spec.webhook.resendSince` for which sending again has begun.
+                format: date-time
+                maxLength: 35
+                pattern: >-
+                  ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                type: string
               sent:
                 default: 0
                 description: Number of Observations or forwarded events that the receiver has accepted.

@@ -517,7 +517,7 @@ spec:
               output:
                 default:
                   observation: {}
-                description: Destinations that get the events, and settings for Observations.
+                description: Destinations that get the events, their history, and settings for Observations.
                 properties:
                   destinations:
                     description: >-
@@ -555,6 +555,18 @@ spec:
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
+                  keepFor:
+                    description: >-
+                      Time for which gateways keep each request, 1m to 720h, such as `72h`.
+                      `zen-fabric history` finds them and sends them again. Only for a webhook. Removing it
+                      deletes the kept requests.
+                    maxLength: 18
+                    minLength: 2
+                    pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be at least 1m and at most 720h
+                      rule: duration(self) >= duration('1m') && duration(self) <= duration('720h')
                   observation:
                     default: {}
                     description: >-
@@ -2004,6 +2016,28 @@ spec:
                 - backlog
                 - sent
                 type: object
+              history:
+                description: The requests that gateways keep because of `output.keepFor`.
+                properties:
+                  bytes:
+                    description: Size of the history's files in all gateways.
+                    maximum: 9007199254740991.0
+                    minimum: 0.0
+                    type: integer
+                  reason:
+                    description: "Why events are missing that `output.keepFor` asks for: `HistoryOff`, `HistoryFull` or `HistoryFailed`."
+                    maxLength: 1024
+                    type: string
+                  since:
+                    description: "Time from which every gateway has all events that it has accepted. Absent: a gateway has none."
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                required:
+                - bytes
+                type: object
               lastEventTime:
                 description: When the last event was accepted.
                 format: date-time
@@ -2336,14 +2370,17 @@ spec:
           message: "silentAfter can't stand beside placement: another region may have the events"
           rule: "!has(self.spec.silentAfter) || !has(self.spec.placement)"
         - fieldPath: .spec.normalize
-          message: "events must go somewhere: set normalize for Observations, or output.destinations"
-          rule: "((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0)) > 0"
+          message: "events must go somewhere: set normalize for Observations, or output.destinations, or output.keepFor"
+          rule: "((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0) + ((has(self.spec.output) && has(self.spec.output.keepFor)) ? 1 : 0)) > 0"
         - fieldPath: .spec.output.destinations
           message: "only requests to a webhook are forwarded: make Observations with normalize, and send those"
           rule: "(has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) == 0 || has(self.spec.source.webhook)"
+        - fieldPath: .spec.output.keepFor
+          message: only requests to a webhook are kept in the history
+          rule: "!(has(self.spec.output) && has(self.spec.output.keepFor)) || has(self.spec.source.webhook)"
         - fieldPath: .spec.source.webhook.maxBodyBytes
           message: "maxBodyBytes times the number of outputs must be at most 64 MiB, since an event is stored once for each, in one write: lower it"
-          rule: "!has(self.spec.source.webhook) || self.spec.source.webhook.maxBodyBytes * ((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0)) <= 67108864"
+          rule: "!has(self.spec.source.webhook) || self.spec.source.webhook.maxBodyBytes * ((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0) + ((has(self.spec.output) && has(self.spec.output.keepFor)) ? 1 : 0)) <= 67108864"
         - fieldPath: .spec.normalize
           message: "explode, filters and dedup are for Observations, and need normalize: choose the events to forward with output.destinations[].when"
           rule: >-
