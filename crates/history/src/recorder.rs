@@ -112,12 +112,17 @@ impl History {
         if self.options.max_bytes == 0 || (keep_for.is_none() && !is_unread) {
             return None;
         }
-        let identity = self.owner_of(&uid.forward_queue(HISTORY_QUEUE));
+        let (journal, queue) = (&self.gateway.journal, uid.forward_queue(HISTORY_QUEUE));
+        let identity = self.owner_of(&queue);
+        // In this order, so that an event that comes in between doesn't look as if it had bypassed the queue.
+        let last_accepted = journal.tally(uid).last_accepted_at;
+        let last_queued = journal.tally(&queue).last_accepted_at;
         Some(Owner {
             uid: uid.clone(),
             namespace: identity.map(|it| it.namespace).unwrap_or_default(),
             keep_for,
             tally,
+            bypassed_at: last_accepted.filter(|_| last_accepted > last_queued),
         })
     }
 

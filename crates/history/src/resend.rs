@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::{
     History, KeptEvent, Refusal,
-    event::to_timestamp,
     search::{Step, count_failure},
 };
 use api::{DecisionSpec, decision::QueueSpec, ingestor::Strategy};
@@ -52,10 +51,6 @@ impl History {
         };
         let found = self.read(&ingestor, &request.selection, step).await?;
         let mut answer = ResendAnswer {
-            reached: found
-                .events
-                .last()
-                .map(|it| to_timestamp(it.event.accepted_at)),
             progress: found.progress,
             ..ResendAnswer::default()
         };
@@ -120,9 +115,10 @@ impl History {
             .map(|entry| &*entry.name)
             .collect();
         if !names.contains(&&**to) {
-            let choices = [&names[..], &[OBSERVATIONS]].concat().join(", ");
+            let others = names.iter().map(|other| format!(", or choose {other}"));
+            let others: String = others.collect();
             return Err(Refusal::Invalid(format!(
-                "{name} has no entry {to} in spec.output.destinations: add it, or choose one of {choices}"
+                "{name} has no entry {to} in spec.output.destinations: add it{others}"
             )));
         }
         let stored = journal

@@ -61,7 +61,7 @@ pub(crate) struct Filter {
 #[derive(Debug)]
 pub(crate) struct Damage {
     pub(crate) message: String,
-    until: Millis,
+    file: FileView,
 }
 
 impl History {
@@ -122,16 +122,17 @@ impl History {
         let searching = tokio::task::spawn_blocking(move || {
             // The thread keeps the turn, since it runs on if the caller goes away.
             let _turn = turn;
-            let snapshot = store.lock().snapshot(&uid, clock.now());
-            let (folder, files, since) =
+            let snapshot = store.lock().snapshot(&uid);
+            let (folder, files) =
                 snapshot.map_err(|why| format!("the history's folder can't be used: {why}"))?;
             let (mut found, damage) = scan(&folder, files, &filter, step, &*clock);
-            found.progress.complete_since = to_timestamp(since);
-            for Damage { message, until } in damage {
-                store
-                    .lock()
-                    .note_damage(&uid, until, message.clone(), clock.now());
-                found.progress.damage.push(message);
+            let (mut store, now) = (store.lock(), clock.now());
+            found.progress.complete_since = to_timestamp(store.complete_since(&uid, now));
+            for Damage { message, file } in damage {
+                // A file may have expired or made room during the search, which `complete_since` says.
+                if store.note_damage(&uid, &file, message.clone(), now) {
+                    found.progress.damage.push(message);
+                }
             }
             Ok(found)
         });
@@ -196,6 +197,8 @@ pub(crate) fn scan(
             let (log, position) = (filter.log, entry.position);
             let event = entry.event();
             let event = event.map(|copy| KeptEvent::from_copy(RecordId { log, position }, copy));
+            let accepted_at = event.as_ref().map(|it| to_timestamp(it.event.accepted_at));
+            found.progress.reached = accepted_at.or(found.progress.reached);
             if let Some(event) = event.filter(|it| filter.matches(it, &mut found.progress)) {
                 bytes += event.size();
                 found.events.push(event);
@@ -225,7 +228,7 @@ impl Damage {
             message: format!(
                 "{missing} of {count} events from {from} to {until} are missing: the file history/{name} {fault}"
             ),
-            until: file.end,
+            file: file.clone(),
         }
     }
 }
@@ -272,7 +275,7 @@ impl Filter {
             source: name.to_owned(),
             times: since..selection.until.map_or(Millis(i64::MAX), millis),
             condition,
-            text: selection.contains.as_deref().map(str::to_ascii_lowercase),
+            text: selection.contains.as_deref().map(str::to_lowercase),
             positions: (!selection.ids.is_empty()).then_some(positions),
         })
     }

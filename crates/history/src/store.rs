@@ -30,6 +30,8 @@ pub(crate) struct Owner {
     pub(crate) keep_for: Option<Duration>,
     /// Counts of its queue for the history.
     pub(crate) tally: Tally,
+    /// When its last event was accepted, if that didn't get into this queue, as after a rollback of the gateway.
+    pub(crate) bypassed_at: Option<Millis>,
 }
 
 /// The next events of an Ingestor's queue, in the order of their positions.
@@ -111,7 +113,7 @@ impl Store {
             let uid = owner.uid.clone();
             let files = others.remove(&uid);
             let mut files = files.unwrap_or_else(|| IngestorFiles::new(uid.clone(), now));
-            files.set_owner(owner);
+            files.set_owner(owner, now);
             let result = match &self.folder {
                 Ok(folder) => files.expire(folder, now).map_err(|error| error.to_string()),
                 Err(why) => Err(why.clone()),
@@ -214,19 +216,23 @@ impl Store {
         Ok(needed <= self.max_bytes)
     }
 
-    /// Records that a search has found events missing that were accepted up to `until`, unless that was known.
+    /// Records that a search has found events missing in a file. Returns false if that is deleted by now.
     pub(crate) fn note_damage(
         &mut self,
         uid: &IngestorUid,
-        until: Millis,
+        file: &FileView,
         message: String,
         now: Millis,
-    ) {
-        if let Some(files) = self.ingestors.get_mut(uid)
-            && files.lose_until(until)
-        {
+    ) -> bool {
+        let files = self.ingestors.get_mut(uid);
+        let Some(files) = files.filter(|it| it.views().iter().any(|it| it.name == file.name))
+        else {
+            return false;
+        };
+        if files.lose_until(file.end) {
             files.fail(message, now);
         }
+        true
     }
 
     pub(crate) fn states(&self, now: Millis) -> HashMap<IngestorUid, HistoryState> {
@@ -234,15 +240,15 @@ impl Store {
         self.ingestors.iter().map(state).collect()
     }
 
-    /// Returns the folder, an Ingestor's files from the oldest on, and the time from which all its events are there.
-    pub(crate) fn snapshot(
-        &self,
-        uid: &IngestorUid,
-        now: Millis,
-    ) -> Result<(Folder, Vec<FileView>, Millis), String> {
+    /// Returns the time from which all events of an Ingestor are there.
+    pub(crate) fn complete_since(&self, uid: &IngestorUid, now: Millis) -> Millis {
         let files = self.ingestors.get(uid);
-        let views = files.map(IngestorFiles::views).unwrap_or_default();
-        let since = files.map_or(now, |files| files.complete_since(now));
-        Ok((self.folder.clone()?, views, since))
+        files.map_or(now, |files| files.complete_since(now))
+    }
+
+    /// Returns the folder, and an Ingestor's files from the oldest on.
+    pub(crate) fn snapshot(&self, uid: &IngestorUid) -> Result<(Folder, Vec<FileView>), String> {
+        let views = self.ingestors.get(uid).map(IngestorFiles::views);
+        Ok((self.folder.clone()?, views.unwrap_or_default()))
     }
 }

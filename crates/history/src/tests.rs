@@ -50,6 +50,7 @@ struct Bench {
     disk: SimDisk,
     store: Store,
     now: Millis,
+    keep_for: Duration,
     next_position: u64,
     tallies: BTreeMap<&'static str, Tally>,
 }
@@ -67,6 +68,7 @@ impl Bench {
             store: store_on(&disk, LOG, max_bytes),
             disk,
             now: START,
+            keep_for: 8 * HOUR,
             next_position: 0,
             tallies: ingestors.iter().map(|it| (*it, Tally::default())).collect(),
         };
@@ -78,7 +80,8 @@ impl Bench {
         let owner = |(name, tally): (&&str, &Tally)| Owner {
             uid: uid(name),
             namespace: name.split('-').next().unwrap().to_owned(),
-            keep_for: Some(8 * HOUR),
+            keep_for: Some(self.keep_for),
+            bypassed_at: None,
             tally: *tally,
         };
         self.store.begin_round(self.now);
@@ -127,8 +130,8 @@ impl Bench {
     }
 
     fn step(&self, ingestor: &str, selection: &Selection, step: Step) -> (Found, Vec<String>) {
-        let (folder, files, _) = self.store.snapshot(&uid(ingestor), self.now).unwrap();
-        let filter = Filter::new(selection, LOG, self.now.minus(8 * HOUR)).unwrap();
+        let (folder, files) = self.store.snapshot(&uid(ingestor)).unwrap();
+        let filter = Filter::new(selection, LOG, self.now.minus(self.keep_for)).unwrap();
         let (found, damage) = scan(&folder, files, &filter, step, &ManualClock::at(self.now));
         (found, damage.into_iter().map(|it| it.message).collect())
     }
@@ -370,6 +373,33 @@ fn old_events_are_hidden_at_once_and_deleted_with_their_file() {
     bench.wait(HOUR / 2);
     assert_eq!((bench.event_files().len(), bench.store.bytes()), (0, 0));
     assert_eq!(bench.reason("a-x"), None);
+}
+
+#[test]
+fn a_shorter_keep_for_also_erases_the_file_that_is_being_written() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    bench.keep("a-x", 1, 0);
+    let (first_file, _) = bench.event_files().remove(0);
+    bench.keep_for = Duration::from_mins(1);
+    for _ in 0..30 {
+        bench.wait(Duration::from_secs(5));
+        bench.keep("a-x", 1, 0);
+    }
+    assert!(bench.disk.open(&first_file).is_err());
+    assert_eq!(
+        (bench.all("a-x"), bench.reason("a-x")),
+        (whole(18..31), None)
+    );
+}
+
+#[test]
+fn files_that_somebody_has_deleted_are_missed() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    bench.keep("a-x", 1, 0);
+    bench.disk.remove(&bench.event_files()[0].0).unwrap();
+    bench.restart(LOG, MIB);
+    assert_eq!(bench.reason("a-x").unwrap(), "HistoryFailed");
+    assert!(bench.state("a-x").since > Some(START));
 }
 
 #[test]

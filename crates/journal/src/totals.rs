@@ -2,7 +2,9 @@
 
 use crate::{
     Tally,
-    facts::{ForwardState, HistoryState, IngestorState, RefusedRequests, SecretState},
+    facts::{
+        ForwardProblem, ForwardState, HistoryState, IngestorState, RefusedRequests, SecretState,
+    },
 };
 
 /// Adds the counts of an Ingestor's events in one journal to the sum of the others.
@@ -76,19 +78,25 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
     })
 }
 
-/// Merges the histories of two gateways: all events are there only from the later beginning on.
+/// Merges the histories of two gateways: all events are there only from the later beginning on. The worse problem
+/// is kept.
 fn merge_histories((one, other): (HistoryState, HistoryState)) -> HistoryState {
-    let since = one.since.zip(other.since);
-    // The shorter history has the worse problem.
-    let (shorter, longer) = match since {
-        Some((one_since, other_since)) if one_since < other_since => (other, one),
-        None if one.since.is_some() => (other, one),
-        Some(_) | None => (one, other),
+    let rank = |problem: &ForwardProblem| match &*problem.reason {
+        "HistoryOff" => 2,
+        "HistoryFull" => 0,
+        _ => 1,
     };
     HistoryState {
-        since: shorter.since,
-        bytes: shorter.bytes.saturating_add(longer.bytes),
-        problem: shorter.problem.or(longer.problem),
+        since: one
+            .since
+            .zip(other.since)
+            .map(|(one, other)| one.max(other)),
+        bytes: one.bytes.saturating_add(other.bytes),
+        problem: one
+            .problem
+            .into_iter()
+            .chain(other.problem)
+            .max_by_key(rank),
     }
 }
 
@@ -148,6 +156,26 @@ mod tests {
     use super::*;
     use crate::ItemTally;
     use base::Millis;
+
+    #[test]
+    fn histories_begin_with_the_later_one_and_keep_the_worse_problem() {
+        let history = |since, reason: &str| HistoryState {
+            since: Some(Millis(since)),
+            bytes: 5,
+            problem: Some(ForwardProblem {
+                reason: reason.to_owned(),
+                message: String::new(),
+            }),
+        };
+        let merged = merge_histories((history(9, "HistoryFull"), history(1, "HistoryFailed")));
+        assert_eq!(
+            merged,
+            HistoryState {
+                bytes: 10,
+                ..history(9, "HistoryFailed")
+            }
+        );
+    }
 
     #[test]
     fn tallies_are_added_field_by_field() {

@@ -80,7 +80,10 @@ pub async fn run(
                 dead_letters.sort_by_cached_key(|it| it.at.parse::<jiff::Timestamp>().ok());
                 dead_letters.truncate(*limit);
             }
-            print(&dead_letters, *limit, *json, streams)?;
+            // Without an answer nobody knows that there are none.
+            if exit == Exit::Success || !dead_letters.is_empty() {
+                print(&dead_letters, *limit, *json, streams)?;
+            }
         }
         Command::Show { id } => {
             for (client, ids) in by_gateway(&clients, &[*id], &mut exit, streams).await? {

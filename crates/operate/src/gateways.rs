@@ -49,9 +49,10 @@ impl GatewayFlags {
                 ));
             }
             let data_dir = replicas::data_dir(self.data_dir.as_deref(), environment)?;
-            let client = Client::new(&data_dir, self.admin_url.as_deref())
-                .map_err(|source| NoLocalGateway { source })?;
-            return Ok(vec![client]);
+            return match Client::new(&data_dir, self.admin_url.as_deref()) {
+                Err(source) if !data_dir.exists() => Err(NoDataDir { source }.into()),
+                client => Ok(vec![client?]),
+            };
         }
         if self.data_dir.is_some() || self.admin_url.is_some() {
             return Err(Failure::usage(
@@ -85,7 +86,7 @@ impl GatewayFlags {
 
 #[derive(Debug, thiserror::Error)]
 #[error("no gateway runs here; for those of a cluster, add --all-gateways")]
-struct NoLocalGateway {
+struct NoDataDir {
     source: process::Error,
 }
 
@@ -98,7 +99,7 @@ pub(crate) fn answer_of<T>(
 ) -> Result<Option<T>, Failure> {
     match (result, client.pod()) {
         (Ok(answer), _) => Ok(Some(answer)),
-        // All gateways would say the same.
+        // Only `history` leaves a check to the gateways, and all would say the same.
         (
             Err(process::Error::Refused {
                 status: StatusCode::BAD_REQUEST,

@@ -292,7 +292,7 @@ pub fn mentions(event: &Event, request_id: Option<&str>, lower_case: &str) -> bo
     ];
     texts
         .iter()
-        .any(|text| text.to_ascii_lowercase().contains(lower_case))
+        .any(|text| text.to_lowercase().contains(lower_case))
 }
 
 impl RecentEvent {

@@ -41,7 +41,7 @@ pub fn forwarded_row(own: Option<Row>, copies: &[(&str, CopyState)]) -> Row {
     let (kind, word, mut rest) = match worst {
         Some(CopyState::DeadLetter) => {
             let failed = names(CopyState::DeadLetter);
-            let rest = format!("to {failed}: `zen-fabric events list` says why");
+            let rest = format!("to {failed}: given up");
             (Kind::Bad, NOT_FORWARDED, rest)
         }
         Some(CopyState::Waits) => (
@@ -85,7 +85,14 @@ pub fn forwarded_row(own: Option<Row>, copies: &[(&str, CopyState)]) -> Row {
             let observation = match own.kind {
                 Kind::Made => format!("Observation: {}", own.rest),
                 Kind::Waits => "its Observation waits for a core".to_owned(),
-                Kind::None | Kind::Bad => "no new Observation".to_owned(),
+                Kind::None | Kind::Bad if own.rest.is_empty() => "no new Observation".to_owned(),
+                Kind::None | Kind::Bad => {
+                    format!(
+                        "no new Observation: {} {}",
+                        own.word.to_lowercase(),
+                        own.rest
+                    )
+                }
             };
             let rest = format!("{rest}; {observation}");
             Row {

@@ -63,8 +63,10 @@ const update = () => {
 /** @param {Need} need */
 const drawNeed = need => {
   const colour = { act: 'red', fails: 'red', waits: 'amber', warns: 'amber' }[need.urgency] ?? '';
-  const way = need.urgency === 'date' ? make('a', { href: `#mapping/${need.name}` }, 'Fix the mapping')
-    : need.urgency === 'act' ? button('Show', () => { kind.value = 'bad'; ingestor.value = need.name; drawRows(); }, 'plain')
+  const hasRow = (/** @type {string} */ word) => state?.rows.some(row => row.ingestor === need.name && row.word === word);
+  const blamesMapping = need.urgency === 'date' && (hasRow('Not processed') || !hasRow('Not forwarded'));
+  const way = blamesMapping ? make('a', { href: `#mapping/${need.name}` }, 'Fix the mapping')
+    : need.urgency === 'act' || need.urgency === 'date' ? button('Show', () => { kind.value = 'bad'; ingestor.value = need.name; drawRows(); }, 'plain')
     : copier(`kubectl describe ${need.kind.toLowerCase()} -n ${need.name.replace('/', ' ')}`, 'Copy kubectl describe');
   return make('li', {}, make('b', { class: colour }, need.label),
     make('div', {}, `${need.kind} `, make('b', {}, need.name), ` ${need.title}`, make('p', {}, need.detail)), way);

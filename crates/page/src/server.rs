@@ -37,7 +37,7 @@ use tokio::sync::watch;
 
 use crate::{
     fleet::Fleet,
-    forwards::NOT_FORWARDED,
+    forwards::{self, NOT_FORWARDED},
     health::HealthReader,
     letters::{self, DeadLetterScan, DeadLetters},
     needs::{self, IngestorHealth},
@@ -219,7 +219,9 @@ impl PageServer {
         // A dead letter gets a row unless its event has one already. The row of a repeated delivery doesn't count,
         // because it doesn't show the failure.
         let originals = recent_events.iter().filter(|entry| !entry.kept.is_repeat);
-        let listed_ids: HashSet<_> = originals.map(|entry| entry.kept.record.id).collect();
+        let listed_ids: HashSet<_> = originals
+            .flat_map(|entry| forwards::copy_ids(&entry.kept).chain([entry.kept.record.id]))
+            .collect();
         let mut rows: Vec<_> = recent_events
             .iter()
             .map(|entry| self.list_row(entry))

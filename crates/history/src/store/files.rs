@@ -80,8 +80,22 @@ impl IngestorFiles {
         self.owner.as_ref().map_or("", |owner| &owner.namespace)
     }
 
-    pub(super) fn set_owner(&mut self, owner: Owner) {
+    /// Takes note of the Ingestor's settings and counts, and of events that these show to be missing.
+    pub(super) fn set_owner(&mut self, owner: Owner, now: Millis) {
+        if let Some(accepted_at) = owner.bypassed_at {
+            self.lose_until(accepted_at);
+        }
+        let last_ended = owner
+            .tally
+            .last_accepted_at
+            .filter(|_| owner.tally.backlog == 0);
         self.owner = Some(owner);
+        if self.files.is_empty() && last_ended.is_some_and(|at| self.lose_until(at)) {
+            self.fail(
+                "somebody has deleted the files of the history".to_owned(),
+                now,
+            );
+        }
     }
 
     fn name(&self, extent: Extent) -> FileName {
@@ -122,7 +136,9 @@ impl IngestorFiles {
     ) -> io::Result<()> {
         let is_next = self.next_number.take() == Some(batch.number);
         let fits = |(file, len): &(Extent, u64)| {
-            *len < file_bytes && file.from.0 - DISORDER_MS <= batch.from.0 && batch.to <= file.to
+            // `keepFor` may be shorter than it was when the file began.
+            let to = file.to.min(file.from.plus(self.span()));
+            *len < file_bytes && file.from.0 - DISORDER_MS <= batch.from.0 && batch.to <= to
         };
         if !(is_next && self.files.back().is_some_and(fits)) {
             self.begin_file(folder, batch)?;
@@ -151,9 +167,8 @@ impl IngestorFiles {
         while self.files.back().is_some_and(is_superseded) {
             self.remove_newest(folder)?;
         }
-        let span = self.keep_for().map_or(SPAN_IF_UNKNOWN, |all| all / PARTS);
         let extent = Extent {
-            to: batch.to.max(batch.from.plus(span)),
+            to: batch.to.max(batch.from.plus(self.span())),
             ..batch
         };
         folder.create_empty(&self.name(extent))?;
@@ -259,6 +274,11 @@ impl IngestorFiles {
 
     fn keep_for(&self) -> Option<Duration> {
         self.owner.as_ref()?.keep_for
+    }
+
+    /// Returns the longest time in one file.
+    fn span(&self) -> Duration {
+        self.keep_for().map_or(SPAN_IF_UNKNOWN, |all| all / PARTS)
     }
 
     fn oldest_wanted(&self, now: Millis) -> Millis {

@@ -46,6 +46,9 @@ impl Sample {
     /// Reads a file as the events of a history, or as Kubernetes objects if all its documents have an `apiVersion`,
     /// and otherwise as a captured request.
     fn read(file: &Input) -> Result<Self, String> {
+        if file.text.trim().is_empty() {
+            return Err("it is empty: there is no event or object to try".to_owned());
+        }
         if let Some(events) = kept::read(&file.text) {
             return events.map(Self::History);
         }

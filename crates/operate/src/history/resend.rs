@@ -7,7 +7,10 @@ use std::{
 };
 
 use super::{ResendArgs, list::not_found, notes::Notes};
-use crate::{gateways::answer_of, process::Client};
+use crate::{
+    gateways::answer_of,
+    process::{self, Client},
+};
 use base::time::{Clock as _, SystemClock};
 use command::{Exit, Failure, Streams};
 use ops::admin::history::{OBSERVATIONS, ResendRequest, Selection};
@@ -20,6 +23,8 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// What the gateways have done so far.
 struct Run {
+    /// The line with the run's name, until a gateway may have queued something.
+    announcement: Option<String>,
     queued: usize,
     unwanted: usize,
     /// Ids that the user has named, and no gateway has found yet.
@@ -44,6 +49,7 @@ pub(super) async fn resend(
         dry_run: args.dry_run,
     };
     let mut run = Run {
+        announcement: None,
         queued: 0,
         unwanted: 0,
         unseen: args.ids.iter().cloned().collect(),
@@ -54,10 +60,9 @@ pub(super) async fn resend(
         let times = request.selection.since.zip(request.selection.until);
         let times = times.map(|(since, until)| format!(" --since {since} --until {until}"));
         let flags = format!("--run {name}{}", times.unwrap_or_default());
-        writeln!(
-            streams.out,
+        run.announcement = Some(format!(
             "run {name}: to repeat it with the same ids, use {flags}"
-        )?;
+        ));
     }
     let result = run.drive(clients, &request, streams).await;
     // A refusal of the first request needs no summary.
@@ -77,11 +82,15 @@ impl Run {
         first: &ResendRequest,
         streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
-        let mut turns: VecDeque<_> = clients.iter().map(|it| (it, first.clone())).collect();
+        let mut turns: VecDeque<_> = clients.iter().map(|it| (it, first.clone(), None)).collect();
         let mut line = ProgressLine::new();
-        while let Some((client, mut request)) = turns.pop_front() {
+        while let Some((client, mut request, reached_before)) = turns.pop_front() {
             let result = client.resend_history(&request).await;
             line.clear();
+            let is_refused = matches!(result, Err(process::Error::Refused { .. }));
+            if let Some(announcement) = self.announcement.take_if(|_| !is_refused) {
+                writeln!(streams.out, "{announcement}")?;
+            }
             let Some(answer) = answer_of(client, result, &mut self.exit, streams)? else {
                 continue;
             };
@@ -91,7 +100,7 @@ impl Run {
                     &format!("{} events {verb}; waiting, since {why}", self.queued),
                     streams,
                 )?;
-                turns.push_back((client, request));
+                turns.push_back((client, request, reached_before));
                 tokio::time::sleep(WAIT).await;
                 continue;
             }
@@ -100,19 +109,26 @@ impl Run {
             for id in answer.queued.iter().chain(&answer.unwanted) {
                 self.unseen.remove(id);
             }
-            request.cursor = answer.progress.next;
+            let mut progress = answer.progress;
+            // The oldest events are the first to be sent, and the first to be deleted.
+            let kept_since = progress.complete_since;
+            if let Some(from) = reached_before.filter(|from| *from < kept_since) {
+                let why = "were deleted before their turn came, by keepFor or for lack of room";
+                progress
+                    .damage
+                    .push(format!("any events from {from} to {kept_since} {why}"));
+            }
+            let reached = progress.reached;
+            request.cursor = progress.next;
             self.notes
-                .add(client, &request.selection, answer.progress, streams)?;
-            let reached = answer.reached.map(|at| format!(", up to {at:.0}"));
-            line.show(
-                &format!(
-                    "{} events {verb}{}",
-                    self.queued,
-                    reached.unwrap_or_default()
-                ),
-                streams,
-            )?;
-            turns.extend(request.cursor.map(|_| (client, request)));
+                .add(client, &request.selection, progress, streams)?;
+            let up_to = reached
+                .map(|at| format!(", up to {at:.0}"))
+                .unwrap_or_default();
+            line.show(&format!("{} events {verb}{up_to}", self.queued), streams)?;
+            // What lies before `--since` isn't wanted.
+            let reached = reached.max(request.selection.since);
+            turns.extend(request.cursor.map(|_| (client, request, reached)));
         }
         Ok(())
     }

@@ -70,8 +70,6 @@ pub struct ResendAnswer {
     pub queued: Vec<String>,
     /// Ids of chosen events for which the entry's `when` is false.
     pub unwanted: Vec<String>,
-    /// Time of acceptance of the last event that was chosen.
-    pub reached: Option<Timestamp>,
     pub progress: Progress,
 }
 
@@ -81,6 +79,8 @@ pub struct ResendAnswer {
 pub struct Progress {
     /// Cursor for the next call. Absent: the selection has no more events.
     pub next: Option<u64>,
+    /// Time of acceptance of the last event that was looked at.
+    pub reached: Option<Timestamp>,
     /// Time from which the gateway has all events that it has accepted.
     pub complete_since: Timestamp,
     /// A sentence for each file that lacks events. A later call may repeat it.

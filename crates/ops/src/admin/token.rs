@@ -25,7 +25,7 @@ pub const TOKEN_FILE: &str = "admin-token";
 /// Name of the file in the data directory that holds the admin server's URL.
 pub const URL_FILE: &str = "admin-url";
 
-/// File in the data directory with the web page's token, which opens only the page and the dead letters.
+/// File in the data directory with the web page's token, which opens only the page, the dead letters and the history.
 pub const PAGE_FILE: &str = "page-token";
 
 /// Token that callers must send to the guarded routes of the admin port (`Authorization: Bearer`).

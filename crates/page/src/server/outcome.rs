@@ -18,7 +18,7 @@ impl PageServer {
         if search.is_empty() {
             return (self.recent.newest(ingestor, MAX_ROWS), Vec::new());
         }
-        let search = search.to_ascii_lowercase();
+        let search = search.to_lowercase();
         let (mut entries, mut found_ids) = (Vec::new(), Vec::new());
         for entry in self.recent.newest(ingestor, usize::MAX) {
             let (event, request_id) = (&entry.kept.record.event, entry.kept.request_id.as_deref());
@@ -62,6 +62,10 @@ impl PageServer {
             cache.dead_letters.mark_row_if_failed(&mut row, record_id);
             drop(cache);
             row = self.with_copies(row, event);
+        }
+        if row.event.is_empty() {
+            // Without an Observation there is no event type.
+            row.event = event.record.event.event_id.to_string();
         }
         ListRow {
             id,

@@ -53,6 +53,13 @@ impl Shop {
         .await;
     }
 
+    async fn post_hundreds(&self, count: u32) {
+        for part in 0..count {
+            let bodies: Vec<_> = (0..100).map(|n| format!("[{part},{n}]")).collect();
+            futures::future::join_all(bodies.iter().map(|body| self.post("", &[], body))).await;
+        }
+    }
+
     fn data(&self) -> PathBuf {
         self.dir.path().join("data")
     }
@@ -286,10 +293,7 @@ async fn a_resend_waits_while_its_queue_is_long() {
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.keeping(json!({ "normalize": null })).await;
-    for part in 0..14 {
-        let bodies: Vec<_> = (0..100).map(|n| format!("[{part},{n}]")).collect();
-        futures::future::join_all(bodies.iter().map(|body| shop.post("", &[], body))).await;
-    }
+    shop.post_hundreds(14).await;
     shop.change(forwarding_to(json!([{ "name": "billing" }])))
         .await;
     let mending = async {
@@ -303,6 +307,34 @@ async fn a_resend_waits_while_its_queue_is_long() {
     let (output, ()) = tokio::join!(shop.history("resend --since 1h --to billing"), mending);
     output.prints(0, "resent 1400 events to billing\n");
     service.until_it_has(1_400).await;
+}
+
+#[tokio::test]
+async fn a_resend_says_that_events_were_deleted_while_it_waited() {
+    let shop = Shop::start_with(&["--history-bytes=1MiB"]).await;
+    let service = Service::start(Some("")).await;
+    shop.destination("billing", json!({ "url": service.url }))
+        .await;
+    shop.keeping(json!({ "normalize": null })).await;
+    shop.post_hundreds(14).await;
+    shop.change(forwarding_to(json!([{ "name": "billing" }])))
+        .await;
+    let filling = async {
+        shop.until_entry("billing", |entry| entry.backlog > 1_000)
+            .await;
+        for n in 0..30 {
+            shop.post("", &[], &json!([n, "x".repeat(60_000)]).to_string())
+                .await;
+        }
+        eventually("the first events are gone", async || {
+            shop.listed("").await.len() < 30
+        })
+        .await;
+        service.mend();
+    };
+    let (output, ()) = tokio::join!(shop.history("resend --since 1h --to billing"), filling);
+    output.complains(1, "were deleted before their turn came");
+    output.prints(1, "resent 1024 events to billing\n");
 }
 
 #[tokio::test]
