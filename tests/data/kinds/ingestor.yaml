@@ -424,6 +424,26 @@ creates:
     set: { spec: { source: { webhook: null, informer: { version: v1, resource: pods } }, output: { destinations: [{ name: billing }] } } }
     refused: spec.output.destinations
     says: only requests to a webhook are forwarded
+  - name: only a history
+    set: { spec: { normalize: null, output: { keepFor: 72h } } }
+  - name: a history of objects of the cluster
+    set: { spec: { source: { webhook: null, informer: { version: v1, resource: pods } }, output: { keepFor: 72h } } }
+    refused: spec.output.keepFor
+    says: only requests to a webhook are kept
+  - name: the longest history
+    set: { spec: { output: { keepFor: 720h } } }
+  - name: a history that is too long
+    set: { spec: { output: { keepFor: 720h1s } } }
+    refused: spec.output.keepFor
+    says: at most 720h
+  - name: a history that is too short
+    set: { spec: { output: { keepFor: 59s } } }
+    refused: spec.output.keepFor
+    says: at least 1m
+  - name: the largest bodies for two outputs and a history
+    set: { spec: { source: { webhook: { maxBodyBytes: 26214400 } }, output: { keepFor: 1h, destinations: [{ name: a }] } } }
+    refused: spec.source.webhook.maxBodyBytes
+    says: maxBodyBytes times the number of outputs
   - name: a Destination named observations
     set: { spec: { output: { destinations: [{ name: observations }] } } }
     refused: "spec.output.destinations[0].name"
