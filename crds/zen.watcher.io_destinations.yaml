@@ -46,7 +46,7 @@ spec:
       openAPIV3Schema:
         description: >-
           Sends the Observations of its namespace to a chat, to PagerDuty or to a
-          webhook, or the events that Ingestors forward to a service.
+          webhook, or the events that Ingestors forward to a service, Kafka or NATS.
         properties:
           spec:
             description: >-
@@ -1062,6 +1062,104 @@ spec:
                 required:
                 - url
                 type: object
+              kafka:
+                description: >-
+                  A topic of Kafka. Like `http`, it gets the requests of the Ingestors that name
+                  this Destination.
+                properties:
+                  brokers:
+                    description: >-
+                      Bootstrap servers, as `host:port`. The chart's `gateway.allowedBrokers` must
+                      list each.
+                    items:
+                      maxLength: 259
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be one host:port without a scheme, such as main.kafka.svc:9093
+                        rule: self.matches('^([-._a-zA-Z0-9]+|\\[[0-9a-fA-F:]+\\]):[0-9]{1,5}$')
+                    maxItems: 16
+                    minItems: 1
+                    type: array
+                  plaintext:
+                    description: Whether to connect without TLS.
+                    type: boolean
+                  sasl:
+                    description: Login with a user name and a password.
+                    properties:
+                      mechanism:
+                        description: Mechanism that the listener has.
+                        enum:
+                        - plain
+                        - scramSha256
+                        - scramSha512
+                        type: string
+                      secretRef:
+                        description: Secret with the keys `username` and `password`.
+                        properties:
+                          name:
+                            description: The Secret's name.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    required:
+                    - mechanism
+                    - secretRef
+                    type: object
+                  tls:
+                    description: Certificates for TLS, which is used unless `plaintext` is set.
+                    properties:
+                      ca:
+                        description: "The only authorities by which the broker's certificate is checked. Default: the public ones."
+                        properties:
+                          secretRef:
+                            description: Secret with the key `ca.crt`.
+                            properties:
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      clientSecretRef:
+                        description: "Secret with the keys `tls.crt` and `tls.key`: the certificate that gateways show to the broker."
+                        properties:
+                          name:
+                            description: The Secret's name.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    type: object
+                  topic:
+                    description: Name of a topic that exists.
+                    maxLength: 249
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of one topic: letters, digits, '.', '_' and '-'"
+                      rule: self.matches('^[-._a-zA-Z0-9]*$') && self != '.' && self != '..'
+                    - message: "topics that begin with __ are Kafka's own: name another one"
+                      rule: "!self.startsWith('__')"
+                required:
+                - brokers
+                - topic
+                type: object
+                x-kubernetes-validations:
+                - message: "plaintext turns TLS off: remove it, or remove tls"
+                  rule: "!has(self.tls) || !has(self.plaintext) || !self.plaintext"
               minSeverity:
                 default: info
                 description: Lowest severity of the Observations that are sent.
@@ -1072,6 +1170,88 @@ spec:
                 - low
                 - info
                 type: string
+              nats:
+                description: >-
+                  A subject of NATS that a `JetStream` stream stores. Like `http`, it gets the
+                  requests of the Ingestors that name this Destination.
+                properties:
+                  plaintext:
+                    description: Whether to connect without TLS.
+                    type: boolean
+                  secretRef:
+                    description: "Secret with the login: the key `creds`, or `token`, or `username` and `password`."
+                    properties:
+                      name:
+                        description: The Secret's name.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  servers:
+                    description: Servers, as `host:port`. The chart's `gateway.allowedBrokers` must list each.
+                    items:
+                      maxLength: 259
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be one host:port without a scheme, such as main.kafka.svc:9093
+                        rule: self.matches('^([-._a-zA-Z0-9]+|\\[[0-9a-fA-F:]+\\]):[0-9]{1,5}$')
+                    maxItems: 16
+                    minItems: 1
+                    type: array
+                  subject:
+                    description: Subject of the messages, such as `hooks.stripe`. A stream must cover it.
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: "must be one subject, such as hooks.stripe: ASCII without spaces, wildcards and empty parts"
+                      rule: self.matches('^[!-~]*$') && self.matches('^[^.*>]+([.][^.*>]+)*$')
+                    - message: "subjects that begin with $ or _INBOX carry the commands and replies of NATS: name another one"
+                      rule: "!self.startsWith('$') && !self.startsWith('_INBOX')"
+                  tls:
+                    description: Certificates for TLS, which is used unless `plaintext` is set.
+                    properties:
+                      ca:
+                        description: "The only authorities by which the broker's certificate is checked. Default: the public ones."
+                        properties:
+                          secretRef:
+                            description: Secret with the key `ca.crt`.
+                            properties:
+                              name:
+                                description: The Secret's name.
+                                maxLength: 253
+                                minLength: 1
+                                pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                                type: string
+                            required:
+                            - name
+                            type: object
+                        required:
+                        - secretRef
+                        type: object
+                      clientSecretRef:
+                        description: "Secret with the keys `tls.crt` and `tls.key`: the certificate that gateways show to the broker."
+                        properties:
+                          name:
+                            description: The Secret's name.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                    type: object
+                required:
+                - servers
+                - subject
+                type: object
+                x-kubernetes-validations:
+                - message: "plaintext turns TLS off: remove it, or remove tls"
+                  rule: "!has(self.tls) || !has(self.plaintext) || !self.plaintext"
               pagerDuty:
                 description: "A service of PagerDuty: each Observation is an event of its Events API v2."
                 properties:
@@ -2178,10 +2358,10 @@ spec:
                 type: string
             type: object
             x-kubernetes-validations:
-            - message: "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http"
-              rule: "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http)].filter(x, x).size() == 1"
+            - message: "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http, kafka, nats"
+              rule: "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http), has(self.kafka), has(self.nats)].filter(x, x).size() == 1"
             - message: "when, allNamespaces and minSeverity choose Observations, and this receiver gets the events of Ingestors that name it: set when in their output.destinations"
-              rule: "!has(self.http) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')"
+              rule: "!(has(self.http) || has(self.kafka) || has(self.nats)) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')"
           status:
             description: State of the Destination, as Zen Fabric reports it.
             properties:

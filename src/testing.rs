@@ -2,6 +2,7 @@
 //!
 //! Compiled with the feature `testing` only, never into a release binary.
 
+pub mod brokers;
 pub mod cluster;
 pub mod machine;
 pub mod samples;

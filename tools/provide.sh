@@ -7,14 +7,14 @@
 #                                      Prometheus' engine), oasdiff and buf (which find breaking changes in
 #                                      contracts/ and proto/), actionlint (which checks .github/workflows/), zig
 #                                      (which makes programs for other machines), openapi-client (which generates
-#                                      clients), or the data cel-spec, go-playground, octokit and page
+#                                      clients), kafka (a folder of jars), nats-server, or the data cel-spec, go-playground, octokit and page
 #   tools/provide.sh --find NAME…      makes nothing, and fails where one is missing
 #
 # Prints one line for each: its name and path. On failure it says what to install.
 #
 # A program is taken from $KUBEBUILDER_ASSETS if it is there. Everything else lies in the user's cache,
 # in a folder named by the versions that are pinned beside this script: checkouts that pin the same
-# share it, and others don't disturb them. What is missing there is built or fetched, with Go, npm or pip.
+# share it, and others don't disturb them. What is missing there is built or fetched, with Go, npm, pip or Maven.
 # Several at once make it once.
 set -euo pipefail
 
@@ -45,6 +45,8 @@ look_up() { # name
     promql) pin=promql how=build_own package=. ;;
     oasdiff) pin=oasdiff how=build_own package=github.com/oasdiff/oasdiff ;;
     actionlint) pin=actionlint how=build_own package=github.com/rhysd/actionlint/cmd/actionlint ;;
+    nats-server) pin=nats-server how=build_own package=github.com/nats-io/nats-server/v2 ;;
+    kafka) pin=kafka how=install_maven ;;
     zig) pin=zig how=install_pip ;;
     # `page` drives the page in a browser, judges its accessibility, and checks the types of its script.
     buf | openapi-client | page) pin=$1 how=install_npm ;;
@@ -54,7 +56,7 @@ look_up() { # name
     go-playground) pin=data how=fetch_module package=github.com/go-playground/webhooks/v6 part=testdata ;;
     # GitHub's example payloads, by Gregor Martynus and the contributors of octokit/webhooks (MIT).
     octokit) pin=octokit how=fetch_npm package=@octokit/webhooks-examples part=api.github.com/index.json ;;
-    *) die "knows ${programs[*]} kube-controller-manager kube-scheduler kubelet helm helm4 promql oasdiff actionlint zig buf openapi-client cel-spec go-playground octokit page, not '$1'" ;;
+    *) die "knows ${programs[*]} kube-controller-manager kube-scheduler kubelet helm helm4 promql oasdiff actionlint kafka nats-server zig buf openapi-client cel-spec go-playground octokit page, not '$1'" ;;
     esac
 }
 
@@ -67,6 +69,7 @@ folder_of() { # pin how
         build*) cat "$root/$1/go.mod" "$root/$1/go.sum" && uname -sm && declare -f "$2" ;;
         fetch_module) cat "$root/$1/go.mod" "$root/$1/go.sum" ;;
         *_npm) cat "$root/$1/package.json" "$root/$1/package-lock.json" ;;
+        *_maven) cat "$root/$1/pom.xml" ;;
         *_pip) cat "$root/$1/requirements.txt" && uname -sm ;;
         esac | cksum
     )
@@ -154,11 +157,17 @@ install_pip() { # name target
         --require-hashes --requirement "$root/$pin/requirements.txt" --target "$2"
 }
 
+# A folder with the jars that a pom.xml depends on.
+install_maven() { # name target
+    mvn --quiet --batch-mode --strict-checksums --file "$root/$pin/pom.xml" -DoutputDirectory="$2" \
+        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies >&2
+}
+
 # Makes a name's file or folder in one that is removed whatever happens, and moves it when it is whole:
 # nothing half-made is ever found under the real name.
 make() { # name folder
     local client=go work
-    case $how in *_npm) client=npm ;; *_pip) client=python3 ;; esac
+    case $how in *_npm) client=npm ;; *_pip) client=python3 ;; *_maven) client=mvn ;; esac
     command -v "$client" >/dev/null || die "$1 is missing. $(advice)"
     mkdir -p "$2"
     (
@@ -183,6 +192,7 @@ advice() {
     build) echo "'make tools' builds it with Go 1.26 or later, from a Go module proxy; or set KUBEBUILDER_ASSETS to a folder with ${programs[*]}. The tests that need no API server run with 'make test'." ;;
     fetch_module) echo "'make data' fetches it with Go 1.26 or later, from a Go module proxy." ;;
     *_npm) echo "'make data' fetches it with npm." ;;
+    *_maven) echo "'make tools' fetches it with Maven, and it runs on Java 17 or later." ;;
     *_pip) echo "'tools/provide.sh $pin' fetches it with Python 3 and pip." ;;
     esac
 }

@@ -70,6 +70,9 @@ gateway:
   # Networks of proxies whose X-Forwarded-For is trusted. Without them, all senders behind a proxy count as one
   # client and share its limits.
   trustedProxies: []
+  # Kafka brokers and NATS servers that Destinations of any namespace may name, such as [main.kafka.svc:9093]
+  # (docs/brokers.md).
+  allowedBrokers: []
   tls:
     # Secret with tls.crt and tls.key for senders. Empty: plain HTTP, for senders in the cluster or behind a proxy
     # that terminates TLS.

@@ -32,6 +32,9 @@ struct Cli {
     /// Folder of the report and of its stored results
     #[arg(long, default_value = "docs/dev")]
     docs: PathBuf,
+    /// Events in one turn of the rows kafka and nats
+    #[arg(long, default_value_t = 100_000)]
+    broker_events: u64,
     /// Only write the report again, from the stored results
     #[arg(long)]
     render: bool,
@@ -60,6 +63,7 @@ async fn run(cli: &Cli) -> Result<bool> {
     let bench = Bench {
         binary: cli.binary.clone(),
         scratch: cli.scratch.clone(),
+        broker_events: cli.broker_events,
     };
     let chosen = |row: &&Row| cli.rows.is_empty() || cli.rows.contains(row);
     let mut met = true;

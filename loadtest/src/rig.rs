@@ -37,6 +37,8 @@ pub(crate) struct Bench {
     pub(crate) binary: PathBuf,
     /// Folder for data directories. Its disk is the one that is measured.
     pub(crate) scratch: PathBuf,
+    /// Number of events in one turn of the benchmarks of brokers.
+    pub(crate) broker_events: u64,
 }
 
 /// Kubernetes API that the measured process uses.

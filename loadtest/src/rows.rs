@@ -12,6 +12,7 @@ mod verification;
 mod visible;
 
 use harness::{error::Result, report::Measured};
+use zen_fabric::testing::brokers::Kind;
 
 use crate::rig::Bench;
 
@@ -39,6 +40,10 @@ pub(crate) enum Row {
     Forward,
     /// The history: CPU for an event, what 500 MiB of it cost a gateway, and how a search grows with it
     History,
+    /// Forwarding to Kafka: CPU and events a second, and a backlog beside Kafka's Java producer
+    Kafka,
+    /// Forwarding to NATS: CPU and events a second
+    Nats,
 }
 
 impl Row {
@@ -55,6 +60,8 @@ impl Row {
             Self::Sources => sources::measure(bench).await,
             Self::Forward => forward::measure(bench).await,
             Self::History => forward::history::measure(bench).await,
+            Self::Kafka => forward::brokers::measure(bench, Kind::Kafka).await,
+            Self::Nats => forward::brokers::measure(bench, Kind::Nats).await,
         }
     }
 }

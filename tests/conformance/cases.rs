@@ -70,6 +70,7 @@ macro_rules! every_case {
                 ingestor_table,
                 observation_table,
                 shard_map_table,
+                destination_table,
                 details_are_compared_deeply,
                 observation_status_is_free,
                 observations_are_selectable,

@@ -110,6 +110,7 @@ const PURE: &[&str] = &[
     "crates/operate/src/send/sign.rs",
     "crates/ops/src/clock.rs",
     "crates/ops/src/kube/failure.rs",
+    "crates/outbound/src/forward/broker/messages.rs",
     "crates/outbound/src/forward/health.rs",
     "crates/outbound/src/forward/queue/route.rs",
     "crates/outbound/src/memory.rs",

@@ -25,7 +25,7 @@ const LICENCES: &[&str] = &[
 ];
 
 /// Packages in the build with other licences than ours, which the file NOTICE must name.
-const NOTICED: &[(&str, &str)] = &[("foca", "MPL-2.0")];
+const NOTICED: &[(&str, &str)] = &[("foca", "MPL-2.0"), ("webpki-roots", "CDLA-Permissive-2.0")];
 
 /// Packages that must not be part of the build, each with the reason.
 const BANNED: &[(&str, &str)] = &[

@@ -1,5 +1,6 @@
 //! Tests `zen-fabric` as a running process, from the view of users, webhook senders and operators.
 
+mod brokers;
 mod destinations;
 mod dev;
 mod examples;

@@ -56,6 +56,7 @@ gateway:
   - --admin-bind
   - --admin-port
   - --allow-plain-http
+  - --allowed-brokers
   - --body-timeout
   - --client-cert-header
   - --core-dumps

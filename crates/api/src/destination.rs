@@ -1,7 +1,9 @@
 //! Defines the kind `Destination`: a receiver of the Observations of a namespace, or of the events that Ingestors forward.
 
+mod brokers;
 mod forward;
 
+pub use brokers::{BrokerCa, BrokerTls, Kafka, Nats, Sasl, SaslMechanism, SecretName};
 pub use forward::Http;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -42,7 +44,7 @@ const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
     shortname = "dest",
     category = "zen",
     derive = "PartialEq",
-    doc = "Sends the Observations of its namespace to a chat, to PagerDuty or to a webhook, or the events that Ingestors forward to a service.",
+    doc = "Sends the Observations of its namespace to a chat, to PagerDuty or to a webhook, or the events that Ingestors forward to a service, Kafka or NATS.",
     validation = Rule::new(FENCE).message(FENCED).field_path(".status.owner"),
     printcolumn(
         name = "Ready",
@@ -85,11 +87,11 @@ const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [
     rule(
-        "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http)].filter(x, x).size() == 1",
-        "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http",
+        "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http), has(self.kafka), has(self.nats)].filter(x, x).size() == 1",
+        "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http, kafka, nats",
     ),
     rule(
-        "!has(self.http) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')",
+        "!(has(self.http) || has(self.kafka) || has(self.nats)) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')",
         "when, allNamespaces and minSeverity choose Observations, and this receiver gets the events of Ingestors that name it: set when in their output.destinations",
     ),
 ]))]
@@ -109,6 +111,12 @@ pub struct DestinationSpec {
     /// An HTTP endpoint that gets no Observations, but the original requests of the Ingestors that name this Destination in `output.destinations`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<Http>,
+    /// A topic of Kafka. Like `http`, it gets the requests of the Ingestors that name this Destination.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kafka: Option<Kafka>,
+    /// A subject of NATS that a `JetStream` stream stores. Like `http`, it gets the requests of the Ingestors that name this Destination.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub nats: Option<Nats>,
     /// Lowest severity of the Observations that are sent.
     #[serde(default = "default_min_severity")]
     pub min_severity: Severity,
@@ -145,7 +153,7 @@ impl DestinationSpec {
     /// Returns whether the receiver gets the events that Ingestors forward, and no Observations.
     #[must_use]
     pub const fn gets_forwarded_events(&self) -> bool {
-        self.http.is_some()
+        self.http.is_some() || self.kafka.is_some() || self.nats.is_some()
     }
 }
 

@@ -1,1 +1,144 @@
-//! Writes forwarded events to Kafka and to NATS `JetStream`.
+//! Writes forwarded events to Kafka and to NATS `JetStream` (ADR 0037).
+//!
+//! A [`Client`] only connects, sends, and says what kind of error it met. The caller decides what is sent again.
+
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+mod kafka;
+mod nats;
+mod tls;
+
+use std::fmt;
+
+use secrecy::SecretString;
+
+pub use self::tls::Tls;
+use self::{kafka::KafkaClient, nats::NatsClient};
+use api::destination::SaslMechanism;
+use base::Event;
+
+/// Name under which brokers list our connections.
+const CLIENT_NAME: &str = "zen-fabric";
+
+/// A Destination's broker, with the values of its Secrets.
+#[derive(Debug)]
+pub struct Settings {
+    /// Each is `host:port`.
+    pub addresses: Vec<String>,
+    /// `None`: plain text.
+    pub tls: Option<Tls>,
+    pub target: Target,
+}
+
+#[derive(Debug)]
+pub enum Target {
+    Kafka {
+        topic: String,
+        sasl: Option<(SaslMechanism, Password)>,
+    },
+    Nats {
+        subject: String,
+        login: Option<NatsLogin>,
+    },
+}
+
+#[derive(Debug)]
+pub struct Password {
+    pub username: String,
+    pub password: SecretString,
+}
+
+#[derive(Debug)]
+pub enum NatsLogin {
+    /// Content of a `.creds` file: a JWT and the seed of its key.
+    Credentials(SecretString),
+    Token(SecretString),
+    Password(Password),
+}
+
+impl Settings {
+    /// Returns the secret value that the broker gets to see, and so might quote in an error.
+    #[must_use]
+    pub fn login_secret(&self) -> Option<&SecretString> {
+        match &self.target {
+            Target::Kafka { sasl, .. } => sasl.as_ref().map(|(_, login)| &login.password),
+            Target::Nats { login, .. } => login.as_ref().map(|login| match login {
+                NatsLogin::Credentials(secret) | NatsLogin::Token(secret) => secret,
+                NatsLogin::Password(login) => &login.password,
+            }),
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// There is no connection, or no answer on it.
+    Unreachable,
+    /// The login is wrong, or lacks a right.
+    Refused,
+    /// The topic doesn't exist, or no stream covers the subject.
+    TopicMissing,
+    /// A certificate, a key or a login can't be read.
+    SecretUnusable,
+    /// This event exceeds a limit of the broker, the topic or the stream.
+    TooLarge,
+    /// The topic refuses this event, which has no key, as a compacted topic does.
+    KeyMissing,
+    Other,
+}
+
+#[derive(Clone, Debug)]
+pub struct Error {
+    pub kind: ErrorKind,
+    /// Words of the client library or of the broker. [`Settings::login_secret`] is to be redacted in them.
+    pub detail: String,
+}
+
+impl ErrorKind {
+    fn with(self, detail: impl fmt::Display) -> Error {
+        Error {
+            kind: self,
+            detail: detail.to_string(),
+        }
+    }
+}
+
+/// Connections to one broker, for one topic or subject. They close when this is dropped.
+pub struct Client(Protocol);
+
+enum Protocol {
+    Kafka(Box<KafkaClient>),
+    Nats(Box<NatsClient>),
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").finish_non_exhaustive()
+    }
+}
+
+impl Client {
+    /// Connects and logs in. For Kafka it also checks that the topic exists.
+    pub async fn connect(settings: &Settings) -> Result<Self, Error> {
+        let (addresses, tls) = (&settings.addresses, settings.tls.as_ref());
+        let protocol = match &settings.target {
+            Target::Kafka { topic, sasl } => {
+                let connecting = KafkaClient::connect(addresses, tls, topic, sasl.as_ref());
+                Protocol::Kafka(Box::new(Box::pin(connecting).await?))
+            }
+            Target::Nats { subject, login } => {
+                let connecting = NatsClient::connect(addresses, tls, subject, login.as_ref());
+                Protocol::Nats(Box::new(Box::pin(connecting).await?))
+            }
+        };
+        Ok(Self(protocol))
+    }
+
+    /// Sends the copy of an event, and waits until the broker has stored it. After an error it may be stored too.
+    pub async fn send(&self, copy: Event) -> Result<(), Error> {
+        match &self.0 {
+            Protocol::Kafka(client) => client.send(&copy).await,
+            Protocol::Nats(client) => client.send(copy).await,
+        }
+    }
+}

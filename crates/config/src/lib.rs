@@ -28,7 +28,7 @@ pub use self::{
         Admin, ApiServer, CORE_ROLE, CORES_DIR, DEV_ROLE, Engine, Fleet, GATEWAY_ROLE, Gateway,
         Journal, Roles, SETTINGS, Setting, Telemetry,
     },
-    value::{Bytes, SyncMode, Value},
+    value::{Bytes, HostPorts, SyncMode, Value},
 };
 
 with_defaults! {

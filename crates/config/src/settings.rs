@@ -10,7 +10,7 @@ use std::{
 use ipnet::IpNet;
 use secrecy::SecretString;
 
-use super::{Bytes, Config, ENV_PREFIX, LogFormat, Origin, SyncMode, Value};
+use super::{Bytes, Config, ENV_PREFIX, HostPorts, LogFormat, Origin, SyncMode, Value};
 use api::limits::BODY_BYTES;
 use base::with_defaults;
 
@@ -208,6 +208,8 @@ settings! {
         "egress-proxy" GATEWAY "URL" => egress_proxy: Option<String> = None,
         /// Private networks to which the Destinations of every namespace may send, separated by commas
         "receiver-networks" GATEWAY "CIDRS" => receiver_networks: Vec<IpNet> = Vec::new(),
+        /// Kafka brokers and NATS servers that Destinations may name, each as host:port, separated by commas
+        "allowed-brokers" GATEWAY "ADDRESSES" => allowed_brokers: HostPorts = HostPorts::default(),
         /// Maximum number of connections
         // About 50 KiB each with TLS and its buffers: 200 MiB when every one is open.
         "max-connections" GATEWAY "COUNT" => max_connections: usize = 4096,

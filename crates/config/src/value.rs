@@ -226,6 +226,36 @@ impl Value for SecretString {
     }
 }
 
+/// Addresses of servers, each as `host:port`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostPorts(pub Vec<String>);
+
+impl Value for HostPorts {
+    fn set(&mut self, text: &str) -> Result<(), String> {
+        let is_in_host = |char: char| char.is_ascii_alphanumeric() || "-._[]:".contains(char);
+        let parse = |part: &str| match part.rsplit_once(':') {
+            Some((host, port))
+                if !host.is_empty()
+                    && host.chars().all(is_in_host)
+                    && port.parse::<u16>().is_ok() =>
+            {
+                Ok(part.to_owned())
+            }
+            _ => Err(format!(
+                "`{part}` is no host:port such as main.kafka.svc:9093, without a scheme or a wildcard"
+            )),
+        };
+        let parts = text.split(',').map(str::trim);
+        let parts = parts.filter(|part| !part.is_empty());
+        self.0 = parts.map(parse).collect::<Result<_, _>>()?;
+        Ok(())
+    }
+
+    fn show(&self) -> String {
+        self.0.join(",")
+    }
+}
+
 impl Value for Vec<IpNet> {
     /// Parses a comma-separated list of CIDRs and single IP addresses.
     fn set(&mut self, text: &str) -> Result<(), String> {

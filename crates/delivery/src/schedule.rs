@@ -40,6 +40,9 @@ fn micros(time: Duration) -> Micros {
     Micros::try_from(time.as_micros()).unwrap_or(Micros::MAX)
 }
 
+/// `due_at` of an interrupted event. Those come before all other retries, in the order of their positions.
+const INTERRUPTED: Micros = 0;
+
 /// An event in the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Queued {
@@ -83,6 +86,8 @@ pub struct Failure {
 pub enum AttemptEnd {
     Accepted,
     Failed(Failure),
+    /// The receiver has failed as a whole, as brokers tell. The queue pauses, and goes on with its oldest such event.
+    Interrupted,
     /// The event has left the queue without being sent: as a dead letter, or damaged.
     Removed,
     /// No request was made, for a reason that isn't the event's or the receiver's. It is due again after this time.
@@ -152,6 +157,7 @@ impl Schedule {
         }
         let choice = match self.pause {
             Some(pause) if self.is_probing || now < pause.until => return None,
+            _ if let Some(retry) = self.oldest_interrupted() => Choice::Retry(retry),
             Some(pause) => self.choose_probe(backlog, pause, now)?,
             None => self.choose(backlog, limits, now)?,
         };
@@ -175,6 +181,11 @@ impl Schedule {
             began_at: now,
             is_probe,
         })
+    }
+
+    fn oldest_interrupted(&self) -> Option<Retry> {
+        let first = self.waiting_retries.first().copied();
+        first.filter(|retry| retry.due_at == INTERRUPTED)
     }
 
     /// Chooses a due retry or the oldest untried event. They take turns, so that neither starves with one place.
@@ -302,6 +313,17 @@ impl Schedule {
             AttemptEnd::Accepted => return self.record_success(&attempt, now),
             AttemptEnd::Removed => return,
             AttemptEnd::Postponed(wait) => retry.due_at = now + micros(wait),
+            AttemptEnd::Interrupted => {
+                retry.due_at = INTERRUPTED;
+                // A broker's client tries for long before it says so.
+                retry.first_failed_at = retry.first_failed_at.min(attempt.began_at);
+                // The pause is that after a 429: it begins at once, and only its own request ends it.
+                let failure = Failure {
+                    is_rate_limit: true,
+                    retry_after: None,
+                };
+                self.pause_if_needed(&attempt, &Retry::default(), failure, now);
+            }
             AttemptEnd::Failed(failure) => {
                 self.count_failure(&mut retry, failure, now);
                 self.pause_if_needed(&attempt, &retry, failure, now);

@@ -20,6 +20,7 @@ pub(super) fn start(shared: &Shared, process: &Surroundings<'_>) -> Result<(), E
         tasks: process.tasks.clone(),
         fetch: shared.options.fetch.clone(),
         allowed_networks: shared.options.receivers.clone(),
+        allowed_brokers: shared.options.allowed_brokers.clone(),
     };
     Ok(forwarder.start(process.registry)?)
 }

@@ -29,6 +29,8 @@ pub struct Options {
     pub fetch: fetch::Options,
     /// Private networks to which Destinations may send Observations. Plain HTTP is allowed there, too.
     pub receivers: Vec<IpNet>,
+    /// Kafka brokers and NATS servers that Destinations may name, each as `host:port`.
+    pub allowed_brokers: Vec<String>,
     /// Namespaces whose Ingestors are served. Empty: all.
     pub namespaces: Vec<String>,
     pub limits: Limits,
@@ -218,6 +220,7 @@ impl Options {
                 ..fetch::Options::default()
             },
             receivers: Vec::new(),
+            allowed_brokers: Vec::new(),
             namespaces: Vec::new(),
             limits: Limits::default(),
             recent_bytes: 0,
@@ -243,6 +246,7 @@ impl Options {
                 resolver: resolver(gateway),
             },
             receivers: gateway.receiver_networks.clone(),
+            allowed_brokers: gateway.allowed_brokers.0.clone(),
             namespaces: Vec::new(),
             limits: Limits::from_config(gateway),
             recent_bytes: gateway.recent_bytes.0,

@@ -37,6 +37,10 @@ pub const TRACES: &str = "zen_fabric_traces";
 /// ten a second while a server is away. The caller logs the same failure, with its cause.
 const NOISY_TARGET: &str = "kube_client::client::builder";
 
+/// Turns off the logs of the clients of Kafka and NATS, unless a log filter names them. They have errors for each
+/// failed connection, and might quote a login. The Destination's status has the same failures.
+const BROKER_CLIENTS_OFF: &str = "krafka=off,async_nats=off";
+
 /// Maps the module names that users write in log filters to the crates that contain these modules. If no other
 /// entry fits, the last one replaces the beginning of the name: `zen_fabric::journal` becomes `zen_fabric_journal`.
 const MODULE_TO_CRATE: [(&str, &str); 5] = [
@@ -117,7 +121,7 @@ impl Telemetry {
         let by_helper = CRATE_TO_HELPER.iter().fold(by_crate.clone(), rename);
         let filter = EnvFilter::builder()
             .parse(format!(
-                "{NOISY_TARGET}=off,{by_module},{by_crate},{by_helper},{TRACES}=off"
+                "{NOISY_TARGET}=off,{BROKER_CLIENTS_OFF},{by_module},{by_crate},{by_helper},{TRACES}=off"
             ))
             .map_err(Error::Filter)?;
         let provider = tracer_provider(config)?;

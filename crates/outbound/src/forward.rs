@@ -7,11 +7,13 @@
 //!
 //! The pure `delivery::schedule` decides what is sent when.
 
+mod broker;
 mod budget;
 mod health;
 mod http;
 mod lookup;
 mod queue;
+mod receiver;
 
 use std::{
     collections::HashMap,
@@ -27,7 +29,7 @@ use prometheus::{IntCounter, IntGauge, Registry};
 use tokio::{sync::Notify, time::MissedTickBehavior};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use self::{budget::Budget, health::QueueHealth, http::HttpClient};
+use self::{broker::BrokerPool, budget::Budget, health::QueueHealth, http::HttpClient};
 use base::{HISTORY_QUEUE, IngestorUid, tasks::Tasks, time::Clock};
 use journal::{
     Tally,
@@ -60,6 +62,8 @@ pub struct Forwarder {
     pub fetch: fetch::Options,
     /// Networks in which every namespace's receivers may be although they aren't public.
     pub allowed_networks: Vec<IpNet>,
+    /// Kafka brokers and NATS servers that Destinations may name, each as `host:port`.
+    pub allowed_brokers: Vec<String>,
 }
 
 impl fmt::Debug for Forwarder {
@@ -72,6 +76,7 @@ impl fmt::Debug for Forwarder {
 struct Shared {
     gateway: Forwarder,
     http: HttpClient,
+    brokers: BrokerPool,
     budget: Budget,
     /// Number of events that wait for a retry, in all queues.
     failing_events: AtomicUsize,
@@ -138,6 +143,7 @@ impl Forwarder {
         let tasks = self.tasks.clone();
         let shared = Shared {
             http: HttpClient::new(&self.fetch),
+            brokers: BrokerPool::default(),
             budget: Budget::default(),
             failing_events: AtomicUsize::new(0),
             metrics: Metrics::register(registry)?,
@@ -227,6 +233,7 @@ impl Supervisor {
         shared.metrics.backlog.set(to_gauge(backlog));
         shared.metrics.damaged.set(to_gauge(damaged));
         shared.budget.forget_idle_namespaces();
+        shared.brokers.sweep();
         ingestors.set_forward_states(states);
     }
 }

@@ -408,7 +408,7 @@ pub(super) fn hash_to_uuid(text: &str) -> Uuid {
 }
 
 /// Returns the referenced value of a Secret, without the line end that `kubectl create secret --from-file` may add.
-fn secret_value(
+pub(super) fn secret_value(
     secret: &ValueRef,
     mut secret_data: BTreeMap<String, ByteString>,
 ) -> Result<SecretString, NotSent> {

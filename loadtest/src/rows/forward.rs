@@ -1,5 +1,6 @@
 //! Measures forwarding: its CPU and its rate beside three other ways of an event, its latency, and its memory.
 
+pub(super) mod brokers;
 pub(super) mod history;
 mod latency;
 mod nginx;
@@ -54,6 +55,13 @@ fn forwarder(name: &str, destinations: &[&str]) -> Value {
     ingestor
 }
 
+/// Returns the floor: an Ingestor whose filter drops all events.
+fn dropper() -> Value {
+    let mut ingestor = webhook("floor", None);
+    ingestor["spec"]["filters"] = json!([{ "name": "none", "keepIf": "body.ref == ''" }]);
+    ingestor
+}
+
 async fn until_it_has(receiver: &Receiver, requests: u64) -> Result<()> {
     eventually("the receiver has all events", TIMEOUT, async || {
         Ok(receiver.received.lock().requests >= requests)
@@ -90,13 +98,29 @@ impl Cost {
         receiver: Option<&Receiver>,
         processes: &[u32],
     ) -> Result<()> {
-        let cpu = || processes.iter().copied().map(cpu_of).sum::<f64>();
         let requests = receiver.map_or(0, |it| it.received.lock().requests);
+        let arrival = async {
+            match receiver {
+                Some(receiver) => until_it_has(receiver, requests + events).await,
+                None => Ok(()),
+            }
+        };
+        self.add_turn_until(rig, (sender, events), arrival, processes)
+            .await
+    }
+
+    /// Sends `events` at full speed, and counts until they have ended in the journal and `arrival` is ready.
+    async fn add_turn_until(
+        &mut self,
+        rig: &Rig,
+        (sender, events): (&mut Sender, u64),
+        arrival: impl Future<Output = Result<()>>,
+        processes: &[u32],
+    ) -> Result<()> {
+        let cpu = || processes.iter().copied().map(cpu_of).sum::<f64>();
         let (cpu_before, start) = (cpu(), Moment::now());
         sender.send(Pace::Closed, Window::events(events))?;
-        if let Some(receiver) = receiver {
-            until_it_has(receiver, requests + events).await?;
-        }
+        arrival.await?;
         rig.until_drained().await?;
         self.events += float(events);
         self.seconds += start.elapsed().as_secs_f64();
@@ -111,9 +135,7 @@ async fn cost(bench: &Bench) -> Result<Vec<Measured>> {
     let receiver = Receiver::start(HEALTHY)?;
     let destination = receiver.destination("service");
     rig.load.create(DESTINATIONS, &destination).await?;
-    let mut dropping = webhook("floor", None);
-    dropping["spec"]["filters"] = json!([{ "name": "none", "keepIf": "body.ref == ''" }]);
-    let mut to_floor = rig.create_endpoint(&dropping, CONNECTIONS).await?;
+    let mut to_floor = rig.create_endpoint(&dropper(), CONNECTIONS).await?;
     let forwarding = forwarder("forward", &["service"]);
     let mut to_forward = rig.create_endpoint(&forwarding, CONNECTIONS).await?;
     let nginx = Nginx::start(&bench.scratch, receiver.address).await?;

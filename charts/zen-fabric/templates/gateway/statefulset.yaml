@@ -84,6 +84,9 @@ spec:
             {{- with $gateway.trustedProxies }}
             - --trusted-proxies={{ join "," . }}
             {{- end }}
+            {{- with $gateway.allowedBrokers }}
+            - {{ printf "--allowed-brokers=%s" (join "," .) | quote }}
+            {{- end }}
             {{- if .Values.regions.all }}
             - --regions=/etc/zen-fabric/regions/regions.yaml
             - "--region-bind={{ .Values.bindAddress }}"

@@ -29,6 +29,14 @@ pub mod forward_reasons {
     pub const RECEIVER_FAILS: &str = "ReceiverFails";
     /// The receiver doesn't answer.
     pub const UNREACHABLE: &str = "Unreachable";
+    /// A broker refuses the login, or its right to write.
+    pub const RECEIVER_REFUSES: &str = "ReceiverRefuses";
+    /// Kafka has no such topic, or NATS no stream for the subject.
+    pub const TOPIC_MISSING: &str = "TopicMissing";
+    /// All clients that a gateway may have for brokers are busy with other Destinations.
+    pub const TOO_MANY_BROKERS: &str = "TooManyBrokers";
+    /// A dead letter: the event exceeds a broker's limit.
+    pub const TOO_LARGE: &str = "TooLarge";
     /// A dead letter: the receiver failed on this event for `giveUpAfter`, while it accepted others.
     pub const RECEIVER_FAILED: &str = "ReceiverFailed";
     /// A dead letter: both the entry and its Destination were removed while the event waited.
@@ -43,7 +51,7 @@ pub mod forward_reasons {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Forward {
-    /// Name of a Destination in the Ingestor's namespace that has `http`.
+    /// Name of a Destination in the Ingestor's namespace that has `http`, `kafka` or `nats`.
     #[schemars(
         length(min = 1, max = SUBDOMAIN),
         regex(pattern = DNS_SUBDOMAIN),
@@ -57,7 +65,7 @@ pub struct Forward {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub when: Option<String>,
-    /// CEL expression over `body`, `headers` and `query` that gives the event's key, at most 1 KiB. It is sent as the header `zen-key`.
+    /// CEL expression over `body`, `headers` and `query` that gives the event's key, at most 1 KiB. It is sent as the header `zen-key`, and is the key of Kafka's record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub key: Option<String>,

@@ -249,3 +249,29 @@ fn a_throttled_queue_tries_one_new_event_a_second() {
         "the gateway's limit of memory counts on it"
     );
 }
+
+#[test]
+fn an_interrupted_queue_pauses_and_goes_on_from_its_oldest_event() {
+    let mut queue = Simulation::new(4);
+    queue.queue(6, 1_024);
+    queue.now = Duration::from_secs(1);
+    queue.start_all();
+    let end_all = |queue: &mut Simulation, end| {
+        queue.now += Duration::from_secs(40);
+        while let Some(attempt) = queue.under_way.pop() {
+            queue.schedule.finish(attempt, end, queue.now);
+        }
+        queue.requests.clear();
+        queue.start_all();
+        let at_once = queue.requests.len();
+        queue.now += LONGEST_PAUSE;
+        queue.start_all();
+        let events = queue.requests.iter().map(|(event, _)| *event);
+        (at_once, events.collect::<Vec<_>>())
+    };
+    assert_eq!(end_all(&mut queue, AttemptEnd::Interrupted), (0, vec![0]));
+    assert_eq!(end_all(&mut queue, AttemptEnd::Interrupted), (0, vec![0]));
+    assert_eq!(queue.schedule.failing_since(), Some(Duration::from_secs(1)));
+    let resumed = end_all(&mut queue, AttemptEnd::Accepted);
+    assert_eq!(resumed, (4, vec![1, 2, 3, 4]));
+}

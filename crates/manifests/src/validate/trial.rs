@@ -327,12 +327,16 @@ pub(super) fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
 
 // === Destinations and rules ===
 
-/// Lists the Observations that a Destination would send, each with any error. `None`: its expressions don't compile.
+/// Lists the Observations that a Destination would send, each with any error. `None`: it gets no Observations,
+/// or its expressions don't compile.
 fn dry_run_destination(
     document: &Document,
     destination: &Destination,
     observations: &[Item],
 ) -> Option<String> {
+    if destination.spec.gets_forwarded_events() {
+        return None;
+    }
     let rules = Rules::new(&destination.spec).ok()?;
     let namespace = destination.metadata.namespace.as_ref();
     let namespace = namespace.filter(|_| !destination.spec.all_namespaces);

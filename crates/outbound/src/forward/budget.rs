@@ -19,6 +19,13 @@ pub(super) fn request_cost(event_bytes: u32) -> u32 {
     event_bytes.clamp(TOTAL_BYTES / MAX_REQUESTS, NAMESPACE_BYTES)
 }
 
+/// Returns the bytes that an event of this size counts as on its way to a broker. The client has it a second time, and
+/// some state for it.
+pub(super) fn message_cost(event_bytes: u32) -> u32 {
+    let bytes = event_bytes.saturating_mul(2).saturating_add(2_048);
+    bytes.min(NAMESPACE_BYTES)
+}
+
 fn permits(bytes: u32) -> usize {
     usize::try_from(bytes).unwrap_or(usize::MAX)
 }

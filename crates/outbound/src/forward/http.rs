@@ -11,6 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::{
     budget::MAX_REQUESTS,
     health::{problem, problem_of},
+    receiver::SendResult,
 };
 use crate::{RESPONSE_LIMITS, redacted_answer, request::Target};
 use api::{
@@ -44,14 +45,6 @@ impl HttpClient {
             idle_connections: Arc::new(Semaphore::new(MAX_IDLE_CONNECTIONS)),
         }
     }
-}
-
-/// Result of an attempt to send an event.
-pub(super) enum SendResult {
-    Accepted,
-    Failed(Failure, ForwardProblem),
-    /// No request was made, and none can be until the Destination, its Secret or its Namespace changes.
-    Held(ForwardProblem),
 }
 
 /// An `http` Destination as it was last read. Each reading opens new connections, and so checks the address anew.

@@ -5,14 +5,16 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 
 use super::{
-    Shared,
+    Shared, broker,
     health::{problem, problem_of},
     http::HttpReceiver,
+    receiver::Receiver,
 };
 use crate::request::{self, Target, destination_read_error, secret_read_error};
 use api::{
     Destination, Ingestor,
     decision::QueueSpec,
+    destination::ValueRef,
     ingestor::forward_reasons::{DESTINATION_MISSING, NAMESPACE_REPLACED},
 };
 use journal::facts::ForwardProblem;
@@ -63,31 +65,27 @@ fn read_failed(failure: &Failure, problem: ForwardProblem) -> NoReceiver {
 pub(super) async fn receiver_of(
     shared: &Shared,
     queue: &QueueSpec,
-) -> Result<Arc<HttpReceiver>, NoReceiver> {
+) -> Result<Receiver, NoReceiver> {
     let namespace = read_namespace(shared, queue).await?;
-    let spec = read_destination(shared, queue).await?.spec;
+    let destination = read_destination(shared, queue).await?;
     let name = &queue.forward.destination;
-    let Some(http) = spec.http.clone() else {
-        let message = format!(
-            "the Destination {name} gets Observations, and no forwarded events: name one with spec.http"
-        );
-        return Err(problem(DESTINATION_MISSING, &message).into());
-    };
-    if !spec.enabled {
+    if destination.spec.gets_forwarded_events() && !destination.spec.enabled {
         let message = format!("spec.enabled of the Destination {name} is false");
         return Err(problem("Disabled", &message).into());
     }
+    if let Some(broker) = broker::settings::receiver_of(shared, &destination).await? {
+        return Ok(Receiver::Broker(broker));
+    }
+    let spec = destination.spec;
+    let Some(http) = spec.http.clone() else {
+        let message = format!(
+            "the Destination {name} gets Observations, and no forwarded events: name one with spec.http, spec.kafka or spec.nats"
+        );
+        return Err(problem(DESTINATION_MISSING, &message).into());
+    };
     let mut secret_data = None;
     if let Some(secret_ref) = request::referenced_secret(&spec) {
-        let namespace = &queue.ingestor.namespace;
-        let secret =
-            call::get::<Secret>(&shared.gateway.client, Some(namespace), &secret_ref.name).await;
-        let secret = secret.map_err(|failure| {
-            read_failed(
-                &failure,
-                problem_of(&secret_read_error(&failure, namespace, &secret_ref)),
-            )
-        })?;
+        let secret = read_secret(shared, &queue.ingestor.namespace, &secret_ref).await?;
         request::check_secret_type(&secret).map_err(|error| problem_of(&error))?;
         secret_data = secret.data;
     }
@@ -95,11 +93,20 @@ pub(super) async fn receiver_of(
     let mut target = target.map_err(|error| problem_of(&error))?;
     let allowed = target.allow_networks(&shared.gateway.allowed_networks, &namespace);
     allowed.map_err(|error| problem_of(&error))?;
-    Ok(Arc::new(HttpReceiver::new(
-        shared.http.clone(),
-        target,
-        &http,
-    )?))
+    let receiver = HttpReceiver::new(shared.http.clone(), target, &http)?;
+    Ok(Receiver::Http(Arc::new(receiver)))
+}
+
+pub(super) async fn read_secret(
+    shared: &Shared,
+    namespace: &str,
+    secret_ref: &ValueRef,
+) -> Result<Secret, NoReceiver> {
+    let secret = call::get(&shared.gateway.client, Some(namespace), &secret_ref.name).await;
+    secret.map_err(|failure| {
+        let error = secret_read_error(&failure, namespace, secret_ref);
+        read_failed(&failure, problem_of(&error))
+    })
 }
 
 /// Reads the queue's Namespace. It must be the one for which the events were accepted: another one of the same name

@@ -16,7 +16,7 @@ use self::{
     route::{Route, RouteCache},
     steps::{Queue, ReadEvent, Step},
 };
-use super::{QueueLink, Shared, health::problem, http::SendResult};
+use super::{QueueLink, Shared, health::problem, receiver::SendResult};
 use api::ingestor::forward_reasons::{LOOP, RECEIVER_FAILED};
 use base::{IngestorUid, Position, wait::sleep_until};
 use delivery::schedule::{Attempt, AttemptEnd, Limits, Schedule};
@@ -32,8 +32,8 @@ const MAX_UNCOMMITTED: usize = 16_384;
 /// Wait after the journal has failed, or has had no room for a dead letter.
 const JOURNAL_RETRY: Duration = Duration::from_secs(5);
 
-/// Wait of a looped event for which no dead letter could be stored. A loop makes many, and each try reads one in full.
-const LOOPED_RETRY: Duration = Duration::from_mins(15);
+/// Wait of a looped or rejected event for which no dead letter could be stored. Each try reads one in full.
+const UNSENDABLE_RETRY: Duration = Duration::from_mins(15);
 
 /// Longest time from a change of the queue's health until the supervisor can see it.
 const REPORT_DELAY: Duration = Duration::from_millis(500);
@@ -186,7 +186,7 @@ impl QueueTask {
 
     fn limits(&self) -> Limits {
         let (concurrency, give_up_after) = match &self.routes.route {
-            Route::Open(receiver) => (receiver.concurrency, receiver.give_up_after),
+            Route::Open(receiver) => receiver.limits(),
             // The journal stores dead letters one by one.
             Route::Gone(_) => (1, Duration::MAX),
             Route::Unread | Route::Held(_) => (0, Duration::MAX),
@@ -224,10 +224,10 @@ impl QueueTask {
                     AttemptEnd::Postponed(JOURNAL_RETRY),
                 );
             }
-        } else {
+        } else if let Route::Open(receiver) = self.routes.route.clone() {
             self.is_reading = true;
             self.steps
-                .push(Arc::clone(&self.queue).read(attempts).boxed());
+                .push(Arc::clone(&self.queue).read(attempts, receiver).boxed());
         }
     }
 
@@ -350,13 +350,12 @@ impl QueueTask {
         let end = match (event, &self.routes.route) {
             (ReadEvent::Copy(copy, _), _) if decide::forward::has_looped(&copy) => {
                 let message = "the event has come through 3 Destinations: one of them sends to an Ingestor that forwards to it";
-                let otherwise = AttemptEnd::Postponed(LOOPED_RETRY);
+                let otherwise = AttemptEnd::Postponed(UNSENDABLE_RETRY);
                 return self.give_up(attempt, problem(LOOP, message), otherwise);
             }
             (ReadEvent::Copy(copy, reservation), Route::Open(receiver)) => {
                 let wall_time = self.queue.shared.gateway.clock.now();
-                let sending =
-                    steps::send(Arc::clone(receiver), attempt, copy, reservation, wall_time);
+                let sending = steps::send(receiver.clone(), attempt, copy, reservation, wall_time);
                 return self.steps.push(sending.boxed());
             }
             (ReadEvent::Copy(..), _) => AttemptEnd::Postponed(Duration::ZERO),
@@ -384,7 +383,7 @@ impl QueueTask {
             {
                 metrics.failed.inc();
                 let message = format!(
-                    "the receiver accepted other events, but failed on this one for giveUpAfter: {}",
+                    "the receiver accepted other events, but kept failing on this one: {}",
                     answer.message
                 );
                 return self.give_up(
@@ -397,6 +396,15 @@ impl QueueTask {
                 metrics.failed.inc();
                 self.last_failure = Some(answer);
                 AttemptEnd::Failed(failure)
+            }
+            SendResult::Interrupted(problem) => {
+                metrics.failed.inc();
+                self.last_failure = Some(problem);
+                AttemptEnd::Interrupted
+            }
+            SendResult::Rejected(letter) => {
+                metrics.failed.inc();
+                return self.give_up(attempt, letter, AttemptEnd::Postponed(UNSENDABLE_RETRY));
             }
             SendResult::Held(problem) => {
                 self.last_failure = Some(problem.clone());

@@ -529,12 +529,15 @@ spec:
                         key:
                           description: >-
                             CEL expression over `body`, `headers` and `query` that gives the event's key,
-                            at most 1 KiB. It is sent as the header `zen-key`.
+                            at most 1 KiB. It is sent as the header `zen-key`, and is the key of Kafka's
+                            record.
                           maxLength: 4096
                           minLength: 1
                           type: string
                         name:
-                          description: Name of a Destination in the Ingestor's namespace that has `http`.
+                          description: >-
+                            Name of a Destination in the Ingestor's namespace that has `http`, `kafka` or
+                            `nats`.
                           maxLength: 253
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$

@@ -1,13 +1,13 @@
 //! Keeps where a queue's events go, and decides when its Destination is read again. It does no I/O.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use crate::{
     RELOAD_EVERY,
     forward::{
         health::problem,
-        http::HttpReceiver,
         lookup::{NoReceiver, NoReceiverCause},
+        receiver::Receiver,
     },
 };
 use api::ingestor::forward_reasons::DESTINATION_GONE;
@@ -29,7 +29,7 @@ const GONE_AFTER: Duration = Duration::from_secs(5);
 pub(super) enum Route {
     #[default]
     Unread,
-    Open(Arc<HttpReceiver>),
+    Open(Receiver),
     /// Events wait, and none has failed.
     Held(ForwardProblem),
     /// Events become dead letters.
@@ -72,7 +72,7 @@ impl RouteCache {
     /// Takes the result of a reading. `has_entry` is false if the Ingestor is deleted or doesn't name the Destination.
     pub(super) fn update(
         &mut self,
-        read: Result<Arc<HttpReceiver>, NoReceiver>,
+        read: Result<Receiver, NoReceiver>,
         has_entry: bool,
         now: Duration,
     ) {
@@ -120,10 +120,15 @@ impl RouteCache {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use serde_json::json;
 
     use super::*;
-    use crate::{forward::http::HttpClient, request::Target};
+    use crate::{
+        forward::http::{HttpClient, HttpReceiver},
+        request::Target,
+    };
     use api::DestinationSpec;
 
     fn open() -> RouteCache {
@@ -133,7 +138,7 @@ mod tests {
         let client = HttpClient::new(&fetch::Options::default());
         let receiver = HttpReceiver::new(client, target, &spec.http.unwrap()).unwrap();
         let mut cache = RouteCache::default();
-        cache.update(Ok(Arc::new(receiver)), true, Duration::ZERO);
+        cache.update(Ok(Receiver::Http(Arc::new(receiver))), true, Duration::ZERO);
         cache
     }
 

@@ -6,10 +6,10 @@ use tracing::warn;
 
 use crate::forward::{
     Shared,
-    budget::{Reservation, request_cost},
+    budget::Reservation,
     health::problem,
-    http::{HttpReceiver, SendResult},
     lookup::{self, NoReceiver},
+    receiver::{Receiver, SendResult},
 };
 use api::{condition::Reason, decision::QueueSpec};
 use base::{Event, IngestorUid, Letter, Millis, Position};
@@ -18,7 +18,7 @@ use journal::{SubscriptionError, facts::ForwardProblem, forward::QueuedCopy};
 
 /// Result of a step.
 pub(super) enum Step {
-    LookedUp(Result<Arc<HttpReceiver>, NoReceiver>),
+    LookedUp(Result<Receiver, NoReceiver>),
     Read(Vec<(Attempt, ReadEvent)>),
     Sent(Attempt, SendResult),
     GaveUp {
@@ -85,8 +85,8 @@ impl Queue {
     }
 
     /// Waits until the gateway's budget has room for the events of these attempts, and reads them.
-    pub(super) async fn read(self: Arc<Self>, attempts: Vec<Attempt>) -> Step {
-        let cost = |attempt: &Attempt| request_cost(attempt.event.bytes);
+    pub(super) async fn read(self: Arc<Self>, attempts: Vec<Attempt>, receiver: Receiver) -> Step {
+        let cost = |attempt: &Attempt| receiver.cost(attempt.event.bytes);
         let bytes = attempts.iter().map(cost).fold(0, u32::saturating_add);
         let mut reserved = self
             .shared
@@ -168,7 +168,7 @@ impl Queue {
 
 /// Sends an event, and gives its part of the budget back.
 pub(super) async fn send(
-    receiver: Arc<HttpReceiver>,
+    receiver: Receiver,
     attempt: Attempt,
     copy: Event,
     _reservation: Option<Reservation>,

@@ -1,0 +1,160 @@
+//! Brokers that get the events that Ingestors forward: Kafka, and NATS with `JetStream`.
+
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::{
+    limits::SUBDOMAIN,
+    schema::{DNS_SUBDOMAIN, rule},
+};
+
+/// Maximum number of addresses in one Destination. A client learns the others from any of them.
+const MAX_ADDRESSES: usize = 16;
+
+/// Maximum length of `host:port`, in characters.
+const MAX_ADDRESS: usize = SUBDOMAIN + 6;
+
+/// Kafka's limit for the name of a topic, in characters.
+const MAX_TOPIC: usize = 249;
+
+const MAX_SUBJECT: usize = 255;
+
+/// A topic of Kafka. Each event becomes a record with the sender's body and headers.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [tls_or_plaintext()]))]
+pub struct Kafka {
+    /// Bootstrap servers, as `host:port`. The chart's `gateway.allowedBrokers` must list each.
+    #[schemars(schema_with = "addresses")]
+    pub brokers: Vec<String>,
+    /// Name of a topic that exists.
+    #[schemars(
+        length(min = 1, max = MAX_TOPIC),
+        extend("x-kubernetes-validations" = [
+            rule(
+                "self.matches('^[-._a-zA-Z0-9]*$') && self != '.' && self != '..'",
+                "must be the name of one topic: letters, digits, '.', '_' and '-'",
+            ),
+            rule("!self.startsWith('__')", "topics that begin with __ are Kafka's own: name another one"),
+        ])
+    )]
+    pub topic: String,
+    /// Login with a user name and a password.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sasl: Option<Sasl>,
+    /// Certificates for TLS, which is used unless `plaintext` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<BrokerTls>,
+    /// Whether to connect without TLS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub plaintext: bool,
+}
+
+/// A subject of NATS that a `JetStream` stream stores. Each event becomes a message with the sender's body and headers.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [tls_or_plaintext()]))]
+pub struct Nats {
+    /// Servers, as `host:port`. The chart's `gateway.allowedBrokers` must list each.
+    #[schemars(schema_with = "addresses")]
+    pub servers: Vec<String>,
+    /// Subject of the messages, such as `hooks.stripe`. A stream must cover it.
+    #[schemars(
+        length(min = 1, max = MAX_SUBJECT),
+        extend("x-kubernetes-validations" = [
+            rule(
+                "self.matches('^[!-~]*$') && self.matches('^[^.*>]+([.][^.*>]+)*$')",
+                "must be one subject, such as hooks.stripe: ASCII without spaces, wildcards and empty parts",
+            ),
+            rule(
+                "!self.startsWith('$') && !self.startsWith('_INBOX')",
+                "subjects that begin with $ or _INBOX carry the commands and replies of NATS: name another one",
+            ),
+        ])
+    )]
+    pub subject: String,
+    /// Secret with the login: the key `creds`, or `token`, or `username` and `password`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_ref: Option<SecretName>,
+    /// Certificates for TLS, which is used unless `plaintext` is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<BrokerTls>,
+    /// Whether to connect without TLS.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub plaintext: bool,
+}
+
+/// Login at Kafka.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct Sasl {
+    /// Mechanism that the listener has.
+    pub mechanism: SaslMechanism,
+    /// Secret with the keys `username` and `password`.
+    pub secret_ref: SecretName,
+}
+
+/// A mechanism of SASL.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub enum SaslMechanism {
+    /// PLAIN, which sends the password itself.
+    Plain,
+    /// SCRAM-SHA-256.
+    ScramSha256,
+    /// SCRAM-SHA-512.
+    ScramSha512,
+}
+
+/// Certificates for the connection to a broker.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct BrokerTls {
+    /// The only authorities by which the broker's certificate is checked. Default: the public ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca: Option<BrokerCa>,
+    /// Secret with the keys `tls.crt` and `tls.key`: the certificate that gateways show to the broker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_secret_ref: Option<SecretName>,
+}
+
+/// Authorities that have signed a broker's certificate.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct BrokerCa {
+    /// Secret with the key `ca.crt`.
+    pub secret_ref: SecretName,
+}
+
+/// A Secret of the Destination's namespace whose keys have fixed names.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct SecretName {
+    /// The Secret's name.
+    #[schemars(length(min = 1, max = SUBDOMAIN), regex(pattern = DNS_SUBDOMAIN))]
+    pub name: String,
+}
+
+fn tls_or_plaintext() -> Value {
+    rule(
+        "!has(self.tls) || !has(self.plaintext) || !self.plaintext",
+        "plaintext turns TLS off: remove it, or remove tls",
+    )
+}
+
+fn addresses(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "array",
+        "minItems": 1,
+        "maxItems": MAX_ADDRESSES,
+        "items": {
+            "type": "string",
+            "maxLength": MAX_ADDRESS,
+            "x-kubernetes-validations": [rule(
+                r"self.matches('^([-._a-zA-Z0-9]+|\\[[0-9a-fA-F:]+\\]):[0-9]{1,5}$')",
+                "must be one host:port without a scheme, such as main.kafka.svc:9093",
+            )],
+        },
+    })
+}

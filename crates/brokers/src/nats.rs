@@ -1,0 +1,178 @@
+//! Writes to a subject of NATS, and waits for the acknowledgement of the `JetStream` stream that covers it.
+
+use std::{error::Error as _, sync::Arc, time::Duration};
+
+use async_nats::{
+    ConnectError, ConnectErrorKind, ConnectOptions, HeaderMap, HeaderName, HeaderValue,
+    ServerError, Subject,
+    header::NATS_MESSAGE_ID,
+    jetstream::{
+        self, ErrorCode,
+        context::{ContextBuilder, PublishError, PublishErrorKind},
+    },
+};
+use parking_lot::Mutex;
+use secrecy::ExposeSecret as _;
+
+use crate::{CLIENT_NAME, Error, ErrorKind, NatsLogin, Tls};
+use base::Event;
+use decide::forward::WEBHOOK_ID_HEADER;
+
+/// Longest wait for an acknowledgement. The event is then sent again, well within a stream's duplicate window.
+const ACK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The third ping without an answer ends a connection, and frees the messages that it still has to write.
+const PING_EVERY: Duration = Duration::from_secs(10);
+
+/// More than the queues of a namespace can have under way, so that no event waits for the library's own limit.
+const MAX_UNACKNOWLEDGED: usize = 65_536;
+
+pub(crate) struct NatsClient {
+    jetstream: jetstream::Context,
+    subject: Subject,
+    /// The server's last complaint about a missing right. It comes apart from the message, which just gets no answer.
+    denial: Arc<Mutex<Option<String>>>,
+}
+
+impl NatsClient {
+    pub(crate) async fn connect(
+        servers: &[String],
+        tls: Option<&Tls>,
+        subject: &str,
+        login: Option<&NatsLogin>,
+    ) -> Result<Self, Error> {
+        let denial = Arc::<Mutex<Option<String>>>::default();
+        let last_denial = Arc::clone(&denial);
+        let mut options = options_with(login)?
+            .name(CLIENT_NAME)
+            .ping_interval(PING_EVERY)
+            // One try for each server. Without a limit, a dropped client would go on trying for ever.
+            .max_reconnects(servers.len())
+            .event_callback(move |event| {
+                if let async_nats::Event::ServerError(ServerError::Other(text)) = event
+                    && text.to_ascii_lowercase().contains("permissions violation")
+                {
+                    *last_denial.lock() = Some(text);
+                }
+                std::future::ready(())
+            });
+        if let Some(tls) = tls {
+            options = options
+                .require_tls(true)
+                .tls_client_config(tls.client_config()?);
+        }
+        let client = options.connect(servers).await?;
+        let jetstream = ContextBuilder::new()
+            .timeout(ACK_TIMEOUT)
+            .ack_timeout(ACK_TIMEOUT)
+            .max_ack_inflight(MAX_UNACKNOWLEDGED)
+            .build(client);
+        Ok(Self {
+            jetstream,
+            subject: subject.into(),
+            denial,
+        })
+    }
+
+    pub(crate) async fn send(&self, copy: Event) -> Result<(), Error> {
+        let (subject, headers) = (self.subject.clone(), to_headers(copy.headers));
+        let publishing = async {
+            let published = self
+                .jetstream
+                .publish_with_headers(subject, headers, copy.body);
+            published.await?.await
+        };
+        // An acknowledgement that says `duplicate` counts too: the stream has the event.
+        let acknowledged = publishing.await.map(drop);
+        acknowledged.map_err(|error| self.explain(&error))
+    }
+
+    fn explain(&self, error: &PublishError) -> Error {
+        let answer = error.source().and_then(|cause| cause.downcast_ref());
+        let code = answer.map(jetstream::Error::error_code);
+        let kind = match (error.kind(), code) {
+            (PublishErrorKind::MaxPayloadExceeded, _)
+            | (
+                _,
+                Some(
+                    ErrorCode::STREAM_MESSAGE_EXCEEDS_MAXIMUM
+                    | ErrorCode::STREAM_HEADER_EXCEEDS_MAXIMUM,
+                ),
+            ) => ErrorKind::TooLarge,
+            (PublishErrorKind::StreamNotFound, _) => ErrorKind::TopicMissing,
+            (_, Some(_)) => ErrorKind::Other,
+            (_, None) => match &*self.denial.lock() {
+                Some(denial) => return ErrorKind::Refused.with(denial),
+                None => ErrorKind::Unreachable,
+            },
+        };
+        kind.with(error)
+    }
+}
+
+fn options_with(login: Option<&NatsLogin>) -> Result<ConnectOptions, Error> {
+    Ok(match login {
+        None => ConnectOptions::new(),
+        Some(NatsLogin::Credentials(file)) => {
+            // The parser wants the line break at the file's end.
+            let parsed = ConnectOptions::with_credentials(&format!("{}\n", file.expose_secret()));
+            parsed.map_err(|why| ErrorKind::SecretUnusable.with(format!("creds: {why}")))?
+        }
+        Some(NatsLogin::Token(token)) => ConnectOptions::with_token(token.expose_secret().into()),
+        Some(NatsLogin::Password(login)) => ConnectOptions::with_user_and_password(
+            login.username.clone(),
+            login.password.expose_secret().into(),
+        ),
+    })
+}
+
+/// Leaves out the headers that NATS can't carry. `From<&str>` would panic on them.
+fn to_headers(of_copy: Vec<(Box<str>, Box<str>)>) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    for (name, value) in of_copy {
+        let Ok(value) = HeaderValue::try_from(String::from(value)) else {
+            continue;
+        };
+        if &*name == WEBHOOK_ID_HEADER {
+            headers.insert(NATS_MESSAGE_ID, value.clone());
+        }
+        if let Ok(name) = HeaderName::try_from(String::from(name)) {
+            headers.append(name, value);
+        }
+    }
+    headers
+}
+
+impl From<ConnectError> for Error {
+    fn from(error: ConnectError) -> Self {
+        let is_refused = matches!(
+            error.kind(),
+            ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation
+        );
+        if is_refused {
+            return ErrorKind::Refused.with(error.kind());
+        }
+        ErrorKind::Unreachable.with(error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_id_is_also_the_message_id_and_bad_headers_are_left_out() {
+        let of_copy = [
+            ("webhook-id", "id-1"),
+            ("zen-key", "a\r\nNats-Rollup: all"),
+            ("a:b", "c"),
+            ("accept", "one"),
+            ("accept", "two"),
+        ];
+        let headers = to_headers(of_copy.map(|(a, b)| (a.into(), b.into())).to_vec());
+        assert_eq!(headers.get(NATS_MESSAGE_ID).unwrap().as_str(), "id-1");
+        assert_eq!(headers.get("webhook-id").unwrap().as_str(), "id-1");
+        assert_eq!(headers.get_all("accept").count(), 2);
+        assert_eq!(headers.iter().count(), 3);
+    }
+}

@@ -1,0 +1,97 @@
+//! Turns a broker's error into the reason and the message of a status. It does no I/O.
+
+use brokers::{Error, ErrorKind, Settings, Target};
+use secrecy::ExposeSecret as _;
+
+use crate::{forward::health::problem, redact::redacted};
+use api::ingestor::forward_reasons::{
+    RECEIVER_FAILS, RECEIVER_REFUSES, TOO_LARGE, TOPIC_MISSING, UNREACHABLE,
+};
+use journal::facts::ForwardProblem;
+
+/// Says what is wrong and what to do, and adds the broker's own words without the Destination's secret.
+pub(super) fn explain(error: &Error, settings: &Settings) -> ForwardProblem {
+    let (broker, field, place, size_limits) = match &settings.target {
+        Target::Kafka { topic, .. } => (
+            "Kafka",
+            "spec.kafka",
+            format!("the topic {topic}"),
+            "the topic's max.message.bytes",
+        ),
+        Target::Nats { subject, .. } => (
+            "NATS",
+            "spec.nats",
+            format!("the subject {subject}"),
+            "the server's max_payload or the stream's max_msg_size",
+        ),
+    };
+    let broker = format!("{broker} at {}", settings.addresses.join(","));
+    let (reason, text) = match (error.kind, &settings.target) {
+        (ErrorKind::Unreachable, _) => {
+            let mode = settings.tls.as_ref().map_or("without TLS", |_| "with TLS");
+            let text = format!(
+                "{broker} isn't reached {mode}: check that it runs, that TLS and login of {field} fit its listener, and that networkPolicy.gatewayEgress admits it"
+            );
+            (UNREACHABLE, text)
+        }
+        (ErrorKind::Refused, _) => (
+            RECEIVER_REFUSES,
+            format!("{broker} refuses the login, or its right to write to {place}"),
+        ),
+        (ErrorKind::TopicMissing, Target::Kafka { topic, .. }) => (
+            TOPIC_MISSING,
+            format!("{broker} has no topic {topic}: create it"),
+        ),
+        (ErrorKind::TopicMissing, Target::Nats { .. }) => (
+            TOPIC_MISSING,
+            format!("{broker} has no JetStream stream for {place}: create one"),
+        ),
+        (ErrorKind::SecretUnusable, _) => (
+            "SecretUnusable",
+            format!("a Secret that {field} names can't be used: correct it"),
+        ),
+        (ErrorKind::TooLarge, _) => (
+            TOO_LARGE,
+            format!("the event is too large for {broker}: raise {size_limits}"),
+        ),
+        (ErrorKind::KeyMissing, _) => (
+            RECEIVER_FAILS,
+            format!(
+                "{broker} refuses an event without a key, so {place} is probably compacted: set `key` in the Ingestor's entry, and name another topic for the events that have none"
+            ),
+        ),
+        (ErrorKind::Other, _) => (RECEIVER_FAILS, format!("{broker} fails on {place}")),
+    };
+    let detail = match settings.login_secret() {
+        Some(secret) => redacted(&error.detail, secret.expose_secret()),
+        None => error.detail.clone(),
+    };
+    problem(reason, &format!("{text} ({detail})"))
+}
+
+#[cfg(test)]
+mod tests {
+    use brokers::NatsLogin;
+
+    use super::*;
+
+    #[test]
+    fn a_quoted_secret_is_hidden() {
+        let settings = Settings {
+            addresses: vec!["nats:4222".into()],
+            tls: None,
+            target: Target::Nats {
+                subject: "hooks".into(),
+                login: Some(NatsLogin::Token("t0ken-of-the-shop".into())),
+            },
+        };
+        let error = Error {
+            kind: ErrorKind::Refused,
+            detail: "unknown token t0ken-of-the-shop".into(),
+        };
+        assert_eq!(
+            explain(&error, &settings).message,
+            "NATS at nats:4222 refuses the login, or its right to write to the subject hooks (unknown token …)"
+        );
+    }
+}

@@ -1,0 +1,72 @@
+//! What a queue's task needs of a Destination, whichever kind of receiver it has.
+
+use std::{sync::Arc, time::Duration};
+
+use super::{
+    broker::{self, BrokerReceiver},
+    budget::{message_cost, request_cost},
+    http::HttpReceiver,
+};
+use base::{Event, Millis};
+use delivery::schedule::Failure;
+use journal::facts::ForwardProblem;
+
+/// Result of an attempt to send an event.
+pub(super) enum SendResult {
+    Accepted,
+    /// It may be the fault of the event or of the receiver: only other events can tell.
+    Failed(Failure, ForwardProblem),
+    /// The receiver has failed as a whole.
+    Interrupted(ForwardProblem),
+    /// The receiver says that it will never take this event.
+    Rejected(ForwardProblem),
+    /// No request was made, and none can be until the Destination, its Secret or its Namespace changes.
+    Held(ForwardProblem),
+}
+
+#[derive(Clone)]
+pub(super) enum Receiver {
+    Http(Arc<HttpReceiver>),
+    Broker(Arc<BrokerReceiver>),
+}
+
+impl Receiver {
+    /// Returns the maximum number of events under way, and the time for which an overtaken event is retried.
+    pub(super) fn limits(&self) -> (usize, Duration) {
+        match self {
+            Self::Http(http) => (http.concurrency, http.give_up_after),
+            // A broker's refusal of one event doesn't pass with time.
+            Self::Broker(_) => (broker::MAX_UNDER_WAY, Duration::ZERO),
+        }
+    }
+
+    /// Returns the bytes of the gateway's budget that an event of this size takes while it is under way.
+    pub(super) fn cost(&self, event_bytes: u32) -> u32 {
+        match self {
+            Self::Http(_) => request_cost(event_bytes),
+            Self::Broker(_) => message_cost(event_bytes),
+        }
+    }
+
+    pub(super) fn host(&self) -> String {
+        match self {
+            Self::Http(http) => http.host(),
+            Self::Broker(broker) => broker.host(),
+        }
+    }
+
+    /// A broker's client stays open: other queues may use it, and it costs more to make.
+    pub(super) fn close_idle_connections(&self) {
+        if let Self::Http(http) = self {
+            http.close_idle_connections();
+        }
+    }
+
+    pub(super) async fn send(&self, copy: Event, now: Millis) -> SendResult {
+        match self {
+            // Thousands of events are under way to a broker, and each would have room for this larger future.
+            Self::Http(http) => Box::pin(http.send(copy, now)).await,
+            Self::Broker(broker) => broker.send(copy).await,
+        }
+    }
+}
