@@ -139,13 +139,44 @@ pub(super) async fn run_blocking<T: Send + 'static>(
 
 /// Reads entries of the journal, on a blocking thread unless all are cached.
 pub(super) async fn read_entries(sources: Vec<EntrySource>, seed: CrcSeed) -> Vec<ReadResult> {
+    read_with(sources, move |sources| read_all(sources, seed)).await
+}
+
+/// As [`read_entries`], but no payload is a slice of a whole batch, which a slow receiver would keep in memory.
+///
+/// This thread allocates the copies. What a blocking thread allocates and another frees, the allocator reuses only after
+/// a hundred more allocations there: hundreds of MiB while a backlog is read.
+pub(super) async fn read_copies(sources: Vec<EntrySource>, seed: CrcSeed) -> Vec<ReadResult> {
+    let allocate = |source: &EntrySource| match source {
+        EntrySource::Memory(bytes) => Vec::with_capacity(bytes.len()),
+        EntrySource::File(_, at) => Vec::with_capacity(usize::try_from(at.len).unwrap_or(0)),
+        EntrySource::Gone => Vec::new(),
+    };
+    let copies: Vec<Vec<u8>> = sources.iter().map(allocate).collect();
+    read_with(sources, move |sources| {
+        let mut entries = read_all(sources, seed);
+        for (entry, mut copy) in entries.iter_mut().zip(copies) {
+            if let ReadResult::Payload(_, payload) = entry {
+                copy.extend_from_slice(payload);
+                *payload = copy.into();
+            }
+        }
+        entries
+    })
+    .await
+}
+
+async fn read_with(
+    sources: Vec<EntrySource>,
+    read: impl FnOnce(&[EntrySource]) -> Vec<ReadResult> + Send + 'static,
+) -> Vec<ReadResult> {
     let is_cached = |source: &EntrySource| matches!(source, EntrySource::Memory(_));
     if sources.iter().all(is_cached) {
-        return read_all(&sources, seed);
+        return read(&sources);
     }
     let count = sources.len();
     let failed = || ReadResult::Failed(io::Error::other("the reader was stopped"));
-    let entries = run_blocking(move || read_all(&sources, seed)).await;
+    let entries = run_blocking(move || read(&sources)).await;
     entries.unwrap_or_else(|| std::iter::repeat_with(failed).take(count).collect())
 }
 

@@ -15,7 +15,7 @@ use crate::{
             queue::{Queue, QueuedEvent},
             to_u64,
         },
-        read::{EntrySource, ReadResult, read_entries},
+        read::{EntrySource, ReadResult, read_copies},
     },
 };
 use base::{Event, Holder, IngestorUid, Letter, Position};
@@ -88,7 +88,7 @@ impl WalForwardQueues {
             };
             (queue_id, positions.iter().map(source_of).collect())
         };
-        let entries = read_entries(sources, engine.crc_seed).await;
+        let entries = read_copies(sources, engine.crc_seed).await;
         let mut events = Vec::with_capacity(positions.len());
         for (position, entry) in positions.iter().zip(entries) {
             let event = match entry {
@@ -101,11 +101,7 @@ impl WalForwardQueues {
             if event.is_none() && !engine.confirm_damaged(queue_id, position.0) {
                 return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
-            // The body is a slice of a whole batch, which a slow receiver would keep in memory.
-            events.push(event.map(|event| Event {
-                body: event.body.to_vec().into(),
-                ..event
-            }));
+            events.push(event);
         }
         Ok(events)
     }
