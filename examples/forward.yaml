@@ -6,7 +6,7 @@
 # 3. In Stripe: Workbench → Webhooks → Add destination
 #      Endpoint URL  what `kubectl -n demo get ingestor payments` shows under ENDPOINT
 # 4. Create the Secret, with the destination's signing secret (whsec_…) as VALUE:
-#      kubectl -n demo create secret generic stripe-webhook --from-literal=secret=VALUE
+#      kubectl -n demo create secret generic payments-webhook --from-literal=secret=VALUE
 #      kubectl apply -n demo -f deploy/rbac/secrets.yaml   # lets the gateway read it; not needed with `make run`
 #
 # Your service verifies the requests with Stripe's library and the same secret. docs/forward.md has the rest.
@@ -21,7 +21,7 @@ spec:
   source:
     webhook:
       auth:
-        - stripe: { secretRef: { name: stripe-webhook } }
+        - stripe: { secretRef: { name: payments-webhook } }
   # Without `normalize`, events make no Observations, and nothing is written to etcd.
   output:
     # keepFor: 72h # to look requests up, and send them again: docs/history.md
@@ -35,4 +35,4 @@ metadata: { name: billing, namespace: demo }
 spec:
   http:
     url: http://billing.demo.svc:8080/stripe
-    sign: { stripe: { secretRef: { name: stripe-webhook } } } # anew for each attempt, so a late retry is still valid
+    sign: { stripe: { secretRef: { name: payments-webhook } } } # anew for each attempt, so a late retry is still valid

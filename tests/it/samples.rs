@@ -4,6 +4,7 @@
 //! With `UPDATE_GOLDEN=1` the golden files are written anew; look at the difference.
 
 mod recorded;
+mod stories;
 
 use bytes::Bytes;
 use serde_json::{Value, json};

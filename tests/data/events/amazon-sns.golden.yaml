@@ -11,6 +11,7 @@
       dimensions:
       - name: QueueName
         value: orders
+      fingerprint: arn:aws:cloudwatch:eu-west-1:123456789012:alarm:orders-queue-is-long
       metric: ApproximateNumberOfMessagesVisible
       region: EU (Ireland)
       subject: "ALARM: \"orders-queue-is-long\" in EU (Ireland)"

@@ -1,21 +1,22 @@
-- dedup: "Fingerprint { window_end: Millis(1795428043685) }"
+- dedup: "Fingerprint { window_end: Millis(1795506940914) }"
   labels:
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: argocd
-  name: argocd-gjq9vdxs06cj3aezbwaa
+  name: argocd-9e89d1bn3pmsvbhfk98a
   spec:
     category: operations
     count: 1
     details:
+      fingerprint: argocd/checkout/sync
       finishedAt: "2026-11-23T09:59:58Z"
       health: Healthy
       message: successfully synced (all tasks run)
       project: shop
       revision: 4b825dc642cb6eb9a060e54bf8d69288fbee4904
-      summary: checkout is synced
+      summary: the last sync of checkout succeeded
       sync: Synced
       url: https://argocd.example.com/applications/argocd/checkout
-    detectedAt: "2026-11-23T10:00:05Z"
+    detectedAt: "2026-11-23T09:59:58Z"
     eventType: argocd_sync_succeeded
     resource:
       apiVersion: argoproj.io/v1alpha1
@@ -25,25 +26,113 @@
     severity: info
     source: argocd
     ttlSecondsAfterCreation: 604800
-- dedup: "Fingerprint { window_end: Millis(1795428885893) }"
+- dedup: "Fingerprint { window_end: Millis(1795450742585) }"
   labels:
-    zen.io/event: dp8yztvhm5w28n7m72f1
+    zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: argocd
-  name: argocd-jf8qzyxs4andk2hjek1t
+  name: argocd-zf5928f8n4sqzz76zrzq
   spec:
     category: operations
     count: 1
     details:
+      fingerprint: argocd/checkout/sync
+      finishedAt: "2026-11-23T09:59:58Z"
+      health: Healthy
+      message: successfully synced (all tasks run)
+      project: shop
+      revision: 4b825dc642cb6eb9a060e54bf8d69288fbee4904
+      summary: the last sync of checkout succeeded
+      sync: Synced
+      url: https://argocd.example.com/applications/argocd/checkout
+    detectedAt: "2026-11-23T10:00:05Z"
+    ended: true
+    eventType: argocd_sync_ok
+    resource:
+      apiVersion: argoproj.io/v1alpha1
+      kind: Application
+      name: checkout
+      namespace: argocd
+    severity: high
+    source: argocd
+    ttlSecondsAfterCreation: 604800
+- dedup: "Fingerprint { window_end: Millis(1795488799925) }"
+  labels:
+    zen.io/event: bx0t5p24q1pzm0t9hc1f
+    zen.io/source: argocd
+  name: argocd-z6hdv74m0rnvr4h2z1em
+  spec:
+    category: operations
+    count: 1
+    details:
+      fingerprint: argocd/checkout/health
+      finishedAt: "2026-11-23T09:59:58Z"
+      health: Healthy
+      message: successfully synced (all tasks run)
+      project: shop
+      revision: 4b825dc642cb6eb9a060e54bf8d69288fbee4904
+      summary: checkout is healthy
+      sync: Synced
+      url: https://argocd.example.com/applications/argocd/checkout
+    detectedAt: "2026-11-23T10:00:05Z"
+    ended: true
+    eventType: argocd_health_ok
+    resource:
+      apiVersion: argoproj.io/v1alpha1
+      kind: Application
+      name: checkout
+      namespace: argocd
+    severity: high
+    source: argocd
+    ttlSecondsAfterCreation: 604800
+- dedup: "Fingerprint { window_end: Millis(1795434604723) }"
+  labels:
+    zen.io/event: dp8yztvhm5w28n7m72f1
+    zen.io/source: argocd
+  name: argocd-k98qn7j26z7vpeakcxf7
+  spec:
+    category: operations
+    count: 1
+    details:
+      fingerprint: argocd/orders/sync
       finishedAt: "2026-11-23T09:59:58Z"
       health: Healthy
       message: "one or more objects failed to apply, reason: deployments.apps \"orders\" is forbidden"
       project: shop
       revision: 4b825dc642cb6eb9a060e54bf8d69288fbee4904
-      summary: "orders isn't synced: one or more objects failed to apply, reason: deployments.apps \"orders\" is forbidden"
+      summary: "the last sync of orders failed: one or more objects failed to apply, reason: deployments.apps \"orders\" is forbidden"
+      sync: OutOfSync
+      url: https://argocd.example.com/applications/argocd/orders
+    detectedAt: "2026-11-23T09:59:58Z"
+    eventType: argocd_sync_failed
+    resource:
+      apiVersion: argoproj.io/v1alpha1
+      kind: Application
+      name: orders
+      namespace: argocd
+    severity: medium
+    source: argocd
+    ttlSecondsAfterCreation: 604800
+- dedup: "Fingerprint { window_end: Millis(1795431575474) }"
+  labels:
+    zen.io/event: dp8yztvhm5w28n7m72f1
+    zen.io/source: argocd
+  name: argocd-39xa4yx8jp8s16nkjyyz
+  spec:
+    category: operations
+    count: 1
+    details:
+      fingerprint: argocd/orders/sync
+      finishedAt: "2026-11-23T09:59:58Z"
+      health: Healthy
+      message: "one or more objects failed to apply, reason: deployments.apps \"orders\" is forbidden"
+      project: shop
+      revision: 4b825dc642cb6eb9a060e54bf8d69288fbee4904
+      summary: "the last sync of orders failed: one or more objects failed to apply, reason: deployments.apps \"orders\" is forbidden"
       sync: OutOfSync
       url: https://argocd.example.com/applications/argocd/orders
     detectedAt: "2026-11-23T10:00:05Z"
-    eventType: argocd_sync_failed
+    ended: false
+    eventType: argocd_sync_failing
     resource:
       apiVersion: argoproj.io/v1alpha1
       kind: Application
@@ -52,21 +141,52 @@
     severity: high
     source: argocd
     ttlSecondsAfterCreation: 604800
-- dedup: "Fingerprint { window_end: Millis(1795429688037) }"
+- dedup: "Fingerprint { window_end: Millis(1795500303369) }"
   labels:
-    zen.io/event: z4ejspa38agh35htdavt
+    zen.io/event: dp8yztvhm5w28n7m72f1
     zen.io/source: argocd
-  name: argocd-4sevyny1panjkf4tcz87
+  name: argocd-k8z6pjs94yrzx7ha43bv
   spec:
     category: operations
     count: 1
     details:
+      fingerprint: argocd/orders/health
+      finishedAt: "2026-11-23T09:59:58Z"
+      health: Healthy
+      message: "one or more objects failed to apply, reason: deployments.apps \"orders\" is forbidden"
+      project: shop
+      revision: 4b825dc642cb6eb9a060e54bf8d69288fbee4904
+      summary: orders is healthy
+      sync: OutOfSync
+      url: https://argocd.example.com/applications/argocd/orders
+    detectedAt: "2026-11-23T10:00:05Z"
+    ended: true
+    eventType: argocd_health_ok
+    resource:
+      apiVersion: argoproj.io/v1alpha1
+      kind: Application
+      name: orders
+      namespace: argocd
+    severity: high
+    source: argocd
+    ttlSecondsAfterCreation: 604800
+- dedup: "Fingerprint { window_end: Millis(1795503271386) }"
+  labels:
+    zen.io/event: z4ejspa38agh35htdavt
+    zen.io/source: argocd
+  name: argocd-savj0bjw3j9832yfjwse
+  spec:
+    category: operations
+    count: 1
+    details:
+      fingerprint: argocd/search/health
       health: Degraded
       project: shop
       summary: search is degraded
       sync: Synced
       url: https://argocd.example.com/applications/argocd/search
     detectedAt: "2026-11-23T10:00:05Z"
+    ended: false
     eventType: argocd_health_degraded
     resource:
       apiVersion: argoproj.io/v1alpha1

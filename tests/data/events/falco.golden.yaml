@@ -1,8 +1,8 @@
-- dedup: "Aggregate { window_end: Millis(1795428079057) }"
+- dedup: "Aggregate { window_end: Millis(1795428499877) }"
   labels:
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: falco
-  name: falco-8gpqdbqtham3sxrqrr0a
+  name: falco-ea63qtzez3611bh2p6yf
   spec:
     applied:
     - index: 0

@@ -1,13 +1,9 @@
-- dedup: "Aggregate { window_end: Millis(1795430946097) }"
+- dedup: "Fingerprint { window_end: Millis(1795511323273) }"
   labels:
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: flux
-  name: flux-psgvdqnhwfmwe39r1bp3
+  name: flux-8m5texvefc0dz3fp5egw
   spec:
-    applied:
-    - index: 0
-      log: 00007f3a
-      position: 4711
     category: operations
     count: 1
     details:
@@ -15,10 +11,9 @@
       message: Reconciliation finished in 1.2s, next run in 10m0s
       metadata:
         revision: main@sha1:4b825dc642cb6eb9a060e54bf8d69288fbee4904
+      reason: ReconciliationSucceeded
     detectedAt: "2026-11-23T10:00:00Z"
     eventType: flux_reconciliation_succeeded
-    firstSeen: "2026-11-23T10:00:05Z"
-    lastSeen: "2026-11-23T10:00:05Z"
     resource:
       apiVersion: kustomize.toolkit.fluxcd.io/v1
       kind: Kustomization
@@ -27,16 +22,37 @@
     severity: info
     source: flux
     ttlSecondsAfterCreation: 604800
-- dedup: "Aggregate { window_end: Millis(1795430895931) }"
+- dedup: "Fingerprint { window_end: Millis(1795462894380) }"
+  labels:
+    zen.io/event: bx0t5p24q1pzm0t9hc1f
+    zen.io/source: flux
+  name: flux-2pb1mtessvf918whrgrg
+  spec:
+    category: operations
+    count: 1
+    details:
+      controller: kustomize-controller
+      message: Reconciliation finished in 1.2s, next run in 10m0s
+      metadata:
+        revision: main@sha1:4b825dc642cb6eb9a060e54bf8d69288fbee4904
+      reason: ReconciliationSucceeded
+    detectedAt: "2026-11-23T10:00:00Z"
+    ended: true
+    eventType: flux_ready
+    resource:
+      apiVersion: kustomize.toolkit.fluxcd.io/v1
+      kind: Kustomization
+      name: apps
+      namespace: flux-system
+    severity: high
+    source: flux
+    ttlSecondsAfterCreation: 604800
+- dedup: "Fingerprint { window_end: Millis(1795452630521) }"
   labels:
     zen.io/event: dp8yztvhm5w28n7m72f1
     zen.io/source: flux
-  name: flux-vgrrzbzdd22fgrcddfrv
+  name: flux-zgz0ejqewfada01gvk9a
   spec:
-    applied:
-    - index: 0
-      log: 00007f3a
-      position: 4711
     category: operations
     count: 1
     details:
@@ -44,10 +60,34 @@
       message: "Helm upgrade failed for release shop/checkout with chart checkout@1.4.0: context deadline exceeded"
       metadata:
         revision: "1.4.0"
+      reason: UpgradeFailed
     detectedAt: "2026-11-23T10:00:00Z"
     eventType: flux_upgrade_failed
-    firstSeen: "2026-11-23T10:00:05Z"
-    lastSeen: "2026-11-23T10:00:05Z"
+    resource:
+      apiVersion: helm.toolkit.fluxcd.io/v2
+      kind: HelmRelease
+      name: checkout
+      namespace: shop
+    severity: medium
+    source: flux
+    ttlSecondsAfterCreation: 604800
+- dedup: "Fingerprint { window_end: Millis(1795494648605) }"
+  labels:
+    zen.io/event: dp8yztvhm5w28n7m72f1
+    zen.io/source: flux
+  name: flux-tk5j60ysf2gaz5gcqwth
+  spec:
+    category: operations
+    count: 1
+    details:
+      controller: helm-controller
+      message: "Helm upgrade failed for release shop/checkout with chart checkout@1.4.0: context deadline exceeded"
+      metadata:
+        revision: "1.4.0"
+      reason: UpgradeFailed
+    detectedAt: "2026-11-23T10:00:00Z"
+    ended: false
+    eventType: flux_failing
     resource:
       apiVersion: helm.toolkit.fluxcd.io/v2
       kind: HelmRelease

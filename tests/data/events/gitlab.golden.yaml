@@ -49,9 +49,11 @@
     category: security
     count: 1
     details:
+      fingerprint: https://gitlab.example.com/acme/shop/-/security/vulnerabilities/12
       title: semver takes very long to read some ranges
       url: https://gitlab.example.com/acme/shop/-/security/vulnerabilities/12
     detectedAt: "2026-11-23T10:00:05Z"
+    ended: false
     eventType: gitlab_vulnerability_detected
     resource:
       kind: Project

@@ -8,6 +8,7 @@
     count: 1
     details:
       alertname: Checkout is slow
+      fingerprint: 79b3a29d96153aa9
       folder: Shop
       generatorURL: https://grafana.example.com/alerting/grafana/cf1h3r0p9zke8a/view
       labels:
@@ -44,6 +45,9 @@
     count: 1
     details:
       alertname: Disk is nearly full
+      dashboardURL: >-
+        https://grafana.example.com/d/node-exporter?from=1795420800000&orgId=1&to=1795426200000
+      fingerprint: d7e3616f35127127
       folder: Shop
       generatorURL: https://grafana.example.com/alerting/grafana/df1h3r0p9zke8b/view?orgId=1
       labels:
@@ -79,6 +83,9 @@
     count: 1
     details:
       alertname: DatasourceNoData
+      annotations:
+        grafana_state_reason: NoData
+      fingerprint: fcced9b575f82e2f
       folder: Shop
       generatorURL: https://grafana.example.com/alerting/grafana/ef1h3r0p9zke8c/view
       labels:

@@ -13,8 +13,9 @@
       live: true
       reason: fraudulent
       status: needs_response
-      summary: 42.00 EUR, fraudulent
+      summary: Dispute, 42.00 EUR, fraudulent
     detectedAt: "2026-11-23T10:00:00Z"
+    ended: false
     eventType: stripe_charge_dispute_created
     resource:
       kind: dispute
@@ -36,8 +37,9 @@
       customer: cus_QXg1o8vc000001
       live: true
       status: open
-      summary: 19.00 EUR
+      summary: Invoice not paid, 19.00 EUR
     detectedAt: "2026-11-23T10:00:00Z"
+    ended: false
     eventType: stripe_invoice_payment_failed
     resource:
       kind: invoice

@@ -1,8 +1,8 @@
-- dedup: "Fingerprint { window_end: Millis(1795464392270) }"
+- dedup: "Fingerprint { window_end: Millis(1795492981605) }"
   labels:
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: certificates
-  name: certificates-bw8c39dx73vbhpy2pmhj
+  name: certificates-ezj7y11hr78r1j9rfv5y
   spec:
     category: operations
     count: 1
@@ -12,6 +12,7 @@
       message: "The certificate request has failed to complete and will be retried: Failed to wait for order resource \"shop-tls-2-1\" to become ready: order is in \"invalid\" state"
       names: shop.example.com, www.shop.example.com
     detectedAt: "2026-11-23T09:57:00Z"
+    ended: false
     eventType: certificate_not_issued
     resource:
       kind: Certificate

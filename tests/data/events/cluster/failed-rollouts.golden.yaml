@@ -11,6 +11,7 @@
       message: ReplicaSet "shop-7d4b9c6f5" has timed out progressing.
       reason: ProgressDeadlineExceeded
     detectedAt: "2026-11-23T09:59:00Z"
+    ended: false
     eventType: rollout_failed
     resource:
       kind: Deployment
