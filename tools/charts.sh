@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Writes what others can read or apply without Helm, and what comes from crds/:
 #
-#   charts/zen-fabric-crds/templates/   the CRDs, kept when the release is uninstalled
+#   charts/zen-fabric-crds/templates/   the CRDs, which neither Helm nor Argo CD deletes
 #   deploy/rbac/, deploy/admission/     rendered copies of the chart's templates, for the namespace zen-system
 #
 #   tools/charts.sh [DIR]   writes below DIR; default: this repository. Needs Helm (`make tools`).
@@ -19,7 +19,7 @@ for file in "$root"/crds/*.yaml; do
     # Two braces in a description would be read as a template.
     awk 'NR == 1 { print "# Made from crds/ by `make charts`; do not edit."; next }
         { gsub(/{{/, "{{ \"{{\" }}"); print }
-        /^metadata:$/ { print "  annotations:\n    helm.sh/resource-policy: keep" }' \
+        /^metadata:$/ { print "  annotations:\n    helm.sh/resource-policy: keep\n    argocd.argoproj.io/sync-options: Prune=false,Delete=false" }' \
         "$file" >"$definitions/${file##*/}"
 done
 

@@ -24,6 +24,13 @@ core:
     requests: { cpu: 250m }
 networkPolicy:
   enabled: true
+  # Gateways reach only DNS and the API server, so NO DESTINATION CAN SEND until you name its receiver here. This opens
+  # public addresses, such as Slack's, and one service in the cluster:
+  # gatewayEgress:
+  #   - to: [{ ipBlock: { cidr: 0.0.0.0/0, except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16] } }]
+  #     ports: [{ protocol: TCP, port: 443 }]
+  #   - to: [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: billing } } }]
+  #     ports: [{ protocol: TCP, port: 8080 }]
 monitoring:
   # Where the cluster has the Prometheus operator. Give `podMonitor` and `rules` the labels that your Prometheus selects by.
   podMonitor: { enabled: auto }

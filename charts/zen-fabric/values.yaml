@@ -2,10 +2,10 @@
 # docs/install.md explains certificates and upgrades, docs/production.md sizing.
 
 image:
-  # Where the image is. A published chart names the registry, and the image by its digest. Until there is one,
-  # docs/install.md says how to build and load the image.
+  # Where the image is, with its registry: `global.imageRegistry` of a parent chart isn't read. A published chart names
+  # it. Until there is one, docs/install.md says how to build and load the image.
   repository: zen-fabric
-  # Default: the chart's appVersion.
+  # Default: the chart's appVersion. A published chart takes its own image by digest.
   tag: ""
   # Digest of the image, such as sha256:…. Overrides the tag.
   digest: ""
@@ -21,6 +21,18 @@ region: local
 
 # Overrides the full name of all resources.
 fullnameOverride: ""
+
+# Labels for all Pods, and for all other objects but the CRDs and volume claims.
+commonLabels: {}
+# For all Pods. Those of `gateway`, `core` and `jobs` are added, and win.
+podLabels: {}
+podAnnotations: {}
+
+# Pods that end: of the Job that creates the CA, of drills, and of `helm test`. Switch a mesh's proxy off here, if it
+# would keep them from ending.
+jobs:
+  podLabels: {}
+  podAnnotations: {}
 
 # Address to which all ports are bound. IPv6-only clusters need "::".
 bindAddress: 0.0.0.0
@@ -77,6 +89,9 @@ gateway:
     # Secret with tls.crt and tls.key for senders. Empty: plain HTTP, for senders in the cluster or behind a proxy
     # that terminates TLS.
     secretName: ""
+  # CA certificates (PEM) that gateways trust for receivers and key URLs, in addition to the public ones: an entry of a
+  # ConfigMap or of a Secret in the release's namespace.
+  trustedCa: { configMapName: "", secretName: "", key: ca.crt }
   service:
     # ClusterIP, NodePort or LoadBalancer.
     type: ClusterIP
@@ -84,6 +99,8 @@ gateway:
     port: null
     # Local keeps the senders' addresses. Cluster hides them, so that all count as one client. Not for ClusterIP.
     externalTrafficPolicy: Local
+    # Networks that may reach a LoadBalancer. Empty: all.
+    loadBalancerSourceRanges: []
     # For the cloud's load balancer.
     annotations: {}
   ingress:
@@ -131,6 +148,9 @@ gateway:
   extraArgs: []
   # Additional environment variables, such as ZEN_FABRIC_OTLP_HEADERS from a Secret.
   extraEnv: []
+  # Additional volumes of the Pod, and their mounts in the gateway's container.
+  extraVolumes: []
+  extraVolumeMounts: []
 
 core:
   # At most 24: a fleet has up to 25 cores, and an update needs one more. Ignored with autoscaling. Null: another
@@ -169,6 +189,8 @@ core:
   # Additional flags, such as --worker-threads=2; `zen-fabric core --help` lists them.
   extraArgs: []
   extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
 
 observations:
   # How many the cluster may have, of all namespaces together; a large one counts once for each 2 KiB. Beyond it the

@@ -10,6 +10,7 @@ mod flows;
 mod golden;
 mod metrics;
 mod objects;
+mod platform;
 mod regions;
 mod rights;
 mod users;

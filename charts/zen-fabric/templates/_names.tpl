@@ -18,8 +18,9 @@ app.kubernetes.io/component: {{ index . 1 }}
 {{- end }}
 
 {{/*
-The labels of an object. Pods and volume claims have the selector's alone: a version there would restart
-Pods that didn't change, and a StatefulSet's claims can't change at all.
+The labels of an object. Templates of Pods have no version, which would restart Pods that didn't change. Volume
+claims get only the selector's labels, because a StatefulSet's claims can't change at all. Called with
+(list $ "core"), or with further labels as a third item.
 */}}
 {{- define "zen-fabric.labels" -}}
 {{- $ := index . 0 -}}
@@ -27,6 +28,19 @@ Pods that didn't change, and a StatefulSet's claims can't change at all.
 app.kubernetes.io/version: {{ $.Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ $.Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" }}
+{{- include "zen-fabric.refuseOwnLabels" (list "commonLabels" $.Values.commonLabels) }}
+{{- with include "zen-fabric.overlay" (prepend (slice . 2) $.Values.commonLabels) }}
+{{ . }}
+{{- end }}
+{{- end }}
+
+{{/* Fails if a value has one of the chart's own labels. Called with (list "podLabels" LABELS). */}}
+{{- define "zen-fabric.refuseOwnLabels" -}}
+{{- range $label, $_ := index . 1 -}}
+{{- if regexMatch "^(app.kubernetes.io/(name|instance|component|version|managed-by)|helm.sh/chart)$" $label -}}
+{{- fail (printf "%s: the chart sets %s itself; remove it" (index $ 0) $label) -}}
+{{- end -}}
+{{- end -}}
 {{- end }}
 
 {{/* The image of a role. Called with (list $ "core"), or with "" for the common one. */}}
@@ -37,8 +51,12 @@ helm.sh/chart: {{ printf "%s-%s" $.Chart.Name $.Chart.Version | replace "+" "_" 
 {{- $image := mergeOverwrite (deepCopy $.Values.image) $own -}}
 {{- /* A role's own tag counts, also where the common image has a digest. */ -}}
 {{- $digest := ternary $own.digest $image.digest (or (hasKey $own "tag") (hasKey $own "digest")) -}}
+{{- /* tools/release.sh writes it. As a value it would override a user's tag, and --reuse-values would keep it. */ -}}
+{{- $published := index $.Chart.Annotations "zen.io/image" -}}
 {{- if $digest -}}
 {{ $image.repository }}@{{ $digest }}
+{{- else if and (not $image.tag) (hasPrefix (print $image.repository "@") $published) -}}
+{{ $published }}
 {{- else -}}
 {{ $image.repository }}:{{ $image.tag | default $.Chart.AppVersion }}
 {{- end -}}

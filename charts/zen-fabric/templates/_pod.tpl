@@ -1,3 +1,59 @@
+{{/*
+The user's labels for the Pods of "core", "gateway" or "jobs", as YAML; empty if there are none. The most specific value
+wins. Called with (list $ "core").
+*/}}
+{{- define "zen-fabric.podLabels" -}}
+{{- $all := (index . 0).Values -}}
+{{- $role := index . 1 -}}
+{{- $own := (index $all $role | default dict).podLabels -}}
+{{- include "zen-fabric.refuseOwnLabels" (list "podLabels" $all.podLabels) -}}
+{{- if eq $role "jobs" }}{{ include "zen-fabric.refuseOwnLabels" (list "jobs.podLabels" $own) }}{{ end -}}
+{{- include "zen-fabric.overlay" (list $all.commonLabels $all.podLabels $own) -}}
+{{- end }}
+
+{{/* The same for annotations. */}}
+{{- define "zen-fabric.podAnnotations" -}}
+{{- $all := (index . 0).Values -}}
+{{- include "zen-fabric.overlay" (list $all.podAnnotations (index $all (index . 1) | default dict).podAnnotations) -}}
+{{- end }}
+
+{{/* A list of maps as one, in YAML. Later entries win, also empty ones, which `merge` would pass over. */}}
+{{- define "zen-fabric.overlay" -}}
+{{- $all := dict -}}
+{{- range . }}{{ range $name, $value := . }}{{ $_ := set $all $name $value }}{{ end }}{{ end -}}
+{{- with $all }}{{ toYaml . }}{{ end -}}
+{{- end }}
+
+{{/* The metadata of a Pod's template. Called with (list $ COMPONENT ROLE), such as (list $ "drill" "jobs"). */}}
+{{- define "zen-fabric.podMetadata" -}}
+{{- $role := list (index . 0) (index . 2) -}}
+labels:
+  {{- include "zen-fabric.selector" . | nindent 2 }}
+  {{- with include "zen-fabric.podLabels" $role }}
+  {{- . | nindent 2 }}
+  {{- end }}
+{{- with include "zen-fabric.podAnnotations" $role }}
+annotations: {{- . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{/* The user's volumes of a role, as YAML. Called with (list $ "core"). */}}
+{{- define "zen-fabric.extraVolumes" -}}
+{{- $role := index . 1 -}}
+{{- $values := index (index . 0).Values $role -}}
+{{- $own := list "data" "peer" "peer-ca" "regions" "tls" "trusted-ca" -}}
+{{- $names := list -}}
+{{- range $values.extraVolumes -}}
+{{- if has .name $own }}{{ fail (printf "%s.extraVolumes: the chart uses the name %s itself; choose another" $role .name) }}{{ end -}}
+{{- $names = append $names .name -}}
+{{- end -}}
+{{- /* The API server would take the StatefulSet, and refuse its Pods. */ -}}
+{{- range $values.extraVolumeMounts -}}
+{{- if not (has .name (concat $own $names)) }}{{ fail (printf "%s.extraVolumeMounts: %s.extraVolumes has no volume %s" $role $role .name) }}{{ end -}}
+{{- end -}}
+{{- with $values.extraVolumes }}{{ toYaml . }}{{ end -}}
+{{- end }}
+
 {{/* What the Pods of both roles have in common. Called with (list $ "core"). */}}
 {{- define "zen-fabric.pod" -}}
 {{- $ := index . 0 -}}

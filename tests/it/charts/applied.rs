@@ -87,6 +87,7 @@ fn pod_of(object: &Value) -> Option<Value> {
 const SETS: &[&[&str]] = &[
     &["ha", "regions", "tenants", "remediation"],
     &["load-balancer"],
+    &["platform", "drill"],
     &["scaled-by-events", "drill"],
     &["ingress", "network", "monitoring"],
     &["cert-manager", "placement"],
@@ -208,6 +209,13 @@ fn life_of_a_release(world: &World) {
     world.helm(upgrade).unwrap();
     let get = |kinds: &str| world.kubectl_ok(&format!("get {kinds} -n zen-system -o name"), "");
     assert_contains(&get("poddisruptionbudgets"), "zen-fabric-gateway");
+
+    let closed = format!("{upgrade} -f values-ha.yaml --dry-run");
+    let closed = format!("{closed} --set=networkPolicy.apiServer={{10.0.0.10/32}}");
+    let open = format!("{closed} --set=networkPolicy.gatewayEgress[0].ports[0].port=443");
+    let warning = "WARNING: no Destination can send";
+    assert_contains(&world.helm(&closed).unwrap(), warning);
+    assert!(!world.helm(&open).unwrap().contains(warning));
 
     let example = read("examples/quickstart.yaml");
     world.create(&example.replace("namespace: demo", "namespace: zen-system"));

@@ -79,6 +79,34 @@ const MISTAKES: &[(&str, &[&str])] = &[
         &[".sources.0.resources.0"],
     ),
     ("sources[0].namespace=a", &[".sources.0", "resources"]),
+    (
+        r"podLabels.app\.kubernetes\.io/name=other",
+        &["podLabels", "the chart sets app.kubernetes.io.name"],
+    ),
+    (
+        r"commonLabels.helm\.sh/chart=other",
+        &["commonLabels", "the chart sets helm.sh.chart"],
+    ),
+    (
+        "gateway.trustedCa.secretName=a,gateway.trustedCa.configMapName=b",
+        &["gateway.trustedCa", "not both"],
+    ),
+    (
+        "gateway.trustedCa.secretName=a,gateway.extraArgs[0]=--fetch-ca=b",
+        &["gateway.trustedCa", "gateway.extraArgs"],
+    ),
+    (
+        "gateway.extraVolumes[0].name=data",
+        &["gateway.extraVolumes", "the name data"],
+    ),
+    (
+        "core.extraVolumeMounts[0].name=ca,core.extraVolumeMounts[0].mountPath=ca",
+        &["core.extraVolumeMounts", "no volume ca"],
+    ),
+    (
+        "gateway.service.loadBalancerSourceRanges[0]=192.0.2.0/24",
+        &["gateway.service.loadBalancerSourceRanges", "LoadBalancer"],
+    ),
 ];
 
 #[test]

@@ -27,15 +27,7 @@ spec:
   selector:
     matchLabels: {{- include "zen-fabric.selector" (list . "core") | nindent 6 }}
   template:
-    metadata:
-      labels:
-        {{- include "zen-fabric.selector" (list . "core") | nindent 8 }}
-        {{- with $core.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      {{- with $core.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    metadata: {{- include "zen-fabric.podMetadata" (list . "core" "core") | nindent 6 }}
     spec:
       {{- include "zen-fabric.pod" (list . "core") | nindent 6 }}
       # Longer than --grace-period, within which the process ends by itself. Nobody connects to a core
@@ -89,8 +81,14 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/zen-fabric }
             - { name: peer, mountPath: /etc/zen-fabric/peer, readOnly: true }
+            {{- with $core.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         # A core keeps nothing that its successor needs.
         - name: data
           emptyDir: { sizeLimit: 64Mi }
         {{- include "zen-fabric.peerVolumes" (list . "core") | nindent 8 }}
+        {{- with include "zen-fabric.extraVolumes" (list . "core") }}
+        {{- . | nindent 8 }}
+        {{- end }}

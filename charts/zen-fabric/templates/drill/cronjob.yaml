@@ -19,8 +19,7 @@ spec:
       # A drill that has failed is a result, and not to be tried again.
       backoffLimit: 0
       template:
-        metadata:
-          labels: {{- include "zen-fabric.selector" (list . "drill") | nindent 12 }}
+        metadata: {{- include "zen-fabric.podMetadata" (list . "drill" "jobs") | nindent 10 }}
         spec:
           serviceAccountName: {{ $name }}
           {{- include "zen-fabric.jobPod" . | nindent 10 }}

@@ -14,7 +14,11 @@ metadata:
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
-  parentRefs: {{- toYaml $route.parentRefs | nindent 4 }}
+  {{- /* The API server adds group, kind and weight; without them here Argo CD sees a difference for ever. */}}
+  parentRefs:
+    {{- range $route.parentRefs }}
+    - {{ include "zen-fabric.overlay" (list (dict "group" "gateway.networking.k8s.io" "kind" "Gateway") .) | indent 6 | trim }}
+    {{- end }}
   {{- with $route.hostnames }}
   hostnames: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -22,5 +26,5 @@ spec:
     - matches:
         - path: { type: PathPrefix, value: /hooks/ }
       backendRefs:
-        - { name: {{ $name }}, port: {{ include "zen-fabric.port" . }} }
+        - { group: "", kind: Service, name: {{ $name }}, port: {{ include "zen-fabric.port" . }}, weight: 1 }
 {{- end }}

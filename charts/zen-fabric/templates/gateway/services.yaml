@@ -14,6 +14,12 @@ spec:
   {{- if ne $service.type "ClusterIP" }}
   externalTrafficPolicy: {{ $service.externalTrafficPolicy }}
   {{- end }}
+  {{- with $service.loadBalancerSourceRanges }}
+  {{- if ne $service.type "LoadBalancer" }}
+  {{- fail "gateway.service.loadBalancerSourceRanges needs the type LoadBalancer" }}
+  {{- end }}
+  loadBalancerSourceRanges: {{- toYaml . | nindent 4 }}
+  {{- end }}
   selector: {{- include "zen-fabric.selector" (list . "gateway") | nindent 4 }}
   ports:
     - { name: hooks, port: {{ include "zen-fabric.port" . }}, targetPort: hooks }

@@ -1,5 +1,13 @@
 {{- $full := include "zen-fabric.fullname" . }}
 {{- $gateway := .Values.gateway }}
+{{- $ca := $gateway.trustedCa | default dict }}
+{{- $caName := $ca.configMapName | default $ca.secretName }}
+{{- if and $ca.configMapName $ca.secretName }}
+{{- fail "gateway.trustedCa: set configMapName or secretName, not both" }}
+{{- end }}
+{{- if and $caName (contains "--fetch-ca" (join " " $gateway.extraArgs)) }}
+{{- fail "gateway.trustedCa sets --fetch-ca: remove that flag from gateway.extraArgs" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -28,15 +36,7 @@ spec:
         {{- end }}
         resources: { requests: { storage: {{ $gateway.persistence.size }} } }
   template:
-    metadata:
-      labels:
-        {{- include "zen-fabric.selector" (list . "gateway") | nindent 8 }}
-        {{- with $gateway.podLabels }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
-      {{- with $gateway.podAnnotations }}
-      annotations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+    metadata: {{- include "zen-fabric.podMetadata" (list . "gateway" "gateway") | nindent 6 }}
     spec:
       {{- include "zen-fabric.pod" (list . "gateway") | nindent 6 }}
       # Longer than --grace-period, within which the process ends by itself. There is no preStop hook: the
@@ -71,6 +71,9 @@ spec:
             - --tls-key=/etc/zen-fabric/tls/tls.key
             {{- else }}
             - --allow-plain-http
+            {{- end }}
+            {{- if $caName }}
+            - --fetch-ca=/etc/zen-fabric/trusted-ca/ca.crt
             {{- end }}
             {{- with $gateway.tenants.requestsPerSecond }}
             - --tenant-requests-per-second={{ int . }}
@@ -118,6 +121,12 @@ spec:
             {{- if .Values.regions.all }}
             - { name: regions, mountPath: /etc/zen-fabric/regions, readOnly: true }
             {{- end }}
+            {{- if $caName }}
+            - { name: trusted-ca, mountPath: /etc/zen-fabric/trusted-ca, readOnly: true }
+            {{- end }}
+            {{- with $gateway.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         {{- include "zen-fabric.peerVolumes" (list . "gateway") | nindent 8 }}
         {{- with $gateway.tls.secretName }}
@@ -127,4 +136,18 @@ spec:
         {{- if .Values.regions.all }}
         - name: regions
           configMap: { name: {{ $full }}-regions }
+        {{- end }}
+        {{- if $caName }}
+        - name: trusted-ca
+          {{- if $ca.secretName }}
+          secret:
+            secretName: {{ quote $caName }}
+          {{- else }}
+          configMap:
+            name: {{ quote $caName }}
+          {{- end }}
+            items: [{ key: {{ $ca.key | default "ca.crt" | quote }}, path: ca.crt }]
+        {{- end }}
+        {{- with include "zen-fabric.extraVolumes" (list . "gateway") }}
+        {{- . | nindent 8 }}
         {{- end }}

@@ -5,11 +5,7 @@ kind: ConfigMap
 metadata:
   name: {{ include "zen-fabric.fullname" . }}-dashboard
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "zen-fabric.labels" (list . "monitoring") | nindent 4 }}
-    {{- with $dashboard.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- include "zen-fabric.labels" (list . "monitoring" $dashboard.labels) | nindent 4 }}
   {{- with $dashboard.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}

@@ -7,11 +7,7 @@ kind: PodMonitor
 metadata:
   name: {{ include "zen-fabric.fullname" $ }}-{{ . }}
   namespace: {{ $.Release.Namespace }}
-  labels:
-    {{- include "zen-fabric.labels" (list $ .) | nindent 4 }}
-    {{- with $monitor.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- include "zen-fabric.labels" (list $ . $monitor.labels) | nindent 4 }}
 spec:
   selector:
     matchLabels: {{- include "zen-fabric.selector" (list $ .) | nindent 6 }}

@@ -8,11 +8,7 @@ kind: PrometheusRule
 metadata:
   name: {{ include "zen-fabric.fullname" . }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "zen-fabric.labels" (list . "monitoring") | nindent 4 }}
-    {{- with $rules.labels }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  labels: {{- include "zen-fabric.labels" (list . "monitoring" $rules.labels) | nindent 4 }}
 spec:
   groups:
     - name: zen-fabric

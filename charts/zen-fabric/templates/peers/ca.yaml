@@ -65,8 +65,7 @@ metadata:
 spec:
   backoffLimit: 6
   template:
-    metadata:
-      labels: {{- include "zen-fabric.selector" (list . "certify") | nindent 8 }}
+    metadata: {{- include "zen-fabric.podMetadata" (list . "certify" "jobs") | nindent 6 }}
     spec:
       serviceAccountName: {{ $name }}
       {{- include "zen-fabric.jobPod" . | nindent 6 }}

@@ -6,8 +6,15 @@ kind: Pod
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels: {{- include "zen-fabric.labels" (list . "check") | nindent 4 }}
+  {{- $labels := include "zen-fabric.labels" (list . "check") }}
+  {{- with include "zen-fabric.podLabels" (list . "jobs") }}
+  {{- $labels = include "zen-fabric.overlay" (list (fromYaml $labels) (fromYaml .)) }}
+  {{- end }}
+  labels: {{- $labels | nindent 4 }}
   annotations:
+    {{- with include "zen-fabric.podAnnotations" (list . "jobs") }}
+    {{- . | nindent 4 }}
+    {{- end }}
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
 spec:
