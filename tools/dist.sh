@@ -6,6 +6,7 @@
 #
 # $ARCHITECTURES are x86_64 and aarch64 unless it says otherwise, and $ZEN_FABRIC_BINARY names a binary that is there
 # already. Beside the archives lie the programs' debug symbols and the checksums of all. Equal files give equal bytes.
+# $ZEN_FABRIC_PUBLISHED names a folder with the charts/ and deploy/ to take, in place of the repository's.
 set -euo pipefail
 umask 022
 
@@ -15,6 +16,8 @@ version=$(sed -n 's/^appVersion: //p' charts/zen-fabric/Chart.yaml)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$out" "$work/completions"
+published=${ZEN_FABRIC_PUBLISHED:-.}
+tools/notices.sh >"$work/THIRD-PARTY-NOTICES"
 
 # This machine's program comes first: it writes the completions.
 host=$(uname -m)
@@ -30,7 +33,7 @@ for architecture in $all; do
             "$files/zen-fabric" completions "$shell" >"$work/completions/zen-fabric.$shell"
         done
     fi
-    cp -rL "$work/completions" charts crds deploy examples LICENSE NOTICE "$files"
+    cp -rL "$work"/{completions,THIRD-PARTY-NOTICES} "$published"/{charts,deploy} crds examples LICENSE NOTICE "$files"
     tar --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner -C "$work" -cf - "$name" |
         gzip -n >"$out/$name.tar.gz"
     rm -r "$files"

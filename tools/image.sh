@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds the container image without a container engine: an OCI archive with an image for each architecture, whose one
-# layer has the program and the CA certificates of this machine.
+# layer has the program, its licences, and the CA certificates of this machine.
 #
 #   tools/image.sh [ARCHIVE]     default: target/image/zen-fabric.tar
 #   tools/image.sh --root DIR    only the files of the layer, with this machine's release binary and the libraries that
@@ -34,6 +34,7 @@ fill() { # layer
     done
     [[ -s $layer/etc/ssl/certs/ca-certificates.crt ]] || die "no CA certificates: install ca-certificates"
     install -D -m 644 -t "$layer/licenses" "$root/LICENSE" "$root/NOTICE"
+    "$root/tools/notices.sh" >"$layer/licenses/THIRD-PARTY-NOTICES"
     printf 'zen:x:%s:%s::/:/zen-fabric\n' "$user" "$user" >"$layer/etc/passwd"
     printf 'hosts: files dns\n' >"$layer/etc/nsswitch.conf"
     chmod 1777 "$layer/tmp"
@@ -53,7 +54,7 @@ if [[ ${1:-} == --root ]]; then
     layer=${2:?which folder}
     binary=${ZEN_FABRIC_BINARY:-${CARGO_TARGET_DIR:-$root/target}/release/zen-fabric}
     [[ -x $binary ]] || die "there is no $binary: run 'make build' first"
-    fill "$layer"
+    ZEN_FABRIC_BINARY=$binary fill "$layer"
     install -m 755 "$binary" "$layer/zen-fabric"
     if command -v strip >/dev/null; then strip "$layer/zen-fabric"; fi
     add_libraries "$binary" "$layer"
@@ -79,6 +80,11 @@ blob() { # media-type file
     mv "$2" "$image/blobs/sha256/$digest"
 }
 
+# GitHub links a package to the repository that this label names. Without the link it refuses the token of its workflows.
+repository=${GITHUB_REPOSITORY:-$(git -C "$root" remote get-url origin 2>/dev/null |
+    sed -nE 's#[.]git$##; s#.*github[.]com[:/]([-._[:alnum:]]+/[-._[:alnum:]]+)$#\1#p' || true)}
+source=${repository:+,\"org.opencontainers.image.source\":\"https://github.com/$repository\"}
+
 oci=application/vnd.oci.image
 manifests=
 for name in ${ARCHITECTURES:-x86_64 aarch64}; do
@@ -100,7 +106,7 @@ for name in ${ARCHITECTURES:-x86_64 aarch64}; do
 {"architecture":"$architecture","os":"linux",
 "config":{"User":"$user:$user","Entrypoint":["/zen-fabric"],"WorkingDir":"/",
 "Env":["PATH=/usr/local/bin","SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt"],
-"Labels":{"org.opencontainers.image.title":"zen-fabric","org.opencontainers.image.version":"$version"}},
+"Labels":{"org.opencontainers.image.title":"zen-fabric","org.opencontainers.image.version":"$version"$source}},
 "rootfs":{"type":"layers","diff_ids":["sha256:$diff"]}}
 JSON
     config_blob=$(blob "$oci.config.v1+json" "$work/config")

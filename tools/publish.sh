@@ -4,7 +4,7 @@
 #
 #   tools/publish.sh REGISTRY
 #
-# With $TAG it also makes a release of that tag on GitHub, with all files.
+# With $TAG it also puts all files into that tag's release on GitHub, which it makes if there is none.
 set -euo pipefail
 
 registry=${1:?which registry}
@@ -19,4 +19,10 @@ skopeo copy --all --preserve-digests \
 for chart in zen-fabric-crds zen-fabric; do
     "${helm#helm }" push "$chart-$version.tgz" "oci://$registry/charts"
 done
-if [[ -n ${TAG:-} ]]; then gh release create "$TAG" --verify-tag --notes-file CHANGES.md *; fi
+[[ -n ${TAG:-} ]] || exit 0
+# A tag that was made on GitHub's page has its release already, and so has one whose workflow runs again.
+if gh release view "$TAG" >/dev/null 2>&1; then
+    gh release upload "$TAG" --clobber -- *
+else
+    gh release create "$TAG" --verify-tag --notes-file CHANGES.md -- *
+fi

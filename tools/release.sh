@@ -44,23 +44,21 @@ if [[ ! -s $out/CHANGES.md ]]; then
     changes Unreleased >"$out/CHANGES.md"
 fi
 
-tools/dist.sh "$out"
 image=$out/zen-fabric-$version-image.tar
 made=$(tools/image.sh "$image")
 printf '%s\n' "$made"
 
-cp -rL charts "$work/charts"
-sed -i -e "/^image:/,/^$/{s|^  repository: .*|  repository: ${registry,,}/zen-fabric|; s|^  digest: .*|  digest: ${made##* }|}" \
-    "$work/charts/zen-fabric/values.yaml"
+# The charts in the archives name the image, too.
+cp -rL charts deploy "$work"
+repository=${registry,,}/zen-fabric
+sed -i "/^image:/,/^$/s|^  repository: .*|  repository: $repository|" \
+    "$work/charts/zen-fabric/values.yaml" "$work/deploy/regions/fleet.yaml"
+printf 'annotations:\n  zen.io/image: %s\n' "$repository@${made##* }" >>"$work/charts/zen-fabric/Chart.yaml"
+ZEN_FABRIC_PUBLISHED=$work tools/dist.sh "$out"
 "$helm" package --destination "$out" "$work/charts/zen-fabric" "$work/charts/zen-fabric-crds"
 
-# Only what is linked into the program, for all of its architectures.
-for architecture in x86_64 aarch64; do
-    cargo tree --locked --package zen-fabric --edges normal,no-proc-macro --target "$architecture-unknown-linux-musl" \
-        --prefix none --format '{p}|{l}'
-done | jq --raw-input --null-input --arg version "$version" '
-    [inputs | rtrimstr(" (*)") | split("|") | { id: .[0] | split(" "), licence: .[1] } | select(.id[0] | startswith("zen-fabric") | not)
-        | { name: .id[0], version: .id[1][1:], licence }] | unique
+tools/packages.sh | jq --raw-input --null-input --arg version "$version" '
+    [inputs | split("|") | { name: .[0], version: .[1], licence: .[2] }]
     | { bomFormat: "CycloneDX", specVersion: "1.6", version: 1,
         metadata: { component: { type: "application", name: "zen-fabric", version: $version } },
         components: map({ type: "library", name, version, purl: "pkg:cargo/\(.name)@\(.version)",

@@ -6,8 +6,10 @@ permissions: { contents: read }
 jobs:
   test:
     uses: ./.github/workflows/ci.yml
+  audit:
+    uses: ./.github/workflows/audit.yml
   publish:
-    needs: test
+    needs: [test, audit]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     permissions: { contents: write, packages: write }

@@ -1,5 +1,8 @@
 # Values of the chart that are the same in every region. What differs is in the region's own file.
 fleet: zen-fabric
+# The registry that all clusters pull from. In the archive of a release, this is the release's.
+image:
+  repository: images.example.com/zen-fabric
 gateway:
   # The one URL for senders: DNS leads it to any region.
   publicUrl: https://hooks.example.com

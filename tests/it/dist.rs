@@ -2,7 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-use std::{fs, path::Path, process::Command};
+use std::{env, fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
 use serde_json::Value;
 use zen_fabric::testing::provided;
@@ -39,17 +39,29 @@ fn release_is_complete() {
     assert!(size(&out.join("CHANGES.md")) > 0);
 
     let chart = out.join(format!("zen-fabric-{version}.tgz"));
-    let rendered = stdout_of(Command::new(helm).args(["template", "x"]).arg(chart));
+    let render = |chart: &Path, values: &[&str]| {
+        let mut command = Command::new(&helm);
+        stdout_of(command.args(["template", "x"]).arg(chart).args(values))
+    };
     let mut words = messages.split_whitespace();
     let digest = words.find(|word| word.starts_with("sha256:")).unwrap();
     let image = format!("image: ghcr.io/owner/zen-fabric@{digest}\n");
-    assert_contains(&rendered, &image);
+    assert_contains(&render(&chart, &[]), &image);
+    // The digest is that of the published image, and of no other.
+    for (value, image) in [
+        ("tag=mine", "ghcr.io/owner/zen-fabric:mine".to_owned()),
+        ("repository=mine", format!("mine:{version}")),
+    ] {
+        let rendered = render(&chart, &[&format!("--set=image.{value}")]);
+        assert_contains(&rendered, &format!("image: {image}\n"));
+        assert!(!rendered.contains(digest), "{value}");
+    }
 
     let packages = read(out.join(format!("zen-fabric-{version}.cdx.json")));
     let packages: Value = serde_json::from_str(&packages).unwrap();
-    let mut packages = packages["components"].as_array().unwrap().iter();
-    let tokio = packages.find(|package| package["name"] == "tokio").unwrap();
-    assert_eq!(tokio["licenses"][0]["expression"], "MIT");
+    let packages = packages["components"].as_array().unwrap();
+    let tokio = packages.iter().find(|package| package["name"] == "tokio");
+    assert_eq!(tokio.unwrap()["licenses"][0]["expression"], "MIT");
 
     for architecture in ["x86_64", "aarch64"] {
         let name = format!("zen-fabric-{version}-linux-{architecture}");
@@ -67,6 +79,74 @@ fn release_is_complete() {
         ] {
             assert!(size(&unpacked.join(file)) > 0, "{file}");
         }
+        let chart = unpacked.join("charts/zen-fabric");
+        assert_contains(&render(&chart, &[]), &image);
+        let fleet = unpacked.join("deploy/regions/fleet.yaml");
+        let fleet = format!("--values={}", fleet.display());
+        assert_contains(&render(&chart, &[&fleet]), &image);
+
+        let notices = read(unpacked.join("THIRD-PARTY-NOTICES"));
+        assert_contains(&notices, "Tokio Contributors");
+        for package in packages {
+            let [name, version] = ["name", "version"].map(|field| package[field].as_str().unwrap());
+            assert_contains(&notices, &format!("\n==== {name} {version} "));
+        }
+    }
+}
+
+/// Runs a copy of one of the repository's scripts in `dir`, where `programs` only record how they were called. A call
+/// that begins with `failing` fails. Returns the calls in their order.
+fn calls_of(dir: &Path, script: &[&str], programs: &[&str], failing: &str) -> String {
+    let write = |name: &str, text: &str| {
+        let path = dir.join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, text).unwrap();
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
+    };
+    for file in [script[0], "charts/zen-fabric/Chart.yaml"] {
+        write(file, &read(file));
+    }
+    write("tools/provide.sh", "#!/bin/sh\necho helm helm\n");
+    let record = r#"call="${0##*/} $*"; echo "$call" >>"$CALLS"; [[ $call != "$FAILING"* ]]"#;
+    for program in programs {
+        write(
+            &format!("bin/{program}"),
+            &format!("#!/bin/bash\n{record}\n"),
+        );
+    }
+    let path = format!("{}/bin:{}", dir.display(), env::var("PATH").unwrap());
+    let mut command = Command::new("bash");
+    command.args(script).current_dir(dir).env("PATH", path);
+    command.env("CALLS", dir.join("calls"));
+    stdout_of(command.env("FAILING", failing).env("TAG", "v1"));
+    read(dir.join("calls"))
+}
+
+/// rustup installs a missing toolchain when it is first used, and fails if two commands do so at once.
+#[test]
+fn ci_installs_rust_before_parallel_jobs() {
+    let dir = tempfile::tempdir().unwrap();
+    let programs = ["apt-get", "cargo", "make", "sudo"];
+    let calls = calls_of(dir.path(), &[".ci/run"], &programs, "nothing");
+    let (before, _) = calls.split_once("make ").unwrap();
+    assert_contains(before, "cargo --version");
+}
+
+#[test]
+fn files_reach_a_new_or_an_existing_release() {
+    for (failing, expected) in [
+        ("gh release view", "gh release create v1"),
+        ("nothing", "gh release upload v1"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir_all(dir.path().join("target/publish")).unwrap();
+        fs::write(dir.path().join("target/publish/SHA256SUMS"), "").unwrap();
+        let script = ["tools/publish.sh", "registry.example.com/owner"];
+        let programs = ["gh", "helm", "sha256sum", "skopeo"];
+        let calls = calls_of(dir.path(), &script, &programs, failing);
+        let last = calls.lines().last().unwrap();
+        assert_contains(last, expected);
+        assert_contains(last, " SHA256SUMS");
     }
 }
 

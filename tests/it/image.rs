@@ -23,6 +23,7 @@ const PROGRAM: &str = "/usr/bin/env";
 fn image_script() -> Command {
     let mut script = Command::new(root().join("tools/image.sh"));
     script.env("ZEN_FABRIC_BINARY", PROGRAM);
+    script.env("GITHUB_REPOSITORY", "owner/zen-fabric");
     script.env_remove("ARCHITECTURES");
     script
 }
@@ -65,6 +66,8 @@ fn an_image_serves_both_architectures() {
         let config = json_blob(&manifest["config"]);
         assert_eq!(config["architecture"], architecture);
         assert_eq!(config["config"]["User"], "65532:65532");
+        let source = &config["config"]["Labels"]["org.opencontainers.image.source"];
+        assert_eq!(source, "https://github.com/owner/zen-fabric");
         let layer = blob(image, &manifest["layers"][0]);
         let gzip = Command::new("gzip").arg("-dc").arg(&layer).output();
         let unpacked = gzip.unwrap().stdout;
@@ -75,6 +78,7 @@ fn an_image_serves_both_architectures() {
             "./usr/local/bin/zen-fabric",
             "./etc/ssl/certs/ca-certificates.crt",
             "./licenses/NOTICE",
+            "./licenses/THIRD-PARTY-NOTICES",
         ] {
             assert!(files.lines().any(|line| line == file), "{file}: {files}");
         }
