@@ -474,7 +474,7 @@ pub(super) fn request_error(error: &fetch::Error) -> NotSent {
         fetch::Error::Connect { .. } => {
             let why = error.with_causes();
             let hint = if why.contains("UnknownIssuer") {
-                "if its certificate comes from an authority of your own, start the gateways with --fetch-ca FILE (gateway.extraArgs of the chart)"
+                "if its certificate comes from an authority of your own, start the gateways with --fetch-ca FILE (gateway.trustedCa of the chart)"
             } else {
                 "where network policies are enabled, networkPolicy.gatewayEgress of the chart opens the way"
             };

@@ -46,9 +46,9 @@ fn tell(name: &str) -> Vec<Value> {
     let ingestor = compiled(samples::ingestor(name));
     let (mut all, mut last_ended) = (Vec::new(), BTreeMap::new());
     for (number, step) in steps.into_iter().enumerate() {
-        let (media_type, body) = match step.body {
-            Value::String(text) => ("text/plain", text),
-            json => ("application/json", json.to_string()),
+        let (media_type, body) = match step.body.as_str() {
+            Some(text) => ("text/plain", text.to_owned()),
+            None => ("application/json", step.body.to_string()),
         };
         let mut headers = vec![("content-type", media_type)];
         headers.extend(step.headers.iter().map(|(name, value)| (&**name, &**value)));
@@ -120,8 +120,10 @@ fn webhook_gets_every_observation() {
 #[test]
 fn samples_have_their_own_secrets() {
     let mut secrets = BTreeSet::new();
-    // The sample for GitHub replaces the quickstart.
-    for name in example_names().iter().filter(|name| *name != "quickstart") {
+    // The sample for GitHub replaces the quickstart, and an Ingestor in a subfolder is a variant of a sample.
+    let mut names = example_names();
+    names.retain(|name| name != "quickstart" && !name.contains('/'));
+    for name in names {
         let text = read(format!("examples/{name}.yaml"));
         for line in text.lines().filter(|line| line.contains("=secret=VALUE")) {
             let command = line.trim_start_matches(['#', ' ']).to_owned();
