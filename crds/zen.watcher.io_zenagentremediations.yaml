@@ -176,13 +176,13 @@ spec:
                   within:
                     default: 10m
                     description: Time within which the expression must become true, at most 1h.
-                    maxLength: 18
+                    maxLength: 22
                     minLength: 2
-                    pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                    pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
                     type: string
                     x-kubernetes-validations:
                     - message: must be at least 1s and at most 1h
-                      rule: duration(self) >= duration('1s') && duration(self) <= duration('1h')
+                      rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 1 && s <= 3600)"
                 required:
                 - expression
                 type: object

@@ -55,7 +55,9 @@ pub enum Command {
     Abandon(abandon::Args),
     /// Show what a remediation changes, and approve, deny or undo it
     Approve(approve::Args),
-    /// Check the installation, and each Ingestor, Destination and rule. Exits with 1 and lists the problems if there are any
+    /// Check the installation, and each Ingestor, Destination and rule
+    ///
+    /// Exits with 1 and lists the problems if there are any.
     Check(check::Args),
     /// Remove old Observations
     Clean(clean::Args),
@@ -67,7 +69,7 @@ pub enum Command {
     Validate(validate::Args),
     /// Convert objects of Zen Watcher
     Migrate(migrate::Args),
-    /// Print the `CustomResourceDefinition`s, or write them to files
+    /// Print the CRDs, or write them to files
     Crd(crd::Args),
     /// Print the `OpenAPI` document of the ports, or the JSON Schema of an Observation
     Contract(contract::Args),

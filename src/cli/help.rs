@@ -1,26 +1,114 @@
-//! Removes Markdown from the help texts: they are doc comments with markup for rustdoc, and terminals show plain text.
+//! Shapes the help: commands in groups, a short `-h`, and no Markdown, which the doc comments have for rustdoc.
 
 use clap::{Command, CommandFactory, Error, FromArgMatches as _, builder::StyledStr};
 
 use super::Cli;
 
+/// The commands as the help lists them, the daily ones first.
+const GROUPS: [(&str, &[&str]); 5] = [
+    ("Write and try", &["dev", "validate", "send", "verify"]),
+    (
+        "Look and act",
+        &["check", "events", "history", "approve", "page", "clean"],
+    ),
+    (
+        "Operate the fleet",
+        &[
+            "status", "ring", "drain", "undrain", "retire", "region", "drill", "abandon",
+        ],
+    ),
+    (
+        "Install and run",
+        &["gateway", "core", "config", "crd", "certify", "migrate"],
+    ),
+    ("Other", &["contract", "completions"]),
+];
+
+/// The flags that `-h` shows, for the commands that have too many for one screen.
+const SHORT_HELP: [(&str, &str); 7] = [
+    (
+        "dev",
+        "data-dir gateway-port admin-port api-port replicas public-url kubeconfig context log-filter",
+    ),
+    (
+        "gateway",
+        "data-dir gateway-bind gateway-port public-url tls-cert tls-key kubeconfig context namespace",
+    ),
+    (
+        "core",
+        "data-dir gateways peer-address kubeconfig context namespace log-filter",
+    ),
+    ("config", "output data-dir"),
+    (
+        "send",
+        "url data header event scheme secret secret-file repeat output",
+    ),
+    (
+        "verify",
+        "ingestor namespace manifest context secret-file data header output",
+    ),
+    (
+        "drill",
+        "kind dry-run accept-outage context namespace url output",
+    ),
+];
+
 /// Reads the command line `args`. A request for help is an error, too.
 pub(super) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli, Error> {
     let mut command = with_plain_help(Cli::command());
+    command = with_groups(command).mut_subcommands(with_short_help);
     let matches = command.try_get_matches_from_mut(args)?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
-/// Strips Markdown from the help of all flags of `command` and of its subcommands.
-fn with_plain_help(command: Command) -> Command {
+/// Lists the commands under the headings of [`GROUPS`], which clap can't do itself.
+fn with_groups(command: Command) -> Command {
+    let line = |name: &&str| {
+        let about = command.find_subcommand(name)?.get_about()?;
+        Some(format!("  {name:<12} {about}\n"))
+    };
+    let group = |(heading, names): (&str, &[&str])| {
+        let lines: String = names.iter().filter_map(line).collect();
+        format!("{heading}:\n{lines}\n")
+    };
+    let groups = GROUPS.map(group).concat();
+    let template =
+        format!("{{about}}\n\n{{usage-heading}} {{usage}}\n\n{groups}Options:\n{{options}}");
+    command.help_template(template)
+}
+
+fn with_short_help(command: Command) -> Command {
+    let Some((_, shown)) = SHORT_HELP
+        .iter()
+        .find(|(name, _)| *name == command.get_name())
+    else {
+        return command;
+    };
     let command = command.mut_args(|arg| {
-        let plain = |help: &StyledStr| strip_markdown(&help.to_string());
-        match (arg.get_help().map(plain), arg.get_long_help().map(plain)) {
-            (Some(help), Some(long)) => arg.help(help).long_help(long),
-            (Some(help), None) => arg.help(help),
-            (None, _) => arg,
-        }
+        let is_hidden = arg
+            .get_long()
+            .is_some_and(|long| !shown.split(' ').any(|it| it == long));
+        arg.hide_short_help(is_hidden)
     });
+    command
+        .after_help("--help lists all flags.")
+        .after_long_help("")
+}
+
+/// Strips Markdown from the help of `command`, of all its flags and of its subcommands.
+fn with_plain_help(mut command: Command) -> Command {
+    let plain = |help: &StyledStr| strip_markdown(&help.to_string());
+    if let Some(about) = command.get_about().map(plain) {
+        command = command.about(about);
+    }
+    let command =
+        command.mut_args(
+            |arg| match (arg.get_help().map(plain), arg.get_long_help().map(plain)) {
+                (Some(help), Some(long)) => arg.help(help).long_help(long),
+                (Some(help), None) => arg.help(help),
+                (None, _) => arg,
+            },
+        );
     command.mut_subcommands(with_plain_help)
 }
 

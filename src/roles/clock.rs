@@ -41,7 +41,7 @@ struct SkewMonitor {
 pub(super) async fn monitor_skew(config: &Config, base: &ProcessContext) -> Result<(), Error> {
     // The monitor has its own client, so that each sample can come over a new connection. An error is ignored here:
     // the parts that need the cluster report it.
-    let Ok((client, _)) = client::for_cluster(config.api.kubeconfig.as_deref()).await else {
+    let Ok((client, _)) = client::for_settings(&config.api) else {
         return Ok(());
     };
     let offset = IntGauge::new(

@@ -51,7 +51,7 @@ async fn start(config: &Config, until_input_ends: bool) -> Result<Running, Error
     let base = ProcessContext::start(config, replica::READINESS_CHECKS).await?;
     clock::monitor_skew(config, &base).await?;
     let token = base.write_token(config)?;
-    let (client, _) = client::for_cluster(config.api.kubeconfig.as_deref()).await?;
+    let (client, _) = client::for_settings(&config.api)?;
     let replica = Replica::start_standalone(config, &base, client).await?;
     base.routes.attach(replica.routes(token));
     Ok(Running {

@@ -15,13 +15,13 @@ use ops::{admin, kube::client, shutdown::Aborted, telemetry};
 /// Reason why the process could not start, or did not stop as asked.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("write {}", path.display())]
+    #[error("cannot write {}", path.display())]
     Write {
         path: PathBuf,
         #[source]
         source: io::Error,
     },
-    #[error("start logs and traces")]
+    #[error("cannot start logs and traces")]
     Telemetry(#[from] telemetry::Error),
     #[error(transparent)]
     Embedded(#[from] embedded::Error),
@@ -29,7 +29,7 @@ pub enum Error {
     Client(#[from] client::Error),
     #[error(transparent)]
     Sample(#[from] sample::Error),
-    #[error("open the journal in {}", path.display())]
+    #[error("cannot open the journal in {}", path.display())]
     Journal {
         path: PathBuf,
         #[source]
@@ -58,10 +58,10 @@ pub enum Error {
     Admin(#[from] admin::BindError),
     #[error(transparent)]
     Token(#[from] admin::token::FileError),
-    #[error("register metrics")]
+    #[error("cannot register metrics")]
     Metrics(#[from] prometheus::Error),
     /// An operation of the process itself failed, such as receiving signals or writing to standard output.
-    #[error("use the process's signals or output")]
+    #[error("cannot use the process's signals or output")]
     Io(#[from] io::Error),
     #[error(
         "the task `{0}` panicked; the log above says where. The process stopped to be restarted"
@@ -74,7 +74,7 @@ pub enum Error {
     #[error("the process that started this one is gone")]
     Orphaned,
     /// A port for other processes of the fleet could not be opened.
-    #[error("listen on {address} for {what}; another --{setting} may be free")]
+    #[error("cannot listen on {address} for {what}; another --{setting} may be free")]
     Listen {
         /// Description of the processes for which the port should be opened, such as `cores`.
         what: &'static str,
@@ -83,10 +83,10 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
-    #[error("prepare connections to other processes of the fleet")]
+    #[error("cannot prepare connections to other processes of the fleet")]
     Peer(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// The process was asked to stop, and ended before its work was finished.
-    #[error("stop")]
+    #[error("cannot stop in order")]
     Aborted(#[from] Aborted),
 }
 

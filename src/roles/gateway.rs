@@ -66,7 +66,7 @@ async fn start(config: &Config, gateway: gateway::PreparedGateway) -> Result<Run
     let token = base.write_token(config)?;
     let reuse_old_token = false;
     let page_token = Token::write_page(&config.data_dir, reuse_old_token)?;
-    let (client, _) = client::for_cluster(config.api.kubeconfig.as_deref()).await?;
+    let (client, _) = client::for_settings(&config.api)?;
     // A gateway that was retired before its restart refuses all events from the start.
     let gateway = if retirement::is_retired(&config.journal_dir()) {
         gateway.shut()

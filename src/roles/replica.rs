@@ -7,6 +7,7 @@
 //!  Leases, ShardMap, peers                        └── logs of gateways
 //! ```
 
+mod address;
 mod joining;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -107,9 +108,8 @@ impl Replica {
             fleet.pod_uid.as_deref().unwrap_or_default(),
         );
         let threads = Threads::start("zen-engine", config.engine.threads)?;
-        let kubeconfig = config.api.kubeconfig.as_deref();
         let (engine_client, _) = threads
-            .run_in_context(kube::client::for_cluster(kubeconfig))
+            .run_in_context(async { kube::client::for_settings(&config.api) })
             .await?;
         let clients = Clients {
             coordination: client,
@@ -119,7 +119,7 @@ impl Replica {
         let policy_check = warn_without_admission_policy(clients.coordination.clone());
         let (replica, credentials) =
             Self::start(config, base, clients, Some(threads), pod, tls_files).await?;
-        let is_in_cluster = kubeconfig.is_none();
+        let is_in_cluster = config.api.kubeconfig.is_none();
         if is_in_cluster {
             spawn_until_stopped(&replica.fleet_tasks, "admission policy", policy_check);
         }
@@ -186,7 +186,8 @@ impl Replica {
         credentials.follow(&fleet_tasks);
         let address = SocketAddr::new(config.fleet.peer_bind, config.fleet.peer_port);
         let (listener, bound) = listen(address, "other replicas", "peer-port").await?;
-        let peer_address = config.fleet.peer_address.clone().unwrap_or(bound);
+        let peer_address = config.fleet.peer_address.as_deref();
+        let peer_address = peer_address.map_or(bound, address::without_ipv4_brackets);
         let dependencies = edge::Ports {
             client: clients.coordination,
             credentials: Arc::clone(&credentials),

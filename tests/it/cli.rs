@@ -85,7 +85,7 @@ async fn send_names_unreachable_server() {
         format!("http://{}/hooks/a/b", listener.local_addr().unwrap())
     };
     let sent = zen_fabric(&format!("send --url {url}")).await;
-    let head = format!("error: send the request to {url}\n  because: ");
+    let head = format!("error: cannot send the request to {url}\n  because: ");
     sent.fails(1, &head);
     assert!(sent.err.starts_with(&head), "{sent:?}");
 }
@@ -182,4 +182,119 @@ async fn dev_checks_gateway_before_writing() {
     for flag in ["max-headers", "max-waiters"] {
         assert_contains(&err, flag);
     }
+}
+
+/// Returns each command that has no subcommands of its own, with its words.
+fn leaf_commands() -> Vec<(String, clap::Command)> {
+    let mut root = <zen_fabric::cli::Cli as clap::CommandFactory>::command();
+    root.build();
+    let (mut open, mut leaves) = (vec![(String::new(), root)], Vec::new());
+    while let Some((words, command)) = open.pop() {
+        let shown = command
+            .get_subcommands()
+            .filter(|it| !it.is_hide_set() && it.get_name() != "help");
+        open.extend(shown.map(|it| {
+            (
+                format!("{words} {}", it.get_name()).trim().to_owned(),
+                it.clone(),
+            )
+        }));
+        if !command.has_subcommands() {
+            leaves.push((words, command));
+        }
+    }
+    leaves
+}
+
+#[test]
+fn flags_are_those_of_kubectl() {
+    let without_data = [
+        "dev",
+        "gateway",
+        "core",
+        "completions",
+        "retire",
+        "certify",
+        "region drain",
+        "region undrain",
+    ];
+    for (words, command) in leaf_commands() {
+        let flag = |long| {
+            command
+                .get_arguments()
+                .find(|it| it.get_long() == Some(long))
+        };
+        assert_eq!(
+            flag("kubeconfig").is_some(),
+            flag("context").is_some(),
+            "{words}"
+        );
+        assert!(
+            flag("namespace").is_none_or(|it| it.get_short() == Some('n')),
+            "{words}"
+        );
+        let takes_json = flag("output").is_some_and(|it| {
+            it.get_short() == Some('o')
+                && it
+                    .get_possible_values()
+                    .iter()
+                    .any(|it| it.get_name() == "json")
+        });
+        assert!(
+            takes_json || without_data.iter().any(|it| words.starts_with(it)),
+            "{words} lacks -o json"
+        );
+    }
+}
+
+#[tokio::test]
+async fn help_has_groups_and_a_short_form() {
+    let help = zen_fabric("--help").await.quiet();
+    assert_contains(&help, "Write and try:\n  dev ");
+    assert!(!help.contains('`'), "{help}");
+    for (words, _) in leaf_commands() {
+        let name = words.split(' ').next().unwrap();
+        assert_contains(&help, &format!("\n  {name} "));
+        let short = zen_fabric(&format!("{words} -h")).await.quiet();
+        let flags = short
+            .lines()
+            .filter(|line| line.starts_with("  -") || line.starts_with("      --"));
+        assert!(flags.count() <= 20, "{short}");
+    }
+    assert!(
+        !zen_fabric("dev -h")
+            .await
+            .quiet()
+            .contains("--otlp-endpoint")
+    );
+    assert_contains(&zen_fabric("dev --help").await.quiet(), "--otlp-endpoint");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_print_json() {
+    let (url, _) = endpoint(StatusCode::ACCEPTED).await;
+    let old = r#"{"apiVersion":"zen.kube-zen.io/v1alpha1","kind":"Ingester","metadata":{"name":"a","namespace":"b"},
+        "spec":{"source":"a","ingester":"webhook"}}"#;
+    let misplaced = r#"{"apiVersion":"zen.io/v1","kind":"Ingestor"}"#;
+    for (line, pointer, expected) in [
+        (&*format!("send --url {url}"), "/body/id", "1"),
+        ("crd", "/items/0/kind", "CustomResourceDefinition"),
+        ("config --data-dir here", "/0/value", "here"),
+        ("migrate -", "/items/0/apiVersion", "zen.watcher.io/v1"),
+        ("validate -", "/findings/0/field", "apiVersion"),
+    ] {
+        let input = if line == "migrate -" { old } else { misplaced };
+        let output = zen_fabric_with(&format!("{line} -o json"), &[], input).await;
+        let json: serde_json::Value =
+            serde_json::from_str(&output.out).unwrap_or_else(|_| panic!("{output:?}"));
+        assert_eq!(json.pointer(pointer), Some(&expected.into()), "{output:?}");
+    }
+}
+
+#[tokio::test]
+async fn send_refuses_a_mistyped_file() {
+    let (url, requests) = endpoint(StatusCode::ACCEPTED).await;
+    let sent = zen_fabric(&format!("send --url {url} --data evnt.json")).await;
+    sent.fails(2, "there is no file evnt.json");
+    assert!(requests.lock().unwrap().is_empty());
 }

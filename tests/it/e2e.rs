@@ -7,6 +7,7 @@ mod examples;
 mod forged_requests;
 mod forward;
 mod health;
+mod heartbeats;
 mod object_health;
 mod operations;
 mod process;

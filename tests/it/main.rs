@@ -38,6 +38,7 @@ mod interceptor;
 #[cfg(test)]
 mod journal;
 mod kinds;
+mod kubeconfig;
 mod page;
 mod peer;
 mod privileges;

@@ -64,11 +64,11 @@ async fn destinations_and_rules_show_matches() {
     ] });
     let expected = "\
 Destination shop/oncall sends 2 of 3
-alertmanager-z0ctm1rwx5rvrmgrw5mg  [critical] alert_firing: web
-github-z0ctm1rwx5rvrmgrw5mg  [high] alert_firing: front
+alertmanager-z0ctm1rwx5rvrmgrw5mg  [critical] alert_firing: Deployment web
+github-z0ctm1rwx5rvrmgrw5mg  [high] alert_firing: Deployment front
 RemediationRule shop/old-certificate takes 2 of 3
-alertmanager-z0ctm1rwx5rvrmgrw5mg  [critical] alert_firing: web  Deployment/web
-alertmanager-z0ctm1rwx5rvrmgrw5mg  [low] alert_firing: db  Deployment/db
+alertmanager-z0ctm1rwx5rvrmgrw5mg  [critical] alert_firing: Deployment web  Deployment/web
+alertmanager-z0ctm1rwx5rvrmgrw5mg  [low] alert_firing: Deployment db  Deployment/db
 ";
     // As `kubectl get --output` prints them.
     let json = files.write(
@@ -153,4 +153,187 @@ async fn forwarded_request_is_not_called_dropped() {
         "# the request is forwarded to the Destination all\n\
          # the Destination paid doesn't get the request: its `when` is false\n"
     );
+}
+
+/// Returns the files of an Ingestor `shop/in` whose Observations have the payload's `name`, and of further objects.
+fn manifests(files: &Files, spec: Value, more: &[(&str, Value)]) -> String {
+    let mut ingestor = ingestor_manifest("shop", "in", spec);
+    ingestor["spec"]["normalize"]["details"] = json!({ "name": { "expression": "body.?name" } });
+    let object = |(kind, spec): &(&str, Value)| {
+        let name = spec
+            .as_object()
+            .unwrap()
+            .keys()
+            .next_back()
+            .unwrap()
+            .to_lowercase();
+        let metadata = json!({ "name": name, "namespace": "shop" });
+        json!({ "apiVersion": "zen.watcher.io/v1", "kind": kind, "metadata": metadata, "spec": spec })
+    };
+    let all: Vec<_> = more.iter().map(object).chain([ingestor]).collect();
+    files.write(
+        "all.json",
+        json!({ "apiVersion": "v1", "kind": "List", "items": all }).to_string(),
+    )
+}
+
+fn names(output: &str) -> Vec<String> {
+    let observations: Vec<Value> = serde_saphyr::from_multiple(output).unwrap();
+    let name = |it: &Value| it["spec"]["details"]["name"].as_str().unwrap().to_owned();
+    observations.iter().map(name).collect()
+}
+
+#[tokio::test]
+async fn payloads_and_captures_are_told_apart() {
+    let files = Files::new();
+    let ingestor = manifests(&files, json!({}), &[]);
+    let delivery = |name| json!({ "headers": { "content-type": "application/json" }, "body": { "name": name } });
+    let head = "POST /hooks/shop/in HTTP/1.1\r\nhost: a.test\r\n";
+    let mut gzip = flate2::write::GzEncoder::new(
+        format!("{head}content-encoding: gzip\r\n\r\n").into_bytes(),
+        Default::default(),
+    );
+    std::io::Write::write_all(&mut gzip, br#"{"name":"a"}"#).unwrap();
+    let chunks = "transfer-encoding: chunked\r\n\r\n8\r\n{\"name\":\r\n4\r\n\"a\"}\r\n0\r\n\r\n";
+    for (input, expected) in [
+        (r#"{"name":"a"}"#.into(), &["a"][..]),
+        (r#"{"name":"a","body":"text"}"#.into(), &["a"]),
+        (r#"{"name":"a","apiVersion":"v1"}"#.into(), &["a"]),
+        (
+            r#"{"name":"a","apiVersion":"a.test/v1","kind":"Report"}"#.into(),
+            &["a"],
+        ),
+        (r#"{"name":"a"} {"name":"a"}"#.into(), &["a", "a"]),
+        (
+            json!([delivery("a"), delivery("b")])
+                .to_string()
+                .into_bytes(),
+            &["a", "b"],
+        ),
+        (format!("{head}{chunks}").into_bytes(), &["a"]),
+        (gzip.finish().unwrap(), &["a"]),
+    ] {
+        let output = try_out(&ingestor, &files.write("input", input)).await.ok();
+        assert_eq!(names(&output), expected, "{output}");
+    }
+    for (input, why) in [
+        ("", "has no payload"),
+        (
+            r#"{"apiVersion":"v1","kind":"List","items":[]}"#,
+            "has no payload",
+        ),
+        (r#"{"name":"#, "begins like JSON and is none"),
+    ] {
+        try_out(&ingestor, &files.write("input", input))
+            .await
+            .fails(2, why);
+    }
+    let empty = files.write("empty.yaml", "# nothing\n");
+    zen_fabric(&format!("validate {empty}"))
+        .await
+        .prints(2, "has no objects");
+}
+
+#[tokio::test]
+async fn selectors_and_namespace_choose_the_objects() {
+    let files = Files::new();
+    let informer = json!({
+        "version": "v1", "resource": "events", "fieldSelector": "type=Warning", "labelSelector": "team in (shop)",
+    });
+    let ingestor = manifests(
+        &files,
+        json!({ "source": { "webhook": null, "informer": informer } }),
+        &[],
+    );
+    let event = |name, kind, team, namespace| {
+        let metadata = json!({ "namespace": namespace, "labels": { "team": team } });
+        json!({ "apiVersion": "v1", "kind": "Event", "metadata": metadata, "type": kind, "name": name }).to_string()
+    };
+    let events = [
+        event("followed", "Warning", "shop", "shop"),
+        event("normal", "Normal", "shop", "shop"),
+        event("unlabelled", "Warning", "billing", "shop"),
+        event("elsewhere", "Warning", "shop", "billing"),
+    ];
+    let tried = try_out(&ingestor, &files.write("events", events.join("\n"))).await;
+    tried.prints(0, "follows 1 of 4 objects");
+    assert_eq!(names(&tried.out), ["followed"]);
+}
+
+#[tokio::test]
+async fn duplicates_are_dropped_unless_an_alert_changes() {
+    let files = Files::new();
+    let spec = json!({
+        "dedup": { "strategy": "fingerprint", "fields": ["details.name"] },
+        "normalize": { "ended": { "expression": "body.ended" } },
+    });
+    let ingestor = manifests(&files, spec, &[]);
+    let events = [
+        ("a", false),
+        ("a", false),
+        ("b", false),
+        ("a", true),
+        ("a", false),
+    ];
+    let events = events.map(|(name, ended)| json!({ "name": name, "ended": ended }).to_string());
+    let tried = try_out(&ingestor, &files.write("events", events.join("\n"))).await;
+    tried.prints(0, "finds duplicates in 1 of 5 events");
+    assert_eq!(names(&tried.out), ["a", "b", "a", "a"]);
+}
+
+#[tokio::test]
+async fn bodies_keys_and_variables_are_shown() {
+    let files = Files::new();
+    let rule = json!({
+        "match": { "ingestor": "in" }, "target": { "apiVersion": "batch/v1", "kind": "CronJob", "name": { "value": "scan" } },
+        "action": { "run": { "env": { "NAME": "event.details.name" } } }, "approval": "Automatic",
+    });
+    let objects = [
+        (
+            "Destination",
+            json!({ "webhook": { "url": "https://a.test", "body": "{'text': event.details.name}" } }),
+        ),
+        (
+            "Destination",
+            json!({ "pagerDuty": { "secretRef": { "name": "a" }, "key": "event.details.name" } }),
+        ),
+        ("RemediationRule", rule),
+    ];
+    let all = manifests(&files, json!({}), &objects);
+    let payloads = files.write("payloads", r#"{"name":"a"} {}"#);
+    let tried = try_out(&all, &payloads).await;
+    // The output is a sample again.
+    let again = try_out(&all, &files.write("made.yaml", &tried.out)).await;
+    for part in [
+        "Destination shop/webhook sends 1 of 2",
+        r#"  body: {"text":"a"}"#,
+        "Destination shop/pagerduty sends 2 of 2",
+        r#"  key: "a""#,
+        "`pagerDuty.key` failed",
+        "RemediationRule shop/target takes 1 of 2",
+        r#"  env.NAME: "a""#,
+        "it starts no Job: action.run.env.NAME",
+    ] {
+        tried.prints(0, part);
+        again.prints(0, part);
+    }
+    let json = try_out(&all, &format!("{payloads} -o json")).await.ok();
+    let json: Value = serde_json::from_str(&json).unwrap();
+    assert_eq!(
+        json["trial"]["reactions"][0]["matches"][0]["values"]["body"]["text"],
+        "a"
+    );
+}
+
+#[tokio::test]
+async fn equal_heartbeats_are_warned_of() {
+    let files = Files::new();
+    let webhook = json!({ "idempotency": { "byContent": true } });
+    let ingestor = manifests(
+        &files,
+        json!({ "silentAfter": "7d", "source": { "webhook": webhook } }),
+        &[],
+    );
+    let output = zen_fabric(&format!("validate {ingestor}")).await;
+    output.prints(0, "a sender of equal heartbeats is reported as silent");
 }

@@ -2,6 +2,7 @@
 core:
   - --admin-bind
   - --admin-port
+  - --context
   - --core-dumps
   - --data-dir
   - --fleet
@@ -34,6 +35,7 @@ drill:
   - --accept-outage
   - --ca
   - --calm
+  - --context
   - --dry-run
   - --events-namespace
   - --fleet
@@ -43,6 +45,7 @@ drill:
   - --max-refused
   - --max-wait
   - --namespace
+  - --other-context
   - --other-kubeconfig
   - --output
   - --rate
@@ -59,6 +62,7 @@ gateway:
   - --allowed-brokers
   - --body-timeout
   - --client-cert-header
+  - --context
   - --core-dumps
   - --data-dir
   - --drain-timeout

@@ -129,10 +129,7 @@ pub struct DestinationSpec {
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
-        extend("x-kubernetes-validations" = [rule(
-            "duration(self) >= duration('1s') && duration(self) <= duration('24h')",
-            "must be at least 1s and at most 24h",
-        )])
+        extend("x-kubernetes-validations" = [duration::bounds_rule("1s", "24h")])
     )]
     pub every: String,
     /// Whether to send the Observations of all namespaces. The Destination's namespace needs the right to list and watch them, as a source does.
@@ -197,7 +194,7 @@ pub struct Chat {
 pub struct PagerDuty {
     /// Secret with the integration key.
     pub secret_ref: ValueRef,
-    /// CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. Set it if one resource can have several alerts at once. Default: source, event type and resource; with `resolveIf`, only source and resource if the resource has a name.
+    /// CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. Default: the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub key: Option<String>,

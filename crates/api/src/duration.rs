@@ -1,16 +1,19 @@
-//! Durations as users write them: `24h`, `10m`, `1h30m`, `45s`.
+//! Durations as users write them: `7d`, `24h`, `10m`, `1h30m`, `45s`.
 //!
-//! The grammar is a subset of Go's, so that the API server's CEL `duration()` gives the same value:
-//! hours, minutes and seconds in this order, each at most once, whole numbers. The CRD holds the
-//! same grammar as a pattern, and the same bounds as rules.
+//! Days, hours, minutes and seconds stand in this order, each at most once, as whole numbers. A day has 24 hours.
+//! The CRD holds the same grammar as a pattern, and the same bounds as rules.
 
 use std::{ops::RangeInclusive, time::Duration};
 
-/// Pattern of a duration such as `1h30m`, as the CRDs have it. The numbers of digits are so small that no sum overflows.
-pub const PATTERN: &str = "^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$";
+use serde_json::Value;
 
-/// Maximum length of a duration's text, in characters: `9999h99999m999999s`.
-pub const MAX_LENGTH: usize = 18;
+use super::schema::rule;
+
+/// Pattern of a duration such as `1h30m`, as the CRDs have it. The numbers of digits are so small that no sum overflows.
+pub const PATTERN: &str = "^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$";
+
+/// Maximum length of a duration's text, in characters: `999d9999h99999m999999s`.
+pub const MAX_LENGTH: usize = 22;
 
 /// Shortest and longest dedup window. A sender's retry would fall outside of a window below ten seconds. To group events over more than a day, query the Observations instead.
 pub const DEDUP_WINDOW: RangeInclusive<Duration> =
@@ -24,7 +27,9 @@ pub const IDEMPOTENCY_WINDOW: RangeInclusive<Duration> =
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The text doesn't match [`PATTERN`], or is empty.
-    #[error("{text:?} is no duration: write hours, minutes and seconds such as 24h, 10m or 1h30m")]
+    #[error(
+        "{text:?} is no duration: write days, hours, minutes and seconds such as 7d, 10m or 1h30m"
+    )]
     Grammar {
         /// The invalid text, cut to twice the maximum length of a duration.
         text: String,
@@ -41,7 +46,7 @@ pub enum Error {
     },
 }
 
-/// Reads a duration in hours, minutes and seconds, such as `24h`, `10m` or `1h30m`.
+/// Reads a duration in days, hours, minutes and seconds, such as `7d`, `10m` or `1h30m`.
 ///
 /// # Errors
 /// The text is empty, or doesn't match [`PATTERN`] ([`Error::Grammar`]).
@@ -90,10 +95,22 @@ pub fn format(duration: Duration) -> String {
     }
 }
 
+/// Returns the rule of a CRD that a duration is at least `min` and at most `max`. CEL's `duration()` knows no days, so
+/// the rule adds them itself.
+pub(crate) fn bounds_rule(min: &str, max: &str) -> Value {
+    let days = "(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0)";
+    let rest = "duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()";
+    let [least, most] = [min, max].map(|bound| parse_seconds(bound).unwrap_or_default());
+    rule(
+        &format!("[{days} * 86400 + {rest}].all(s, s >= {least} && s <= {most})"),
+        &format!("must be at least {min} and at most {max}"),
+    )
+}
+
 /// Returns the seconds of a duration such as `1h30m`; `None` if the text is malformed.
 fn parse_seconds(text: &str) -> Option<u64> {
     // (unit, seconds per unit, maximum number of digits), in the order in which the units must appear.
-    let units = [('h', 3_600, 4), ('m', 60, 5), ('s', 1, 6)];
+    let units = [('d', 86_400, 3), ('h', 3_600, 4), ('m', 60, 5), ('s', 1, 6)];
     let mut unparsed = text;
     let mut total = 0_u64;
     for (unit, factor, max_digits) in units {
@@ -127,6 +144,8 @@ mod tests {
             ("1h30m", 5_400),
             ("1h1s", 3_601),
             ("90m", 5_400),
+            ("7d", 604_800),
+            ("1d12h", 129_600),
             ("0s", 0),
         ] {
             assert_eq!(parse(text), Ok(Duration::from_secs(seconds)), "{text}");
@@ -135,8 +154,10 @@ mod tests {
 
     #[test]
     fn refuses_ambiguous_durations() {
-        let malformed = ["", "10", "s", "h", "1.5h", "-1h", "+1h", "1m1h", "1h1h"];
-        let other_units = ["1d", "10ms", "1H"];
+        let malformed = [
+            "", "10", "s", "h", "1.5h", "-1h", "+1h", "1m1h", "1h1d", "1h1h",
+        ];
+        let other_units = ["1w", "10ms", "1H"];
         let foreign_characters = ["10 m", "1s ", " 1s", "\u{0661}s"];
         let too_long = ["10000h", "999999999999999999999s"];
         for text in [&malformed[..], &other_units, &foreign_characters, &too_long].concat() {
@@ -160,7 +181,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn agrees_with_the_pattern_of_the_crd(text in "[0-9hms. -]{0,20}") {
+        fn agrees_with_the_pattern_of_the_crd(text in "[0-9dhms. -]{0,20}") {
             let pattern = regex::Regex::new(PATTERN).unwrap();
             prop_assert_eq!(parse(&text).is_ok(), !text.is_empty() && pattern.is_match(&text));
         }

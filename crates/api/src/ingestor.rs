@@ -213,15 +213,12 @@ pub struct IngestorSpec {
     /// Destinations that get the events, their history, and settings for Observations.
     #[serde(default)]
     pub output: Output,
-    /// Longest time without an event, 1m to 2400h, such as `26h`. After that, an Observation of the type `sender_silent` says so, and another one when the next event has come. Absent: nobody is told.
+    /// Longest time without an event, 1m to 100d, such as `26h` or `7d`. After that, an Observation of the type `sender_silent` says so, and another one when the next event has come. With it, a request needs no body. Absent: nobody is told.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
-        extend("x-kubernetes-validations" = [rule(
-            "duration(self) >= duration('1m') && duration(self) <= duration('2400h')",
-            "must be at least 1m and at most 2400h",
-        )])
+        extend("x-kubernetes-validations" = [duration::bounds_rule("1m", "2400h")])
     )]
     pub silent_after: Option<String>,
     /// Regions that store the events. Absent: the region that receives them.

@@ -199,10 +199,7 @@ pub struct Verify {
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
-        extend("x-kubernetes-validations" = [rule(
-            "duration(self) >= duration('1s') && duration(self) <= duration('1h')",
-            "must be at least 1s and at most 1h",
-        )])
+        extend("x-kubernetes-validations" = [duration::bounds_rule("1s", "1h")])
     )]
     pub within: String,
 }

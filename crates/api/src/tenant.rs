@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn invalid_annotation_is_ignored_and_reported() {
-        let annotations = [(RATE, "many"), (BURST, "-1"), (WINDOW, "3d")];
+        let annotations = [(RATE, "many"), (BURST, "-1"), (WINDOW, "3w")];
         let (allowance, unusable) = read(USUAL, &annotations);
         assert_eq!(allowance, USUAL);
         assert_eq!(
@@ -166,7 +166,7 @@ mod tests {
             [
                 "zen.io/requests-per-second: \"many\" is not a whole number from 0 to 1000000",
                 "zen.io/burst: \"-1\" is not a whole number from 0 to 10000000",
-                "zen.io/replay-window: \"3d\" is no duration: write hours, minutes and seconds such as 24h, 10m or 1h30m",
+                "zen.io/replay-window: \"3w\" is no duration: write days, hours, minutes and seconds such as 7d, 10m or 1h30m",
             ]
         );
         let alone = read(TenantLimits::default(), &[(BURST, "5")]).1;

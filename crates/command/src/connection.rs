@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use kube::Client;
 
-use super::Environment;
-use ops::kube::client;
+use super::{Environment, Failure};
+use ops::kube::{client, kubeconfig::Selection};
 
 /// Reason why a subcommand can't connect to any cluster.
 #[derive(Debug, thiserror::Error)]
@@ -19,44 +19,71 @@ pub enum Error {
 /// How a subcommand reaches the cluster: by a kubeconfig, or from within a Pod.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ClusterAccess {
-    Kubeconfig(PathBuf),
+    Kubeconfig(Selection),
     /// The subcommand runs in a Pod of the cluster, so that it can reach other Pods directly as well.
     Pod,
 }
 
-/// Chooses the cluster: by `--kubeconfig`, else by variables, else the Pod's own, else `kubectl`'s default.
-pub fn choose_access(
-    kubeconfig: Option<&Path>,
-    environment: &Environment,
-) -> Option<ClusterAccess> {
-    // KUBECONFIG may list several files. Only the first one is used.
-    let first_of_kubeconfig =
-        || non_empty_variable(environment, "KUBECONFIG").and_then(|paths| paths.split(':').next());
-    let variable =
-        || non_empty_variable(environment, "ZEN_FABRIC_KUBECONFIG").or_else(first_of_kubeconfig);
-    let flag_path = kubeconfig.map(Path::to_owned);
-    if let Some(path) = flag_path.or_else(|| variable().map(PathBuf::from)) {
-        return Some(ClusterAccess::Kubeconfig(path));
-    }
-    if non_empty_variable(environment, "KUBERNETES_SERVICE_HOST").is_some() {
-        return Some(ClusterAccess::Pod);
-    }
-    let home = non_empty_variable(environment, "HOME")?;
-    Some(ClusterAccess::Kubeconfig(
-        Path::new(home).join(".kube/config"),
-    ))
+/// Flags that choose a cluster, as those of `kubectl` do.
+#[derive(clap::Args, Clone, Debug, Default)]
+pub struct ClusterFlags {
+    /// Kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`; KUBECONFIG, which may list several] [default: the
+    /// cluster that this Pod runs in, or ~/.kube/config]
+    #[arg(long, global = true, value_name = "FILE")]
+    pub kubeconfig: Option<PathBuf>,
+    /// Context of the kubeconfig [env: `ZEN_FABRIC_CONTEXT`] [default: its current one]
+    #[arg(long, global = true, value_name = "NAME")]
+    pub context: Option<String>,
 }
 
-/// Connects to the cluster that [`choose_access`] chooses.
-pub async fn connect(
-    kubeconfig: Option<&Path>,
-    environment: &Environment,
-) -> Result<Client, Error> {
-    let (client, _) = match choose_access(kubeconfig, environment).ok_or(Error::NoKubeconfig)? {
-        ClusterAccess::Kubeconfig(path) => client::from_kubeconfig(&path).await?,
-        ClusterAccess::Pod => client::in_cluster()?,
-    };
-    Ok(client)
+impl ClusterFlags {
+    /// Chooses the cluster: by `--kubeconfig`, else by variables, else the Pod's own, else `kubectl`'s default.
+    pub fn access(&self, environment: &Environment) -> Option<ClusterAccess> {
+        let variable = |name| non_empty_variable(environment, name);
+        let context = self.context.as_deref().filter(|name| !name.is_empty());
+        let context = context
+            .or_else(|| variable("ZEN_FABRIC_CONTEXT"))
+            .map(str::to_owned);
+        let named = self.kubeconfig.clone();
+        let mut files =
+            Vec::from_iter(named.or_else(|| variable("ZEN_FABRIC_KUBECONFIG").map(PathBuf::from)));
+        if files.is_empty() {
+            let listed = variable("KUBECONFIG").unwrap_or_default().split(':');
+            files.extend(listed.filter(|path| !path.is_empty()).map(PathBuf::from));
+        }
+        if files.is_empty() {
+            // A Pod's account has no contexts, so who names one means another cluster.
+            if context.is_none() && variable("KUBERNETES_SERVICE_HOST").is_some() {
+                return Some(ClusterAccess::Pod);
+            }
+            files.push(Path::new(variable("HOME")?).join(".kube/config"));
+        }
+        Some(ClusterAccess::Kubeconfig(Selection { files, context }))
+    }
+
+    /// Returns a client for the cluster that [`Self::access`] chooses.
+    pub fn connect(&self, environment: &Environment) -> Result<Client, Error> {
+        let (client, _) = match self.access(environment).ok_or(Error::NoKubeconfig)? {
+            ClusterAccess::Kubeconfig(selection) => selection.connect(environment)?,
+            ClusterAccess::Pod => client::in_cluster()?,
+        };
+        Ok(client)
+    }
+}
+
+/// Returns `NAMESPACE/NAME` of an object that the user has written as that, or as `NAME` with `--namespace`.
+/// `None`: the text has no namespace, and neither has the flag.
+///
+/// # Errors
+/// They name different namespaces.
+pub fn qualified_name(text: &str, namespace: Option<&str>) -> Result<Option<String>, Failure> {
+    match (text.split_once('/'), namespace) {
+        (Some((own, _)), Some(flag)) if own != flag => Err(Failure::usage(format!(
+            "{text} isn't in the namespace {flag}: remove --namespace, or give only the name"
+        ))),
+        (Some(_), _) => Ok(Some(text.to_owned())),
+        (None, _) => Ok(namespace.map(|namespace| format!("{namespace}/{text}"))),
+    }
 }
 
 /// Returns the value of an environment variable that is set and not empty.
@@ -75,14 +102,25 @@ mod tests {
             let environment: Environment = pairs
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect();
-            choose_access(kubeconfig.map(Path::new), &environment)
+            let (kubeconfig, context) = (kubeconfig.map(PathBuf::from), None);
+            ClusterFlags {
+                kubeconfig,
+                context,
+            }
+            .access(&environment)
         };
-        let file = |path: &str| Some(ClusterAccess::Kubeconfig(path.into()));
+        let file = |paths: &str| {
+            let (files, context) = (paths.split(':').map(PathBuf::from).collect(), None);
+            Some(ClusterAccess::Kubeconfig(Selection { files, context }))
+        };
         let pod = ("KUBERNETES_SERVICE_HOST", "10.0.0.1");
         let home = ("HOME", "/home/me");
         assert_eq!(access(None, &[home]), file("/home/me/.kube/config"));
         assert_eq!(access(None, &[home, pod]), Some(ClusterAccess::Pod));
-        assert_eq!(access(None, &[pod, ("KUBECONFIG", "/a:/b")]), file("/a"));
+        assert_eq!(
+            access(None, &[pod, ("KUBECONFIG", ":/a:/b")]),
+            file("/a:/b")
+        );
         assert_eq!(
             access(None, &[pod, ("KUBECONFIG", "")]),
             Some(ClusterAccess::Pod)

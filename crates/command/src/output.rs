@@ -27,6 +27,24 @@ impl Streams<'_> {
         let json = serde_json::to_string_pretty(value)?;
         Ok(writeln!(self.out, "{json}")?)
     }
+
+    /// Prints one of several results as a line of JSON.
+    pub fn print_json_line(&mut self, value: &impl Serialize) -> Result<(), Failure> {
+        Ok(writeln!(self.out, "{}", serde_json::to_string(value)?)?)
+    }
+
+    /// Prints objects of Kubernetes as `kubectl get --output json` does.
+    pub fn print_json_list(&mut self, items: &impl Serialize) -> Result<(), Failure> {
+        self.print_json(&serde_json::json!({ "apiVersion": "v1", "kind": "List", "items": items }))
+    }
+
+    /// Returns the stream for text that accompanies a result: standard error if the result is JSON.
+    pub fn for_people(&mut self, format: Format) -> &mut (dyn Write + Send) {
+        match format {
+            Format::Text => self.out,
+            Format::Json => self.err,
+        }
+    }
 }
 
 impl fmt::Debug for Streams<'_> {
@@ -41,6 +59,16 @@ pub enum Format {
     /// Text, for people.
     Text,
     /// JSON, for programs.
+    Json,
+}
+
+/// Format in which a subcommand prints objects of Kubernetes.
+#[derive(clap::ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ObjectFormat {
+    /// A YAML document for each object.
+    #[default]
+    Yaml,
+    /// One JSON object of the kind List.
     Json,
 }
 

@@ -7,6 +7,9 @@ use http::{HeaderName, HeaderValue};
 
 use super::{Failure, Streams};
 
+/// Extensions of files with a body. A word that ends in one is a mistyped name rather than a body.
+const BODY_EXTENSIONS: [&str; 8] = ["json", "jsonl", "ndjson", "xml", "txt", "yaml", "yml", "gz"];
+
 /// Reads a header from the form `NAME: VALUE`.
 pub fn parse_header(text: &str) -> Result<(HeaderName, HeaderValue), String> {
     let (name, value) = text
@@ -31,9 +34,23 @@ pub fn read_body(data: &str, streams: &mut Streams<'_>) -> Result<Bytes, Failure
     if !data.starts_with(['{', '[']) && path.is_file() {
         return read_file(path).map(Bytes::from);
     }
+    if looks_like_file_name(data) {
+        return Err(Failure::usage(format!(
+            "--data: there is no file {data}. If this text is the body, give it on standard input, with --data -"
+        )));
+    }
     Ok(Bytes::copy_from_slice(data.as_bytes()))
 }
 
+fn looks_like_file_name(text: &str) -> bool {
+    let extension = Path::new(text).extension().unwrap_or_default();
+    let is_known = BODY_EXTENSIONS
+        .iter()
+        .any(|it| extension.eq_ignore_ascii_case(it));
+    is_known && !text.contains(['{', '[', '"', '<', '=', ':', ' ', '\n'])
+}
+
 pub fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
-    fs::read(path).map_err(|error| Failure::from(format!("read {}: {error}", path.display())))
+    fs::read(path)
+        .map_err(|error| Failure::from(format!("cannot read {}: {error}", path.display())))
 }

@@ -93,6 +93,7 @@ fn clap_argument(setting: &Setting, defaults: &mut Config) -> Arg {
     let placeholder = setting.form;
     let argument = Arg::new(setting.name)
         .long(setting.name)
+        .short((setting.name == "namespace").then_some('n'))
         .value_name(placeholder)
         .help_heading("Configuration")
         .help(help);

@@ -341,6 +341,9 @@ fn check_api(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Prob
         let message = "only with kubeconfig: the embedded API always has the CRDs";
         problems.add("install-crds", message);
     }
+    if config.api.context.is_some() && !has_cluster {
+        problems.add("context", "only with kubeconfig: name the file that has it");
+    }
     if has_cluster && is_set("api-port") {
         let message = "give one: with a kubeconfig there is no embedded API";
         problems.add("api-port, kubeconfig", message);

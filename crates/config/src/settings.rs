@@ -279,6 +279,8 @@ settings! {
         "api-port" DEV "PORT" => port: u16 = 8082,
         /// Kubeconfig of the cluster; default: the cluster of this Pod, and for `dev` the embedded API
         "kubeconfig" EVERY "FILE" => kubeconfig: Option<PathBuf> = None,
+        /// Context of --kubeconfig; default: its current one
+        "context" EVERY "NAME" => context: Option<String> = None,
         /// Install the CRDs into the cluster of --kubeconfig
         "install-crds" DEV SWITCH => install_crds: bool = false,
     }

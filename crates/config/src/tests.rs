@@ -115,6 +115,7 @@ fn contradictions_are_refused() {
         "--client-cert-header=Cert",
         "client-cert-header, trusted-proxies",
     );
+    refuses("--context=staging", "context");
     refuses("--kubeconfig=k --api-port=0", "api-port, kubeconfig");
     refuses(
         "--journal-share-bytes=9GiB",

@@ -36,7 +36,12 @@ pub(crate) fn request_inputs(
         let mut headers = event.headers.iter();
         let header = headers.find(|(name, _)| &**name == "content-type");
         let content_type = header.map_or("", |(_, value)| value);
-        inputs.set(Variable::Body, body::parse(content_type, &event.body)?);
+        let body = match body::parse(content_type, &event.body) {
+            // A heartbeat has no fields.
+            Err(_) if event.body.is_empty() => Value::map(Vec::new()),
+            parsed => parsed?,
+        };
+        inputs.set(Variable::Body, body);
     }
     Ok(inputs)
 }

@@ -3,6 +3,9 @@
 //! Senders write most of the texts, so none may be markup: it could mention a whole channel, or disguise a link. Only
 //! the values of some `details` become links, with a text of their own.
 
+mod links;
+mod text;
+
 use std::slice;
 
 use api::{OBSERVATION_SCHEMA, ObservationSpec, observation::Severity};
@@ -10,6 +13,10 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde_json::{Value, json, value::RawValue};
 
+use self::{
+    links::{Link, is_too_long_link, links},
+    text::{escape_link_url, has_word, one_line, plain_value, truncate, without_markup},
+};
 use crate::{Item, MessageContent, SeverityCounts};
 
 /// Maximum length of an Observation's title, in bytes.
@@ -22,22 +29,11 @@ const TITLE_DETAILS: [&str; 3] = ["summary", "title", "message"];
 const MAX_DETAIL_BYTES: usize = 2_000;
 const MAX_DETAIL_LINES: usize = 40;
 
-/// Limits for all links of an Observation. Only their URLs count as bytes.
-const MAX_LINKS: usize = 5;
-const MAX_LINK_BYTES: usize = 3_000;
-
-/// Maximum length of a link's URL, in bytes, and of the text before its host.
-const MAX_URL: usize = 2_048;
-const MAX_LINK_NAME: usize = 60;
-
 /// Slack refuses blocks with some 13,200 characters.
 const MAX_SLACK_BYTES: usize = 12_000;
 
 /// Teams confirms larger messages, and then loses some from 24 KB on.
 const MAX_TEAMS_BYTES: usize = 20 * 1_024;
-
-/// Invisible character that keeps the characters around it from being markup, and from being wrapped.
-const WORD_JOINER: char = '\u{2060}';
 
 /// Name of the region of a fleet that has only one.
 const DEFAULT_REGION: &str = "local";
@@ -69,11 +65,6 @@ pub struct ChatStyle<'a> {
     pub omits_sender_text: bool,
 }
 
-struct Link {
-    text: String,
-    url: String,
-}
-
 struct Entry {
     title: String,
     links: Vec<Link>,
@@ -97,9 +88,15 @@ impl Entry {
         };
         let mut is_complete = true;
         for (name, value) in spec.iter().flat_map(|spec| &spec.details) {
-            let text = value.as_str().map_or_else(|| value.to_string(), one_line);
+            let text = match value.as_str() {
+                Some(url) if is_too_long_link(name, value) => {
+                    format!("a link of {} bytes, too long for a message", url.len())
+                }
+                Some(text) => one_line(text),
+                None => plain_value(value).to_string(),
+            };
             let is_title = TITLE_DETAILS.contains(&name.as_str()) && entry.title.contains(&text);
-            if is_title || entry.links.iter().any(|link| value == link.url.as_str()) {
+            if is_title || entry.links.iter().any(|link| link.detail == *name) {
                 continue;
             }
             let line = truncate(&format!("{}: {text}", one_line(name)), max_line_bytes);
@@ -158,7 +155,7 @@ pub fn slack(content: &MessageContent, style: ChatStyle<'_>) -> Value {
             for entry in entries {
                 let lines = [slice::from_ref(&entry.title), &entry.lines].concat();
                 blocks.push(section(lines.join("\n")));
-                let to_markup = |Link { text, url }: &Link| {
+                let to_markup = |Link { text, url, .. }: &Link| {
                     format!("<{}|{}>", escape_link_url(url), without_markup(text))
                 };
                 let links: Vec<_> = entry.links.iter().map(to_markup).collect();
@@ -172,7 +169,8 @@ pub fn slack(content: &MessageContent, style: ChatStyle<'_>) -> Value {
             }
             texts.extend(omitted_notice.clone());
             blocks.extend(omitted_notice.map(section));
-            json!({ "text": texts.join("\n"), "blocks": blocks })
+            // A preview would show the channel whatever a sender's link leads to.
+            json!({ "text": texts.join("\n"), "blocks": blocks, "unfurl_links": false, "unfurl_media": false })
         },
     )
 }
@@ -242,7 +240,7 @@ pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, b
             "severity": severity,
             "timestamp": spec.as_ref().map(|spec| spec.detected_at.0.to_string()),
             "class": item.spec.event_type,
-            "custom_details": spec.map(|spec| spec.details),
+            "custom_details": spec.map(|spec| plain_value(&spec.details.into())),
         },
     })
 }
@@ -252,18 +250,38 @@ fn affected_resource(spec: &ObservationSpec) -> Option<String> {
     let resource = spec.resource.as_ref()?;
     let name = resource.name.as_ref()?;
     let prefix = resource.namespace.as_ref().map(|it| format!("{it}/"));
-    Some(prefix.unwrap_or_default() + name)
+    Some(one_line(&(prefix.unwrap_or_default() + name))).filter(|it| !it.is_empty())
 }
 
-/// Returns an Observation's one-line title, such as `[high] disk_full: Disk is full (node-1)`. The resource's name is
-/// appended unless the text already has it. Without `spec`, the title has only severity and event type.
+/// Returns kind, namespace and name of what an Observation is about. Those that it lacks are empty.
+fn resource_parts(spec: Option<&ObservationSpec>) -> [String; 3] {
+    let Some(resource) = spec.and_then(|spec| spec.resource.as_ref()) else {
+        return Default::default();
+    };
+    [&resource.kind, &resource.namespace, &resource.name]
+        .map(|part| one_line(part.as_deref().unwrap_or_default()))
+}
+
+/// Returns a resource as people read it, such as `Pod shop/web`, `Node n1` or `Pod in shop`.
+fn resource_label([kind, namespace, name]: &[String; 3]) -> Option<String> {
+    let label = match (namespace.is_empty(), name.is_empty()) {
+        (true, true) => return None,
+        (true, false) => format!("{kind} {name}"),
+        (false, true) => format!("{kind} in {namespace}"),
+        (false, false) => format!("{kind} {namespace}/{name}"),
+    };
+    Some(label.trim_start().to_owned())
+}
+
+/// Returns an Observation's one-line title, such as `[high] disk_full: Disk is full (Pod shop/db-0)`. The resource is
+/// appended unless the text has its kind, namespace and name. Without `spec`, the title has only severity and event type.
 #[must_use]
 pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     let detail = |name: &&str| Some(one_line(spec?.details.get(*name)?.as_str()?));
     let mut texts = TITLE_DETAILS.iter().filter_map(detail);
     let text = texts.find(|text| !text.is_empty());
-    let resource = spec.and_then(|spec| spec.resource.as_ref()?.name.as_deref());
-    let resource = resource.map(one_line).filter(|name| !name.is_empty());
+    let parts = resource_parts(spec);
+    let resource = resource_label(&parts);
     let severity = if item.is_resolved() {
         "ok"
     } else {
@@ -277,103 +295,22 @@ pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
         _ => format!("[{severity}] {event_type}: "),
     };
     let room = MAX_TITLE.saturating_sub(prefix.len());
+    let names_resource = |text: &str| {
+        parts
+            .iter()
+            .all(|part| part.is_empty() || has_word(text, part))
+    };
     let suffix = match (&text, &resource) {
-        (Some(text), Some(resource)) if !has_word(&truncate(text, room), resource) => {
+        (Some(text), Some(resource)) if !names_resource(&truncate(text, room)) => {
             format!(" ({resource})")
         }
         _ => String::new(),
     };
-    let suffix = truncate(&suffix, MAX_TITLE / 3);
+    let suffix = truncate(&suffix, MAX_TITLE / 2);
     let text = text.or(resource).unwrap_or_default();
     let room = MAX_TITLE.saturating_sub(prefix.len() + suffix.len());
     let text = truncate(&text, room);
     truncate(&format!("{prefix}{text}{suffix}"), MAX_TITLE)
-}
-
-/// Returns whether `text` contains `name` as a whole word: `webhook` doesn't contain the word `web`.
-fn has_word(text: &str, name: &str) -> bool {
-    text.match_indices(name).any(|(start, _)| {
-        let (before, rest) = text.split_at(start);
-        let after = rest.strip_prefix(name).and_then(|it| it.chars().next());
-        let mut around = before.chars().next_back().into_iter().chain(after);
-        !around.any(char::is_alphanumeric)
-    })
-}
-
-/// Returns the links of an Observation: `details` with certain names, if their values are ordinary URLs.
-fn links(spec: &ObservationSpec) -> Vec<Link> {
-    let link = |(name, value): (&String, &Value)| {
-        let is_link = name == "runbook" || name == "url" || name.ends_with("URL");
-        let url = value
-            .as_str()
-            .filter(|url| is_link && url.len() <= MAX_URL)?;
-        let rest = url
-            .strip_prefix("https://")
-            .or_else(|| url.strip_prefix("http://"))?;
-        let host = rest.split(['/', '?', '#']).next()?;
-        let is_host_byte = |byte: u8| byte.is_ascii_alphanumeric() || b".-:[]".contains(&byte);
-        let is_url_byte = |byte: u8| byte.is_ascii_graphic() && !b"<>|\\".contains(&byte);
-        let is_safe =
-            !host.is_empty() && host.bytes().all(is_host_byte) && url.bytes().all(is_url_byte);
-        is_safe.then(|| Link {
-            text: format!("{} ({host})", truncate(&one_line(name), MAX_LINK_NAME)),
-            url: url.to_owned(),
-        })
-    };
-    let mut bytes_left = MAX_LINK_BYTES;
-    let fits = |link: &Link| {
-        let remaining = bytes_left.checked_sub(link.url.len());
-        bytes_left = remaining.unwrap_or(bytes_left);
-        remaining.is_some()
-    };
-    let links = spec.details.iter().filter_map(link);
-    links.filter(fits).take(MAX_LINKS).collect()
-}
-
-fn escape_for_slack(text: &str) -> String {
-    let text = text.replace('&', "&amp;").replace('<', "&lt;");
-    text.replace('>', "&gt;")
-}
-
-/// Escapes a URL for a Slack link. Some chats convert the link to Markdown, where a parenthesis would end the URL.
-fn escape_link_url(url: &str) -> String {
-    let url = escape_for_slack(url);
-    url.replace('(', "%28").replace(')', "%29")
-}
-
-/// Escapes a text for Slack and Markdown chats: an invisible character breaks up each possible mention or link.
-fn without_markup(text: &str) -> String {
-    let triggers = ["@", "](", "][", "]:", "://"];
-    let text = without_bare_links(&escape_for_slack(text));
-    triggers.iter().fold(text, |text, mark| {
-        let (first, rest) = mark.split_at(1);
-        text.replace(mark, &format!("{first}{WORD_JOINER}{rest}"))
-    })
-}
-
-/// Breaks up what chats take for a link without a scheme: `www.` in any case, and a host with a path, as `a.test/b`.
-fn without_bare_links(text: &str) -> String {
-    let is_in_host = |char: char| char.is_alphanumeric() || matches!(char, '-' | ':');
-    let mut parts = text.split('.');
-    let mut result = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let last_three = result.get(result.len().saturating_sub(3)..);
-        let follows_www = last_three.is_some_and(|it| it.eq_ignore_ascii_case("www"));
-        let ends_host =
-            part.starts_with(is_in_host) && part.trim_start_matches(is_in_host).starts_with('/');
-        if follows_www || ends_host {
-            result.push(WORD_JOINER);
-        }
-        result.push('.');
-        result.push_str(part);
-    }
-    result
-}
-
-/// Trims a text, and replaces line breaks and other control characters by spaces.
-fn one_line(text: &str) -> String {
-    let replace_control = |char: char| if char.is_control() { ' ' } else { char };
-    text.trim().chars().map(replace_control).collect()
 }
 
 /// Returns how many Observations a message leaves out, by severity; `None` if it shows all.
@@ -384,15 +321,6 @@ fn summarize_omitted(counts: &SeverityCounts) -> Option<String> {
         .map(|(severity, count)| format!("{count} {}", severity_label(severity)))
         .collect();
     (!parts.is_empty()).then(|| format!("and {}", parts.join(", ")))
-}
-
-/// Cuts a text to `max_bytes`. One that was cut ends in `…`.
-fn truncate(text: &str, max_bytes: usize) -> String {
-    if text.len() <= max_bytes {
-        return text.to_owned();
-    }
-    let end = text.floor_char_boundary(max_bytes.saturating_sub("…".len()));
-    format!("{}…", text.get(..end).unwrap_or_default())
 }
 
 #[derive(Serialize)]
@@ -534,7 +462,7 @@ mod tests {
         let evil = "@everyone <!channel> [x](https://evil) [y][1] www.evil.example";
         let details = json!({
             "summary": evil, "url": "https://github.com@evil.example", "aURL": "javascript:x()",
-            "bURL": "https://a.test/|[x](https://evil", "runbook": "https://a.test/|x> <!here",
+            "bURL": "https://a(.test/", "runbook": "https://a.test/\n<!here>",
         });
         let message = slack(&digest(&details, 1), STYLE);
         let blocks = message["blocks"].as_array().unwrap();
@@ -551,8 +479,76 @@ mod tests {
     }
 
     #[test]
+    fn title_names_kind_and_namespace() {
+        let web = json!({ "kind": "HelmRelease", "namespace": "prod", "name": "web" });
+        for (resource, summary, expected) in [
+            (&web, "web failed", "web failed (HelmRelease prod/web)"),
+            (&web, "HelmRelease/web.prod", "HelmRelease/web.prod"),
+            (&web, "", "HelmRelease prod/web"),
+            (&json!({ "kind": "Node", "name": "n1" }), "x", "x (Node n1)"),
+            (&json!({ "namespace": "prod" }), "x", "x (in prod)"),
+        ] {
+            let changes =
+                json!({ "/spec/resource": resource, "/spec/details": { "summary": summary } });
+            let event = pager_duty(&sample_item(changes), "R0", ("key", false));
+            assert_eq!(
+                event["payload"]["summary"],
+                format!("[high] disk_full: {expected}")
+            );
+        }
+    }
+
+    #[test]
+    fn no_control_character_reaches_a_person() {
+        let log =
+            "\u{1b}[1;31mERROR\u{1b}[0m \u{1b}]0;title\u{7}disk\u{202e}\u{0}\u{9b}\r\nf\u{fc}ll";
+        let details = json!({ "message": log, "line": log, "more": { "lines": [log] } });
+        let event = pager_duty(&item(&details), "R0", ("key", false));
+        let title = "[high] disk_full: ERROR disk f\u{fc}ll (10.0.0.7:9100)";
+        assert_eq!(event["payload"]["summary"], title);
+        assert_eq!(
+            event["payload"]["custom_details"]["line"],
+            "ERROR disk\nf\u{fc}ll"
+        );
+        let digest = digest(&details, 1);
+        for message in [slack(&digest, STYLE), teams(&digest, STYLE), event] {
+            let text = message.to_string();
+            assert!(!text.contains("\\u00") && !text.contains("31m"), "{text}");
+        }
+    }
+
+    #[test]
+    fn ordinary_urls_are_links_without_a_preview() {
+        let long = format!("https://a.test/{}", "x".repeat(2_400));
+        for (written, url) in [
+            (" https://a.test/x\n", "https://a.test/x"),
+            ("HTTPS://a_b.test/\u{e4} b", "https://a_b.test/%C3%A4%20b"),
+            ("https://b\u{fc}cher.test/", "https://xn--bcher-kva.test/"),
+            (
+                "https://a.test/?q=a|b> <!here",
+                "https://a.test/?q=a%7Cb%3E%20%3C!here",
+            ),
+            (&long, &long),
+        ] {
+            let details = json!({ "runbook": written });
+            let message = slack(&digest(&details, 1), STYLE);
+            let link = message["blocks"][1]["elements"][0]["text"]
+                .as_str()
+                .unwrap();
+            assert!(link.starts_with(&format!("<{url}|runbook (")), "{link}");
+            assert!(!message["blocks"][0].to_string().contains("runbook"));
+            assert!(message["unfurl_links"] == false && message["unfurl_media"] == false);
+            let event = pager_duty(&item(&details), "R0", ("key", false));
+            assert_eq!(event["links"][0]["href"], url);
+        }
+        let message = slack(&digest(&json!({ "url": long.repeat(2) }), 1), STYLE);
+        let note = "url: a link of 4830 bytes, too long for a message";
+        assert!(message.to_string().contains(note), "{message}");
+    }
+
+    #[test]
     fn links_without_a_scheme_are_broken_up() {
-        let shown = |text| without_markup(text).replace(WORD_JOINER, "|");
+        let shown = |text| without_markup(text).replace(text::WORD_JOINER, "|");
         assert_eq!(shown("WWW.e.test"), "WWW|.e.test");
         assert_eq!(shown("a.e.test:8443/login"), "a.e|.test:8443/login");
         let plain = "Node/ip-1.ec2.internal has 1.5 cores. See ./a";

@@ -2,6 +2,8 @@
 
 use api::{DestinationSpec, Observation, ObservationSpec, observation::Severity};
 use cel::{AsJson, Budget, DEPTH, Inputs, Program, Scope, Value, Variable};
+use serde_json::json;
+use sha2::{Digest as _, Sha256};
 
 use crate::Item;
 
@@ -16,6 +18,12 @@ const MAX_BODY_BYTES: usize = 1_024 * 1_024;
 
 /// Number of Destinations after which an event is dropped: one of them leads back to an Ingestor, which is a loop.
 const MAX_HOPS: u32 = 3;
+
+/// Source of the Observations by which Zen Fabric notifies people of its own objects.
+const OWN_SOURCE: &str = "zen-fabric";
+
+/// Bytes of the digest in a default key. With a namespace and a source, the key stays within PagerDuty's 255 characters.
+const KEY_DIGEST_BYTES: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Choice {
@@ -66,23 +74,34 @@ impl Rules {
     pub fn choose(&self, item: &Item) -> (Choice, Option<String>) {
         // Severities sort from the most severe to the least.
         let is_severe_enough = item.spec.severity <= self.min_severity;
-        if !is_severe_enough && (self.resolve_if.is_none() || !self.resolves(item)) {
+        if !is_severe_enough && self.resolve_if.is_none() {
             return (Choice::Skip, None);
         }
-        let mut cel_error = None;
-        if let Some(when) = &self.when {
-            let why = match evaluate(when, item) {
-                Ok(Value::Bool(false)) => return (Choice::Skip, None),
-                Ok(Value::Bool(true)) => None,
-                Ok(other) => Some(format!(
-                    "it gave a {}, not true or false",
-                    other.type_name()
-                )),
-                Err(why) => Some(why),
-            };
-            let title = item.namespaced_name();
-            cel_error = why.map(|why| format!("`when` failed for {title}, which is sent: {why}"));
+        let when = self.when.as_ref().map(|when| condition(when, item));
+        if when == Some(Ok(false)) {
+            return (Choice::Skip, None);
         }
+        let failure = |field: &str, effect: &str, why: String| {
+            let title = item.namespaced_name();
+            format!("`{field}` failed for {title}, {effect}: {why}")
+        };
+        let resolve_error = self
+            .resolve_if
+            .as_ref()
+            .and_then(|it| condition(it, item).err());
+        let resolve_error =
+            resolve_error.map(|why| failure("pagerDuty.resolveIf", "so its `ended` decides", why));
+        if !is_severe_enough && !self.resolves(item) {
+            return (Choice::Skip, resolve_error);
+        }
+        let when_error = when
+            .and_then(Result::err)
+            .map(|why| failure("when", "which is sent", why));
+        let key_error = self
+            .own_key(item)
+            .err()
+            .map(|why| failure("pagerDuty.key", "which has the default key", why));
+        let mut cel_error = when_error.or(resolve_error).or(key_error);
         let reason = if item.body.len() > MAX_ITEM_BYTES {
             "it is larger than a gateway takes".to_owned()
         } else if item.hops() >= MAX_HOPS {
@@ -90,10 +109,7 @@ impl Rules {
                 "its event has come through {MAX_HOPS} Destinations: one of them sends to an Ingestor whose Observations it gets"
             )
         } else if let Some(Err(why)) = self.body(item) {
-            let title = item.namespaced_name();
-            cel_error = Some(format!(
-                "`webhook.body` failed for {title}, which is skipped: {why}"
-            ));
+            cel_error = Some(failure("webhook.body", "which is skipped", why.clone()));
             why
         } else {
             return (Choice::Send, cel_error);
@@ -111,37 +127,85 @@ impl Rules {
         Some(value.and_then(|value| body_text(&value)))
     }
 
-    /// Returns whether an Observation closes an incident in PagerDuty. False if the expression `resolveIf` fails.
+    /// Returns whether an Observation closes an incident in PagerDuty: by `resolveIf`, or by its `ended` if there is no
+    /// such expression or if it fails.
     #[must_use]
     pub fn resolves(&self, item: &Item) -> bool {
-        match &self.resolve_if {
-            Some(resolve_if) => matches!(evaluate(resolve_if, item), Ok(Value::Bool(true))),
-            None => item.is_resolved(),
-        }
+        let result = self
+            .resolve_if
+            .as_ref()
+            .and_then(|it| condition(it, item).ok());
+        result.unwrap_or_else(|| item.is_resolved())
     }
 
     /// Returns the key of an Observation's PagerDuty incident: the result of `pagerDuty.key`, or else a default.
     #[must_use]
     pub fn incident_key(&self, item: &Item) -> String {
-        let key = self.key_expression.as_ref();
-        let value = key.and_then(|key| evaluate(key, item).ok());
-        let key_text = value.and_then(|value| cel::scalar_text(value.content()));
-        key_text.filter(|name| !name.is_empty()).unwrap_or_else(|| {
-            let Ok(Observation { spec, .. }) = item.observation() else {
-                return item.namespaced_name();
-            };
-            let resource = serde_json::to_string(&spec.resource).unwrap_or_default();
-            let has_name = spec.resource.as_ref().is_some_and(|it| it.name.is_some());
-            // An alert and its resolution mostly differ in their event types, so the key leaves the type out. Without
-            // a named resource the type stays, or all alerts of the source would be one incident.
-            let can_resolve = self.resolve_if.is_some() || item.spec.ended.is_some();
-            if can_resolve && has_name {
-                format!("{}/{resource}", spec.source)
-            } else {
-                format!("{}/{}/{resource}", spec.source, spec.event_type)
-            }
-        })
+        let key = self.own_key(item).ok().flatten();
+        key.unwrap_or_else(|| self.default_key(item))
     }
+
+    /// Evaluates `pagerDuty.key`. `None`: there is no such expression, or it gives null, nothing or an empty text.
+    fn own_key(&self, item: &Item) -> Result<Option<String>, String> {
+        let Some(program) = &self.key_expression else {
+            return Ok(None);
+        };
+        let value = evaluate(program, item)?;
+        let value = value.content();
+        match cel::scalar_text(value) {
+            Some(text) => Ok(Some(text).filter(|text| !text.is_empty())),
+            None if matches!(value, Value::Null) => Ok(None),
+            None => Err(format!(
+                "it gave a {}, not a text or a number",
+                value.type_name()
+            )),
+        }
+    }
+
+    /// Returns a key of all that tells alerts apart and is the same for an alert and its end.
+    fn default_key(&self, item: &Item) -> String {
+        let Ok(Observation { spec, .. }) = item.observation() else {
+            return item.namespaced_name();
+        };
+        let alert = alert_identity(&spec);
+        let has_name =
+            alert.is_some() || spec.resource.as_ref().is_some_and(|it| it.name.is_some());
+        // An alert and its end mostly differ in their event types, so the key leaves the type out. It stays if nothing
+        // else has a name, and in Zen Fabric's own notifications, whose ends have the same type.
+        let can_resolve = self.resolve_if.is_some() || item.spec.ended.is_some();
+        let has_type = !can_resolve || !has_name || spec.source == OWN_SOURCE;
+        let event_type = has_type.then_some(&spec.event_type);
+        let digest = Sha256::digest(json!([event_type, spec.resource, alert]).to_string());
+        let digest: String = digest
+            .iter()
+            .take(KEY_DIGEST_BYTES)
+            .map(|byte| format!("{byte:02x}"))
+            .collect();
+        format!("{}/{}/{digest}", item.metadata.namespace, spec.source)
+    }
+}
+
+/// Returns the details by which a sender tells its alerts about one resource apart; `None` if there are none.
+fn alert_identity(spec: &ObservationSpec) -> Option<serde_json::Value> {
+    let detail = |name: &str| {
+        spec.details
+            .get(name)
+            .filter(|it| !it.is_null() && *it != "")
+    };
+    let by_labels = || Some(json!([detail("alertname")?, detail("labels")]));
+    detail("fingerprint").cloned().or_else(by_labels)
+}
+
+/// Evaluates an expression that must give true or false.
+fn condition(program: &Program, item: &Item) -> Result<bool, String> {
+    let value = evaluate(program, item)?;
+    if let Value::Bool(result) = value {
+        return Ok(result);
+    }
+    Err(format!(
+        "it gave a {}, not true or false",
+        value.type_name()
+    ))
 }
 
 fn body_text(value: &Value) -> Result<String, String> {
@@ -182,8 +246,6 @@ pub fn event_inputs(spec: &ObservationSpec) -> Inputs {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
     use crate::sample_item;
 
@@ -248,7 +310,7 @@ mod tests {
             let rules = rules(json!({ "pagerDuty": pager })).unwrap();
             let incident = |event_type| {
                 let name = has_resource.then_some("shop");
-                let changes = json!({ "/spec/resource/name": name, "/spec/eventType": event_type });
+                let changes = json!({ "/spec/resource/name": name, "/spec/eventType": event_type, "/spec/details": {} });
                 rules.incident_key(&sample_item(changes))
             };
             incident("alert_firing") == incident("alert_resolved")
@@ -259,6 +321,63 @@ mod tests {
         assert!(are_one(&resolving, true));
         assert!(!are_one(&resolving, false));
         assert!(!are_one(&json!({ "secretRef": secret }), true));
+    }
+
+    #[test]
+    fn different_alerts_have_different_default_keys() {
+        let rules = rules(json!({ "pagerDuty": { "secretRef": { "name": "a" } } })).unwrap();
+        let labelled = |disk| json!({ "alertname": "Down", "labels": { "disk": disk } });
+        let alerts = [
+            json!({}),
+            json!({ "/metadata/namespace": "other" }),
+            json!({ "/spec/source": "other" }),
+            json!({ "/spec/resource/name": "other" }),
+            json!({ "/spec/resource/name": null }),
+            json!({ "/spec/details/alertname": "Slow" }),
+            json!({ "/spec/details": labelled("a") }),
+            json!({ "/spec/details": labelled("b") }),
+            json!({ "/spec/details": { "alertname": "Down", "fingerprint": "f1" } }),
+            json!({ "/spec/details": { "alertname": "Down", "fingerprint": "f2" } }),
+        ];
+        let key = |changes: &serde_json::Value, event_type: &str, ended| {
+            let mut changes = changes.clone();
+            changes["/spec/eventType"] = event_type.into();
+            let mut item = sample_item(changes);
+            item.spec.ended = Some(ended);
+            rules.incident_key(&item)
+        };
+        let mut keys = std::collections::BTreeSet::new();
+        for alert in &alerts {
+            assert_eq!(key(alert, "firing", false), key(alert, "resolved", true));
+            assert!(keys.insert(key(alert, "firing", false)), "{alert}");
+        }
+        let own = json!({ "/spec/source": OWN_SOURCE, "/spec/details": {} });
+        assert_ne!(key(&own, "sender_silent", false), key(&own, "other", false));
+    }
+
+    #[test]
+    fn failing_key_and_resolve_if_are_reported() {
+        let error = |field: &str, expression: &str, severity| {
+            let pager = json!({ "secretRef": { "name": "a" }, field: expression });
+            let rules = rules(json!({ "pagerDuty": pager, "minSeverity": "high" })).unwrap();
+            let (choice, error) = rules.choose(&observation(severity, "x"));
+            assert_eq!(choice == Choice::Send, severity == "high");
+            error.unwrap_or_default()
+        };
+        for (field, expression, severity, cause) in [
+            ("key", "event.details.rul", "high", "rul"),
+            ("key", "['a']", "high", "it gave a list"),
+            ("resolveIf", "event.details.stat == 'ok'", "high", "stat"),
+            ("resolveIf", "event.eventType", "low", "not true or false"),
+        ] {
+            let error = error(field, expression, severity);
+            let beginning = format!("`pagerDuty.{field}` failed for team/one");
+            assert!(
+                error.starts_with(&beginning) && error.contains(cause),
+                "{error}"
+            );
+        }
+        assert_eq!(error("key", "event.details.?rule", "high"), "");
     }
 
     #[test]

@@ -50,7 +50,7 @@ pub use self::{
     log::{Error as LogError, Settings as LogSettings},
     patch::Patch,
     refusal::{Fault as FieldFault, FieldError, Refusal},
-    selector::unreadable as unreadable_selector,
+    selector::{selects, unreadable as unreadable_selector},
     tls::Error as TlsError,
 };
 use self::{

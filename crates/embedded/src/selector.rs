@@ -47,8 +47,9 @@ impl Selector {
             .map_err(|why| Refusal::bad_request(format!("unable to parse requirement: {why}")))?;
         let mut fields = split_escaped(fields)
             .iter()
-            .map(|term| parse_field_term(kind, term))
-            .collect::<Result<Vec<_>, _>>()?;
+            .map(|term| parse_field_term(term, |label| field_path(kind, label)))
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(Refusal::bad_request)?;
         fields.extend(name.map(|name| FieldRule {
             path: JsonPath::from_fields("metadata.name"),
             is_equal: true,
@@ -99,18 +100,17 @@ impl FieldRule {
     }
 }
 
-/// Parses one term of a field selector, such as `type!=Opaque`.
-fn parse_field_term(kind: &Kind, term: &str) -> Result<FieldRule, Refusal> {
+/// Parses one term of a field selector, such as `type!=Opaque`. `path_of` finds the field of its left side.
+fn parse_field_term(
+    term: &str,
+    path_of: impl Fn(&str) -> Option<JsonPath>,
+) -> Result<FieldRule, String> {
     let (label, value) = ["!=", "==", "="]
         .into_iter()
         .find_map(|operator| term.split_once(operator))
-        .ok_or_else(|| {
-            let message = format!("invalid selector: '{term}'; can't understand '{term}'");
-            Refusal::bad_request(message)
-        })?;
+        .ok_or_else(|| format!("invalid selector: '{term}'; can't understand '{term}'"))?;
     let label = label.trim();
-    let path = field_path(kind, label)
-        .ok_or_else(|| Refusal::bad_request(format!("field label not supported: {label}")))?;
+    let path = path_of(label).ok_or_else(|| format!("field label not supported: {label}"))?;
     Ok(FieldRule {
         path,
         is_equal: !term.contains("!="),
@@ -176,6 +176,26 @@ fn split_escaped(text: &str) -> Vec<String> {
     terms.push(term);
     terms.retain(|term| !term.trim().is_empty());
     terms
+}
+
+/// Returns whether an object of any kind matches a label and a field selector. Without the kind's schema, each field
+/// counts as selectable.
+///
+/// # Errors
+/// A selector can't be understood.
+pub fn selects(object: &Value, labels: &str, fields: &str) -> Result<bool, String> {
+    let is_core_event = object.field("kind") == "Event" && object.field("apiVersion") == "v1";
+    let path_of = |label: &str| {
+        let path = event_path(label).filter(|_| is_core_event);
+        Some(JsonPath::from_fields(path.unwrap_or(label)))
+    };
+    let terms = split_escaped(fields);
+    let fields = terms.iter().map(|term| parse_field_term(term, path_of));
+    let selector = Selector {
+        labels: parse_label_selector(labels)?,
+        fields: fields.collect::<Result<_, _>>()?,
+    };
+    Ok(selector.matches(object))
 }
 
 /// Returns the error that an API server gives for the label selector `selector`, or `None` if it parses.

@@ -1,6 +1,6 @@
 //! Reads the media type of a request, and checks that the endpoint accepts it. Does no I/O.
 
-use decide::media;
+use decide::{body, media};
 use http::{
     HeaderMap,
     header::{CONTENT_TYPE, HeaderValue},
@@ -30,6 +30,35 @@ pub fn check(endpoint: &Endpoint, headers: &HeaderMap) -> Result<(), Problem> {
         "Content-Type is {}, and the endpoint's contentTypes are {accepted}",
         sent_types.join(" and ")
     )))
+}
+
+/// Checks the media type as [`check`] does, unless the request is a heartbeat. `length`: of its body, if that is known.
+pub fn check_unless_heartbeat(
+    endpoint: &Endpoint,
+    headers: &HeaderMap,
+    length: Option<u64>,
+) -> Result<(), Problem> {
+    if endpoint.takes_heartbeats && length == Some(0) {
+        return Ok(());
+    }
+    check(endpoint, headers)
+}
+
+/// Checks that a body can be read as its media type says. A heartbeat needs none.
+pub fn check_body(endpoint: &Endpoint, content_type: &str, bytes: &[u8]) -> Result<(), Problem> {
+    if endpoint.takes_heartbeats && bytes.is_empty() {
+        return Ok(());
+    }
+    body::check(content_type, bytes).map_err(|error| {
+        let problem = Kind::InvalidBody.because(error.to_string());
+        if bytes.is_empty() {
+            problem.with_operator_note(
+                "the body is empty, which only an Ingestor with silentAfter accepts".to_owned(),
+            )
+        } else {
+            problem
+        }
+    })
 }
 
 /// Returns the request's `Content-Type`, or JSON if it has none. Some senders write the header twice. `None`: the

@@ -6,6 +6,7 @@
 //!
 //! Only Ingestors with changes are checked: `view` finds them, and `schedule` orders their writes.
 
+mod alarms;
 mod counts;
 mod notify;
 mod recent;
@@ -18,15 +19,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::future::select_all;
-use tokio::sync::watch;
 use tracing::warn;
 
 use self::{
+    alarms::OpenAlarms,
     notify::WaitingNotification,
     recent::RecentErrors,
     schedule::{Schedule, WriteQueue},
-    view::ChangeTracker,
+    view::{ChangeTracker, any_changed},
 };
 use api::{Ingestor, IngestorStatus, Owner};
 use base::{Bucket, Epoch, Holder, IngestorUid};
@@ -91,6 +91,7 @@ struct StatusReporter {
     context: Arc<Context>,
     writes_per_second: u32,
     history: HashMap<IngestorUid, WriteHistory>,
+    alarms: OpenAlarms,
     view: ChangeTracker,
     queue: WriteQueue,
     epoch_warnings: ExhaustedEpochs,
@@ -134,6 +135,7 @@ pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: 
         context,
         writes_per_second: per_second.max(1),
         history: HashMap::new(),
+        alarms: OpenAlarms::default(),
         view: ChangeTracker::default(),
         queue: WriteQueue::default(),
         unwritable_uids: BTreeSet::new(),
@@ -157,15 +159,6 @@ pub(super) async fn run(shared: Arc<Shared>, context: Arc<Context>, per_second: 
     }
 }
 
-/// Waits until one of the receivers reports a change; for ever if there is no receiver.
-async fn any_changed(receivers: &mut [watch::Receiver<u64>]) {
-    if receivers.is_empty() {
-        return std::future::pending().await;
-    }
-    let changes = receivers.iter_mut().map(watch::Receiver::changed);
-    drop(select_all(changes.map(Box::pin)).await);
-}
-
 impl StatusReporter {
     /// Checks the changed Ingestors, and writes the due statuses, most urgent first and at most `writes_per_second`.
     /// Does nothing before the Ingestors are listed and this core has an identity (`holder`).
@@ -175,6 +168,7 @@ impl StatusReporter {
         }
         let now = self.shared.clock.instant();
         let tracked = self.history.keys().chain(&self.unwritable_uids);
+        let tracked = tracked.chain(self.alarms.uids());
         for uid in self.view.refresh(&self.shared, now, tracked) {
             self.queue.mark_stale(uid);
         }
@@ -191,6 +185,7 @@ impl StatusReporter {
             return;
         }
         self.report_exhausted_epochs(now).await;
+        self.alarms.end_next(&self.shared, &self.context).await;
         let budget = usize::try_from(self.writes_per_second).unwrap_or(usize::MAX);
         let pause = Duration::from_secs(1) / self.writes_per_second;
         let (mut attempts, mut refusal_writes) = (0, 0);
@@ -219,7 +214,9 @@ impl StatusReporter {
     /// Schedules the status write of a changed Ingestor. Also notes whether its status is unwritable for good, because
     /// `status.owner` has an epoch that no core can exceed.
     fn reschedule(&mut self, uid: &IngestorUid, now: Instant) {
-        let Some(ingestor) = self.shared.ingestors.get(uid) else {
+        let ingestor = self.shared.ingestors.get(uid);
+        self.alarms.track(uid, ingestor.clone());
+        let Some(ingestor) = ingestor else {
             self.history.remove(uid);
             self.unwritable_uids.remove(uid);
             self.queue.schedule(uid, None);

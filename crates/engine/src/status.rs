@@ -14,7 +14,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp}
 
 pub(super) use self::{
     refused::new_refusals_note,
-    silence::{keep_stored_silence, silence_notification, silence_recheck_after},
+    silence::{is_silent, keep_stored_silence, silence_notification, silence_recheck_after},
     source::gap_shown_for,
     truncated::truncation_shown_for,
 };

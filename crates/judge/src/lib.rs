@@ -40,7 +40,9 @@ pub struct Step {
 pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>) -> Vec<Step> {
     let unpacked = unpack_body(endpoint, request);
     let content_type = media::media_type(request.headers).unwrap_or_default();
-    let accepted_type = media::check(endpoint, request.headers).map(|()| content_type.to_owned());
+    let length = Some(request.body.len() as u64);
+    let accepted_type = media::check_unless_heartbeat(endpoint, request.headers, length);
+    let accepted_type = accepted_type.map(|()| content_type.to_owned());
     let mut steps = vec![
         step("method", check_method(endpoint, request)),
         step("contentType", accepted_type),
@@ -70,8 +72,7 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
     let verdict =
         verdict.map(|accepted| format!("it is accepted by the entry {}", accepted.scheme));
     steps.push(step("signature", verdict.map_err(Problem::unverified)));
-    let parsed = decide::body::check(content_type, body);
-    let parsed = parsed.map_err(|error| Kind::InvalidBody.because(error.to_string()));
+    let parsed = media::check_body(endpoint, content_type, body);
     steps.push(step(
         "body",
         parsed.map(|()| format!("{} bytes", body.len())),

@@ -9,6 +9,9 @@ pub struct Args {
     /// Print the JSON Schema of an Observation, as a Destination sends it in a `CloudEvent`
     #[arg(long)]
     pub observation: bool,
+    /// Both documents are JSON
+    #[arg(short, long, value_parser = ["json"])]
+    pub output: Option<String>,
 }
 
 /// Prints the `OpenAPI` document of the gateway, or the schema that a flag asks for.

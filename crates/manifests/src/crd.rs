@@ -6,7 +6,7 @@ use std::{
 };
 
 use api::{CrdFile, crd_files};
-use command::{Exit, Failure, Streams};
+use command::{Exit, Failure, Streams, output::ObjectFormat};
 
 /// The arguments of `zen-fabric crd`.
 #[derive(clap::Args, Debug)]
@@ -14,11 +14,14 @@ pub struct Args {
     /// Write the CRDs into this folder, one file per kind, instead of printing them
     #[arg(long, value_name = "DIR")]
     pub out: Option<PathBuf>,
+    /// Print YAML or JSON
+    #[arg(short, long, value_enum, default_value_t, conflicts_with = "out")]
+    pub output: ObjectFormat,
 }
 
 /// Error: the file of a CRD could not be written. The files before it were written.
 #[derive(Debug, thiserror::Error)]
-#[error("write {}", path.display())]
+#[error("cannot write {}", path.display())]
 pub struct WriteError {
     path: PathBuf,
     #[source]
@@ -34,6 +37,7 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
                 writeln!(streams.out, "{}", path.display())?;
             }
         }
+        None if args.output == ObjectFormat::Json => streams.print_json_list(&api::crds())?,
         None => streams.out.write_all(stream(&files).as_bytes())?,
     }
     Ok(Exit::Success)

@@ -15,7 +15,7 @@ use std::{fmt::Write as _, path::PathBuf};
 use serde_json::Value;
 
 use super::validate::{self, Document, Input};
-use command::{Exit, Failure, Streams, cluster::text_at};
+use command::{Exit, Failure, Streams, cluster::text_at, output::ObjectFormat};
 use ops::escaped::is_terminal_control;
 
 /// API group of Zen Watcher, the older project whose objects are converted.
@@ -30,6 +30,9 @@ pub struct Args {
     /// YAML or JSON files with objects of Zen Watcher, which may have several documents; `-` is standard input
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
+    /// Print YAML, or JSON; the notes on fields that are left out then go to standard error
+    #[arg(short, long, value_enum, default_value_t)]
+    pub output: ObjectFormat,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,7 +68,20 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
         documents.extend(validate::documents::read(&input).map_err(Failure::usage)?);
     }
     let migrated = migrate(&documents)?;
-    write!(streams.out, "{}", migrated.text)?;
+    match args.output {
+        ObjectFormat::Yaml => write!(streams.out, "{}", migrated.text)?,
+        ObjectFormat::Json => {
+            let objects: Vec<Value> = serde_saphyr::from_multiple(&migrated.text)?;
+            streams.print_json_list(&objects)?;
+            for note in migrated
+                .text
+                .lines()
+                .filter_map(|line| line.strip_prefix("# "))
+            {
+                writeln!(streams.err, "{note}")?;
+            }
+        }
+    }
     for problem in &migrated.problems {
         writeln!(streams.err, "{problem}")?;
     }

@@ -20,7 +20,7 @@ use std::{
 
 use ::delivery::Rules;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 pub use decide::documents::{self, Document, Input, Unreadable};
 pub use lints::Level;
@@ -34,7 +34,7 @@ use api::{
     remediation::{Action, Verify},
     tenant,
 };
-use command::{Exit, Failure, Streams, cluster::text_at};
+use command::{Exit, Failure, Streams, cluster::text_at, output::Format};
 
 /// The arguments of `zen-fabric validate`.
 #[derive(clap::Args, Debug)]
@@ -42,10 +42,14 @@ pub struct Args {
     /// YAML or JSON files, which may have several documents; `-` is standard input
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Also show what valid files would do with this: a captured request, the lines of `history list --payloads`, or
-    /// objects as `kubectl get --output json` prints them; `-` is standard input. Findings then go to standard error
+    /// Also show what valid files would do with this: a JSON payload, a captured request, the lines of `history list
+    /// --payloads`, or objects as `kubectl get --output json` prints them; `-` is standard input. Findings then go to
+    /// standard error
     #[arg(long = "try", value_name = "FILE")]
     pub tried: Option<PathBuf>,
+    /// Print text or JSON
+    #[arg(short, long, value_enum, default_value_t = Format::Text)]
+    pub output: Format,
 }
 
 /// Maximum size of a file: an object may have 1.5 MiB on a server, and a thousand Ingestors have about one.
@@ -94,7 +98,7 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let mut inputs = Vec::new();
     let mut unreadable = Vec::new();
     for file in &args.files {
-        match read_input(file, streams) {
+        match read_input(file, streams).and_then(require_content) {
             Ok(input) => inputs.push(input),
             Err(error) => unreadable.push(Unreadable {
                 file: file.display().to_string(),
@@ -105,30 +109,50 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
     let mut report = validate(&inputs);
     report.unreadable.splice(0..0, unreadable);
     let Some(file) = &args.tried else {
-        write!(streams.out, "{report}")?;
+        match args.output {
+            Format::Text => write!(streams.out, "{report}")?,
+            Format::Json => streams.print_json(&report.to_json(None))?,
+        }
         return Ok(report.exit());
     };
     write!(streams.err, "{report}")?;
     let name = file.display();
     let usage_error = |error: &dyn fmt::Display| Failure::usage(format!("{name}: {error}"));
-    let sample = read_input(file, streams).map_err(|error| usage_error(&error))?;
+    let bytes = read_bytes(file, streams).map_err(|error| usage_error(&error))?;
     let documents = inputs.iter().flat_map(documents::read).flatten();
     let valid: Vec<_> = documents
         .filter(|document| report.is_valid(document))
         .collect();
-    let text = trial::run(&valid, &sample).map_err(|error| usage_error(&error))?;
-    if text.is_empty() {
+    let trial = trial::run(&valid, &bytes).map_err(|error| usage_error(&error))?;
+    if trial.is_empty() {
         writeln!(
             streams.err,
             "{name}: no valid object in these files accepts it"
         )?;
     }
-    write!(streams.out, "{text}")?;
+    match args.output {
+        Format::Text => write!(streams.out, "{trial}")?,
+        Format::Json => streams.print_json(&report.to_json(Some(&trial)))?,
+    }
     Ok(report.exit())
 }
 
-/// Reads a file, or standard input.
+/// Fails for a file without objects: the command that should have filled it has probably failed.
+fn require_content(input: Input) -> io::Result<Input> {
+    if documents::read(&input).is_ok_and(|documents| documents.is_empty()) {
+        return Err(io::Error::other("has no objects"));
+    }
+    Ok(input)
+}
+
+/// Reads a file, or standard input, as text.
 pub(super) fn read_input(file: &Path, streams: &mut Streams<'_>) -> io::Result<Input> {
+    let text = decode_text(read_bytes(file, streams)?)?;
+    let name = file.display().to_string();
+    Ok(Input { name, text })
+}
+
+fn read_bytes(file: &Path, streams: &mut Streams<'_>) -> io::Result<Vec<u8>> {
     let source: &mut dyn Read = if file.as_os_str() == "-" {
         streams.input
     } else {
@@ -139,8 +163,7 @@ pub(super) fn read_input(file: &Path, streams: &mut Streams<'_>) -> io::Result<I
         let why = format!("is larger than {MAX_BYTES} bytes");
         return Err(io::Error::other(why));
     }
-    let (name, text) = (file.display().to_string(), decode_text(bytes)?);
-    Ok(Input { name, text })
+    Ok(bytes)
 }
 
 /// Decodes UTF-8, or UTF-16, which older shells of Windows write for `kubectl get … > file`.
@@ -351,6 +374,30 @@ impl Report {
     pub(crate) fn errors(&self) -> impl Iterator<Item = &Finding> {
         let findings = self.findings.iter();
         findings.filter(|finding| finding.level == Level::Error)
+    }
+
+    fn to_json(&self, trial: Option<&trial::Trial>) -> Value {
+        let finding = |it: &Finding| {
+            let level = if it.level == Level::Error {
+                "error"
+            } else {
+                "warning"
+            };
+            json!({
+                "file": it.file, "line": it.line, "document": it.document, "object": it.object,
+                "level": level, "field": it.field, "message": it.message,
+            })
+        };
+        let unreadable = |it: &Unreadable| json!({ "file": it.file, "message": it.message });
+        let invalid = self.invalid_count();
+        json!({
+            "valid": self.checked.saturating_sub(invalid),
+            "invalid": invalid,
+            "findings": self.findings.iter().map(finding).collect::<Value>(),
+            "unreadable": self.unreadable.iter().map(unreadable).collect::<Value>(),
+            "notChecked": self.foreign,
+            "trial": trial,
+        })
     }
 
     fn is_valid(&self, document: &Document) -> bool {

@@ -29,7 +29,12 @@ use self::{
 };
 use api::{Ingestor, ingestor::Auth, paths};
 use base::time::{Clock as _, SystemClock};
-use command::{Environment, Exit, Failure, Streams, connection, output::Format, request};
+use command::{
+    Environment, Exit, Failure, Streams,
+    connection::{ClusterFlags, qualified_name},
+    output::Format,
+    request,
+};
 use endpoint::routes::Endpoint;
 use verify::{AuthError, EndpointInfo, Request, SecretBytes, Verifier};
 
@@ -67,19 +72,22 @@ pub struct Args {
     client_cert: Option<PathBuf>,
 
     /// The Ingestor that should accept the request [default: the one that has the path of the request]
-    #[arg(long, value_name = "NAMESPACE/NAME", help_heading = "Endpoint")]
+    #[arg(long, value_name = "[NAMESPACE/]NAME", help_heading = "Endpoint")]
     ingestor: Option<String>,
-    /// YAML or JSON file with the Ingestor, and perhaps with its Secrets [default: the cluster is asked]
-    #[arg(long, value_name = "FILE", help_heading = "Endpoint")]
-    manifest: Option<PathBuf>,
-    /// Kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default: ~/.kube/config]
+    /// Namespace of the Ingestor that --ingestor names [default: that of the context, or `default` in a file]
     #[arg(
+        short,
         long,
-        value_name = "FILE",
-        conflicts_with = "manifest",
+        value_name = "NAMESPACE",
+        requires = "ingestor",
         help_heading = "Endpoint"
     )]
-    kubeconfig: Option<PathBuf>,
+    namespace: Option<String>,
+    /// YAML or JSON file with the Ingestor, and perhaps with its Secrets [default: the cluster is asked]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["kubeconfig", "context"], help_heading = "Endpoint")]
+    manifest: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "Endpoint")]
+    cluster: ClusterFlags,
     /// File with the secret or the keys; may be given several times [env: `ZEN_VERIFY_SECRET`, with the
     /// secret itself] [default: what the Ingestor references]
     #[arg(long, value_name = "FILE", help_heading = "Endpoint")]
@@ -196,7 +204,7 @@ async fn judge_capture(
     let objects = if let Some(path) = &args.manifest {
         ObjectSource::read(path)?
     } else {
-        let client = connection::connect(args.kubeconfig.as_deref(), environment).await;
+        let client = args.cluster.connect(environment);
         ObjectSource::Cluster(client.map_err(Failure::usage)?)
     };
     let target = captured.target().to_owned();
@@ -204,6 +212,9 @@ async fn judge_capture(
     let now = SystemClock.now().0.div_euclid(1_000);
     let now = captured.sent_at.unwrap_or(now);
     let ingestor_name = args.ingestor.as_deref();
+    let qualified = ingestor_name.map(|name| qualified_name(name, args.namespace.as_deref()));
+    let qualified = qualified.transpose()?.flatten();
+    let ingestor_name = qualified.as_deref().or(ingestor_name);
     let Some(ingestor) = objects.find_ingestor(ingestor_name, path).await? else {
         let why = format!("no Ingestor has the path {target}: the gateway answers 404");
         return Ok(Report::new("none", now).with(CheckResult::route(Err(why))));
@@ -320,6 +331,11 @@ fn title(ingestor: &Ingestor) -> String {
     format!("{}/{}", text(namespace), text(name))
 }
 
+/// Returns the headers of a captured request, also of one without a body; `None` if the text is no capture.
+pub(super) fn capture_headers(text: &[u8]) -> Option<http::HeaderMap> {
+    Some(CapturedRequest::read(text).ok()?.headers)
+}
+
 /// Returns the namespace and the path of an Ingestor's endpoint from the target of a request.
 pub(super) fn endpoint_of(target: &str) -> Option<(&str, &str)> {
     let path = target.split('?').next()?;
@@ -391,7 +407,10 @@ fn read_client_certificates(args: &Args) -> Result<Vec<CertificateDer<'static>>,
         return Ok(Vec::new());
     };
     let unreadable = |why: &dyn std::fmt::Display| {
-        Failure::usage(format!("read certificates of {}: {why}", path.display()))
+        Failure::usage(format!(
+            "cannot read certificates of {}: {why}",
+            path.display()
+        ))
     };
     let pem = fs::read(path).map_err(|error| unreadable(&error))?;
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();

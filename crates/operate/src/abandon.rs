@@ -2,14 +2,14 @@
 //!
 //! They are only removed from the statuses. If the gateway returns with its volume, its events are still processed.
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use kube::{
     Api, Client, Resource as _, ResourceExt as _,
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::fleet::list_ingestors;
 use api::{
@@ -17,7 +17,7 @@ use api::{
     ingestor::{self, Missing, Waiting},
 };
 use base::time::SystemClock;
-use command::{Environment, Exit, Failure, Streams, connection};
+use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags, output::Format};
 use engine::status::waiting::WRITTEN;
 use ops::kube::{FIELD_MANAGER, date, failure::Failure as ApiFailure};
 use resources::status::{self, Target};
@@ -35,10 +35,11 @@ pub struct Args {
     /// Pod of the missing gateway whose events are given up, as `zen-fabric status` and `zen-fabric check` name it
     #[arg(value_name = "GATEWAY")]
     gateway: String,
-    /// Kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default: the cluster that this Pod
-    /// runs in, or ~/.kube/config]
-    #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    /// Print text or JSON
+    #[arg(short, long, value_enum, default_value_t = Format::Text)]
+    output: Format,
 }
 
 /// Reason why the events of a missing gateway aren't given up.
@@ -59,7 +60,7 @@ enum Error {
     )]
     NoTime,
     #[error(
-        "give up the events of ingestor {ingestor}: use a kubeconfig that may patch ingestors/status; a core's own account may not"
+        "cannot give up the events of ingestor {ingestor}: use a kubeconfig that may patch ingestors/status; a core's own account may not"
     )]
     Refused {
         ingestor: String,
@@ -83,18 +84,22 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
+    let client = args.cluster.connect(environment)?;
     let gateway = &args.gateway;
     let ingestors = ingestors_with_waiting_events(&client).await?;
     require_long_missing(&client, gateway, missing_in(&ingestors)).await?;
-    let (mut total_events, mut ingestor_count) = (0_i64, 0_u32);
+    let (mut total_events, mut by_ingestor) = (0_i64, serde_json::Map::new());
     for ingestor in ingestors {
         let Some((ingestor, events)) = give_up(&client, ingestor, gateway).await? else {
             continue;
         };
         total_events = total_events.saturating_add(events);
-        ingestor_count += 1;
-        writeln!(streams.out, "{}: {events} events", full_name(&ingestor))?;
+        by_ingestor.insert(full_name(&ingestor), events.into());
+        writeln!(
+            streams.for_people(args.output),
+            "{}: {events} events",
+            full_name(&ingestor)
+        )?;
         if let Err(error) = publish_event(&client, &ingestor, gateway, events).await {
             writeln!(
                 streams.err,
@@ -102,6 +107,13 @@ pub async fn run(
             )?;
         }
     }
+    if args.output == Format::Json {
+        streams.print_json(
+            &json!({ "gateway": gateway, "events": total_events, "ingestors": by_ingestor }),
+        )?;
+        return Ok(Exit::Success);
+    }
+    let ingestor_count = by_ingestor.len();
     writeln!(
         streams.out,
         "gave up {total_events} accepted events of {ingestor_count} Ingestors that waited in gateway {gateway}"

@@ -1,6 +1,6 @@
 //! `zen-fabric approve`: shows what a remediation changes, and records the user's decision about it.
 
-use std::{path::PathBuf, time::Duration};
+use std::{io, time::Duration};
 
 use kube::{Client, Resource as _};
 use serde_json::{Value, json};
@@ -10,7 +10,11 @@ use api::{
     RemediationStatus, ZenAgentRemediation,
     remediation::{Decision, Phase},
 };
-use command::{Environment, Exit, Failure, Streams, cluster, connection};
+use command::{
+    Environment, Exit, Failure, Streams, cluster,
+    connection::{ClusterFlags, qualified_name},
+    output::Format,
+};
 use ops::kube::{call, failure::Failure as ApiFailure};
 
 /// Interval at which the remediation is read after the decision, for 10 seconds at most.
@@ -21,8 +25,11 @@ const MAX_POLLS: usize = 40;
 #[derive(clap::Args, Debug)]
 pub struct Args {
     /// The `ZenAgentRemediation` to decide about, as `kubectl get zarem -A` lists it
-    #[arg(value_name = "NAMESPACE/NAME")]
+    #[arg(value_name = "[NAMESPACE/]NAME")]
     remediation: String,
+    /// Namespace of the remediation [default: that of the context]
+    #[arg(short, long, value_name = "NAMESPACE")]
+    namespace: Option<String>,
     /// Deny the remediation, so that it never makes its change
     #[arg(long)]
     deny: bool,
@@ -32,16 +39,17 @@ pub struct Args {
     /// Don't ask for confirmation
     #[arg(long)]
     yes: bool,
-    /// Kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default: the cluster that this Pod
-    /// runs in, or ~/.kube/config]
-    #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    /// Print text, or the remediation as JSON at the end; the text then goes to standard error
+    #[arg(short, long, value_enum, default_value_t = Format::Text)]
+    output: Format,
 }
 
 /// Reason why no decision about the remediation is written.
 #[derive(Debug, thiserror::Error)]
 enum Error {
-    #[error("{0:?} is no remediation: write NAMESPACE/NAME")]
+    #[error("{0:?} is no remediation: write NAMESPACE/NAME, or NAME with --namespace")]
     Name(String),
     #[error("{name} can't be approved, denied or undone while it is {phase}{why}")]
     Phase {
@@ -62,12 +70,37 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let parts = args.remediation.split_once('/');
-    let Some((namespace, name)) = parts.filter(|(_, name)| !name.contains('/')) else {
+    let named = qualified_name(&args.remediation, args.namespace.as_deref())?;
+    if args.remediation.matches('/').count() > 1 || args.remediation.split('/').any(str::is_empty) {
         return Err(Failure::usage(Error::Name(args.remediation.clone())));
+    }
+    let client = args.cluster.connect(environment)?;
+    let parts = named.as_deref().and_then(|named| named.split_once('/'));
+    let (namespace, name) =
+        parts.unwrap_or_else(|| (client.default_namespace(), &args.remediation));
+    if args.output == Format::Text {
+        return decide(args, &client, namespace, name, streams).await;
+    }
+    let mut dialogue = Streams {
+        input: &mut *streams.input,
+        out: &mut *streams.err,
+        told: Box::new(io::sink()),
+        err: &mut io::sink(),
     };
-    let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
+    let exit = decide(args, &client, namespace, name, &mut dialogue).await?;
     let remediation: ZenAgentRemediation = call::get(&client, Some(namespace), name).await?;
+    streams.print_json(&remediation)?;
+    Ok(exit)
+}
+
+async fn decide(
+    args: &Args,
+    client: &Client,
+    namespace: &str,
+    name: &str,
+    streams: &mut Streams<'_>,
+) -> Result<Exit, Failure> {
+    let remediation: ZenAgentRemediation = call::get(client, Some(namespace), name).await?;
     let decision = match (args.deny, args.undo) {
         (true, _) => Decision::Deny,
         (_, true) => Decision::Undo,
@@ -80,7 +113,7 @@ pub async fn run(
         writeln!(streams.out, "nothing is decided")?;
         return Ok(Exit::Failure);
     }
-    let user = current_user(&client).await?;
+    let user = current_user(client).await?;
     let approval = json!({ "decision": decision_name, "plan": plan_digest, "by": user });
     let path = ZenAgentRemediation::url_path(&(), Some(namespace));
     let write_approval = async |approval: &Value| {
@@ -88,7 +121,7 @@ pub async fn run(
             "metadata": { "uid": remediation.metadata.uid }, "spec": { "approval": approval },
         });
         let object = format!("remediation {}", args.remediation);
-        cluster::merge_patch(&client, object, format!("{path}/{name}"), &patch).await
+        cluster::merge_patch(client, object, format!("{path}/{name}"), &patch).await
     };
     // An identical patch wouldn't change the object, so no core would act on it. The old approval is cleared first.
     if serde_json::to_value(&remediation.spec.approval)? == approval {
@@ -97,7 +130,7 @@ pub async fn run(
     let patched = write_approval(&approval).await?;
     let generation = patched.pointer("/metadata/generation");
     let generation = generation.and_then(Value::as_i64);
-    await_outcome(&client, namespace, name, decision, generation, streams).await
+    await_outcome(client, namespace, name, decision, generation, streams).await
 }
 
 /// Returns the digest of the plan, which a decision must name. Fails if the phase doesn't allow the decision.

@@ -21,7 +21,7 @@ use base::{
     tasks::Tasks,
     time::{Clock as _, SystemClock},
 };
-use command::{Environment, Exit, Failure, Streams, cluster, connection};
+use command::{Environment, Exit, Failure, Streams, cluster, connection::ClusterFlags};
 use config::Config;
 use ops::{
     admin::{self, Admin, Probes},
@@ -68,14 +68,13 @@ struct Ca {
     #[arg(long, value_name = "DIR", group = "place")]
     out: Option<PathBuf>,
     /// Namespace of the certificate authority's Secret [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]
-    #[arg(long, value_name = "NAMESPACE")]
+    #[arg(short, long, value_name = "NAMESPACE")]
     namespace: Option<String>,
     /// Fleet for whose processes the certificate authority signs; a label of the Secret names it
     #[arg(long, value_name = "NAME", default_value = "zen-fabric")]
     fleet: String,
-    /// Kubeconfig of the cluster [default: the cluster that this Pod runs in, or ~/.kube/config]
-    #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
 }
 
 #[derive(clap::Args, Debug)]
@@ -142,7 +141,7 @@ async fn run_ca(
         writeln!(streams.out, "{}: {outcome}", dir.display())?;
         return Ok(Exit::Success);
     };
-    let client = connection::connect(args.kubeconfig.as_deref(), environment).await?;
+    let client = args.cluster.connect(environment)?;
     let namespace = args.namespace.as_deref();
     let namespace = namespace.or_else(|| command::variable(environment, "ZEN_FABRIC_NAMESPACE"));
     let namespace = namespace.map_or_else(|| Config::default().fleet.namespace, str::to_owned);

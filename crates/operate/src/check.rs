@@ -9,7 +9,7 @@ mod objects;
 mod observation_limit;
 mod release;
 
-use std::{collections::BTreeSet, io, path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, io, time::Duration};
 
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Namespace;
@@ -25,7 +25,7 @@ use api::{ingestor::Missing, tenant};
 use base::time::{Clock as _, SystemClock};
 use command::{
     Environment, Exit, Failure, Streams,
-    connection::{ClusterAccess, choose_access},
+    connection::{ClusterAccess, ClusterFlags},
     output::Format,
 };
 use coordination::records::{Grant, Life, MemberRecord, MemberState, ShardMapSpec};
@@ -43,12 +43,10 @@ const METRICS_PATH: &str = "/metrics";
 /// The arguments of `zen-fabric check`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
-    /// Kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default: the cluster that this Pod
-    /// runs in, or ~/.kube/config]
-    #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
     /// Namespace of the fleet's `ShardMap` and Leases [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]
-    #[arg(long, value_name = "NAMESPACE")]
+    #[arg(short, long, value_name = "NAMESPACE")]
     namespace: Option<String>,
     /// Name of the fleet and of its `ShardMap` [default: zen-fabric] [env: `ZEN_FABRIC_FLEET`]
     #[arg(long, value_name = "NAME")]
@@ -141,8 +139,7 @@ async fn run_checks(
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
     let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
-    let fleet_client =
-        FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
+    let fleet_client = FleetClient::connect(&args.cluster, namespace, name, environment)?;
     let lease_timeout = args.timeout.max(MIN_LEASE_TIMEOUT);
     let mut findings = check_fleet(&fleet_client, lease_timeout, streams).await?;
     findings.extend(incoming::check_services(&fleet_client).await);
@@ -184,8 +181,7 @@ async fn check_processes(
     if !args.metrics_url.is_empty() {
         return Ok(findings);
     }
-    let runs_in_cluster =
-        choose_access(args.kubeconfig.as_deref(), environment) == Some(ClusterAccess::Pod);
+    let runs_in_cluster = args.cluster.access(environment) == Some(ClusterAccess::Pod);
     // The Pods are found by the chart's labels, so a fleet that was installed without the chart has none.
     let pods = admin_pods::list_running(fleet_client, "core,gateway").await;
     let pods = pods.unwrap_or_default();

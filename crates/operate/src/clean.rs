@@ -1,8 +1,10 @@
 //! `zen-fabric clean observations`: removes old Observations, whatever their time to live.
 
-use std::{collections::BTreeMap, path::PathBuf, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use clap::builder::NonEmptyStringValueParser as NonEmpty;
+use serde::Serialize;
+use serde_json::json;
 use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::terminal::read_answer;
@@ -11,7 +13,10 @@ use base::{
     Millis,
     time::{Clock as _, SystemClock},
 };
-use command::{Environment, Exit, Failure, Streams, cluster::escape_query, connection};
+use command::{
+    Environment, Exit, Failure, Streams, cluster::escape_query, connection::ClusterFlags,
+    output::Format,
+};
 use engine::retention::due::window_is_open;
 use ops::kube::failure::Failure as ApiFailure;
 use resources::observations::{Aging, Observations};
@@ -61,10 +66,11 @@ struct Selection {
     /// Remove the Observations without asking for confirmation
     #[arg(long)]
     yes: bool,
-    /// Kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default: the cluster that this Pod
-    /// runs in, or ~/.kube/config]
-    #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    /// Print text or JSON
+    #[arg(short, long, value_enum, default_value_t = Format::Text)]
+    output: Format,
 }
 
 /// Reads an age from the command line: a duration that may also have days, such as `1d12h`.
@@ -87,7 +93,8 @@ fn parse_severity(text: &str) -> Result<Severity, String> {
 }
 
 /// Number of Observations in a namespace that the command would remove, and the names of the first few.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Serialize)]
+#[serde(rename_all = "camelCase")]
 struct NamespaceMatches {
     count: u64,
     first_names: Vec<String>,
@@ -99,11 +106,17 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let Command::Observations(selection) = &args.command;
-    let client = connection::connect(selection.kubeconfig.as_deref(), environment).await?;
+    let client = selection.cluster.connect(environment)?;
     let observations = Observations::new(client);
     if !selection.yes {
         let matches = selection.count(&observations).await?;
         let count: u64 = matches.values().map(|namespace| namespace.count).sum();
+        let removes_nothing = selection.dry_run || count == 0;
+        if removes_nothing && selection.output == Format::Json {
+            streams
+                .print_json(&json!({ "removed": 0, "selected": count, "namespaces": matches }))?;
+            return Ok(Exit::Success);
+        }
         for (namespace, NamespaceMatches { count, first_names }) in matches {
             let names = first_names.join(", ");
             let more = if count > MAX_LISTED as u64 {
@@ -111,9 +124,12 @@ pub async fn run(
             } else {
                 ""
             };
-            writeln!(streams.out, "{namespace}: {count} ({names}{more})")?;
+            writeln!(
+                streams.for_people(selection.output),
+                "{namespace}: {count} ({names}{more})"
+            )?;
         }
-        if selection.dry_run || count == 0 {
+        if removes_nothing {
             writeln!(streams.out, "{count} Observations would be removed")?;
             return Ok(Exit::Success);
         }
@@ -128,7 +144,10 @@ pub async fn run(
         }
     }
     let removed = selection.remove(&observations, streams).await?;
-    writeln!(streams.out, "removed {removed} Observations")?;
+    match selection.output {
+        Format::Text => writeln!(streams.out, "removed {removed} Observations")?,
+        Format::Json => streams.print_json(&json!({ "removed": removed }))?,
+    }
     Ok(Exit::Success)
 }
 

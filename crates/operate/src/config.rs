@@ -1,11 +1,16 @@
 //! `zen-fabric config`: prints the effective settings, and where each value comes from.
 
-use command::{Environment, Exit, Failure, Streams};
+use serde_json::json;
+
+use command::{Environment, Exit, Failure, Streams, output::Format};
 use config::{LoadedConfig, flags::Flags};
 
 /// The arguments of `zen-fabric config`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
+    /// Print text or JSON
+    #[arg(short, long, value_enum, default_value_t = Format::Text)]
+    output: Format,
     #[command(flatten)]
     flags: Flags,
 }
@@ -18,6 +23,11 @@ pub fn run(
 ) -> Result<Exit, Failure> {
     let loaded = LoadedConfig::of(environment, &args.flags).map_err(Failure::usage)?;
     let effective = loaded.effective();
+    if args.output == Format::Json {
+        let entry = |it: &config::Effective| json!({ "name": it.name, "value": it.value, "origin": it.origin.to_string() });
+        streams.print_json(&effective.iter().map(entry).collect::<Vec<_>>())?;
+        return Ok(Exit::Success);
+    }
     let width = |length: fn(&config::Effective) -> usize| effective.iter().map(length).max();
     let name_width = width(|value| value.name.len()).unwrap_or_default();
     let value_width = width(|value| value.value.len()).unwrap_or_default();

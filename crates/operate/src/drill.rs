@@ -39,7 +39,7 @@ use super::{
     send::{deliver::RequestTemplate, sign::Scheme},
 };
 use base::time::{Clock as _, SystemClock};
-use command::{Environment, Exit, Failure, Streams};
+use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags};
 use ops::shutdown::Signals;
 
 /// Interval at which a drill checks whether the fleet has recovered from the disturbance.
@@ -62,12 +62,10 @@ pub struct Args {
     #[arg(long)]
     accept_outage: bool,
 
-    /// Kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default: the cluster that this Pod
-    /// runs in, or ~/.kube/config]
-    #[arg(long, value_name = "FILE", help_heading = "Fleet")]
-    kubeconfig: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "Fleet")]
+    cluster: ClusterFlags,
     /// Namespace of the fleet's Pods, `ShardMap` and Leases [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]
-    #[arg(long, value_name = "NAMESPACE", help_heading = "Fleet")]
+    #[arg(short, long, value_name = "NAMESPACE", help_heading = "Fleet")]
     namespace: Option<String>,
     /// Name of the fleet and of its `ShardMap` [default: zen-fabric] [env: `ZEN_FABRIC_FLEET`]
     #[arg(long, value_name = "NAME", help_heading = "Fleet")]
@@ -81,14 +79,12 @@ pub struct Args {
         help_heading = "Region"
     )]
     regions: Option<RegionNames>,
-    /// Kubeconfig of the region that takes over
-    #[arg(
-        long,
-        value_name = "FILE",
-        required_if_eq("kind", "region"),
-        help_heading = "Region"
-    )]
+    /// Kubeconfig of the region that takes over [default: that of the drained region]
+    #[arg(long, value_name = "FILE", help_heading = "Region")]
     other_kubeconfig: Option<PathBuf>,
+    /// Context of the region that takes over [default: the current one of --other-kubeconfig]
+    #[arg(long, value_name = "NAME", help_heading = "Region")]
+    other_context: Option<String>,
 
     /// Public URL of the gateways, to which the drill sends events, such as <https://hooks.example.com> [default:
     /// as the gateways say in the status of Ingestors]
@@ -172,7 +168,9 @@ enum Error {
         "{0} is the only core: until it is back, events wait. --accept-outage holds the drill nevertheless"
     )]
     OnlyCore(String),
-    #[error("--regions and --other-kubeconfig belong to --kind region, and not to --kind {0}")]
+    #[error(
+        "--other-context, --regions and --other-kubeconfig belong to --kind region, and not to --kind {0}"
+    )]
     NoRegion(&'static str),
     #[error("stopped by a signal")]
     Stopped,
@@ -180,7 +178,7 @@ enum Error {
     IngestorDeleted,
     #[error("--url: `{0}` is no address such as https://hooks.example.com")]
     Url(String),
-    #[error("write the report to {}", .0.display())]
+    #[error("cannot write the report to {}", .0.display())]
     Report(PathBuf, #[source] std::io::Error),
 }
 
@@ -224,14 +222,13 @@ async fn drill(
         write_file(dir, ".drill", "")?;
         drop(fs::remove_file(dir.join(".drill")));
     }
-    if args.kind != Disturbance::Region
-        && (args.regions.is_some() || args.other_kubeconfig.is_some())
-    {
+    let names_other = args.other_kubeconfig.is_some() || args.other_context.is_some();
+    if args.kind != Disturbance::Region && (args.regions.is_some() || names_other) {
         return Err(Error::NoRegion(args.kind.as_str()).into());
     }
+    let other_cluster = region::connect_other(args, environment)?;
     let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
-    let fleet_client =
-        FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
+    let fleet_client = FleetClient::connect(&args.cluster, namespace, name, environment)?;
     let fleet = &fleet_client;
     let problems = Pods { fleet }.health_problems(streams).await?;
     if !problems.is_empty() {
@@ -249,7 +246,7 @@ async fn drill(
         Disturbance::Leader => eviction::run(&drill, Kind::Leader, streams).await,
         Disturbance::Core => eviction::run(&drill, Kind::Core, streams).await,
         Disturbance::Gateway => eviction::run(&drill, Kind::Gateway, streams).await,
-        Disturbance::Region => region::run(&drill, streams).await,
+        Disturbance::Region => region::run(&drill, other_cluster, streams).await,
     };
     let Some(report) = outcome? else {
         return Ok(Exit::Success);

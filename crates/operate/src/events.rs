@@ -4,12 +4,18 @@ use super::{
     gateways::{GatewayFlags, answer_of},
     process::{self, Client},
 };
-use command::{Environment, Exit, Failure, Streams, output};
-use ops::admin::wire::{LetterName, Page, Summary};
+use command::{
+    Environment, Exit, Failure, Streams,
+    output::{self, Format},
+};
+use ops::admin::wire::{LetterName, Page, Replayed, Summary};
 
 /// The arguments of `zen-fabric events`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
+    /// Print text, or JSON: a line for each dead letter
+    #[arg(short, long, global = true, value_enum, default_value_t = Format::Text)]
+    output: Format,
     #[command(flatten)]
     gateways: GatewayFlags,
     #[command(subcommand)]
@@ -23,7 +29,7 @@ enum Command {
         /// Most dead letters to list
         #[arg(long, default_value_t = 100)]
         limit: usize,
-        /// Print JSON, one dead letter per line
+        /// The same as --output json
         #[arg(long)]
         json: bool,
     },
@@ -82,7 +88,8 @@ pub async fn run(
             }
             // Without an answer nobody knows that there are none.
             if exit == Exit::Success || !dead_letters.is_empty() {
-                print(&dead_letters, *limit, *json, streams)?;
+                let is_json = *json || args.output == Format::Json;
+                print(&dead_letters, *limit, is_json, streams)?;
             }
         }
         Command::Show { id } => {
@@ -96,12 +103,19 @@ pub async fn run(
             ..
         } => {
             for client in &clients {
-                replay_all(client, destination.as_deref(), &mut exit, streams).await?;
+                replay_all(
+                    client,
+                    destination.as_deref(),
+                    args.output,
+                    &mut exit,
+                    streams,
+                )
+                .await?;
             }
         }
         Command::Replay { ids, force, .. } => {
             for (client, ids) in by_gateway(&clients, ids, &mut exit, streams).await? {
-                replay(client, &ids, *force, &mut exit, streams).await?;
+                replay(client, &ids, *force, args.output, &mut exit, streams).await?;
             }
         }
     }
@@ -161,7 +175,7 @@ fn print(
 ) -> Result<(), Failure> {
     if json {
         for letter in dead_letters {
-            writeln!(streams.out, "{}", serde_json::to_string(letter)?)?;
+            streams.print_json_line(letter)?;
         }
     } else if !dead_letters.is_empty() {
         write!(streams.out, "{}", table(dead_letters))?;
@@ -202,11 +216,17 @@ async fn replay(
     client: &Client,
     ids: &[String],
     force: bool,
+    format: Format,
     exit: &mut Exit,
     streams: &mut Streams<'_>,
 ) -> Result<bool, Failure> {
     for id in ids {
         match client.replay(id, force).await {
+            Ok(Replayed { record, event_id }) if format == Format::Json => {
+                streams.print_json_line(
+                    &serde_json::json!({ "id": id, "record": record, "eventId": event_id }),
+                )?;
+            }
             Ok(replayed) => writeln!(
                 streams.out,
                 "{id} is reprocessed as record {} with event id {}",
@@ -231,6 +251,7 @@ const REPLAY_PAGE: usize = 500;
 async fn replay_all(
     client: &Client,
     destination: Option<&str>,
+    format: Format,
     exit: &mut Exit,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
@@ -250,7 +271,7 @@ async fn replay_all(
         let ids: Vec<String> = pending.map(|letter| letter.id).collect();
         has_found_any |= !ids.is_empty();
         let force = false;
-        if !replay(client, &ids, force, exit, streams).await? {
+        if !replay(client, &ids, force, format, exit, streams).await? {
             return Ok(());
         }
         match next {

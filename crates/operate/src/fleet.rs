@@ -16,7 +16,7 @@ use base::{BUCKETS, Bucket, IngestorUid};
 use command::{
     Environment, Streams,
     cluster::{get, get_optional, list, text_at},
-    connection::{self, non_empty_variable},
+    connection::{self, ClusterFlags, non_empty_variable},
 };
 use config::Config;
 use coordination::{
@@ -43,9 +43,9 @@ pub(crate) enum Error {
         "there is no ShardMap {0}: the fabric has not started there, or has another name or namespace (--fleet, --namespace); or its kinds are not installed (zen-fabric crd)"
     )]
     NoShardMap(String, #[source] Box<Failure>),
-    #[error("read from the cluster")]
+    #[error("cannot read from the cluster")]
     Call(#[source] Box<Failure>),
-    #[error("read {}", .0.display())]
+    #[error("cannot read {}", .0.display())]
     File(PathBuf, #[source] io::Error),
     #[error("{} is no ShardMap as kubectl writes it", .0.display())]
     NotAMap(PathBuf, #[source] Box<dyn std::error::Error + Send + Sync>),
@@ -115,13 +115,13 @@ pub(crate) struct FleetClient {
 
 impl FleetClient {
     /// Connects to the cluster. The fleet's namespace and name come from flags, environment variables or defaults.
-    pub(crate) async fn connect(
-        kubeconfig: Option<&Path>,
+    pub(crate) fn connect(
+        cluster: &ClusterFlags,
         namespace: Option<&str>,
         fleet_name: Option<&str>,
         environment: &Environment,
     ) -> Result<Self, Error> {
-        let client = connection::connect(kubeconfig, environment).await?;
+        let client = cluster.connect(environment)?;
         let fleet = Config::default().fleet;
         let setting = |flag: Option<&str>, env_var, default: &str| {
             let name = flag.or_else(|| non_empty_variable(environment, env_var));

@@ -13,7 +13,7 @@ use crate::{
 };
 use command::{
     Environment, Exit, Failure, Streams,
-    connection::{ClusterAccess, choose_access},
+    connection::{ClusterAccess, ClusterFlags},
 };
 
 #[derive(clap::Args, Debug)]
@@ -29,12 +29,10 @@ pub(crate) struct GatewayFlags {
     /// Ask each gateway of the cluster instead, by `kubectl exec`. Exits with 1 if one doesn't answer
     #[arg(long, global = true)]
     all_gateways: bool,
-    /// With --all-gateways: kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default:
-    /// ~/.kube/config]
-    #[arg(long, global = true, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
     /// With --all-gateways: namespace of the gateways' Pods [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]
-    #[arg(long, global = true, value_name = "NAMESPACE")]
+    #[arg(short, long, global = true, value_name = "NAMESPACE")]
     namespace: Option<String>,
 }
 
@@ -43,9 +41,13 @@ impl GatewayFlags {
     pub(crate) async fn connect(&self, environment: &Environment) -> Result<Vec<Client>, Failure> {
         // clap can't relate global flags that stand on both sides of a subcommand.
         if !self.all_gateways {
-            if self.kubeconfig.is_some() || self.namespace.is_some() {
+            let ClusterFlags {
+                kubeconfig,
+                context,
+            } = &self.cluster;
+            if kubeconfig.is_some() || context.is_some() || self.namespace.is_some() {
                 return Err(Failure::usage(
-                    "--kubeconfig and --namespace need --all-gateways",
+                    "--context, --kubeconfig and --namespace need --all-gateways",
                 ));
             }
             let data_dir = replicas::data_dir(self.data_dir.as_deref(), environment)?;
@@ -59,8 +61,8 @@ impl GatewayFlags {
                 "--data-dir and --admin-url name one gateway: remove them, or --all-gateways",
             ));
         }
-        let (kubeconfig, namespace) = (self.kubeconfig.as_deref(), self.namespace.as_deref());
-        let fleet = FleetClient::connect(kubeconfig, namespace, None, environment).await?;
+        let fleet =
+            FleetClient::connect(&self.cluster, self.namespace.as_deref(), None, environment)?;
         let (pods, namespace) = (
             admin_pods::list_names(&fleet, "gateway").await?,
             fleet.namespace(),
@@ -70,12 +72,12 @@ impl GatewayFlags {
             return Err(format!("there is no gateway Pod in {namespace}: {advice}").into());
         }
         // kubectl must take the cluster whose Pods were listed.
-        let kubeconfig = match choose_access(kubeconfig, environment) {
-            Some(ClusterAccess::Kubeconfig(path)) => Some(path),
+        let cluster = match self.cluster.access(environment) {
+            Some(ClusterAccess::Kubeconfig(selection)) => Some(selection),
             Some(ClusterAccess::Pod) | None => None,
         };
         let start = |pod| {
-            let relay = PodRelay::start(pod, namespace, kubeconfig.as_deref(), environment);
+            let relay = PodRelay::start(pod, namespace, cluster.as_ref(), environment);
             let relay =
                 relay.map_err(|error| format!("--all-gateways needs kubectl on the PATH: {error}"));
             Ok(Client::in_pod(relay?))

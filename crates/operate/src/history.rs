@@ -10,7 +10,7 @@ use jiff::{Timestamp, civil::Date, tz::TimeZone};
 
 use crate::{gateways::GatewayFlags, replicas};
 use base::time::{Clock as _, SystemClock};
-use command::{Environment, Exit, Failure, Streams};
+use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::admin::{
     history::{Selection, parse_run_name},
     wire::parse_record_id,
@@ -42,7 +42,10 @@ struct ListArgs {
     /// Most events to list; 0: all
     #[arg(long, default_value_t = 100)]
     limit: usize,
-    /// Print JSON, one event per line
+    /// Print text, or JSON: a line for each event
+    #[arg(short, long, value_enum, default_value_t = Format::Text)]
+    output: Format,
+    /// The same as --output json
     #[arg(long)]
     json: bool,
     /// Print JSON with headers, query and body, as `zen-fabric validate --try` takes it
@@ -58,7 +61,10 @@ struct ShowArgs {
     /// Id of the event, log/position, as `list` prints it
     #[arg(value_parser = parse_id)]
     id: String,
-    /// Print JSON
+    /// Print text, or JSON
+    #[arg(short, long, value_enum, default_value_t = Format::Text)]
+    output: Format,
+    /// The same as --output json
     #[arg(long)]
     json: bool,
 }
@@ -83,6 +89,9 @@ struct ResendArgs {
     /// Name of the run, from which each event's new webhook-id follows. Give it to repeat a run [default: random]
     #[arg(long, value_name = "NAME", value_parser = parse_run_name)]
     run: Option<String>,
+    /// Print text, or JSON
+    #[arg(short, long, value_enum, default_value_t = Format::Text)]
+    output: Format,
 }
 
 #[derive(clap::Args, Debug)]

@@ -34,13 +34,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Reason why an HTTP request got no complete answer.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("send the request to {uri}")]
+    #[error("cannot send the request to {uri}")]
     Request {
         uri: Uri,
         #[source]
         source: Box<hyper_util::client::legacy::Error>,
     },
-    #[error("read the answer of {uri}")]
+    #[error("cannot read the answer of {uri}")]
     Answer {
         uri: Uri,
         #[source]
@@ -55,7 +55,7 @@ pub enum Error {
 /// Error: the CA certificates that the client should trust could not be read.
 #[derive(Debug, thiserror::Error)]
 pub enum TrustError {
-    #[error("read certificates from {}", path.display())]
+    #[error("cannot read certificates from {}", path.display())]
     File {
         path: PathBuf,
         #[source]

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::replicas;
-use command::{Environment, Exit, Failure, Streams};
+use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::admin::token::{PAGE_FILE, Token};
 
 /// The arguments of `zen-fabric page`, which prints the link to the web page of a running gateway.
@@ -13,6 +13,9 @@ pub struct Args {
     /// `ZEN_FABRIC_DATA_DIR`]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// Print text or JSON
+    #[arg(short, long, value_enum, default_value_t = Format::Text)]
+    output: Format,
 }
 
 /// Prints the link to the web page of a running gateway.
@@ -26,6 +29,9 @@ pub fn run(
     // The page is served only to loopback clients, such as `kubectl port-forward`. So only the port is taken.
     let port = url.rsplit(':').next().unwrap_or_default();
     let link = token.link(&format!("http://127.0.0.1:{port}"));
-    writeln!(streams.out, "{link}")?;
+    match args.output {
+        Format::Text => writeln!(streams.out, "{link}")?,
+        Format::Json => streams.print_json(&serde_json::json!({ "link": link }))?,
+    }
     Ok(Exit::Success)
 }

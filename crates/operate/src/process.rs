@@ -21,13 +21,13 @@ use ops::admin::{
 /// Reason why a running process didn't do what a command asked: it can't be reached, or it refused.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("find the running process by its data directory; name it with --data-dir")]
+    #[error("cannot find the running process by its data directory; name it with --data-dir")]
     DataDir(#[from] FileError),
     #[error(transparent)]
     Trust(#[from] TrustError),
-    #[error("ask the running process; is it still running?")]
+    #[error("cannot ask the running process; is it still running?")]
     Http(#[from] client::Error),
-    #[error("build a request to {url}")]
+    #[error("cannot build a request to {url}")]
     Request {
         url: String,
         #[source]

@@ -5,12 +5,10 @@
 mod drain;
 mod gateways;
 
-use std::path::PathBuf;
-
 use serde_json::json;
 
 use super::fleet::FleetClient;
-use command::{Environment, Exit, Failure, Streams, cluster};
+use command::{Environment, Exit, Failure, Streams, cluster, connection::ClusterFlags};
 use ops::kube::failure::Failure as ApiFailure;
 
 /// The arguments of `zen-fabric region`.
@@ -33,12 +31,10 @@ enum Command {
 /// Flags that say which region's fleet is meant.
 #[derive(clap::Args, Debug)]
 struct FleetFlags {
-    /// Kubeconfig of the region's cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default: the cluster that
-    /// this Pod runs in, or ~/.kube/config]
-    #[arg(long, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
     /// Namespace of the fleet's `ShardMap` and Leases [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]
-    #[arg(long, value_name = "NAMESPACE")]
+    #[arg(short, long, value_name = "NAMESPACE")]
     namespace: Option<String>,
     /// Name of the fleet and of its `ShardMap` [default: zen-fabric] [env: `ZEN_FABRIC_FLEET`]
     #[arg(long, value_name = "NAME")]
@@ -46,9 +42,14 @@ struct FleetFlags {
 }
 
 impl FleetFlags {
-    async fn connect(&self, environment: &Environment) -> Result<FleetClient, Failure> {
+    fn connect(&self, environment: &Environment) -> Result<FleetClient, Failure> {
         let (namespace, name) = (self.namespace.as_deref(), self.fleet.as_deref());
-        Ok(FleetClient::connect(self.kubeconfig.as_deref(), namespace, name, environment).await?)
+        Ok(FleetClient::connect(
+            &self.cluster,
+            namespace,
+            name,
+            environment,
+        )?)
     }
 }
 
@@ -121,7 +122,7 @@ pub async fn run(
         Command::Status(args) => gateways::status(args, environment, streams).await,
         Command::Drain(args) => drain::run(args, environment, streams).await,
         Command::Undrain(flags) => {
-            let fleet = &flags.connect(environment).await?;
+            let fleet = &flags.connect(environment)?;
             writeln!(streams.out, "{}", DrainMarker { fleet }.undrain().await?)?;
             Ok(Exit::Success)
         }

@@ -23,6 +23,7 @@ use crate::{
     process::Client,
 };
 use command::{Environment, Exit, Failure, Streams};
+use ops::kube::kubeconfig::Selection;
 
 /// Data directory of the chart's gateways.
 const POD_DATA_DIR: &str = "/var/lib/zen-fabric";
@@ -60,17 +61,21 @@ impl PodRelay {
     pub(crate) fn start(
         pod: String,
         namespace: &str,
-        kubeconfig: Option<&Path>,
+        cluster: Option<&Selection>,
         environment: &Environment,
     ) -> io::Result<Self> {
         let mut command = Command::new("kubectl");
         command.args(["exec", &pod, "-i", "-n", namespace, "-c", "gateway"]);
-        if let Some(kubeconfig) = kubeconfig {
-            command.arg("--kubeconfig").arg(kubeconfig);
+        command.envs(environment.iter().cloned());
+        if let Some(cluster) = cluster {
+            match cluster.files.as_slice() {
+                [only] => command.arg("--kubeconfig").arg(only),
+                _ => command.env("KUBECONFIG", cluster.names()),
+            };
+            command.args(cluster.context.iter().flat_map(|name| ["--context", name]));
         }
         let mut child = command
             .args(["--", "zen-fabric", "relay"])
-            .envs(environment.iter().cloned())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

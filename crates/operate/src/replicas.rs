@@ -56,9 +56,9 @@ pub(super) enum Error {
     },
     #[error("{0} is no core: only cores and `zen-fabric dev --replicas 1` have /fleet")]
     NoReplica(String),
-    #[error("find the token of the replica")]
+    #[error("cannot find the token of the replica")]
     Token(#[from] FileError),
-    #[error("build a request to {0}")]
+    #[error("cannot build a request to {0}")]
     Request(String, #[source] http::Error),
 }
 

@@ -6,7 +6,7 @@ mod print;
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use command::{Environment, Exit, Failure, Streams, output::Format};
+use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags, output::Format};
 use coordination::{
     assign::assign,
     explain::explain,
@@ -19,12 +19,10 @@ use crate::fleet::{self, FleetClient};
 /// The arguments of `zen-fabric ring`.
 #[derive(clap::Args, Debug)]
 pub struct Args {
-    /// Kubeconfig of the cluster [env: `ZEN_FABRIC_KUBECONFIG`, KUBECONFIG] [default: the cluster that this Pod
-    /// runs in, or ~/.kube/config]
-    #[arg(long, global = true, value_name = "FILE")]
-    kubeconfig: Option<PathBuf>,
+    #[command(flatten)]
+    cluster: ClusterFlags,
     /// Namespace of the fleet's `ShardMap` and Leases [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]
-    #[arg(long, global = true, value_name = "NAMESPACE")]
+    #[arg(short, long, global = true, value_name = "NAMESPACE")]
     namespace: Option<String>,
     /// Name of the fleet and of its `ShardMap`, and prefix of its Leases [default: zen-fabric] [env:
     /// `ZEN_FABRIC_FLEET`]
@@ -37,7 +35,7 @@ pub struct Args {
         long,
         global = true,
         value_name = "FILE",
-        conflicts_with = "kubeconfig"
+        conflicts_with_all = ["kubeconfig", "context"]
     )]
     file: Option<PathBuf>,
     /// Print text or JSON
@@ -101,8 +99,7 @@ pub async fn run(
         (fleet::read_file(path, streams)?, None)
     } else {
         let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
-        let cluster =
-            FleetClient::connect(args.kubeconfig.as_deref(), namespace, name, environment).await?;
+        let cluster = FleetClient::connect(&args.cluster, namespace, name, environment)?;
         (cluster.read(streams).await?, Some(cluster))
     };
     match &args.command {

@@ -11,6 +11,7 @@ use secrecy::SecretString;
 use super::http::Client;
 use command::{
     Environment, Exit, Failure, Streams,
+    output::Format,
     request::{parse_header, read_body, read_file},
 };
 use verify::Descriptor;
@@ -77,6 +78,9 @@ pub struct Args {
     /// Print only the counts at the end
     #[arg(long, help_heading = "Repetition")]
     quiet: bool,
+    /// Print text, or a line of JSON for each answer; with --quiet, only the counts
+    #[arg(short, long, value_enum, default_value_t = Format::Text, help_heading = "Output")]
+    output: Format,
 }
 
 /// Reads events per second, from about one a day to one a microsecond: no schedule makes sense beyond.

@@ -74,7 +74,7 @@ pub struct Probes {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("listen on {address} for probes and metrics; another --admin-port may be free")]
+#[error("cannot listen on {address} for probes and metrics; another --admin-port may be free")]
 pub struct BindError {
     pub address: SocketAddr,
     #[source]

@@ -9,7 +9,9 @@ pub mod client;
 pub mod date;
 pub mod failure;
 pub mod fence;
+pub mod kubeconfig;
 pub mod lines;
+mod proxy;
 pub mod trouble;
 pub mod waits;
 

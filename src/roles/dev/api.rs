@@ -16,6 +16,8 @@ pub(super) struct ApiServer {
     pub(super) client: Client,
     pub(super) url: String,
     pub(super) kubeconfig: PathBuf,
+    /// `None`: the current context.
+    pub(super) context: Option<String>,
     pub(super) embedded: Option<embedded::Handle>,
 }
 
@@ -29,7 +31,7 @@ impl ApiServer {
     ) -> Result<Self, Error> {
         let kubeconfig = config.kubeconfig();
         if config.api.kubeconfig.is_some() {
-            let (client, url) = client::from_kubeconfig(&kubeconfig).await?;
+            let (client, url) = client::for_settings(&config.api)?;
             if config.api.install_crds {
                 sample::install_crds(&client).await?;
             } else {
@@ -39,6 +41,7 @@ impl ApiServer {
                 client,
                 url,
                 kubeconfig,
+                context: config.api.context.clone(),
                 embedded: None,
             });
         }
@@ -56,6 +59,7 @@ impl ApiServer {
             client,
             url: url.unwrap_or_default(),
             kubeconfig,
+            context: None,
             embedded: Some(handle),
         })
     }

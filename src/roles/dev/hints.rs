@@ -67,7 +67,13 @@ impl fmt::Display for Hints<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (program, data_dir) = (self.program, self.data_dir.display());
         let (admin, kubeconfig) = (self.admin, self.api.kubeconfig.display());
-        let kubectl = format!("kubectl --kubeconfig {kubeconfig}");
+        let context = self
+            .api
+            .context
+            .as_ref()
+            .map(|it| format!(" --context {it}"));
+        let cluster = format!("--kubeconfig {kubeconfig}{}", context.unwrap_or_default());
+        let kubectl = format!("kubectl {cluster}");
         writeln!(out, "zen-fabric accepts events. See them in a browser:\n")?;
         writeln!(out, "  {}\n", self.page)?;
         writeln!(out, "  gateway     {}", self.gateway)?;
@@ -114,17 +120,14 @@ impl fmt::Display for Hints<'_> {
         if self.has_examples && self.api.embedded.is_some() {
             writeln!(out, "Approve a change of an object:\n")?;
             writeln!(out, "  {kubectl} apply -f {REMEDIATION_EXAMPLE}")?;
-            writeln!(
-                out,
-                "  {program} approve --kubeconfig {kubeconfig} demo/paint-it-green\n"
-            )?;
+            writeln!(out, "  {program} approve {cluster} demo/paint-it-green\n")?;
         }
         if let [_, .., last] = self.cores {
             writeln!(out, "Show the cores, and kill one:\n")?;
             writeln!(out, "  {program} status --data-dir {data_dir}")?;
             writeln!(
                 out,
-                "  {program} ring --kubeconfig {kubeconfig} explain {NAMESPACE}/{INGESTOR_NAME}"
+                "  {program} ring {cluster} explain {NAMESPACE}/{INGESTOR_NAME}"
             )?;
             writeln!(out, "  kill -9 {}\n", last.pid)?;
         }

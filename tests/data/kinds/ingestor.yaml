@@ -82,6 +82,12 @@ creates:
   # --- silentAfter
   - name: a sender that is expected each day
     set: { spec: { silentAfter: 26h } }
+  - name: a sender that is expected each week
+    set: { spec: { silentAfter: 7d12h } }
+  - name: a sender that is expected too seldom
+    set: { spec: { silentAfter: 100d1s } }
+    refused: spec.silentAfter
+    says: must be at least 1m and at most 2400h
   - name: a sender that is expected too often
     set: { spec: { silentAfter: 59s } }
     refused: spec.silentAfter
@@ -553,7 +559,10 @@ creates:
     says: at most 24h
   - name: a window of days
     set: { spec: { dedup: { window: 1d } } }
+  - name: a window of a day and a second
+    set: { spec: { dedup: { window: 1d1s } } }
     refused: spec.dedup.window
+    says: at most 24h
   - name: a negative window
     set: { spec: { dedup: { window: -10m } } }
     refused: spec.dedup.window

@@ -57,6 +57,19 @@ async fn observation_survives_restart() {
 }
 
 #[tokio::test]
+async fn proxy_of_the_environment_stops_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let silent_proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", silent_proxy.local_addr().unwrap());
+    let dev = Dev::start_as(&dir.path().join("data"), |command| {
+        command.env("HTTPS_PROXY", url).env("NO_PROXY", ",a.test,")
+    })
+    .await;
+    assert_eq!(dev.push("one", PUSH).await.status, StatusCode::ACCEPTED);
+    found("it is observed", async || dev.observed().await.pop()).await;
+}
+
+#[tokio::test]
 #[ignore = "needs curl: make test-all"]
 async fn it_prints_what_to_do_next() {
     let (_dir, dev) = Dev::fresh(&[]).await;

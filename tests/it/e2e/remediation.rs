@@ -50,11 +50,18 @@ async fn change_is_approved_and_undone() {
     let again = approve("--yes", "").await;
     again.complains(1, "while it is Succeeded");
 
-    approve("--undo", "yes\n").await.prints(0, "Undone");
+    let undone = dev
+        .run("approve paint-it-green -n demo --undo -o json", "yes\n")
+        .await;
+    undone.complains(0, "Undone");
+    let undone: Value = serde_json::from_str(&undone.out).unwrap();
+    assert_eq!(undone["status"]["phase"], "Undone");
     assert_eq!(door(&dev).await, "blue");
 
     let no_namespace = dev.run("approve paint-it-green", "").await;
-    no_namespace.complains(2, "write NAMESPACE/NAME");
+    no_namespace.complains(1, "\"paint-it-green\" not found");
+    let no_name = dev.run("approve demo/", "").await;
+    no_name.complains(2, "write NAMESPACE/NAME");
     let unknown = dev.run("approve demo/other", "").await;
     assert_contains(&unknown.err, "\"other\" not found");
 }

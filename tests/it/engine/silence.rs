@@ -52,3 +52,26 @@ async fn silence_and_return_are_observed() {
     assert_eq!(silences(&rig).await.len(), 2);
     rig.close().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn deleting_a_silent_ingestor_ends_its_alarm() {
+    let (mut rig, _, _) = Rig::with_ingestor(json!({ "silentAfter": "1m" })).await;
+    rig.accepting("weekly", json!({ "silentAfter": "7d" }))
+        .await;
+    let _engine = rig.engine().await;
+    rig.until("it is silent", async || silences(&rig).await == [false])
+        .await;
+    for name in ["weekly", "github"] {
+        rig.ingestors()
+            .delete(name, &Default::default())
+            .await
+            .unwrap();
+    }
+    rig.until("the alarm ends", async || {
+        silences(&rig).await.contains(&true)
+    })
+    .await;
+    sleep(Duration::from_mins(2)).await;
+    assert_eq!(silences(&rig).await.len(), 2);
+    rig.close().await;
+}

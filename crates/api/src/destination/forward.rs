@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_URL, URL_PATTERN};
-use crate::{duration, ingestor::Auth, schema::rule};
+use crate::{duration, ingestor::Auth};
 
 /// An HTTP endpoint that gets each event as a POST request, with the sender's body and headers.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
@@ -25,10 +25,7 @@ pub struct Http {
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
-        extend("x-kubernetes-validations" = [rule(
-            "duration(self) >= duration('1s') && duration(self) <= duration('60s')",
-            "must be at least 1s and at most 60s",
-        )])
+        extend("x-kubernetes-validations" = [duration::bounds_rule("1s", "60s")])
     )]
     pub timeout: String,
     /// Time for which an event is retried while the receiver accepts others, 1s to 168h. It then becomes a dead letter. While the receiver accepts nothing, no event is given up.
@@ -36,10 +33,7 @@ pub struct Http {
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
-        extend("x-kubernetes-validations" = [rule(
-            "duration(self) >= duration('1s') && duration(self) <= duration('168h')",
-            "must be at least 1s and at most 168h",
-        )])
+        extend("x-kubernetes-validations" = [duration::bounds_rule("1s", "168h")])
     )]
     pub give_up_after: String,
 }

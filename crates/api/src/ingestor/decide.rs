@@ -166,10 +166,7 @@ pub struct Dedup {
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
-        extend("x-kubernetes-validations" = [rule(
-            "duration(self) >= duration('10s') && duration(self) <= duration('24h')",
-            "must be at least 10s and at most 24h",
-        )])
+        extend("x-kubernetes-validations" = [duration::bounds_rule("10s", "24h")])
     )]
     pub window: String,
 }
@@ -217,10 +214,7 @@ pub struct Output {
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
-        extend("x-kubernetes-validations" = [rule(
-            "duration(self) >= duration('1m') && duration(self) <= duration('720h')",
-            "must be at least 1m and at most 720h",
-        )])
+        extend("x-kubernetes-validations" = [duration::bounds_rule("1m", "720h")])
     )]
     pub keep_for: Option<String>,
 }

@@ -193,10 +193,7 @@ pub struct Idempotency {
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
-        extend("x-kubernetes-validations" = [rule(
-            "duration(self) >= duration('10s') && duration(self) <= duration('168h')",
-            "must be at least 10s and at most 168h",
-        )])
+        extend("x-kubernetes-validations" = [duration::bounds_rule("10s", "168h")])
     )]
     pub window: String,
     /// Whether two requests without an id count as the same delivery if their bodies are equal.

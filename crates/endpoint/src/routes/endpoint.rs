@@ -32,6 +32,8 @@ pub struct Endpoint {
     pub allow: HeaderValue,
     /// Media types that the endpoint accepts, in lower case.
     pub content_types: Vec<String>,
+    /// True if the Ingestor has `silentAfter`: a request without a body is an event then, whatever its media type.
+    pub takes_heartbeats: bool,
     /// Maximum size of a request's body, in bytes.
     pub max_body: usize,
     /// Networks from which the endpoint accepts events. Empty: any.
@@ -92,6 +94,7 @@ impl Endpoint {
             content_types: content_types
                 .map(|name| name.to_ascii_lowercase())
                 .collect(),
+            takes_heartbeats: ingestor.spec.silent_after.is_some(),
             max_body: usize::try_from(webhook.max_body_bytes).unwrap_or(usize::MAX),
             networks: networks.collect::<Result<_, _>>()?,
             replay: idempotency_policy(webhook, &hidden, quirks)?,

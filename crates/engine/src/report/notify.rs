@@ -43,7 +43,13 @@ impl StatusReporter {
         };
         let uid = pending.uid.clone();
         match notification::create(&self.context, &pending.ingestor.metadata, &id, &spec).await {
-            Ok(()) => return true,
+            Ok(()) => {
+                // The Ingestor may be deleted before this status is written.
+                let mut announced = (*pending.ingestor).clone();
+                announced.status = Some(pending.status.clone());
+                self.alarms.track(&uid, Some(announced.into()));
+                return true;
+            }
             Err(NotCreated::Waits(message)) => {
                 let retry_at = self.shared.clock.instant() + RETRY_AFTER;
                 let history = self.history.entry(uid).or_default();

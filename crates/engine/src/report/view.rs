@@ -6,6 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures::future::select_all;
+use tokio::sync::watch;
+
 use crate::{log::GatewayJournal, owned::BucketOwnership, shared::Shared};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId};
 use journal::{
@@ -181,4 +184,13 @@ impl ChangeTracker {
     pub(super) const fn active_uids(&self) -> &BTreeSet<IngestorUid> {
         &self.active_uids
     }
+}
+
+/// Waits until one of the receivers reports a change; for ever if there is no receiver.
+pub(super) async fn any_changed(receivers: &mut [watch::Receiver<u64>]) {
+    if receivers.is_empty() {
+        return std::future::pending().await;
+    }
+    let changes = receivers.iter_mut().map(watch::Receiver::changed);
+    drop(select_all(changes.map(Box::pin)).await);
 }

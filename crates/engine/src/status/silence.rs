@@ -80,7 +80,8 @@ pub(crate) fn silence_notification(
     let before = ingestor.status.as_ref().and_then(find_silent_condition);
     let (dedup_key, ended, text) = match (before.filter(is_silent), find_silent_condition(new)) {
         (None, Some(after)) if is_silent(&after) => {
-            (after.message.clone(), false, after.message.clone())
+            let text = after.message.clone() + &refusal_note(new).unwrap_or_default();
+            (after.message.clone(), false, text)
         }
         (Some(before), after) if !after.as_ref().is_some_and(is_silent) => {
             let dedup_key = format!("ended/{}", before.last_transition_time.0);
@@ -105,6 +106,19 @@ pub(crate) fn silence_notification(
         "ttlSecondsAfterCreation": notification::TTL_SECONDS,
     });
     Some((dedup_key, spec))
+}
+
+/// Returns a note on the last refused request since the last event: a sender with an old key looks silent, too.
+fn refusal_note(status: &IngestorStatus) -> Option<String> {
+    let refused = status.refused_requests.iter();
+    let last = refused.max_by_key(|refused| &refused.last_time)?;
+    let is_later = Some(&last.last_time) > status.last_event_time.as_ref();
+    is_later.then(|| format!("; requests are refused ({})", last.reason))
+}
+
+/// Returns whether a status says that the sender is silent.
+pub(crate) fn is_silent(status: &IngestorStatus) -> bool {
+    find_silent_condition(status).is_some_and(|silent| silent.status == "True")
 }
 
 /// Takes a change of the condition `Silent` back in `new`, since its notification waits. The same change is then
@@ -223,6 +237,25 @@ mod tests {
         backup.ingestor.spec.enabled = true;
         assert_eq!(backup.watch(901, 961), 4);
         assert_eq!(backup.watch(962, 963), 5);
+    }
+
+    #[test]
+    fn alarm_names_requests_that_were_refused_since_the_last_event() {
+        let note = |last_event: Option<&str>| {
+            let refused = json!({
+                "reason": "bad_key", "count": 3, "lastTime": "2026-01-02T00:00:00Z",
+                "message": "", "client": "", "requestID": "",
+            });
+            refusal_note(&IngestorStatus {
+                last_event_time: last_event.map(str::to_owned),
+                refused_requests: vec![serde_json::from_value(refused).unwrap()],
+                ..IngestorStatus::default()
+            })
+        };
+        let expected = Some("; requests are refused (bad_key)".to_owned());
+        assert_eq!(note(None), expected);
+        assert_eq!(note(Some("2026-01-01T00:00:00Z")), expected);
+        assert_eq!(note(Some("2026-01-03T00:00:00Z")), None);
     }
 
     #[test]

@@ -111,7 +111,7 @@ impl Shared {
         if let State::Closed(kind) = route.state {
             return Err(closed_problem(kind));
         }
-        media::check(endpoint, &head.headers)?;
+        media::check_unless_heartbeat(endpoint, &head.headers, declared_length)?;
         encoding::declared(&head.headers)?;
         let max = self.intake.max_body(route);
         let is_too_large = |length: u64| usize::try_from(length).unwrap_or(usize::MAX) > max;

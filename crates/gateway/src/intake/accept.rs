@@ -139,8 +139,7 @@ impl Intake {
             self.metrics.count_unverified(rejection.why);
             unverified_problem(head, route, rejection)
         })?;
-        body::check(content_type, body)
-            .map_err(|error| Kind::InvalidBody.because(error.to_string()))?;
+        media::check_body(&route.endpoint, content_type, body)?;
         self.spend_rate_limits(route)?;
         let digest = PayloadDigest(Sha256::digest(body).into());
         let delivery = replay::delivery(

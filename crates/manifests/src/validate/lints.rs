@@ -90,6 +90,7 @@ fn lint_ingestor(ingestor: &Ingestor) -> Vec<Complaint> {
     complaints.extend(auth_beside_none(ingestor));
     complaints.extend(token_without_claims(ingestor));
     complaints.extend(missing_ttl(ingestor));
+    complaints.extend(equal_heartbeats(ingestor));
     complaints
 }
 
@@ -104,6 +105,19 @@ fn invalid_forward_entries(ingestor: &Ingestor) -> Vec<Complaint> {
         ))
     });
     faults.collect()
+}
+
+fn equal_heartbeats(ingestor: &Ingestor) -> Option<Complaint> {
+    let by_content = ingestor
+        .spec
+        .source
+        .webhook
+        .as_ref()?
+        .idempotency
+        .by_content;
+    let field = "spec.source.webhook.idempotency.byContent";
+    let why = "makes a request with an earlier one's body a repeat, which doesn't count for silentAfter: a sender of equal heartbeats is reported as silent";
+    (by_content && ingestor.spec.silent_after.is_some()).then(|| warning(field, why))
 }
 
 fn missing_ttl(ingestor: &Ingestor) -> Option<Complaint> {

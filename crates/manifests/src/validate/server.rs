@@ -99,6 +99,13 @@ impl Server {
                 let why = format!("no matches for kind {kind:?} in version \"{group}/{version}\"");
                 return Verdict::Refused(vec![error("", why)]);
             }
+            // Other projects have kinds with these names, too, but not in a group such as `zen.io`.
+            if group.starts_with("zen.") && self.plurals.keys().any(|(_, known)| known == kind) {
+                let why = format!(
+                    "the group of {kind} is {GROUP}; `zen-fabric migrate` converts objects of Zen Watcher"
+                );
+                return Verdict::Refused(vec![error("apiVersion", why)]);
+            }
             return Verdict::Foreign;
         };
         let namespace = text("/metadata/namespace").unwrap_or(DEFAULT_NAMESPACE);

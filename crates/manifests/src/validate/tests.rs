@@ -374,7 +374,17 @@ fn the_subcommand_reads_files_and_standard_input() {
     let folder = tempfile::tempdir().unwrap();
     let good = folder.path().join("good.yaml");
     fs::write(&good, VALID).unwrap();
-    let run = |files, stdin: &str| run_with(&Args { files, tried: None }, stdin).unwrap();
+    let run = |files, stdin: &str| {
+        run_with(
+            &Args {
+                output: Format::Text,
+                files,
+                tried: None,
+            },
+            stdin,
+        )
+        .unwrap()
+    };
     let bad = VALID.replace("HIGH", "purple");
     let bad = bad.replace("name: github,", "name: b,");
     let (exit, out) = run(vec![good.clone(), "-".into()], &bad);
@@ -468,7 +478,14 @@ fn tried_capture_needs_a_body() {
         let capture = format!("POST /hooks/demo/github HTTP/1.1\n{header}\n\n");
         fs::write(&path, capture).unwrap();
         let (files, tried) = (vec!["-".into()], Some(path));
-        run_with(&Args { files, tried }, VALID)
+        run_with(
+            &Args {
+                output: Format::Text,
+                files,
+                tried,
+            },
+            VALID,
+        )
     };
     for header in ["Content-Length: 17", "Content-Type: application/json"] {
         let failure = try_with(header).unwrap_err();

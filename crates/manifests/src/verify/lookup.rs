@@ -62,7 +62,7 @@ impl ObjectSource {
     pub(super) fn read(path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
         let text = fs::read_to_string(path)
-            .map_err(|error| Failure::usage(format!("read {name}: {error}")))?;
+            .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
         let documents = documents::read(&Input { name, text }).map_err(Failure::usage)?;
         let objects = documents.into_iter().map(|document| document.object);
         Ok(Self::File(objects.collect()))
@@ -75,7 +75,11 @@ impl ObjectSource {
         path: Option<(&str, &str)>,
     ) -> Result<Option<Ingestor>, Failure> {
         if let Some(reference) = reference {
-            let (namespace, name) = reference.split_once('/').unwrap_or(("default", reference));
+            let default = match self {
+                Self::File(_) => "default",
+                Self::Cluster(client) => client.default_namespace(),
+            };
+            let (namespace, name) = reference.split_once('/').unwrap_or((default, reference));
             if ![namespace, name].into_iter().all(is_object_name) {
                 return Err(Failure::usage(Error::Name(reference.to_owned())));
             }

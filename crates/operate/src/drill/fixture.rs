@@ -51,7 +51,7 @@ pub(super) enum Error {
         "no gateway serves the Ingestor {namespace}/{NAME} after {READY_TIMEOUT:?}: {why}. Gateways read Secrets only where a RoleBinding allows it: apply deploy/rbac/secrets.yaml there, or choose another --events-namespace"
     )]
     NotServed { namespace: String, why: String },
-    #[error("make the Ingestor of the drill")]
+    #[error("cannot make the Ingestor of the drill")]
     Call(#[from] Failure),
 }
 

@@ -67,7 +67,7 @@ pub(super) enum Error {
         "a disruption budget doesn't allow the eviction of {0}: `kubectl get poddisruptionbudgets` shows it"
     )]
     DisruptionBudget(String, #[source] Box<Failure>),
-    #[error("ask the API server")]
+    #[error("cannot ask the API server")]
     Call(#[from] Failure),
     #[error(transparent)]
     Fleet(#[from] crate::fleet::Error),

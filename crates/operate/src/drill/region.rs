@@ -4,17 +4,19 @@
 
 use std::{cell::Cell, str::FromStr, time::Duration};
 
+use kube::Client;
+
 use super::{
-    Drill, POLL_INTERVAL,
+    Args, Disturbance, Drill, POLL_INTERVAL,
     fixture::Fixture,
     judge::{Timeline, format_duration},
     report::Report,
     traffic::Traffic,
 };
 use crate::{check::Finding, region::DrainMarker};
-use command::{Failure, Streams};
+use command::{Environment, Failure, Streams, connection::ClusterAccess};
 use ops::{
-    kube::{client, failure::Failure as ApiFailure},
+    kube::{failure::Failure as ApiFailure, kubeconfig::Selection},
     shutdown::Signals,
 };
 
@@ -31,7 +33,7 @@ pub(super) struct RegionNames {
 
 #[derive(Debug, thiserror::Error)]
 enum Error {
-    #[error("--kind region needs --regions and --other-kubeconfig")]
+    #[error("--kind region needs --regions and --other-kubeconfig or --other-context")]
     Unnamed,
     #[error("region {0} is already drained: end that with `zen-fabric region undrain`")]
     Drained(String),
@@ -71,13 +73,35 @@ struct Drain<'a> {
     must_undrain: Cell<bool>,
 }
 
+/// Returns a client for the cluster of the region that takes over; `None` unless the drill is one of a region.
+pub(super) fn connect_other(
+    args: &Args,
+    environment: &Environment,
+) -> Result<Option<Client>, Failure> {
+    let context = args.other_context.clone();
+    let (client, _) = match (&args.other_kubeconfig, args.cluster.access(environment)) {
+        _ if args.kind != Disturbance::Region => return Ok(None),
+        (Some(path), _) => Selection {
+            files: vec![path.clone()],
+            context,
+        }
+        .connect(environment)?,
+        (None, Some(ClusterAccess::Kubeconfig(own))) if context.is_some() => {
+            Selection { context, ..own }.connect(environment)?
+        }
+        (None, _) => return Err(Error::Unnamed.into()),
+    };
+    Ok(Some(client))
+}
+
 /// Runs a drill that drains the region of this fleet, or with `--dry-run` only says what it would do.
 pub(super) async fn run(
     drill: &Drill<'_>,
+    other: Option<Client>,
     streams: &mut Streams<'_>,
 ) -> Result<Option<Report>, Failure> {
     let args = drill.args;
-    let (Some(names), Some(path)) = (&args.regions, &args.other_kubeconfig) else {
+    let (Some(names), Some(other)) = (&args.regions, other) else {
         return Err(Error::Unnamed.into());
     };
     let fleet = &drill.fleet_client;
@@ -85,7 +109,6 @@ pub(super) async fn run(
     if marker.exists().await? {
         return Err(Error::Drained(names.home.clone()).into());
     }
-    let (other, _) = client::from_kubeconfig(path).await?;
     other.apiserver_version().await?;
     let summary = format!(
         "The fleet of region {} is healthy, and the API server of {} answers",

@@ -46,7 +46,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
-    #[error("send an event to {0}: --url names another address, --ca a certificate to trust")]
+    #[error(
+        "cannot send an event to {0}: --url names another address, --ca a certificate to trust"
+    )]
     Unreachable(String, #[source] Box<NoAnswer>),
     #[error(
         "{url} doesn't accept events: {why}. Is it the address of this fleet's gateways (--url)?"

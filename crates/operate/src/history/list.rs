@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use super::{ListArgs, ShowArgs, notes::Notes};
 use crate::{events::one_line, gateways::answer_of, process::Client};
-use command::{Exit, Failure, Streams};
+use command::{Exit, Failure, Streams, output::Format};
 use ops::admin::history::{KeptRequest, SearchRequest, Selection};
 
 /// The events of one gateway that aren't printed yet.
@@ -79,13 +79,13 @@ pub(super) async fn list(
         limit,
         payloads: args.payloads,
     };
-    let is_json = args.json || args.payloads;
+    let is_json = args.json || args.payloads || args.output == Format::Json;
     let (mut events, mut count) = (Merged::new(clients, &request), 0);
     while Some(count) != limit
         && let Some(event) = events.next(streams).await?
     {
         if is_json {
-            writeln!(streams.out, "{}", serde_json::to_string(&event)?)?;
+            streams.print_json_line(&event)?;
         } else {
             // Rows are printed as they come, so the first one decides the widths.
             let row = |cells: [&str; 5]| {
@@ -129,7 +129,7 @@ pub(super) async fn show(
     args: &ShowArgs,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let ShowArgs { ingestor, id, json } = args;
+    let ShowArgs { ingestor, id, .. } = args;
     let request = SearchRequest {
         selection: Selection {
             ingestor: ingestor.clone(),
@@ -142,8 +142,8 @@ pub(super) async fn show(
     let mut events = Merged::new(clients, &request);
     let event = events.next(streams).await?;
     let event = event.ok_or_else(|| not_found(id, ingestor))?;
-    if *json {
-        writeln!(streams.out, "{}", serde_json::to_string(&event)?)?;
+    if args.json || args.output == Format::Json {
+        streams.print_json_line(&event)?;
     } else {
         write!(streams.out, "{}", describe(event))?;
     }

@@ -12,7 +12,7 @@ use crate::{
     process::{self, Client},
 };
 use base::time::{Clock as _, SystemClock};
-use command::{Exit, Failure, Streams};
+use command::{Exit, Failure, Streams, output::Format};
 use ops::admin::history::{OBSERVATIONS, ResendRequest, Selection};
 
 /// Pause before a gateway whose queue is long is asked again.
@@ -23,6 +23,7 @@ const LOG_EVERY: Duration = Duration::from_secs(10);
 
 /// What the gateways have done so far.
 struct Run {
+    format: Format,
     /// The line with the run's name, until a gateway may have queued something.
     announcement: Option<String>,
     queued: usize,
@@ -49,6 +50,7 @@ pub(super) async fn resend(
         dry_run: args.dry_run,
     };
     let mut run = Run {
+        format: args.output,
         announcement: None,
         queued: 0,
         unwanted: 0,
@@ -89,7 +91,7 @@ impl Run {
             line.clear();
             let is_refused = matches!(result, Err(process::Error::Refused { .. }));
             if let Some(announcement) = self.announcement.take_if(|_| !is_refused) {
-                writeln!(streams.out, "{announcement}")?;
+                writeln!(streams.for_people(self.format), "{announcement}")?;
             }
             let Some(answer) = answer_of(client, result, &mut self.exit, streams)? else {
                 continue;
@@ -138,7 +140,7 @@ impl Run {
         request: &ResendRequest,
         has_ended: bool,
         streams: &mut Streams<'_>,
-    ) -> io::Result<()> {
+    ) -> Result<(), Failure> {
         let (queued, unwanted, to) = (self.queued, self.unwanted, &request.to);
         self.notes.print_failures(streams)?;
         for id in self.unseen.iter().filter(|_| has_ended) {
@@ -154,12 +156,17 @@ impl Run {
                 "note: {unwanted} events are left out, since the `when` of {to} is false"
             )?;
         }
+        if self.format == Format::Json {
+            return streams.print_json(&serde_json::json!({
+                "to": to, "events": queued, "leftOut": unwanted, "dryRun": request.dry_run, "run": request.run,
+            }));
+        }
         let verb = if request.dry_run {
             "would resend"
         } else {
             "resent"
         };
-        writeln!(streams.out, "{verb} {queued} events to {to}")
+        Ok(writeln!(streams.out, "{verb} {queued} events to {to}")?)
     }
 }
 

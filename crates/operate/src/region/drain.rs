@@ -179,7 +179,7 @@ impl Region {
         environment: &Environment,
         streams: &mut Streams<'_>,
     ) -> Result<Self, Failure> {
-        let fleet_client = flags.connect(environment).await?;
+        let fleet_client = flags.connect(environment)?;
         let fleet = match fleet_client.read(streams).await {
             // Without a fleet, no gateway would notice the drain.
             Err(error @ FleetError::NoShardMap(..)) => return Err(error.into()),

@@ -25,10 +25,10 @@ pub(super) struct Args {
     #[command(flatten)]
     flags: FleetFlags,
     /// Ask the gateway with this data directory, such as that of `dev`, instead of a cluster's gateways
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["kubeconfig", "namespace", "fleet"])]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["kubeconfig", "context", "namespace", "fleet"])]
     data_dir: Option<PathBuf>,
     /// Ask the gateway at this admin URL; may be given several times
-    #[arg(long, value_name = "URL", conflicts_with_all = ["kubeconfig", "namespace", "fleet", "data_dir"])]
+    #[arg(long, value_name = "URL", conflicts_with_all = ["kubeconfig", "context", "namespace", "fleet", "data_dir"])]
     admin_url: Vec<String>,
     /// Print text or JSON
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
@@ -53,7 +53,7 @@ enum Error {
     NoRegions(String),
     #[error("the gateway {0} answered {1}")]
     Status(String, http::StatusCode),
-    #[error("read {}: does the gateway run?", .0.display())]
+    #[error("cannot read {}: does the gateway run?", .0.display())]
     Url(PathBuf, #[source] std::io::Error),
 }
 
@@ -67,7 +67,7 @@ pub(super) async fn status(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let (known, failures) = if args.admin_url.is_empty() && args.data_dir.is_none() {
-        match ask_pods(&args.flags.connect(environment).await?).await {
+        match ask_pods(&args.flags.connect(environment)?).await {
             Err(Error::NoRegions(gateway)) => {
                 (RegionsByGateway::from([(gateway, Vec::new())]), Vec::new())
             }

@@ -11,7 +11,10 @@ use uuid::Uuid;
 use super::{Args, sign::Scheme};
 use crate::http::Client;
 use base::time::{Clock as _, SystemClock};
-use command::{Exit, Failure, Streams, output::printable};
+use command::{
+    Exit, Failure, Streams,
+    output::{Format, printable},
+};
 use verify::Outgoing;
 
 /// Maximum number of unanswered events: enough to hold a rate against a distant endpoint, few enough to be polite.
@@ -115,8 +118,10 @@ pub(super) async fn send_all(
                 if !answer.status().is_success() {
                     exit = Exit::Failure;
                 }
-                if !args.quiet {
-                    print_answer(&answer, args.repeat == 1, streams)?;
+                match args.output {
+                    _ if args.quiet => {}
+                    Format::Text => print_answer(&answer, args.repeat == 1, streams)?,
+                    Format::Json => streams.print_json_line(&answer_json(&answer))?,
                 }
                 status_text(answer.status())
             }
@@ -131,12 +136,26 @@ pub(super) async fn send_all(
         };
         *counts.entry(outcome).or_default() += 1;
     }
-    if args.repeat > 1 || args.quiet {
+    if args.quiet && args.output == Format::Json {
+        streams.print_json_line(&counts)?;
+    } else if args.repeat > 1 || args.quiet {
         for (outcome, count) in counts {
-            writeln!(streams.out, "{count} × {outcome}")?;
+            writeln!(streams.for_people(args.output), "{count} × {outcome}")?;
         }
     }
     Ok(exit)
+}
+
+/// Returns an answer's status, headers and body. A body that is no JSON becomes a text.
+fn answer_json(answer: &Response<Bytes>) -> serde_json::Value {
+    let text = |bytes| String::from_utf8_lossy(bytes);
+    let headers = answer.headers().iter();
+    let headers: BTreeMap<_, _> = headers
+        .map(|(name, value)| (name.as_str(), text(value.as_bytes())))
+        .collect();
+    let body: serde_json::Value =
+        serde_json::from_slice(answer.body()).unwrap_or_else(|_no_json| text(answer.body()).into());
+    serde_json::json!({ "status": answer.status().as_u16(), "headers": headers, "body": body })
 }
 
 /// Returns an HTTP status code with its meaning, such as `503 Service Unavailable`.

@@ -38,7 +38,7 @@ pub struct Token {
 
 /// Error when a file with the admin port's token or URL could not be written or read.
 #[derive(Debug, thiserror::Error)]
-#[error("{attempt} {}", path.display())]
+#[error("cannot {attempt} {}", path.display())]
 pub struct FileError {
     attempt: &'static str,
     path: PathBuf,

@@ -5,13 +5,10 @@ use std::{
     time::Duration,
 };
 
-use kube::{
-    Client, Config,
-    client::ClientBuilder,
-    config::{KubeConfigOptions, Kubeconfig, KubeconfigError},
-    runtime::watcher,
-};
+use kube::{Client, Config, client::ClientBuilder, config::KubeconfigError, runtime::watcher};
 use tower::timeout::TimeoutLayer;
+
+use super::kubeconfig::Selection;
 
 /// Time without any data after which a connection to the API server is given up, because the server, or something
 /// between, is gone. No healthy watch is silent for so long, since bookmarks come once a minute.
@@ -29,18 +26,27 @@ const WATCH_SECONDS: u32 = 55;
 /// Reason why no client for the Kubernetes API could be built. Nothing was sent to any server.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("read the kubeconfig {}", path.display())]
+    #[error("cannot read the kubeconfig {}", path.display())]
     Kubeconfig {
         path: PathBuf,
         #[source]
         source: Box<KubeconfigError>,
     },
+    #[error("the kubeconfig {files} has {missing}: choose one of {known} with --context")]
+    Context {
+        files: String,
+        /// What is missing, such as `no current context`.
+        missing: String,
+        known: String,
+    },
+    #[error("{0} is no URL of a proxy: write http://HOST:PORT, or the same with https or socks5")]
+    Proxy(&'static str),
     /// No kubeconfig was named, and the process runs in no Pod.
     #[error(
         "no kubeconfig was named (--kubeconfig), and this process runs in no Pod with a service account"
     )]
     NoCluster(#[source] Box<kube::config::InClusterError>),
-    #[error("build a client for the Kubernetes API at {server}")]
+    #[error("cannot build a client for the Kubernetes API at {server}")]
     Build {
         server: String,
         #[source]
@@ -49,18 +55,26 @@ pub enum Error {
 }
 
 /// Returns a client for the cluster that a kubeconfig's current context names, and that cluster's address.
+#[expect(clippy::unused_async, reason = "released as async")]
 pub async fn from_kubeconfig(path: &Path) -> Result<(Client, String), Error> {
-    let kubeconfig_error = |source| Error::Kubeconfig {
-        path: path.to_owned(),
-        source: Box::new(source),
-    };
-    let file = Kubeconfig::read_from(path).map_err(kubeconfig_error)?;
-    let options = KubeConfigOptions::default();
-    let config = Config::from_custom_kubeconfig(file, &options)
-        .await
-        .map_err(kubeconfig_error)?;
-    let server = config.cluster_url.to_string();
-    Ok((from_config(config)?, server))
+    from_context(path, None)
+}
+
+/// Returns a client for the cluster that the settings of a process name, and that cluster's address.
+pub fn for_settings(api: &config::ApiServer) -> Result<(Client, String), Error> {
+    match &api.kubeconfig {
+        Some(path) => from_context(path, api.context.clone()),
+        None => in_cluster(),
+    }
+}
+
+/// Connects by a context of one kubeconfig. Proxies are no settings: they come from the variables of the process.
+fn from_context(path: &Path, context: Option<String>) -> Result<(Client, String), Error> {
+    let variables = std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    let environment: Vec<_> = variables.collect();
+    let files = vec![path.to_owned()];
+    Selection { files, context }.connect(&environment)
 }
 
 /// Returns a client for the cluster that `kubeconfig` names, or else for the one in which this process runs. Also

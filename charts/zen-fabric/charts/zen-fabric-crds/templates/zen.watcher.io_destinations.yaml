@@ -70,13 +70,13 @@ spec:
                 description: >-
                   Shortest time between two messages to a chat, 1s to 24h. Each message covers
                   all Observations since the previous one.
-                maxLength: 18
+                maxLength: 22
                 minLength: 2
-                pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
                 type: string
                 x-kubernetes-validations:
                 - message: must be at least 1s and at most 24h
-                  rule: duration(self) >= duration('1s') && duration(self) <= duration('24h')
+                  rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 1 && s <= 86400)"
               http:
                 description: >-
                   An HTTP endpoint that gets no Observations, but the original requests of the
@@ -94,13 +94,13 @@ spec:
                       Time for which an event is retried while the receiver accepts others, 1s to
                       168h. It then becomes a dead letter. While the receiver accepts nothing, no event is
                       given up.
-                    maxLength: 18
+                    maxLength: 22
                     minLength: 2
-                    pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                    pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
                     type: string
                     x-kubernetes-validations:
                     - message: must be at least 1s and at most 168h
-                      rule: duration(self) >= duration('1s') && duration(self) <= duration('168h')
+                      rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 1 && s <= 604800)"
                   sign:
                     description: >-
                       Signature of the requests, with the same settings as an entry of an Ingestor's
@@ -1047,13 +1047,13 @@ spec:
                   timeout:
                     default: 15s
                     description: Time for the answer to a request, 1s to 60s.
-                    maxLength: 18
+                    maxLength: 22
                     minLength: 2
-                    pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                    pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
                     type: string
                     x-kubernetes-validations:
                     - message: must be at least 1s and at most 60s
-                      rule: duration(self) >= duration('1s') && duration(self) <= duration('60s')
+                      rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 1 && s <= 60)"
                   url:
                     description: >-
                       URL of the endpoint. The namespace's annotation `zen.io/deliver-to` must list a
@@ -1259,7 +1259,7 @@ spec:
                 description: "A service of PagerDuty: each Observation is an event of its Events API v2."
                 properties:
                   key:
-                    description: "CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. Set it if one resource can have several alerts at once. Default: source, event type and resource; with `resolveIf`, only source and resource if the resource has a name."
+                    description: "CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. Default: the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name."
                     maxLength: 4096
                     minLength: 1
                     type: string

@@ -106,13 +106,13 @@ spec:
                       Length of the dedup window, 10s to 24h. Only events within one window can be
                       duplicates. Windows follow one another without overlap, and the time of acceptance
                       decides to which one an event belongs.
-                    maxLength: 18
+                    maxLength: 22
                     minLength: 2
-                    pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                    pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
                     type: string
                     x-kubernetes-validations:
                     - message: must be at least 10s and at most 24h
-                      rule: duration(self) >= duration('10s') && duration(self) <= duration('24h')
+                      rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 10 && s <= 86400)"
                 type: object
                 x-kubernetes-validations:
                 - message: "fields makes the fingerprint: strategies fingerprint and aggregate need it, strategy event has none"
@@ -564,13 +564,13 @@ spec:
                       Time for which gateways keep each request, 1m to 720h, such as `72h`.
                       `zen-fabric history` finds them and sends them again. Only for a webhook. Removing it
                       deletes the kept requests.
-                    maxLength: 18
+                    maxLength: 22
                     minLength: 2
-                    pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                    pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
                     type: string
                     x-kubernetes-validations:
                     - message: must be at least 1m and at most 720h
-                      rule: duration(self) >= duration('1m') && duration(self) <= duration('720h')
+                      rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 60 && s <= 2592000)"
                   observation:
                     default: {}
                     description: >-
@@ -633,14 +633,14 @@ spec:
                 - message: "two copies need two regions: name another one, or none for all"
                   rule: self.copies < 2 || !has(self.regions) || self.regions.size() != 1
               silentAfter:
-                description: "Longest time without an event, 1m to 2400h, such as `26h`. After that, an Observation of the type `sender_silent` says so, and another one when the next event has come. Absent: nobody is told."
-                maxLength: 18
+                description: "Longest time without an event, 1m to 100d, such as `26h` or `7d`. After that, an Observation of the type `sender_silent` says so, and another one when the next event has come. With it, a request needs no body. Absent: nobody is told."
+                maxLength: 22
                 minLength: 2
-                pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
                 type: string
                 x-kubernetes-validations:
                 - message: must be at least 1m and at most 2400h
-                  rule: duration(self) >= duration('1m') && duration(self) <= duration('2400h')
+                  rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 60 && s <= 8640000)"
               source:
                 description: Source of the events. Exactly one of its fields is set.
                 properties:
@@ -1740,13 +1740,13 @@ spec:
                             description: >-
                               How long the gateway that received a delivery remembers its id, 10s to 168h,
                               such as `24h`.
-                            maxLength: 18
+                            maxLength: 22
                             minLength: 2
-                            pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                            pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
                             type: string
                             x-kubernetes-validations:
                             - message: must be at least 10s and at most 168h
-                              rule: duration(self) >= duration('10s') && duration(self) <= duration('168h')
+                              rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 10 && s <= 604800)"
                         type: object
                       maxBodyBytes:
                         default: 1048576
