@@ -126,6 +126,9 @@ gateway:
   # Part of each gateway's volume for the requests of Ingestors with output.keepFor, in Mi, Gi or Ti, such as 2Gi. The
   # journal gets that much less. 0: no history, and gateways delete the one that they have. See docs/history.md.
   historyBytes: 0
+  # APIs at which Ingestors of any namespace may register hooks, such as [https://git.example.com]. Unset:
+  # https://api.github.com and https://gitlab.com. []: none. See docs/hooks.md.
+  hookHosts: null
   # Seconds for which a terminating gateway keeps accepting events, until load balancers have noticed. Must be longer
   # than the interval of their health checks times the number of failures that they wait for.
   preStopSeconds: 15
@@ -264,8 +267,8 @@ networkPolicy:
   monitoring: []
   # Additional egress rules for all Pods, such as for a trace collector.
   extraEgress: []
-  # Additional egress rules for gateways: to the receivers of Destinations, and to URLs from which gateways fetch keys
-  # (docs/schemes.md). For all public addresses:
+  # Additional egress rules for gateways: to the receivers of Destinations, to URLs from which gateways fetch keys
+  # (docs/schemes.md), and to the APIs at which they register hooks. For all public addresses:
   #   [{ to: [{ ipBlock: { cidr: 0.0.0.0/0, except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16] } }],
   #      ports: [{ protocol: TCP, port: 443 }] }]
   gatewayEgress: []

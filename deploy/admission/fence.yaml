@@ -59,6 +59,7 @@ spec:
         && object.?status.?destinations == oldObject.?status.?destinations
         && object.?status.?forwarded == oldObject.?status.?forwarded
         && object.?status.?history == oldObject.?status.?history
+        && object.?status.?registration == oldObject.?status.?registration
         && object.?status.?source == oldObject.?status.?source
     - name: givesUp
       expression: >-

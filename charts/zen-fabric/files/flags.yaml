@@ -76,6 +76,7 @@ gateway:
   - --header-timeout
   - --hide-names
   - --history-bytes
+  - --hook-hosts
   - --idle-timeout
   - --journal-bind
   - --journal-dir

@@ -12,6 +12,7 @@ mod keys;
 mod logs;
 mod placement;
 mod refused;
+mod register;
 mod truncated;
 mod waiting;
 mod webhook;
@@ -39,6 +40,10 @@ pub use keys::{
 pub use logs::{LastLine, LoggedLines, Logs};
 pub use placement::Placement;
 pub use refused::{REFUSED_MESSAGE, RefusedRequests};
+pub use register::{
+    HOOK_HEALTHY, HOOK_SECRET, HOOK_TOKEN, HookProvider, ProjectHook, Register, RegistrationStatus,
+    RepositoryHook, hook_reasons, is_hook_secret, without_hook_token,
+};
 pub use truncated::{DETAILS_TRUNCATED, Truncated};
 pub use waiting::{Missing, Waiting, missing};
 pub use webhook::{Handshake, Idempotency, Method, RateLimit, ResponseSpec, Webhook};
@@ -284,6 +289,9 @@ pub struct IngestorStatus {
     /// The requests that gateways keep because of `output.keepFor`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub history: Option<HistoryStatus>,
+    /// The hook that `source.webhook.register` describes. The condition `HookHealthy` says whether it works.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub registration: Option<RegistrationStatus>,
     /// Number of events that wait in each gateway's journal. Gateways without waiting events are left out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
@@ -308,7 +316,7 @@ pub struct IngestorStatus {
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["reason"])
     )]
     pub refused_requests: Vec<RefusedRequests>,
-    /// Conditions of the types Accepted, Ready and Degraded; Unauthenticated where anybody may send, Protected where events are to have two copies, and Silent where `silentAfter` is set.
+    /// Conditions of the types Accepted, Ready and Degraded; Unauthenticated where anybody may send, Protected where events are to have two copies, Silent where `silentAfter` is set, and `HookHealthy` where `register` is.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,

@@ -12,6 +12,7 @@
 pub mod bounds;
 pub mod flags;
 mod layers;
+mod origins;
 mod relations;
 mod settings;
 #[cfg(test)]
@@ -24,6 +25,7 @@ use base::with_defaults;
 
 pub use self::{
     layers::{ENV_PREFIX, Effective, Invalid, LoadedConfig, Origin, Problem, environment},
+    origins::Origins,
     settings::{
         Admin, ApiServer, CORE_ROLE, CORES_DIR, DEV_ROLE, Engine, Fleet, GATEWAY_ROLE, Gateway,
         Journal, Roles, SETTINGS, Setting, Telemetry,

@@ -10,7 +10,7 @@ use std::{
 use ipnet::IpNet;
 use secrecy::SecretString;
 
-use super::{Bytes, Config, ENV_PREFIX, HostPorts, LogFormat, Origin, SyncMode, Value};
+use super::{Bytes, Config, ENV_PREFIX, HostPorts, LogFormat, Origin, Origins, SyncMode, Value};
 use api::limits::BODY_BYTES;
 use base::with_defaults;
 
@@ -97,6 +97,7 @@ const SWITCH: &str = "true|false";
 const DATA_DIR: &str = "Directory for the journal, the history and the admin token; with `dev` also for the API's store and the kubeconfig";
 const READY_FILE: &str = "File that is written when the process is ready: JSON with its addresses";
 const CORE_DUMPS: &str = "Allow core dumps and debuggers, to find a fault. Both show secrets";
+const HOOK_INTERVAL: &str = "Time between two checks of a registered hook. Only for tests";
 const OTLP_HEADERS: &str =
     "Headers for the collector. Only a variable, because other users of the machine can see flags";
 const EGRESS_PROXY_AUTH: &str =
@@ -172,6 +173,12 @@ macro_rules! settings {
             },
             Setting {
                 flag: false,
+                ..setting("hook-interval", GATEWAY, "TIME", HOOK_INTERVAL, |config| {
+                    &mut config.gateway.hook_interval
+                })
+            },
+            Setting {
+                flag: false,
                 ..setting("journal-sync", GATEWAY, "durable", JOURNAL_SYNC, |config| {
                     &mut config.journal.sync
                 })
@@ -210,6 +217,8 @@ settings! {
         "receiver-networks" GATEWAY "CIDRS" => receiver_networks: Vec<IpNet> = Vec::new(),
         /// Kafka brokers and NATS servers that Destinations may name, each as host:port, separated by commas
         "allowed-brokers" GATEWAY "ADDRESSES" => allowed_brokers: HostPorts = HostPorts::default(),
+        /// APIs at which Ingestors may register hooks, each as scheme://host, separated by commas; empty: none
+        "hook-hosts" GATEWAY "ORIGINS" => hook_hosts: Origins = Origins::of_public_providers(),
         /// Maximum number of connections
         // About 50 KiB each with TLS and its buffers: 200 MiB when every one is open.
         "max-connections" GATEWAY "COUNT" => max_connections: usize = 4096,
@@ -259,6 +268,9 @@ settings! {
         no flag:
         /// Credentials for the proxy: `user:password`.
         egress_proxy_auth: Option<SecretString> = None,
+        no flag:
+        /// Time between two checks of a registered hook.
+        hook_interval: Duration = Duration::from_mins(5),
     }
 
     /// Settings of the admin port, which serves probes, metrics and dead letters.

@@ -60,17 +60,28 @@ impl ConditionState {
         generation: Option<i64>,
         now: Millis,
     ) -> Condition {
+        self.to_named_condition(kind.as_str(), old, generation, now)
+    }
+
+    /// Like [`ConditionState::to_condition`], for a type that [`ConditionType`] doesn't have.
+    pub fn to_named_condition(
+        &self,
+        kind: &str,
+        old: &[Condition],
+        generation: Option<i64>,
+        now: Millis,
+    ) -> Condition {
         let status = match self.is_true {
             Some(true) => "True",
             Some(false) => "False",
             None => "Unknown",
         };
         let end = self.message.floor_char_boundary(MAX_MESSAGE_BYTES);
-        let is_unchanged = |old: &&Condition| old.type_ == kind.as_str() && old.status == status;
+        let is_unchanged = |old: &&Condition| old.type_ == kind && old.status == status;
         let unchanged = old.iter().find(is_unchanged);
         let transition = unchanged.map(|old| old.last_transition_time.0);
         Condition {
-            type_: kind.as_str().to_owned(),
+            type_: kind.to_owned(),
             status: status.to_owned(),
             reason: self.reason.clone(),
             message: self.message.get(..end).unwrap_or_default().to_owned(),

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use decide::names;
 use feed::{Object, SourceError, tails::Line};
 
-use crate::{Context, Gateway, sources::cursor};
+use crate::{Context, Gateway, gateway_ring, sources::cursor};
 use api::Ingestor;
 use base::{Bucket, IngestorUid, Key, KeyHash, LogId};
 use journal::{
@@ -62,7 +62,7 @@ impl GatewaySelector {
         self.chosen_journal
     }
 
-    /// Returns the gateway for the next events: the same as before, else one chosen by rendezvous hashing. A gateway is
+    /// Returns the gateway for the next events: the same as before, else one from the hash ring. A gateway is
     /// identified by its journal's id (`log()`). A failover waits for `FAILOVER_AFTER`, and until `may_fail_over`
     /// confirms that the source's cursor is persisted. Otherwise the new journal could get events that the old one has.
     pub(crate) fn choose(
@@ -81,9 +81,8 @@ impl GatewaySelector {
             self.unreachable_since = None;
             return Ok(Arc::clone(current));
         }
-        candidates
-            .sort_by_key(|it| names::digest(&[self.uid.0.as_bytes(), &it.log().0.to_be_bytes()]));
-        let Some(other) = candidates.pop() else {
+        let chosen = gateway_ring::choose(&self.uid.0, candidates.iter().map(|it| it.log()));
+        let Some(other) = candidates.into_iter().find(|it| Some(it.log()) == chosen) else {
             return Err(if self.saw_outdated_gateway {
                 SourceError::OldGateway(BatchError::Unsupported.to_string())
             } else {

@@ -9,6 +9,7 @@ mod context;
 pub mod destinations;
 pub mod events;
 mod gateway_choice;
+pub mod gateway_ring;
 pub mod ingestors;
 mod loops;
 pub mod notification;

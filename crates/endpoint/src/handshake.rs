@@ -10,11 +10,14 @@ use http::{HeaderMap, HeaderName, Method, request::Parts};
 use serde::Deserialize;
 use serde_json::json;
 
-use api::ingestor::{Handshake, RateLimit};
+use api::ingestor::{Handshake, HookProvider, RateLimit};
 use verify::{Request, Verifier};
 
 /// Maximum length of a challenge that the gateway echoes, in characters. The longest, Microsoft's, have some 200.
 const MAX_CHALLENGE: usize = 1_024;
+
+/// Name of the made-up token in the test event that GitLab sends for access tokens.
+const GITLAB_SAMPLE_TOKEN: &str = "pat_for_webhook_event";
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
@@ -159,7 +162,7 @@ pub enum Challenge {
     Slack(String),
     /// Zoom expects its token back, and the token's HMAC under the key that Zoom shares with the endpoint.
     Zoom(String),
-    /// GitHub sends a ping, and expects any successful response.
+    /// GitHub sends a ping, or GitLab a test, and expects any successful response.
     Ping,
     /// Azure Event Grid expects its validation code back in the response. The request needs no signature.
     EventGrid(String),
@@ -200,6 +203,24 @@ pub fn parse_challenge(provider: Handshake, headers: &HeaderMap, body: &[u8]) ->
     }
 }
 
+/// Recognises the requests that registering a hook causes: GitHub's ping, and the test that enables a hook at GitLab.
+pub fn parse_hook_test(
+    provider: HookProvider,
+    headers: &HeaderMap,
+    body: &[u8],
+) -> Option<Challenge> {
+    match provider {
+        HookProvider::Github => parse_challenge(Handshake::Github, headers, body),
+        HookProvider::Gitlab
+            if header_text(headers, "x-gitlab-event") == Some("Resource Access Token Hook") =>
+        {
+            let event: GitlabTokenEvent = serde_json::from_slice(body).ok()?;
+            (event.object_attributes.name == GITLAB_SAMPLE_TOKEN).then_some(Challenge::Ping)
+        }
+        HookProvider::Gitlab | HookProvider::Gitea => None,
+    }
+}
+
 impl Challenge {
     /// Returns the response to a validation request that needs no signature.
     pub fn unsigned_answer(&self) -> Option<HandshakeReply> {
@@ -225,6 +246,16 @@ impl Challenge {
             }
         }
     }
+}
+
+#[derive(Deserialize)]
+struct GitlabTokenEvent {
+    object_attributes: GitlabToken,
+}
+
+#[derive(Deserialize)]
+struct GitlabToken {
+    name: String,
 }
 
 #[derive(Deserialize)]

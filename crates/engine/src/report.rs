@@ -8,6 +8,7 @@
 
 mod alarms;
 mod counts;
+mod hook;
 mod notify;
 mod recent;
 mod schedule;
@@ -385,6 +386,7 @@ impl StatusReporter {
             now: wall_time,
         });
         let cut_expires_in = truncation_shown_for(status.truncated.as_ref(), wall_time);
+        self.update_registration(uid, ingestor, &mut status, now);
         if notification.is_some() {
             keep_stored_silence(ingestor, &mut status);
         }
@@ -408,8 +410,8 @@ impl StatusReporter {
         (status, notification.map(|it| it.retry_at).or(valid_until))
     }
 
-    /// Writes a status if this core still owns the bucket and may write. Before it, an Observation reports a sender
-    /// that fell silent or came back. After it, an Event reports refused requests. Returns whether it called the API.
+    /// Writes a status if this core still owns the bucket and may write. Before it, Observations report a silent
+    /// sender or a failing hook. After it, an Event reports refused requests. Returns whether it called the API.
     async fn write(&mut self, pending: PendingWrite) -> bool {
         let bucket = Bucket::of(&pending.uid);
         let owned_epoch = self.shared.epoch(bucket).map(|epoch| epoch.0);
@@ -418,7 +420,7 @@ impl StatusReporter {
         {
             return false;
         }
-        if !self.report_silent_sender(&pending).await {
+        if !self.notify_of_changes(&pending).await {
             return true;
         }
         let target = Target::of(&pending.ingestor.metadata);

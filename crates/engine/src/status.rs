@@ -3,6 +3,7 @@
 mod forward;
 mod history;
 mod refused;
+pub(crate) mod registration;
 mod silence;
 mod source;
 mod truncated;
@@ -136,6 +137,8 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
         forwarded: forward::totals(&destinations),
         destinations,
         history: history::history(inputs),
+        // `registration::update` replaces this, and the condition `HookHealthy`.
+        registration: stored_status.and_then(|status| status.registration.clone()),
         waiting: waiting.to_vec(),
         truncated: truncated::truncated(inputs),
         last_event_time,
@@ -184,10 +187,12 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
         && before.truncated == after.truncated
         && before.destinations == after.destinations
         && before.history == after.history
+        && before.registration == after.registration
         && before.last_event_time == after.last_event_time
         && before.source == after.source;
     let same_conditions = before.conditions == after.conditions
         && before.endpoint == after.endpoint
+        && registration::acting_gateway(before) == registration::acting_gateway(after)
         && forward::have_same_reasons(&before.destinations, &after.destinations)
         && before.observed_generation == after.observed_generation
         && !source::got_first_position(before.source.as_ref(), after.source.as_ref());

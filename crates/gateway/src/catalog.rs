@@ -8,11 +8,13 @@
 //! each: so a thousand Ingestors applied one after the other cost a thousand times one.
 
 mod entry;
+mod hook;
 mod input;
 mod key_objects;
 mod queue_specs;
 #[cfg(test)]
 mod tests;
+mod verifiers;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -187,6 +189,7 @@ impl Catalog {
             // `None` tells the receivers to drop the Ingestor.
             changes.facts.push((uid.clone(), None));
             changes.sources.push((uid.clone(), None));
+            changes.hooks.push((uid.clone(), None));
             let failed_attempts = 0;
             self.to_forget.push((uid, failed_attempts));
         }
@@ -228,6 +231,8 @@ impl Catalog {
                 Some(route) => self.table.put(Arc::clone(&entry.path), Arc::clone(route)),
                 None => self.table.remove(&entry.path, &entry.uid),
             }
+            let hook_job = entry.hook_job(&self.key_objects);
+            changes.hooks.push((entry.uid.clone(), hook_job));
             if let Some(facts) = facts {
                 changes.facts.push((entry.uid.clone(), Some(facts)));
             }

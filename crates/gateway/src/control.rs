@@ -26,6 +26,7 @@ use journal::{
     port::{Endpoints, Log},
 };
 use ops::ready::Gate;
+use outbound::hooks::Registrar;
 
 /// Maximum number of queued watch events. A whole list counts as one. When the queue is full, the watches wait.
 const INPUT_QUEUE_LENGTH: usize = 1_024;
@@ -46,6 +47,7 @@ pub(super) struct ControlLoop {
     endpoints: Arc<dyn Endpoints>,
     client: Client,
     catalog: Catalog,
+    registrar: Registrar,
     ready_gate: Gate,
     sender: mpsc::Sender<Input>,
     inputs: mpsc::Receiver<Input>,
@@ -71,6 +73,7 @@ impl ControlLoop {
         client: Client,
         gate: Gate,
         public_url: &str,
+        registrar: Registrar,
     ) -> Self {
         gate.shut("waiting for the list of Ingestors");
         let (sender, inputs) = mpsc::channel(INPUT_QUEUE_LENGTH);
@@ -85,6 +88,7 @@ impl ControlLoop {
             endpoints,
             client,
             ready_gate: gate,
+            registrar,
             sender,
             inputs,
             journal_calls: FuturesUnordered::new(),
@@ -155,6 +159,9 @@ impl ControlLoop {
         }
         self.shared.sources.update(changes.sources);
         self.shared.intake.statuses.update(changes.facts);
+        for (ingestor, job) in changes.hooks {
+            self.registrar.update(&ingestor, job);
+        }
         self.update_key_watches(changes.watches, &changes.unread);
         self.purge_deleted_ingestors();
         let not_ready_reason = self.catalog.waiting();

@@ -2,6 +2,7 @@
 
 mod forwards;
 mod history;
+mod hooks;
 
 use std::{
     cmp::Reverse,
@@ -19,7 +20,7 @@ use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
 use journal::{
     changes::{ChangeSet, Changes, Cursor},
-    facts::{FactSource, HistoryState, IngestorState},
+    facts::{FactSource, HistoryState, HookReport, IngestorState},
     port::Endpoints,
 };
 
@@ -53,6 +54,7 @@ struct StatusData {
     last_report: Option<Instant>,
     forwards: ForwardFacts,
     histories: HashMap<IngestorUid, HistoryState>,
+    hooks: HashMap<IngestorUid, HookReport>,
     change_feed: Changes<IngestorUid>,
 }
 
@@ -256,6 +258,9 @@ impl FactSource for StatusTable {
         if let (Some(history), Some(reported)) = (&mut facts.history, state.histories.get(ingestor))
         {
             history.clone_from(reported);
+        }
+        if let (Some(hook), Some(reported)) = (&mut facts.registration, state.hooks.get(ingestor)) {
+            hook.clone_from(reported);
         }
         drop(state);
         // The stored flag says that the last event hit the journal quota. Space may have been freed since.

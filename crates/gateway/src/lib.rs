@@ -33,6 +33,7 @@ mod metrics;
 mod movable;
 pub mod options;
 mod refusals;
+mod registering;
 mod remainder;
 mod request;
 pub mod secrets;
@@ -338,6 +339,7 @@ impl Gateway {
         let history = forwarding::start_history(history, &shared, &process)?;
         let (health, client) = (&shared.watch_health, process.client.clone());
         health.spawn_readiness_check(client, &shared.options, access_check, tasks);
+        let registrar = registering::registrar(&shared, &process);
         let client = process.client;
         let control = ControlLoop::new(
             Arc::clone(&shared),
@@ -345,6 +347,7 @@ impl Gateway {
             client,
             loaded_check.clone(),
             &url,
+            registrar,
         );
         tasks.spawn("gateway-control", control.run());
         if let Some(certificates) = &certificates {

@@ -31,6 +31,10 @@ pub struct Options {
     pub receivers: Vec<IpNet>,
     /// Kafka brokers and NATS servers that Destinations may name, each as `host:port`.
     pub allowed_brokers: Vec<String>,
+    /// Origins of the APIs at which Ingestors may register hooks, such as `https://api.github.com`.
+    pub hook_hosts: Vec<String>,
+    /// Time between two checks of a registered hook.
+    pub hook_interval: Duration,
     /// Namespaces whose Ingestors are served. Empty: all.
     pub namespaces: Vec<String>,
     pub limits: Limits,
@@ -221,6 +225,8 @@ impl Options {
             },
             receivers: Vec::new(),
             allowed_brokers: Vec::new(),
+            hook_hosts: Vec::new(),
+            hook_interval: config::Gateway::default().hook_interval,
             namespaces: Vec::new(),
             limits: Limits::default(),
             recent_bytes: 0,
@@ -247,6 +253,8 @@ impl Options {
             },
             receivers: gateway.receiver_networks.clone(),
             allowed_brokers: gateway.allowed_brokers.0.clone(),
+            hook_hosts: gateway.hook_hosts.0.clone(),
+            hook_interval: gateway.hook_interval,
             namespaces: Vec::new(),
             limits: Limits::from_config(gateway),
             recent_bytes: gateway.recent_bytes.0,

@@ -139,6 +139,20 @@ pub struct HistoryState {
     pub problem: Option<ForwardProblem>,
 }
 
+/// What a gateway knows of the hook that an Ingestor registers at its provider.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HookReport {
+    /// The Ingestor's `metadata.generation` that the report is about. `None`: this gateway has nothing to report.
+    pub generation: Option<i64>,
+    /// Reason of the condition `HookHealthy`. `AsExpected` makes it true, and `Pending` unknown.
+    pub reason: String,
+    pub message: String,
+    pub id: Option<String>,
+    pub cursor: Option<String>,
+    pub pending: u64,
+    pub last_loss: Option<Millis>,
+}
+
 /// State of one Ingestor at a gateway, which a core writes into the Ingestor's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(
@@ -177,6 +191,8 @@ pub struct IngestorState {
     pub keep_for: Option<Duration>,
     /// `None`: the Ingestor has no `output.keepFor`, or the gateway runs a release that ignores it.
     pub history: Option<HistoryState>,
+    /// `None`: the Ingestor has no `register`, or the gateway runs a release that ignores it.
+    pub registration: Option<HookReport>,
 }
 
 /// Provides the state of each Ingestor at the gateway, for the engine's status updates and `events replay`.

@@ -374,7 +374,9 @@ fn build_verifier(
     let verifier = match keys {
         AuthKeys::Missing(what) => return Err(format!("{what} doesn't exist")),
         AuthKeys::SecretData(data) => {
-            Verifier::with_held(info, auth, data).map(|(verifier, _used_keys)| verifier)
+            let has_register = false;
+            let data = api::ingestor::without_hook_token(data, has_register);
+            Verifier::with_held(info, auth, &data).map(|(verifier, _used_keys)| verifier)
         }
         AuthKeys::List(list) => Verifier::at(info, auth, list),
     };

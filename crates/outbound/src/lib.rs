@@ -5,6 +5,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod forward;
+pub mod hooks;
 mod memory;
 mod rate_limit;
 mod redact;

@@ -24,7 +24,7 @@ use api::{
     DestinationSpec,
     annotations::{DELIVER_TO, HOPS_HEADER},
     destination::ValueRef,
-    ingestor::{Auth, SecretKey},
+    ingestor::{Auth, HOOK_TOKEN, SecretKey, is_hook_secret},
 };
 use base::Event;
 use decide::{
@@ -413,6 +413,10 @@ pub(super) fn secret_value(
     mut secret_data: BTreeMap<String, ByteString>,
 ) -> Result<SecretString, NotSent> {
     let unusable = |why: &str| not_sent("SecretUnusable", &format!("Secret {} {why}", secret.name));
+    if secret.key.as_deref() == Some(HOOK_TOKEN) && is_hook_secret(&secret_data) {
+        let why = "has hook-token for register, which goes to no Destination: name another key";
+        return Err(unusable(why));
+    }
     let count = secret_data.len();
     let value = match &secret.key {
         Some(key) => secret_data

@@ -184,6 +184,13 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
             "bytes": history.bytes,
             "reason": history.reason,
         })),
+        "registration": status.registration.as_ref().map(|hook| json!({
+            "gateway": hook.gateway,
+            "id": hook.id,
+            "cursor": hook.cursor,
+            "pending": hook.pending,
+            "lastLoss": hook.last_loss,
+        })),
         "waiting": non_empty(&status.waiting),
         "truncated": status.truncated,
         "lastEventTime": status.last_event_time,

@@ -66,6 +66,9 @@ spec:
             - --history-bytes={{ . }}MiB
             {{- end }}
             - {{ include "zen-fabric.url" . | printf "--public-url=%s" | quote }}
+            {{- if kindIs "slice" $gateway.hookHosts }}
+            - {{ printf "--hook-hosts=%s" (join "," $gateway.hookHosts) | quote }}
+            {{- end }}
             {{- if $gateway.tls.secretName }}
             - --tls-cert=/etc/zen-fabric/tls/tls.crt
             - --tls-key=/etc/zen-fabric/tls/tls.key

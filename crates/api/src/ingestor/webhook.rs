@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::auth::Auth;
+use super::{auth::Auth, register::Register};
 use crate::{
     duration,
     limits::{BODY_BYTES, LABEL},
@@ -29,6 +29,9 @@ const MEDIA_TYPE: &str = "^[a-z0-9][-a-z0-9!#$&^_.+]*/[a-z0-9][-a-z0-9!#$&^_.+]*
 #[schemars(extend("x-kubernetes-validations" = [rule(
     "!has(self.handshake) || self.handshake != 'zoom' || self.auth.exists(entry, has(entry.hmac))",
     "handshake zoom needs an hmac entry in auth: the answer is made with the key that signed the question",
+), rule(
+    "!has(self.register) || self.auth.exists(entry, has(self.register.gitlab) ? has(entry.gitlabToken) : has(entry.github))",
+    "register needs an entry github in auth, or gitlabToken for gitlab: its Secret has hook-token and hook-secret",
 )]))]
 pub struct Webhook {
     /// The last part of the URL, a DNS label; default: the Ingestor's name.
@@ -84,6 +87,9 @@ pub struct Webhook {
     /// Provider whose handshake the endpoint answers: a request by which the provider tests the endpoint, and which is no event. Absent: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handshake: Option<Handshake>,
+    /// The hook that the gateways create and repair at GitHub, GitLab or Gitea, with `hook-token` and `hook-secret` from the Secret of `auth`. Absent: you create it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub register: Option<Register>,
 }
 
 /// Request by which a provider tests an endpoint before it sends events.

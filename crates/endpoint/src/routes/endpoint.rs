@@ -13,7 +13,8 @@ use crate::{
 use api::{
     Ingestor, duration,
     ingestor::{
-        Auth, Handshake, Method as AllowedMethod, Placement, RateLimit, SecretRef, Webhook,
+        Auth, Handshake, HookProvider, Method as AllowedMethod, Placement, RateLimit, Register,
+        SecretRef, Webhook,
     },
 };
 use decide::media;
@@ -46,6 +47,8 @@ pub struct Endpoint {
     pub accepted: StatusCode,
     /// Webhook provider whose validation request the endpoint answers before events come.
     pub handshake: Option<Handshake>,
+    /// Provider at which the gateways register the endpoint's hook.
+    pub registered_at: Option<HookProvider>,
     /// True if an entry of `auth` needs a client certificate.
     pub mutual: bool,
     /// Headers that are never stored in the journal, because they carry credentials.
@@ -103,6 +106,7 @@ impl Endpoint {
             rate: webhook.rate_limit,
             accepted: accepted_status(webhook.response.status, quirks)?,
             handshake: webhook.handshake,
+            registered_at: webhook.register.as_ref().map(Register::provider),
             mutual: webhook.auth.iter().any(|auth| auth.mtls.is_some()),
         })
     }

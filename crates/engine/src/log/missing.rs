@@ -136,7 +136,7 @@ impl Journals {
     }
 
     /// Returns for how long each attached or detached journal has been unreachable; zero for a reachable one.
-    fn outage_durations(&self, now: Instant) -> Vec<(LogId, Duration)> {
+    pub(crate) fn outage_durations(&self, now: Instant) -> Vec<(LogId, Duration)> {
         let KnownJournals { attached, detached } = &*self.by_state.read();
         let attached = attached
             .iter()

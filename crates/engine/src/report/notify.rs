@@ -2,8 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
+
 use super::{PendingWrite, StatusReporter};
-use crate::status::{new_refusals_note, silence_notification};
+use crate::status::{new_refusals_note, registration, silence_notification};
 use base::IngestorUid;
 use controllers::notification::{self, NotCreated};
 
@@ -33,16 +35,27 @@ impl StatusReporter {
         }
     }
 
-    /// Creates an Observation if the pending status says that the sender has fallen silent, or is sending again. If
-    /// this core dies before the status write, the next owner finds that the Observation exists already. Returns
-    /// whether the status may be written.
-    pub(super) async fn report_silent_sender(&mut self, pending: &PendingWrite) -> bool {
-        let now = self.shared.clock.now();
-        let Some((id, spec)) = silence_notification(&pending.ingestor, &pending.status, now) else {
-            return true;
-        };
+    /// Creates an Observation if the pending status says that the sender has fallen silent or that the hook fails, or
+    /// that this is over. If this core dies before the status write, the next owner finds that the Observation exists
+    /// already. Returns whether the status may be written.
+    pub(super) async fn notify_of_changes(&mut self, pending: &PendingWrite) -> bool {
+        let (ingestor, now) = (&pending.ingestor, self.shared.clock.now());
+        let notifications = [
+            silence_notification(ingestor, &pending.status, now),
+            registration::notification(ingestor, &pending.status, now),
+        ];
+        for (id, spec) in notifications.into_iter().flatten() {
+            if !self.notify(pending, &id, &spec).await {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Returns whether the notification exists now. If not, its next try is scheduled.
+    async fn notify(&mut self, pending: &PendingWrite, id: &str, spec: &Value) -> bool {
         let uid = pending.uid.clone();
-        match notification::create(&self.context, &pending.ingestor.metadata, &id, &spec).await {
+        match notification::create(&self.context, &pending.ingestor.metadata, id, spec).await {
             Ok(()) => {
                 // The Ingestor may be deleted before this status is written.
                 let mut announced = (*pending.ingestor).clone();

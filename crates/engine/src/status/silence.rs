@@ -94,18 +94,29 @@ pub(crate) fn silence_notification(
         }
         _ => return None,
     };
+    let spec = notification_spec(ingestor, "sender_silent", ended, &text, now);
+    Some((dedup_key, spec))
+}
+
+/// Returns the `spec` of an Observation that reports the beginning or the end of a problem of an Ingestor.
+pub(super) fn notification_spec(
+    ingestor: &Ingestor,
+    event_type: &str,
+    ended: bool,
+    text: &str,
+    now: Millis,
+) -> Value {
     let meta = &ingestor.metadata;
     let name = meta.name.as_deref().unwrap_or_default();
-    let spec = json!({
-        "source": "zen-fabric", "category": "operations", "severity": "high", "eventType": "sender_silent",
+    json!({
+        "source": "zen-fabric", "category": "operations", "severity": "high", "eventType": event_type,
         "detectedAt": to_timestamp(now).to_string(), "ended": ended,
         "resource": {
             "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "name": name, "namespace": meta.namespace,
         },
         "details": { "summary": format!("{name}: {text}") },
         "ttlSecondsAfterCreation": notification::TTL_SECONDS,
-    });
-    Some((dedup_key, spec))
+    })
 }
 
 /// Returns a note on the last refused request since the last event: a sender with an old key looks silent, too.

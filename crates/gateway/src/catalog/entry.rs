@@ -8,17 +8,14 @@ use std::sync::{
 use k8s_openapi::jiff::Timestamp;
 
 use super::{
-    Name, WatchedIngestor, claimed_path,
+    Name, WatchedIngestor, claimed_path, hook,
     key_objects::KeyCaches,
     name_of,
     queue_specs::{QueueSpecs, QueueStep, forward_entries},
+    verifiers::{NoVerifier, build_verifier, key_source},
 };
-use crate::secrets::{KeySource, SecretRead};
-use api::{
-    DecisionSpec, Ingestor,
-    condition::Reason,
-    ingestor::{Auth, Strategy},
-};
+use crate::secrets::KeySource;
+use api::{DecisionSpec, Ingestor, condition::Reason, ingestor::Strategy};
 use base::{IngestorUid, SpecDigest};
 use decide::pipeline::Compiled;
 use endpoint::{
@@ -27,8 +24,9 @@ use endpoint::{
     routes::{self, Copies, Endpoint, InvalidEndpoint, Route, Spec, State, UnusableAuth},
     tenant::Tenant,
 };
-use journal::facts::{IngestorState, MAY_READ, Refusal, SecretState, Unused};
-use verify::{AuthError, Descriptor, EndpointInfo, Source, Verifier};
+use journal::facts::{HookReport, IngestorState, Refusal, SecretState};
+use outbound::hooks::Job;
+use verify::{EndpointInfo, Verifier};
 
 /// Entry of the gateway's catalog: an Ingestor, and everything from which the route to its endpoint is computed.
 #[derive(Debug)]
@@ -291,9 +289,15 @@ impl Entry {
             _ => {}
         }
         self.is_path_changed = false;
+        status.registration = self.ingestor.spec.register().map(|_| HookReport::default());
         let changed = self.reported_status.as_ref() != Some(&status);
         self.reported_status = Some(status.clone());
         changed.then_some(status)
+    }
+
+    /// Returns the work on the Ingestor's hook, as of the last [`Entry::rebuild`].
+    pub(super) fn hook_job(&self, key_objects: &KeyCaches) -> Option<Job> {
+        hook::job(&self.ingestor, self.reported_status.as_ref()?, key_objects)
     }
 
     /// Builds the endpoint's state: open with a verifier for each usable `auth` entry, or closed for now (`NotInSync`)
@@ -315,8 +319,9 @@ impl Entry {
             remembered: Some(endpoint.replay.window.as_secs()),
             ..info
         };
+        let has_register = endpoint.registered_at.is_some();
         for auth in &endpoint.auth {
-            let reason = match build_verifier(info, auth, key_objects) {
+            let reason = match build_verifier(info, auth, key_objects, has_register) {
                 Ok((verifier, unused_values, keys_note)) => {
                     verifiers.push(verifier);
                     status.unused.extend(unused_values);
@@ -374,94 +379,6 @@ fn writes_held_message(ingestor: &Ingestor) -> Option<String> {
     let is_held = |reason: &str| reason == Reason::WritesHeld.as_str();
     let held = conditions.iter().find(|entry| is_held(&entry.reason))?;
     Some(held.message.clone())
-}
-
-/// Reason why an entry of `auth` has no verifier.
-enum NoVerifier {
-    KeysNotRead,
-    Secret(SecretState),
-    Configuration(String),
-}
-
-/// Creates the verifier for one `auth` entry from the cached Secret, `ConfigMap` or URL with its keys. Also returns two
-/// notes for the Ingestor's status: how many of the Secret's values are unused, and which of several are keys.
-fn build_verifier(
-    info: EndpointInfo<'_>,
-    auth: &Auth,
-    key_objects: &KeyCaches,
-) -> Result<(Verifier, Option<Unused>, Option<String>), NoVerifier> {
-    let Some((kind, name)) = key_source(auth) else {
-        // This entry references no keys, so its verifier is built from an empty list.
-        return Verifier::at(info, auth, &[])
-            .map(|verifier| (verifier, None, None))
-            .map_err(|error| NoVerifier::Configuration(error.to_string()));
-    };
-    let fault = |fault| NoVerifier::Secret(key_fault_status(kind, name, fault));
-    let contents = &key_objects.get(kind).contents;
-    let values_read = match contents.get(&(info.namespace.to_owned(), name.to_owned())) {
-        None => return Err(NoVerifier::KeysNotRead),
-        Some(SecretRead::Missing) => return Err(fault(KeyFault::Missing)),
-        Some(SecretRead::Forbidden) => return Err(fault(KeyFault::Forbidden)),
-        // `Away`: the keys couldn't be fetched from their URL.
-        Some(SecretRead::Away(why)) => return Err(fault(KeyFault::NoUsableKeys(why.clone()))),
-        Some(SecretRead::Values(values)) => values,
-    };
-    let (verifier, key_usage) =
-        Verifier::with_held(info, auth, values_read).map_err(|error| match error {
-            AuthError::Secret { unfit, .. } => fault(KeyFault::NoUsableKeys(unfit.to_string())),
-            AuthError::Configuration(error) => NoVerifier::Configuration(error.to_string()),
-        })?;
-    let unused = (key_usage.unused > 0 && kind == KeySource::Secret).then(|| Unused {
-        secret: name.to_owned(),
-        values: key_usage.unused,
-    });
-    let keys_note = key_usage
-        .several
-        .map(|several| format!("secret {name}: {several}"));
-    Ok((verifier, unused, keys_note))
-}
-
-/// Returns the Secret, `ConfigMap` or URL that holds the keys of an `auth` entry, as its kind and name.
-fn key_source(auth: &Auth) -> Option<(KeySource, &str)> {
-    Some(match Descriptor::find(auth)?.source(auth)? {
-        Source::Secret(secret) => (KeySource::Secret, &*secret.name),
-        Source::ConfigMap(map) => (KeySource::ConfigMap, &*map.name),
-        Source::Url(url) => (KeySource::Url, url),
-    })
-}
-
-/// Reason why a Secret, `ConfigMap` or URL can't be used as the source of an endpoint's keys.
-enum KeyFault {
-    Missing,
-    Forbidden,
-    NoUsableKeys(String),
-}
-
-/// Converts the reason why a Secret, `ConfigMap` or URL gives no verification keys to its form in the Ingestor's
-/// status. `MAY_READ` is a hint on the missing RBAC binding.
-fn key_fault_status(kind: KeySource, name: &str, fault: KeyFault) -> SecretState {
-    let name = name.to_owned();
-    let why = match (kind, fault) {
-        (KeySource::Secret, KeyFault::Missing) => return SecretState::Missing { name },
-        (KeySource::Secret, KeyFault::Forbidden) => return SecretState::Forbidden { name },
-        (KeySource::Secret, KeyFault::NoUsableKeys(why)) => {
-            return SecretState::Unfit { name, why };
-        }
-        (KeySource::ConfigMap, KeyFault::Missing) => {
-            format!("ConfigMap {name} doesn't exist in the Ingestor's namespace")
-        }
-        (KeySource::ConfigMap, KeyFault::Forbidden) => {
-            format!("the gateway may not read ConfigMap {name}: {MAY_READ}")
-        }
-        (KeySource::ConfigMap, KeyFault::NoUsableKeys(why)) => {
-            format!("ConfigMap {name} can't be used: {why}")
-        }
-        (KeySource::Url, KeyFault::NoUsableKeys(why)) => format!("{name} gives no keys: {why}"),
-        (KeySource::Url, KeyFault::Missing | KeyFault::Forbidden) => {
-            format!("{name} gives no keys")
-        }
-    };
-    SecretState::NoKeys { why }
 }
 
 /// Summarizes a decision spec (an Ingestor's mapping and filter rules, as JSON). `named` says that each event gives one

@@ -120,6 +120,8 @@ pub struct Settled {
     pub facts: Vec<(IngestorUid, Option<IngestorState>)>,
     /// Tenant whose limits apply to each Ingestor's in-cluster source. `None`: it has no such source, or was deleted.
     pub sources: Vec<(IngestorUid, Option<Arc<Tenant>>)>,
+    /// Work on the hook of each changed Ingestor. `None`: there is none, or the Ingestor was deleted.
+    pub hooks: Vec<(IngestorUid, Option<outbound::hooks::Job>)>,
     /// New routing table with the paths of all endpoints. `None`: no route has changed.
     pub table: Option<Table>,
     /// Watches of Secrets, `ConfigMap`s and URLs that may have to start or to stop. `true`: the watch is needed.

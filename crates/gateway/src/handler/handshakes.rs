@@ -47,7 +47,10 @@ impl Shared {
         body: &[u8],
         pending: &mut PendingRequest<'_>,
     ) -> Option<HandshakeReply> {
-        let challenge = handshake::parse_challenge(route.endpoint.handshake?, &head.headers, body)?;
+        let (endpoint, headers) = (&route.endpoint, &head.headers);
+        let of_handshake = || handshake::parse_challenge(endpoint.handshake?, headers, body);
+        let of_register = || handshake::parse_hook_test(endpoint.registered_at?, headers, body);
+        let challenge = of_handshake().or_else(of_register)?;
         let signed_answer = || {
             let State::Open {
                 verifiers,

@@ -312,12 +312,16 @@ fn stored_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Vec<(&'a str, Co
     stored
 }
 
-/// Returns the URL's query as the journal stores it: without parameters that contain a secret of the endpoint.
+/// Returns the URL's query as the journal stores it: without parameters that contain a secret of the endpoint, or
+/// the hash of one by which a registered hook is known.
 fn stored_query(query: &str, route: &Route) -> Box<str> {
     if query.is_empty() {
         return Box::default();
     }
     let is_kept = |parameter: &&str| {
+        if route.endpoint.registered_at.is_some() && hooks::is_key_parameter(parameter) {
+            return false;
+        }
         let decoded = body::pairs(parameter).into_iter().flatten();
         let mut texts = decoded.flat_map(|(name, value)| [name, value]);
         !texts.any(|text| route.repeats_secret(text.as_bytes()))

@@ -5,8 +5,8 @@ use base::Millis;
 use journal::{
     ItemTally, Tally,
     facts::{
-        ForwardProblem, ForwardState, HistoryState, IngestorState, Refusal, RefusedRequests,
-        SecretState, Unused,
+        ForwardProblem, ForwardState, HistoryState, HookReport, IngestorState, Refusal,
+        RefusedRequests, SecretState, Unused,
     },
 };
 
@@ -117,6 +117,15 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
             since: history.since.map(Millis),
             bytes: history.bytes,
             problem: history.problem.map(parse_problem),
+        }),
+        registration: state.registration.map(|hook| HookReport {
+            generation: hook.generation,
+            reason: hook.reason,
+            message: hook.message,
+            id: hook.id,
+            cursor: hook.cursor,
+            pending: hook.pending,
+            last_loss: hook.last_loss.map(Millis),
         }),
     })
 }
@@ -230,6 +239,15 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
             since: history.since.map(|at| at.0),
             bytes: history.bytes,
             problem: history.problem.map(encode_problem),
+        }),
+        registration: state.registration.clone().map(|hook| pb::Registration {
+            generation: hook.generation,
+            reason: hook.reason,
+            message: hook.message,
+            id: hook.id,
+            cursor: hook.cursor,
+            pending: hook.pending,
+            last_loss: hook.last_loss.map(|at| at.0),
         }),
     }
 }

@@ -140,6 +140,15 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
             destinations: forward_states(serving),
             lacks_forwarding: share_full,
             keep_for: None,
+            registration: serving.then(|| journal::facts::HookReport {
+                generation: Some(3),
+                reason: "Refused".to_owned(),
+                message: "why".to_owned(),
+                id: Some("7".to_owned()),
+                cursor: share_full.then(|| "12".to_owned()),
+                pending: 2,
+                last_loss: Some(Millis(5)),
+            }),
             history: forward_states(serving)
                 .pop()
                 .map(|it| journal::facts::HistoryState {

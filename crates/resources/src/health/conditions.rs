@@ -7,7 +7,9 @@ use serde::Deserialize;
 
 use api::{
     destination::Refusals,
-    ingestor::{Counters, DETAILS_TRUNCATED, ForwardTotals, history_reasons},
+    ingestor::{
+        Counters, DETAILS_TRUNCATED, ForwardTotals, HOOK_HEALTHY, history_reasons, hook_reasons,
+    },
 };
 use base::Millis;
 
@@ -196,6 +198,10 @@ impl Condition {
                 Some((Level::Warning, "is degraded"))
             }
             ("Degraded", true) => Some((Level::Failure, "is degraded")),
+            (HOOK_HEALTHY, false) if self.reason == hook_reasons::DELIVERIES_FAILED => {
+                Some((Level::Warning, "has missed deliveries"))
+            }
+            (HOOK_HEALTHY, false) => Some((Level::Failure, "can't look after its hook")),
             ("Silent", true) => Some((Level::Warning, "gets no events")),
             ("Protected", false) => Some((Level::Warning, "stores only one copy")),
             ("Accepted" | "Ready", true) if self.reason == "ExpressionErrors" => {

@@ -1794,6 +1794,106 @@ spec:
                             minimum: 1.0
                             type: integer
                         type: object
+                      register:
+                        description: "The hook that the gateways create and repair at GitHub, GitLab or Gitea, with `hook-token` and `hook-secret` from the Secret of `auth`. Absent: you create it."
+                        properties:
+                          events:
+                            description: >-
+                              The provider's names of the events to send, such as `push`; for GitLab without
+                              `_events`. An empty list deletes the hook, and nothing else does.
+                            items:
+                              maxLength: 64
+                              minLength: 1
+                              pattern: ^(\*|[a-z][_a-z0-9]*)$
+                              type: string
+                            maxItems: 128
+                            type: array
+                            x-kubernetes-list-type: set
+                          gitea:
+                            description: A repository or an organization at Gitea or Forgejo.
+                            properties:
+                              organization:
+                                description: Name of an organization, for the events of all its repositories.
+                                maxLength: 512
+                                pattern: ^[_a-zA-Z0-9][-._a-zA-Z0-9]*$
+                                type: string
+                              repository:
+                                description: Owner and name of a repository, such as `octo/shop`.
+                                maxLength: 512
+                                pattern: ^[_a-zA-Z0-9][-._a-zA-Z0-9]*/\.*[-_a-zA-Z0-9][-._a-zA-Z0-9]*$
+                                type: string
+                              url:
+                                description: "Address of the API, whose origin the gateways' `--hook-hosts` must list. GitHub: `https://api.github.com` by default, `https://HOST/api/v3` for Enterprise Server. Gitea: `https://HOST`."
+                                maxLength: 512
+                                pattern: ^https?://[-.:a-zA-Z0-9\[\]]+(/[-_~a-zA-Z0-9][-._~a-zA-Z0-9]*)*/?$
+                                type: string
+                            type: object
+                            x-kubernetes-validations:
+                            - message: "exactly one must be set: repository, organization"
+                              rule: has(self.repository) != has(self.organization)
+                          github:
+                            description: A repository or an organization at GitHub.
+                            properties:
+                              organization:
+                                description: Name of an organization, for the events of all its repositories.
+                                maxLength: 512
+                                pattern: ^[_a-zA-Z0-9][-._a-zA-Z0-9]*$
+                                type: string
+                              repository:
+                                description: Owner and name of a repository, such as `octo/shop`.
+                                maxLength: 512
+                                pattern: ^[_a-zA-Z0-9][-._a-zA-Z0-9]*/\.*[-_a-zA-Z0-9][-._a-zA-Z0-9]*$
+                                type: string
+                              url:
+                                description: "Address of the API, whose origin the gateways' `--hook-hosts` must list. GitHub: `https://api.github.com` by default, `https://HOST/api/v3` for Enterprise Server. Gitea: `https://HOST`."
+                                maxLength: 512
+                                pattern: ^https?://[-.:a-zA-Z0-9\[\]]+(/[-_~a-zA-Z0-9][-._~a-zA-Z0-9]*)*/?$
+                                type: string
+                            type: object
+                            x-kubernetes-validations:
+                            - message: "exactly one must be set: repository, organization"
+                              rule: has(self.repository) != has(self.organization)
+                          gitlab:
+                            description: A project or a group at GitLab.
+                            properties:
+                              group:
+                                description: Full path of a group, for the events of all its projects.
+                                maxLength: 512
+                                pattern: ^[_a-zA-Z0-9][-._a-zA-Z0-9]*(/\.*[-_a-zA-Z0-9][-._a-zA-Z0-9]*)*$
+                                type: string
+                              project:
+                                description: Full path of a project, such as `octo/shop`.
+                                maxLength: 512
+                                pattern: ^[_a-zA-Z0-9][-._a-zA-Z0-9]*(/\.*[-_a-zA-Z0-9][-._a-zA-Z0-9]*)*$
+                                type: string
+                              url:
+                                description: "Address of GitLab, whose origin the gateways' `--hook-hosts` must list. Default: `https://gitlab.com`."
+                                maxLength: 512
+                                pattern: ^https?://[-.:a-zA-Z0-9\[\]]+(/[-_~a-zA-Z0-9][-._~a-zA-Z0-9]*)*/?$
+                                type: string
+                            type: object
+                            x-kubernetes-validations:
+                            - message: "exactly one must be set: project, group"
+                              rule: has(self.project) != has(self.group)
+                          redeliverWithin:
+                            description: "Age up to which GitHub is asked to send a failed delivery again, at most 168h. `0s`: it is never asked. Default: `72h`."
+                            maxLength: 18
+                            minLength: 2
+                            pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be at most 168h
+                              rule: duration(self) <= duration('168h')
+                        required:
+                        - events
+                        type: object
+                        x-kubernetes-validations:
+                        - message: "exactly one provider must be set: github, gitlab, gitea"
+                          rule: "[has(self.github), has(self.gitlab), has(self.gitea)].filter(x, x).size() == 1"
+                        - message: gitea needs url, such as https://git.example.com
+                          rule: "!has(self.gitea) || has(self.gitea.url)"
+                        - message: "redeliverWithin is for github: no other provider is asked to send again"
+                          rule: "!has(self.redeliverWithin) || has(self.github)"
                       response:
                         default:
                           status: 202
@@ -1814,6 +1914,8 @@ spec:
                     x-kubernetes-validations:
                     - message: "handshake zoom needs an hmac entry in auth: the answer is made with the key that signed the question"
                       rule: "!has(self.handshake) || self.handshake != 'zoom' || self.auth.exists(entry, has(entry.hmac))"
+                    - message: "register needs an entry github in auth, or gitlabToken for gitlab: its Secret has hook-token and hook-secret"
+                      rule: "!has(self.register) || self.auth.exists(entry, has(self.register.gitlab) ? has(entry.gitlabToken) : has(entry.github))"
                 type: object
                 x-kubernetes-validations:
                 - message: "exactly one source must be set: webhook, informer, logs"
@@ -1834,8 +1936,8 @@ spec:
               conditions:
                 description: >-
                   Conditions of the types Accepted, Ready and Degraded; Unauthenticated where
-                  anybody may send, Protected where events are to have two copies, and Silent where
-                  `silentAfter` is set.
+                  anybody may send, Protected where events are to have two copies, Silent where
+                  `silentAfter` is set, and `HookHealthy` where `register` is.
                 items:
                   description: One aspect of the state.
                   properties:
@@ -2133,6 +2235,37 @@ spec:
                 x-kubernetes-list-map-keys:
                 - reason
                 x-kubernetes-list-type: map
+              registration:
+                description: >-
+                  The hook that `source.webhook.register` describes. The condition `HookHealthy`
+                  says whether it works.
+                properties:
+                  cursor:
+                    description: "GitHub: the time back to which the next gateway reads the log of deliveries. GitLab: the id of the newest failure."
+                    maxLength: 64
+                    type: string
+                  gateway:
+                    description: Id of the journal whose gateway looks after the hook.
+                    maxLength: 64
+                    type: string
+                  id:
+                    description: The provider's id of the hook.
+                    maxLength: 64
+                    type: string
+                  lastLoss:
+                    description: When deliveries were last found to be lost for good.
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                  pending:
+                    default: 0
+                    description: Number of failed deliveries that GitHub is still to send again.
+                    maximum: 9007199254740991.0
+                    minimum: 0.0
+                    type: integer
+                type: object
               source:
                 description: Progress in following objects or logs of the cluster. Absent for a webhook.
                 properties:

@@ -1,0 +1,31 @@
+//! Decides how the hook of an Ingestor with `register` is created and repaired, and which deliveries are asked for
+//! again (ADR 0038). It does no I/O: `outbound::hooks` makes the calls.
+//!
+//! ```text
+//!  wanted ─▶ list the hooks ─▶ plan ─▶ repair ─▶ read the log ─▶ pending ─▶ health ─▶ ask again
+//! ```
+
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+pub mod call;
+mod gitea;
+pub mod github;
+pub mod gitlab;
+pub mod health;
+pub mod pace;
+pub mod pending;
+pub mod plan;
+mod wanted;
+
+pub use wanted::{Credentials, Wanted, is_key_parameter};
+
+/// Why a round has ended early. The text says what to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Failure {
+    /// Somebody has to change a setting or the token.
+    Refused(String),
+    /// The provider's API doesn't work at present.
+    Unavailable(String),
+    /// The token's rate limit allows no request at present.
+    RateLimited(String),
+}

@@ -1,0 +1,221 @@
+//! Makes calls to a provider's API: with each token one at a time, and within its rate limits.
+
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use fetch::{Bounds, KeepAlive, SsrfGuard};
+use futures::{FutureExt as _, future::BoxFuture};
+use hooks::{Failure, Wanted, call::Call, pace::Pace};
+use http::{Method, Request, Response};
+use http_body_util::Full;
+use ipnet::IpNet;
+use parking_lot::Mutex;
+use secrecy::ExposeSecret as _;
+use sha2::{Digest as _, Sha256};
+use tokio::time::sleep;
+
+use super::Surroundings;
+use crate::{PRIVATE_NETWORKS, redact::redacted, retry_after};
+use api::ingestor::HookProvider;
+use base::time::Clock;
+use ops::kube::date;
+
+/// Maximum size of an answer, in bytes. A page of 100 hooks or deliveries has less than a tenth of it.
+const MAX_ANSWER_BYTES: usize = 1_024 * 1_024;
+
+/// GitLab's test waits 10 s for the endpoint, and GitHub ends requests after 10 s.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Longest wait for a rate limit within a round. A longer one ends the round, so that the status can tell of it.
+const MAX_WAIT: Duration = Duration::from_mins(1);
+
+/// Carries requests to providers. Tests put a provider in its place.
+pub trait Transport: Send + Sync + 'static {
+    fn send<'a>(
+        &'a self,
+        request: Request<Bytes>,
+        bounds: Bounds,
+        connection: &'a mut KeepAlive,
+    ) -> BoxFuture<'a, Result<Response<Bytes>, fetch::Error>>;
+}
+
+/// Reaches providers through the guard against request forgery, and through the operator's proxy.
+#[derive(Debug)]
+pub struct GuardedTransport {
+    guard: SsrfGuard,
+    networks: Vec<IpNet>,
+}
+
+impl GuardedTransport {
+    /// The operator has listed each host, so it may be private: also in `networks`, and in those of `fetch`.
+    #[must_use]
+    pub fn new(fetch: &fetch::Options, networks: &[IpNet]) -> Self {
+        Self {
+            guard: SsrfGuard::new(fetch.clone()),
+            networks: [&PRIVATE_NETWORKS, &*fetch.allowed, networks].concat(),
+        }
+    }
+}
+
+impl Transport for GuardedTransport {
+    fn send<'a>(
+        &'a self,
+        request: Request<Bytes>,
+        bounds: Bounds,
+        connection: &'a mut KeepAlive,
+    ) -> BoxFuture<'a, Result<Response<Bytes>, fetch::Error>> {
+        let (request, networks) = (request.map(Full::new), &self.networks);
+        let sending = self.guard.send(request, bounds, networks, connection);
+        sending.boxed()
+    }
+}
+
+/// Locked during a request.
+type SharedPace = Arc<tokio::sync::Mutex<Pace>>;
+
+/// The pace of each token, by a hash of host and token.
+#[derive(Debug, Default)]
+pub(super) struct Paces(Mutex<HashMap<[u8; 32], SharedPace>>);
+
+impl Paces {
+    /// Returns the pace of a hook's token. Forgets the tokens that no task uses, once their pause is over.
+    pub(super) fn of(&self, wanted: &Wanted, now: Instant) -> SharedPace {
+        let token = wanted.credentials.token.expose_secret();
+        let key = Sha256::new().chain_update(wanted.host());
+        let key = key.chain_update(token).finalize();
+        let has_to_wait = |pace: &SharedPace| {
+            let pace = pace.try_lock();
+            pace.is_ok_and(|pace| !pace.wait(&Method::POST, now).is_zero())
+        };
+        let mut paces = self.0.lock();
+        paces.retain(|_, pace| Arc::strong_count(pace) > 1 || has_to_wait(pace));
+        Arc::clone(paces.entry(key.into()).or_default())
+    }
+}
+
+/// Client for the API that has one hook.
+pub(super) struct Client<'a> {
+    pub(super) wanted: &'a Wanted,
+    pub(super) clock: &'a dyn Clock,
+    transport: &'a dyn Transport,
+    pace: SharedPace,
+    connection: KeepAlive,
+}
+
+impl<'a> Client<'a> {
+    pub(super) fn new(wanted: &'a Wanted, gateway: &'a Surroundings, pace: SharedPace) -> Self {
+        Self {
+            wanted,
+            clock: &*gateway.clock,
+            transport: &*gateway.transport,
+            pace,
+            connection: KeepAlive::default(),
+        }
+    }
+
+    /// Makes a call that has to succeed.
+    pub(super) async fn call(&mut self, call: &Call) -> Result<Response<Bytes>, Failure> {
+        let answer = self.send(call).await?;
+        hooks::call::succeeded(self.wanted, answer)
+    }
+
+    /// Makes a call, and returns any answer but a rate limit's refusal.
+    pub(super) async fn send(&mut self, call: &Call) -> Result<Response<Bytes>, Failure> {
+        let answer = self.send_within(call, MAX_ANSWER_BYTES).await?;
+        answer.ok_or_else(|| {
+            let host = self.wanted.host();
+            Failure::Unavailable(format!(
+                "the answer of {host} has more than {MAX_ANSWER_BYTES} bytes: check url in register"
+            ))
+        })
+    }
+
+    /// Like [`Client::send`]. `None`: the answer has more than `bytes`.
+    pub(super) async fn send_within(
+        &mut self,
+        call: &Call,
+        bytes: usize,
+    ) -> Result<Option<Response<Bytes>>, Failure> {
+        let request = call.request(self.wanted)?;
+        let pace = Arc::clone(&self.pace);
+        let mut pace = pace.lock().await;
+        let wait = pace.wait(&call.method, self.clock.instant());
+        if wait > MAX_WAIT {
+            return Err(self.rate_limited());
+        }
+        sleep(wait).await;
+        // The task may be stopped during the request.
+        self.record_request(&mut pace, call);
+        let time = TIMEOUT;
+        let (bounds, connection) = (Bounds { bytes, time }, &mut self.connection);
+        let answer = self.transport.send(request, bounds, connection).await;
+        self.record_request(&mut pace, call);
+        let now = self.clock.instant();
+        let answer = match answer {
+            Ok(answer) => answer,
+            Err(fetch::Error::TooLarge { .. }) => return Ok(None),
+            Err(error) => return Err(self.to_failure(&error)),
+        };
+        let date = date::of(answer.headers()).unwrap_or_else(|| self.clock.now());
+        if pace.record_answer(&answer, retry_after(answer.headers()), date, now) {
+            return Err(self.rate_limited());
+        }
+        Ok(Some(answer))
+    }
+
+    /// Gitea asks for no pause between writes, and one in a rotation would send its events through two hooks.
+    fn record_request(&self, pace: &mut Pace, call: &Call) {
+        if self.wanted.provider != HookProvider::Gitea {
+            pace.record_request(&call.method, self.clock.instant());
+        }
+    }
+
+    /// Closes the connection, so that the next round checks the host's address anew.
+    pub(super) fn disconnect(&mut self) {
+        self.connection = KeepAlive::default();
+    }
+
+    /// Hides the token and the secret, which a provider may quote.
+    pub(super) fn redacted(&self, failure: Failure) -> Failure {
+        let credentials = &self.wanted.credentials;
+        let hide = |text: String| {
+            let text = redacted(&text, credentials.token.expose_secret());
+            redacted(&text, credentials.secret.expose_secret())
+        };
+        match failure {
+            Failure::Refused(text) => Failure::Refused(hide(text)),
+            Failure::Unavailable(text) => Failure::Unavailable(hide(text)),
+            Failure::RateLimited(text) => Failure::RateLimited(hide(text)),
+        }
+    }
+
+    fn rate_limited(&self) -> Failure {
+        let host = self.wanted.host();
+        Failure::RateLimited(format!(
+            "the rate limit of hook-token at {host} is used up, or nearly: if that lasts, give this hook a token of another account"
+        ))
+    }
+
+    fn to_failure(&self, error: &fetch::Error) -> Failure {
+        let why = error.with_causes();
+        match error {
+            fetch::Error::Url(_) | fetch::Error::Redirect { .. } => Failure::Refused(format!(
+                "{why}: check url and the name of {} in register",
+                self.wanted.place()
+            )),
+            fetch::Error::Refused { .. } | fetch::Error::Trust(_) => Failure::Refused(why),
+            fetch::Error::Resolve { .. }
+            | fetch::Error::Connect { .. }
+            | fetch::Error::Http { .. }
+            | fetch::Error::Status { .. }
+            | fetch::Error::TooLarge { .. }
+            | fetch::Error::Timeout { .. } => Failure::Unavailable(format!(
+                "{why}: check url in register, and that gateways may reach it (networkPolicy.gatewayEgress, --egress-proxy)"
+            )),
+        }
+    }
+}
