@@ -64,8 +64,8 @@ test-all: test tools data ## Also run the tests that need programs or data of ot
 	$(TEST) --tests -- --ignored --skip mutants:: --skip that_hide
 	$(TEST) --doc
 
-tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server and Kafka (from KUBEBUILDER_ASSETS, the user's cache, Go or Maven)
-	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server kafka
+tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, Kafka and Gitea (from KUBEBUILDER_ASSETS, the user's cache, Go, Maven or conda-forge)
+	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server kafka gitea
 
 data: ## Provide the test data of other projects, buf, a generator of clients, and the page's browser driver (from the user's cache, or fetched with Go and npm)
 	./tools/provide.sh cel-spec go-playground octokit page buf openapi-client

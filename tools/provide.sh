@@ -6,7 +6,8 @@
 #                                      kubelet, helm (version 3), helm4, promql (which judges alerts with
 #                                      Prometheus' engine), oasdiff and buf (which find breaking changes in
 #                                      contracts/ and proto/), actionlint (which checks .github/workflows/), zig
-#                                      (which makes programs for other machines), openapi-client (which generates
+#                                      (which makes programs for other machines), gitea (at which tests register
+#                                      hooks), openapi-client (which generates
 #                                      clients), kafka (a folder of jars), nats-server, or the data cel-spec, go-playground, octokit and page
 #   tools/provide.sh --find NAME…      makes nothing, and fails where one is missing
 #
@@ -14,7 +15,7 @@
 #
 # A program is taken from $KUBEBUILDER_ASSETS if it is there. Everything else lies in the user's cache,
 # in a folder named by the versions that are pinned beside this script: checkouts that pin the same
-# share it, and others don't disturb them. What is missing there is built or fetched, with Go, npm, pip or Maven.
+# share it, and others don't disturb them. What is missing there is built or fetched, with Go, npm, pip, Maven or micromamba.
 # Several at once make it once.
 set -euo pipefail
 
@@ -47,6 +48,7 @@ look_up() { # name
     actionlint) pin=actionlint how=build_own package=github.com/rhysd/actionlint/cmd/actionlint ;;
     nats-server) pin=nats-server how=build_own package=github.com/nats-io/nats-server/v2 ;;
     kafka) pin=kafka how=install_maven ;;
+    gitea) pin=gitea how=install_conda ;;
     zig) pin=zig how=install_pip ;;
     # `page` drives the page in a browser, judges its accessibility, and checks the types of its script.
     buf | openapi-client | page) pin=$1 how=install_npm ;;
@@ -56,7 +58,7 @@ look_up() { # name
     go-playground) pin=data how=fetch_module package=github.com/go-playground/webhooks/v6 part=testdata ;;
     # GitHub's example payloads, by Gregor Martynus and the contributors of octokit/webhooks (MIT).
     octokit) pin=octokit how=fetch_npm package=@octokit/webhooks-examples part=api.github.com/index.json ;;
-    *) die "knows ${programs[*]} kube-controller-manager kube-scheduler kubelet helm helm4 promql oasdiff actionlint kafka nats-server zig buf openapi-client cel-spec go-playground octokit page, not '$1'" ;;
+    *) die "knows ${programs[*]} kube-controller-manager kube-scheduler kubelet helm helm4 promql oasdiff actionlint kafka nats-server gitea zig buf openapi-client cel-spec go-playground octokit page, not '$1'" ;;
     esac
 }
 
@@ -71,6 +73,7 @@ folder_of() { # pin how
         *_npm) cat "$root/$1/package.json" "$root/$1/package-lock.json" ;;
         *_maven) cat "$root/$1/pom.xml" ;;
         *_pip) cat "$root/$1/requirements.txt" && uname -sm ;;
+        *_conda) cat "$root/$1/packages.txt" && uname -sm ;;
         esac | cksum
     )
     printf '%s/%s-%s' "$cache" "$1" "${sum// /-}"
@@ -163,11 +166,19 @@ install_maven() { # name target
         org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies >&2
 }
 
+# A program from conda-forge that needs no file beside it. Gitea uses the machine's git.
+install_conda() { # name target
+    "$client" create --quiet --yes --no-deps --override-channels --channel conda-forge \
+        --prefix "${2%/*}/conda" --file "$root/$pin/packages.txt" >&2 &&
+        cp "${2%/*}/conda/bin/$1" "$2"
+}
+
 # Makes a name's file or folder in one that is removed whatever happens, and moves it when it is whole:
 # nothing half-made is ever found under the real name.
 make() { # name folder
     local client=go work
     case $how in *_npm) client=npm ;; *_pip) client=python3 ;; *_maven) client=mvn ;; esac
+    [[ $how != *_conda ]] || client=$(command -v micromamba || echo conda)
     command -v "$client" >/dev/null || die "$1 is missing. $(advice)"
     mkdir -p "$2"
     (
@@ -194,6 +205,7 @@ advice() {
     *_npm) echo "'make data' fetches it with npm." ;;
     *_maven) echo "'make tools' fetches it with Maven, and it runs on Java 17 or later." ;;
     *_pip) echo "'tools/provide.sh $pin' fetches it with Python 3 and pip." ;;
+    *_conda) echo "'make tools' fetches it from conda-forge with micromamba or conda: install one of them." ;;
     esac
 }
 

@@ -12,4 +12,6 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
+      # The runner's Miniconda fetches Gitea.
+      - run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
       - run: .ci/run

@@ -8,6 +8,7 @@ mod forged_requests;
 mod forward;
 mod health;
 mod heartbeats;
+mod hooks;
 mod object_health;
 mod operations;
 mod process;

@@ -32,6 +32,7 @@ mod engine;
 mod fleet;
 #[cfg(test)]
 mod gateway;
+mod hooks;
 mod image;
 mod informer;
 mod interceptor;

@@ -11,7 +11,7 @@
       fingerprint: https://github.com/acme/shop/security/dependabot/20
       number: 20
       sender: github
-      title: semver takes very long to read some ranges
+      summary: semver takes very long to read some ranges
       url: https://github.com/acme/shop/security/dependabot/20
     detectedAt: "2026-11-23T10:00:05Z"
     ended: false

@@ -450,6 +450,52 @@ creates:
     set: { spec: { source: { webhook: { maxBodyBytes: 26214400 } }, output: { keepFor: 1h, destinations: [{ name: a }] } } }
     refused: spec.source.webhook.maxBodyBytes
     says: maxBodyBytes times the number of outputs
+  - name: a hook at GitHub
+    set: { spec: { source: { webhook: { register: { github: { repository: octo/.github }, events: [push], redeliverWithin: 168h } } } } }
+  - name: a hook at GitLab
+    set: { spec: { source: { webhook: { auth: [{ gitlabToken: { secretRef: { name: hook } } }], register: { gitlab: { project: octo/team/shop }, events: [] } } } } }
+  - name: a hook at Gitea
+    set: { spec: { source: { webhook: { register: { gitea: { organization: octo, url: "http://git.tools.svc:3000/gitea/" }, events: [push] } } } } }
+  - name: a hook without a provider
+    set: { spec: { source: { webhook: { register: { events: [push] } } } } }
+    refused: spec.source.webhook.register
+    says: exactly one provider
+  - name: a hook without events
+    set: { spec: { source: { webhook: { register: { github: { repository: octo/shop } } } } } }
+    refused: spec.source.webhook.register.events
+    says: Required
+  - name: a hook at Gitea without url
+    set: { spec: { source: { webhook: { register: { gitea: { repository: octo/shop }, events: [push] } } } } }
+    refused: spec.source.webhook.register
+    says: gitea needs url
+  - name: a hook at GitLab without its entry of auth
+    set: { spec: { source: { webhook: { register: { gitlab: { group: octo }, events: [push] } } } } }
+    refused: spec.source.webhook
+    says: register needs an entry
+  - name: a hook of a repository and an organization
+    set: { spec: { source: { webhook: { register: { github: { repository: octo/shop, organization: octo }, events: [push] } } } } }
+    refused: spec.source.webhook.register.github
+    says: exactly one must be set
+  - name: a hook of no project
+    set: { spec: { source: { webhook: { auth: [{ gitlabToken: { secretRef: { name: hook } } }], register: { gitlab: {}, events: [push] } } } } }
+    refused: spec.source.webhook.register.gitlab
+    says: exactly one must be set
+  - name: a hook of a repository that leaves its path
+    set: { spec: { source: { webhook: { register: { github: { repository: octo/.. }, events: [push] } } } } }
+    refused: spec.source.webhook.register.github.repository
+    says: should match
+  - name: a hook at a url with a user
+    set: { spec: { source: { webhook: { register: { github: { organization: octo, url: "https://me@a.test" }, events: [push] } } } } }
+    refused: spec.source.webhook.register.github.url
+    says: should match
+  - name: redeliveries that are too old
+    set: { spec: { source: { webhook: { register: { github: { repository: octo/shop }, events: [push], redeliverWithin: 168h1s } } } } }
+    refused: spec.source.webhook.register.redeliverWithin
+    says: at most 168h
+  - name: redeliveries at GitLab
+    set: { spec: { source: { webhook: { auth: [{ gitlabToken: { secretRef: { name: hook } } }], register: { gitlab: { group: octo }, events: [push], redeliverWithin: 1h } } } } }
+    refused: spec.source.webhook.register
+    says: redeliverWithin is for github
   - name: a Destination named observations
     set: { spec: { output: { destinations: [{ name: observations }] } } }
     refused: "spec.output.destinations[0].name"

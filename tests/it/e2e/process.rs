@@ -44,6 +44,8 @@ impl Process {
             .args(["--ready-file".as_ref(), ready_file.as_os_str()])
             // No balancer has to notice that it ends.
             .env("ZEN_FABRIC_SHUTDOWN_DELAY", "0s")
+            // The default would let a test reach a real provider.
+            .env("ZEN_FABRIC_HOOK_HOSTS", "")
             .stdin(Stdio::null())
             .stdout(output.try_clone().unwrap())
             .stderr(output);
@@ -162,8 +164,19 @@ impl Installation {
 
     /// Starts the gateway or the core with these flags and variables.
     pub(crate) fn start(&self, role: &str, flags: &str, environment: &[(&str, &str)]) -> Process {
+        self.start_in(role, &self.data(role), flags, environment)
+    }
+
+    /// Like [`Installation::start`], with another data directory.
+    pub(crate) fn start_in(
+        &self,
+        role: &str,
+        data: &Path,
+        flags: &str,
+        environment: &[(&str, &str)],
+    ) -> Process {
         let file = |name: &str| self.dir.path().join(format!("{role}-pki/{name}"));
-        Process::run(role, &self.data(role), |command| {
+        Process::run(role, data, |command| {
             command.arg("--kubeconfig").arg(&self.kubeconfig);
             command.arg("--peer-ca").arg(file("ca.crt"));
             command.arg("--peer-cert").arg(file("tls.crt"));
