@@ -25,7 +25,7 @@ fn invalid_value_is_named_by_its_path() {
         ("fleet", "Mine"),
         ("gateway.publicUrl", "hooks.example.com"),
         ("regions.all.local.address", "local.example.com"),
-        ("gateway.tenants.replayWindow", "3d"),
+        ("gateway.tenants.replayWindow", "3w"),
     ] {
         assert_refused(&format!("--set={path}={value}"), &[&format!(".{path}")]);
     }
@@ -43,6 +43,10 @@ const MISTAKES: &[(&str, &[&str])] = &[
     (
         "drill.enabled=true,drill.extraArgs[0]=--worker-threads=2",
         &["drill.extraArgs", "`zen-fabric drill --help`"],
+    ),
+    (
+        "gateway.historyBytes=8Gi",
+        &["gateway.historyBytes", "leaves the journal less than"],
     ),
     (
         "gateway.persistence.size=512Mi",

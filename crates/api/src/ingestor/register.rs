@@ -87,10 +87,7 @@ pub struct Register {
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = duration::PATTERN),
-        extend("x-kubernetes-validations" = [rule(
-            "duration(self) <= duration('168h')",
-            "must be at most 168h",
-        )])
+        extend("x-kubernetes-validations" = [duration::bounds_rule("0s", "168h")])
     )]
     pub redeliver_within: Option<String>,
 }

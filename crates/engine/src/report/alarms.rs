@@ -1,6 +1,6 @@
-//! Ends the alarm about a silent sender when its Ingestor is deleted.
+//! Ends the alarms about a silent sender and a failing hook when their Ingestor is deleted.
 //!
-//! Each core that has seen the silence does so, since the owner may change at that moment. All derive the same name
+//! Each core that has seen the alarm does so, since the owner may change at that moment. All derive the same name
 //! for the Observation, so it is created once.
 
 use std::{
@@ -13,11 +13,14 @@ use tracing::warn;
 
 use crate::{
     shared::Shared,
-    status::{is_silent, silence_notification},
+    status::{is_silent, registration, silence_notification},
 };
 use api::{Ingestor, IngestorStatus};
-use base::IngestorUid;
-use controllers::{Context, notification};
+use base::{IngestorUid, Millis};
+use controllers::{
+    Context,
+    notification::{self, NotCreated},
+};
 
 const RETRY_AFTER: Duration = Duration::from_secs(30);
 
@@ -26,8 +29,8 @@ const MAX_ATTEMPTS: u32 = 120;
 
 #[derive(Debug, Default)]
 pub(super) struct OpenAlarms {
-    /// Ingestors whose senders are silent, as they were last seen.
-    silent: HashMap<IngestorUid, Arc<Ingestor>>,
+    /// Ingestors with an alarm, as they were last seen.
+    alarmed: HashMap<IngestorUid, Arc<Ingestor>>,
     deleted: Vec<Deleted>,
 }
 
@@ -40,13 +43,13 @@ struct Deleted {
 
 impl OpenAlarms {
     pub(super) fn uids(&self) -> impl Iterator<Item = &IngestorUid> {
-        self.silent.keys()
+        self.alarmed.keys()
     }
 
     /// Notes the present state of an Ingestor. `None`: it is deleted.
     pub(super) fn track(&mut self, uid: &IngestorUid, ingestor: Option<Arc<Ingestor>>) {
         let Some(ingestor) = ingestor else {
-            let deleted = self.silent.remove(uid).map(|ingestor| Deleted {
+            let deleted = self.alarmed.remove(uid).map(|ingestor| Deleted {
                 ingestor,
                 attempts: 0,
                 retry_at: None,
@@ -57,14 +60,15 @@ impl OpenAlarms {
         let version = &ingestor.metadata.resource_version;
         // An alarm is raised before the status says so, so only a later version ends it.
         let is_older = |seen: &Arc<Ingestor>| seen.metadata.resource_version != *version;
-        if ingestor.status.as_ref().is_some_and(is_silent) {
-            self.silent.insert(uid.clone(), ingestor);
-        } else if self.silent.get(uid).is_some_and(is_older) {
-            self.silent.remove(uid);
+        let has_alarm = |status| is_silent(status) || registration::has_failing_hook(status);
+        if ingestor.status.as_ref().is_some_and(has_alarm) {
+            self.alarmed.insert(uid.clone(), ingestor);
+        } else if self.alarmed.get(uid).is_some_and(is_older) {
+            self.alarmed.remove(uid);
         }
     }
 
-    /// Creates the Observation that ends the alarm of a deleted Ingestor: one in each call, so that statuses don't wait.
+    /// Ends the alarms of a deleted Ingestor: of one in each call, so that statuses don't wait.
     pub(super) async fn end_next(&mut self, shared: &Shared, context: &Context) {
         let now = shared.clock.instant();
         let is_due = |deleted: &Deleted| deleted.retry_at.is_none_or(|at| at <= now);
@@ -72,12 +76,8 @@ impl OpenAlarms {
             return;
         };
         let mut deleted = self.deleted.swap_remove(index);
-        let (ingestor, no_status) = (&deleted.ingestor, IngestorStatus::default());
-        let Some((id, spec)) = silence_notification(ingestor, &no_status, shared.clock.now())
-        else {
-            return;
-        };
-        let Err(why) = notification::create(context, &ingestor.metadata, &id, &spec).await else {
+        let ingestor = &deleted.ingestor;
+        let Err(why) = create_ends(context, ingestor, shared.clock.now()).await else {
             return;
         };
         deleted.attempts += 1;
@@ -94,4 +94,20 @@ impl OpenAlarms {
             );
         }
     }
+}
+
+async fn create_ends(
+    context: &Context,
+    ingestor: &Ingestor,
+    now: Millis,
+) -> Result<(), NotCreated> {
+    let no_status = IngestorStatus::default();
+    let ends = [
+        silence_notification(ingestor, &no_status, now),
+        registration::notification(ingestor, &no_status, now),
+    ];
+    for (id, spec) in ends.into_iter().flatten() {
+        notification::create(context, &ingestor.metadata, &id, &spec).await?;
+    }
+    Ok(())
 }

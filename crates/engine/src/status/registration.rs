@@ -147,7 +147,9 @@ pub(crate) fn notification(
     }
     let since = before.map(|before| before.last_transition_time.0.to_string());
     let id = format!("hook/{ended}/{}", since.unwrap_or_default());
-    let text = after.map_or("register was removed", |after| &after.message);
+    let text = after.map_or("register, or the Ingestor, was removed", |after| {
+        &after.message
+    });
     let spec = notification_spec(ingestor, "hook_failing", ended, text, now);
     Some((id, spec))
 }
@@ -158,6 +160,10 @@ pub(crate) fn keep_stored_health(ingestor: &Ingestor, new: &mut IngestorStatus) 
     if is_failing(stored) != is_failing(find_condition(new)) {
         set_condition(new, stored.cloned());
     }
+}
+
+pub(crate) fn has_failing_hook(status: &IngestorStatus) -> bool {
+    is_failing(find_condition(status))
 }
 
 fn is_failing(condition: Option<&Condition>) -> bool {

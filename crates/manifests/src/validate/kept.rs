@@ -10,7 +10,7 @@ use ops::admin::history::KeptRequest;
 /// An event of a history, with its id and its Ingestor's `namespace/name`.
 pub(super) struct KeptSample {
     pub(super) id: String,
-    ingestor: String,
+    pub(super) ingestor: String,
     pub(super) event: Event,
 }
 

@@ -52,6 +52,14 @@ pub(super) fn run(documents: &[Document], file: &[u8]) -> Result<Trial, String> 
         .iter()
         .filter_map(|(document, it)| IngestorRun::new(document, it, &sample));
     let ingestors: Vec<_> = runs.collect();
+    if let Sample::History(events) = &sample
+        && let Some(event) = events.first().filter(|_| ingestors.is_empty())
+    {
+        return Err(format!(
+            "these events came to {}, and the files have no valid Ingestor of that name",
+            event.ingestor
+        ));
+    }
     let mut observations = match sample {
         Sample::Objects { observations, .. } => observations,
         Sample::Requests(_) | Sample::History(_) => Vec::new(),

@@ -377,6 +377,21 @@ async fn a_mended_filter_is_tried_on_the_history_and_gets_its_missing_observatio
     zen_fabric_with(&validate, &[], &bare)
         .await
         .fails(2, "add --payloads");
+    let payloads = shop.history("list --payloads").await.quiet();
+    let try_on_history = async |manifest: &serde_json::Value| {
+        let file = files.write("other.json", manifest.to_string());
+        zen_fabric_with(&format!("validate {file} --try -"), &[], &payloads).await
+    };
+    let mut other = mended.clone();
+    other["spec"]["output"]["destinations"][0]["when"] = json!("body.missing");
+    try_on_history(&other).await.prints(
+        0,
+        "4 of 4 events to odd; its `when` or `key` fails on 4 of these\n",
+    );
+    other["metadata"]["name"] = json!("other");
+    try_on_history(&other)
+        .await
+        .fails(2, "these events came to shop/hook");
 
     shop.change(filter("body.n < 3")).await;
     let resent = shop.history("resend --since 1h --to observations").await;

@@ -53,6 +53,13 @@ enum Outcome {
     Note(String),
 }
 
+/// Numbers of the events that a Destination gets, and of those among them on which an expression fails.
+#[derive(Clone, Copy, Default)]
+struct Forwarded {
+    count: usize,
+    errors: usize,
+}
+
 impl IngestorRun {
     /// Runs the events of a sample through an Ingestor. `None`: the sample isn't meant for this Ingestor.
     pub(super) fn new(document: &Document, ingestor: &Ingestor, sample: &Sample) -> Option<Self> {
@@ -63,7 +70,7 @@ impl IngestorRun {
         let events = run.select(ingestor, sample)?;
         let compiled = Compiled::new(DecisionSpec::of(ingestor, "")).ok()?;
         let queues = forward_queues(ingestor);
-        let mut forwarded = vec![0; queues.len()];
+        let mut forwarded = vec![Forwarded::default(); queues.len()];
         let total = events.len();
         for (number, (heading, event)) in (1..).zip(events) {
             run.results.extend(heading.map(Outcome::Note));
@@ -88,10 +95,14 @@ impl IngestorRun {
         }
         run.summary.splice(0..0, run.events.heading(document));
         if matches!(sample, Sample::History(_)) {
-            for (queue, count) in queues.iter().zip(forwarded) {
+            for (queue, Forwarded { count, errors }) in queues.iter().zip(forwarded) {
                 let (title, name) = (&run.object, queue.destination());
+                let failures = match errors {
+                    0 => String::new(),
+                    _ => format!("; its `when` or `key` fails on {errors} of these"),
+                };
                 run.summary.push(format!(
-                    "{title} forwards {count} of {total} events to {name}"
+                    "{title} forwards {count} of {total} events to {name}{failures}"
                 ));
             }
         }
@@ -228,12 +239,13 @@ fn forward_queues(ingestor: &Ingestor) -> Vec<CompiledQueue> {
 }
 
 /// Returns a note for each queue: whether its Destination gets the event. If so, its number in `counts` rises.
-fn forward_notes(queues: &[CompiledQueue], event: &Event, counts: &mut [usize]) -> Vec<String> {
+fn forward_notes(queues: &[CompiledQueue], event: &Event, counts: &mut [Forwarded]) -> Vec<String> {
     let copies = forward::copies(queues, event);
-    let result = |(queue, count): (&CompiledQueue, &mut usize)| {
+    let result = |(queue, forwarded): (&CompiledQueue, &mut Forwarded)| {
         let name = queue.destination();
         if copies.events.iter().any(|copy| copy.ingestor == queue.id) {
-            *count += 1;
+            forwarded.count += 1;
+            forwarded.errors += usize::from(copies.errors.iter().any(|(id, _)| *id == queue.id));
             format!("the request is forwarded to the Destination {name}")
         } else {
             format!("the Destination {name} doesn't get the request: its `when` is false")
