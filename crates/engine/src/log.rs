@@ -121,7 +121,7 @@ impl GatewayJournal {
         *self.session.lock() = session;
     }
 
-    /// Returns whether the last call couldn't reach the journal.
+    /// Returns whether the last call couldn't reach the journal, or its connection has been broken for a while.
     pub(super) fn is_unreachable(&self) -> bool {
         self.reachability.lock().unreachable_since.is_some()
     }
@@ -153,6 +153,13 @@ impl GatewayJournal {
 
     pub(super) fn mark_answered(&self, now: Instant) {
         self.reachability.lock().answered(now);
+    }
+
+    pub(super) fn check_connection(&self, now: Instant) {
+        let is_connected = self.states.is_connected();
+        self.reachability
+            .lock()
+            .record_connection(is_connected, now);
     }
 
     pub(super) fn mark_unreachable(&self, now: Instant) {

@@ -95,6 +95,7 @@ impl Queues for Parts<dyn Source> {
 impl IngestorStates for Parts<dyn Source> {
     as_the_whole_does! {
         fn gateway(&self) -> Option<Arc<str>>;
+        fn is_connected(&self) -> bool;
         fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
         fn tally(&self, ingestor: &IngestorUid) -> Tally;
         fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState>;

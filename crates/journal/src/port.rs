@@ -189,6 +189,11 @@ pub trait IngestorStates: Send + Sync + fmt::Debug + 'static {
     /// Returns the name of the gateway's Pod, if it is known.
     fn gateway(&self) -> Option<Arc<str>>;
 
+    /// Returns false while the connection to a remote gateway is broken, so that its states may be outdated.
+    fn is_connected(&self) -> bool {
+        true
+    }
+
     /// Returns the event counts of all Ingestors, taken in one snapshot.
     fn tallies(&self) -> Vec<(IngestorUid, Tally)>;
 

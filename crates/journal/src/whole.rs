@@ -212,6 +212,10 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
         None
     }
 
+    fn is_connected(&self) -> bool {
+        true
+    }
+
     fn is_local(&self) -> bool {
         false
     }
@@ -232,6 +236,7 @@ impl<T: Queues + IngestorStates + Intake> Source for T {
         Intake: fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()>;
         Queues: fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>>;
         IngestorStates: fn gateway(&self) -> Option<Arc<str>>;
+        IngestorStates: fn is_connected(&self) -> bool;
         Queues: fn is_local(&self) -> bool;
     }
 

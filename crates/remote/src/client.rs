@@ -300,6 +300,10 @@ impl IngestorStates for Remote {
         self.shared.gateway.clone()
     }
 
+    fn is_connected(&self) -> bool {
+        *self.shared.is_reachable.borrow()
+    }
+
     /// Returns the event counts (accepted, waiting, and by outcome) of all Ingestors, as the gateway last sent them.
     fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
         let states = self.shared.states.lock();

@@ -4,11 +4,16 @@
 
 use std::time::{Duration, Instant};
 
+/// Time without a connection after which a journal is unreachable although no call has failed. Reconnecting to a
+/// gateway that runs takes about a second.
+const DISCONNECTED_LIMIT: Duration = Duration::from_secs(5);
+
 #[derive(Debug, Default)]
 pub(super) struct Reachability {
     pub(super) has_answered: bool,
-    /// When a call first failed to reach the journal after its last answer.
+    /// When a call first failed to reach the journal after its last answer, or the connection broke for long.
     pub(super) unreachable_since: Option<Instant>,
+    disconnected_since: Option<Instant>,
     pending_calls: usize,
     /// Since when the journal has owed an answer: since its last one, or since this core called it while no other
     /// call was pending, whichever is later. Without a pending call, it has no meaning.
@@ -35,6 +40,19 @@ impl Reachability {
         self.silent_since = Some(now);
     }
 
+    /// Records the state of the connection. A core makes no calls to an idle gateway, so only this tells of its death.
+    pub(super) fn record_connection(&mut self, is_connected: bool, now: Instant) {
+        if is_connected {
+            let broke_at = self.disconnected_since.take();
+            self.unreachable_since.take_if(|at| Some(*at) == broke_at);
+            return;
+        }
+        let broke_at = *self.disconnected_since.get_or_insert(now);
+        if now.saturating_duration_since(broke_at) >= DISCONNECTED_LIMIT {
+            self.unreachable_since.get_or_insert(broke_at);
+        }
+    }
+
     /// Returns how long the journal has answered no call; zero if none is pending.
     pub(super) fn silent_for(&self, now: Instant) -> Duration {
         let since = self.silent_since.filter(|_| self.pending_calls > 0);
@@ -46,6 +64,22 @@ impl Reachability {
 mod tests {
     use super::*;
     use base::time::{Clock as _, SystemClock};
+
+    #[test]
+    fn an_idle_journal_is_unreachable_while_its_connection_stays_broken() {
+        let start = SystemClock.instant();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut log = Reachability::default();
+        let mut after = |is_connected, seconds| {
+            log.record_connection(is_connected, at(seconds));
+            log.unreachable_since
+        };
+        assert_eq!(after(false, 1), None);
+        assert_eq!(after(true, 2), None);
+        assert_eq!(after(false, 10), None);
+        assert_eq!(after(false, 15), Some(at(10)));
+        assert_eq!(after(true, 16), None);
+    }
 
     #[test]
     fn only_pending_calls_count() {

@@ -62,6 +62,9 @@ impl ChangeTracker {
         (self.holder, self.owned) = (holder, owned_buckets);
 
         is_all_stale |= self.update_journals(shared.journals.all(), now);
+        for journal in self.journals() {
+            journal.check_connection(now);
+        }
         let stages = shared.journals.outage_stages(now);
         is_all_stale |= self.outage_stages != stages;
         self.outage_stages = stages;
