@@ -1877,13 +1877,13 @@ spec:
                               rule: has(self.project) != has(self.group)
                           redeliverWithin:
                             description: "Age up to which GitHub is asked to send a failed delivery again, at most 168h. `0s`: it is never asked. Default: `72h`."
-                            maxLength: 18
+                            maxLength: 22
                             minLength: 2
-                            pattern: ^([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                            pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
                             type: string
                             x-kubernetes-validations:
-                            - message: must be at most 168h
-                              rule: duration(self) <= duration('168h')
+                            - message: must be at least 0s and at most 168h
+                              rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 0 && s <= 604800)"
                         required:
                         - events
                         type: object
