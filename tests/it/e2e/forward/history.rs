@@ -378,7 +378,7 @@ async fn a_mended_filter_is_tried_on_the_history_and_gets_its_missing_observatio
         .await
         .fails(2, "add --payloads");
     let payloads = shop.history("list --payloads").await.quiet();
-    let try_on_history = async |manifest: &serde_json::Value| {
+    let try_on_history = async |manifest: &Value| {
         let file = files.write("other.json", manifest.to_string());
         zen_fabric_with(&format!("validate {file} --try -"), &[], &payloads).await
     };
