@@ -439,7 +439,8 @@ fn a_failed_write_is_reported_and_the_history_goes_on() {
         capacity: Some(bench.store.bytes()),
         ..Faults::default()
     });
-    assert!(!bench.keep("a-x", 2, 9_000) && !bench.keep("a-x", 2, 9_000));
+    // One event each: a failed write leaves some of its bytes, which could be a whole event of a larger batch.
+    assert!(!bench.keep("a-x", 1, 9_000) && !bench.keep("a-x", 1, 9_000));
     assert_eq!(
         (bench.reason("a-x").unwrap(), bench.event_files().len()),
         ("HistoryFailed".to_owned(), 1)
@@ -449,8 +450,8 @@ fn a_failed_write_is_reported_and_the_history_goes_on() {
     bench.wait(Duration::from_mins(10));
     assert!(bench.keep("a-x", 2, 0));
     let (positions, damage) = bench.all("a-x");
-    assert_eq!((positions, bench.reason("a-x")), (vec![0, 1, 6, 7], None));
-    assert!(damage[0].starts_with("4 of 6 events"));
+    assert_eq!((positions, bench.reason("a-x")), (vec![0, 1, 4, 5], None));
+    assert!(damage[0].starts_with("2 of 4 events"));
 }
 
 #[test]
