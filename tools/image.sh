@@ -105,7 +105,7 @@ for name in ${ARCHITECTURES:-x86_64 aarch64}; do
     cat >"$work/config" <<JSON
 {"architecture":"$architecture","os":"linux",
 "config":{"User":"$user:$user","Entrypoint":["/zen-fabric"],"WorkingDir":"/",
-"Env":["PATH=/usr/local/bin","SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt"],
+"Env":["PATH=/usr/local/bin","MIMALLOC_ALLOW_THP=0","SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt"],
 "Labels":{"org.opencontainers.image.title":"zen-fabric","org.opencontainers.image.version":"$version"$source}},
 "rootfs":{"type":"layers","diff_ids":["sha256:$diff"]}}
 JSON

@@ -134,8 +134,7 @@ gateway:
   preStopSeconds: 15
   # Seconds that it may take to finish after that.
   gracePeriodSeconds: 40
-  # At rest a gateway uses 55 MiB and 0.1 % of a CPU; a million remembered deliveries take 110 MB more. Set no CPU limit:
-  # other Pods take a throttled process for dead.
+  # docs/production.md has what fills a gateway's memory. Set no CPU limit: other Pods take a throttled process for dead.
   resources:
     requests: { cpu: 50m, memory: 128Mi }
     limits: { memory: 2Gi }
@@ -175,8 +174,8 @@ core:
     extraMetrics: []
   # Seconds in which a core hands its work to others and ends.
   gracePeriodSeconds: 40
-  # At rest a core uses 50 MiB and 0.3 % of a CPU; 100m are enough for 200 events a second. Set no CPU limit: other cores
-  # take a throttled one for dead, and take over its work.
+  # docs/production.md has what an event costs a core. Set no CPU limit: other cores take a throttled one for dead, and
+  # take over its work.
   resources:
     requests: { cpu: 100m, memory: 96Mi }
     limits: { memory: 1Gi }
