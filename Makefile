@@ -11,6 +11,8 @@ PROGRAM := --bin zen-fabric --features testing
 TEST := $(CARGO) test --workspace --features zen-fabric/testing --no-fail-fast
 LOADTEST := target/harness/loadtest
 CHAOS := target/harness/chaos
+# The brokers that the rows in ARGS need; without ARGS, all rows run.
+BROKERS = $(patsubst nats,nats-server,$(filter kafka nats,$(or $(ARGS),kafka nats)))
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
@@ -130,7 +132,8 @@ harness:
 api-server:
 	./tools/provide.sh etcd kube-apiserver kubectl
 
-load: tools shipped harness ## Measure the performance goals, and write docs/dev/performance.md: half an hour; ARGS=accepted: that row alone
+load: shipped harness ## Measure the performance goals, and write docs/dev/performance.md: half an hour; ARGS=accepted: that row alone
+	./tools/provide.sh etcd kube-apiserver kubectl $(BROKERS)
 	$(LOADTEST) $(ARGS)
 
 load-crash: api-server shipped harness ## kill -9 a gateway under load 50 times, then compare every object

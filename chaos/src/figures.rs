@@ -90,6 +90,21 @@ impl Figures {
         self.checks.push(checked);
     }
 
+    /// Takes over the results of another run of the scenario. The cases of a rule that both have checked add up.
+    pub fn merge(&mut self, other: Self) {
+        self.measured.extend(other.measured);
+        for check in other.checks {
+            match self.checks.iter_mut().find(|own| own.rule == check.rule) {
+                Some(own) => {
+                    own.cases += check.cases;
+                    own.violations += check.violations;
+                    own.examples.extend(check.examples);
+                }
+                None => self.checks.push(check),
+            }
+        }
+    }
+
     /// Returns all results for the report.
     #[must_use]
     pub fn results(&self) -> Vec<Measured> {

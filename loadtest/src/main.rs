@@ -87,7 +87,7 @@ const HEADLINES: &[Headline] = &[
         what: "memory of `dev` with",
     },
     Headline {
-        question: "The slowest path: from a changed object to its Observation, at 200 changes a second",
+        question: "The slowest way to an Observation: from a changed object, at 200 changes a second",
         name: "sources",
         what: "change of an object to visible Observation at 200",
     },

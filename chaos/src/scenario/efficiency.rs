@@ -18,6 +18,9 @@ pub(super) async fn efficiency(options: &Options) -> Result<Figures> {
     // Five cores are compared with one that does a fifth of their work, and with one that does all of it.
     for (cores, keys) in [(1, SHARE), (1, 5 * SHARE), (3, 5 * SHARE), (5, 5 * SHARE)] {
         let (cost, mut run) = work(options, cores, keys).await?;
+        let what = format!("CPU of the cores for an event; cores: {cores}, Ingestors: {keys}");
+        run.figures.add(&what, [cost]);
+        run.figures.goal(&what, "µs", Bar::NONE);
         match (cores, keys) {
             (1, SHARE) => alone[0] = cost,
             (1, _) => alone[1] = cost,
@@ -34,9 +37,7 @@ pub(super) async fn efficiency(options: &Options) -> Result<Figures> {
                 }
             }
         }
-        let more = run.finish().await?;
-        figures.measured.extend(more.measured);
-        figures.checks.extend(more.checks);
+        figures.merge(run.finish().await?);
     }
     Ok(figures)
 }
@@ -58,7 +59,5 @@ async fn work(options: &Options, cores: usize, keys: usize) -> Result<(f64, Run)
     run.sleep(Duration::from_secs(options.pick(90, 15))).await?;
     let events = run.ledger.lock().acknowledged() - before;
     let cost = 1e6 * (run.fleet.cpu() - cpu) / float(events.max(1));
-    run.figures
-        .note(format!("{cores} cores use {cost:.0} µs for an event"));
     Ok((cost, run))
 }

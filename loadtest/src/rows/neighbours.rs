@@ -35,10 +35,24 @@ const TURN: Window = Window::seconds(3, 9);
 struct Answers {
     latencies: Samples,
     errors: BTreeMap<String, u64>,
+    /// Bytes by which the memory of `dev` grew in these turns.
+    growth: f64,
+}
+
+/// How the sender's turns beside the others differ from those alone.
+struct Comparison {
+    p99_ratio: f64,
+    /// MiB by which `dev` grew in the turns alone, and in those beside the others. It keeps the sender's Observations.
+    growth: [f64; 2],
+    /// Errors of the sender in all turns.
+    errors: BTreeMap<String, u64>,
+    /// Requests of the others that were refused.
+    refused_per_second: f64,
 }
 
 impl Answers {
-    fn add(&mut self, outcome: Outcome) {
+    fn add(&mut self, outcome: Outcome, growth: f64) {
+        self.growth += growth;
         self.latencies.extend(outcome.latencies.values());
         for (what, count) in outcome.errors {
             *self.errors.entry(what).or_default() += count;
@@ -55,23 +69,27 @@ async fn unsigned(bench: &Bench) -> Result<Measured> {
     let sender = rig.create_endpoint(&webhook("load", PACED), 16).await?;
     let requests = Requests::new(&path_of("load"), "Idempotency-Key", |_| String::new());
     let strangers = Sender::new(rig.node.address("gateway")?, 400, "", requests);
-    let memory = || rig.node.pid().map_or(0, |pid| memory_of(pid).current);
-    let before = memory();
-    let (ratio, errors, others) = turns(sender, strangers, Pace::Open(FLOOD), "401").await?;
-    let more = memory().saturating_sub(before) >> 20;
+    let beside = turns(&rig, sender, strangers, Pace::Open(FLOOD), "401").await?;
+    let (ratio, others) = (beside.p99_ratio, beside.refused_per_second);
+    let [alone, flooded] = beside.growth;
+    let more = (flooded - alone).max(0.0);
     Ok(Measured {
         row: "unsigned".to_owned(),
         what: format!("500 signed requests/s beside {FLOOD} unsigned ones"),
         bar: "0 lost, p99 ≤ 3 × the quiet one, ≤ 32 MiB more memory".to_owned(),
-        result: format!("p99 {ratio:.2} ×, {more} MiB more"),
+        result: format!("p99 {ratio:.2} ×, {more:.0} MiB more"),
         // A flood that was none says nothing.
-        met: Some(others >= 0.95 * f64::from(FLOOD) && ratio <= 3.0 && more <= 32),
+        met: Some(others >= 0.95 * f64::from(FLOOD) && ratio <= 3.0 && more <= 32.0),
         details: Vec::new(),
     }
-    .without_errors(&errors)
+    .without_errors(&beside.errors)
     .with(
         "unsigned requests that were refused",
         format!("{others:.0}/s"),
+    )
+    .with(
+        "growth of memory",
+        format!("{alone:.0} MiB alone, {flooded:.0} MiB beside the flood"),
     ))
 }
 
@@ -79,7 +97,8 @@ async fn tenants(bench: &Bench) -> Result<Measured> {
     let rig = bench.start(Api::Embedded, 1).await?;
     let sender = rig.create_endpoint(&webhook("load", PACED), 16).await?;
     let loud = noisy_tenant(&rig).await?;
-    let (ratio, errors, refused) = turns(sender, loud, Pace::Closed, "429").await?;
+    let beside = turns(&rig, sender, loud, Pace::Closed, "429").await?;
+    let (ratio, refused) = (beside.p99_ratio, beside.refused_per_second);
     Ok(Measured {
         row: "tenants".to_owned(),
         what:
@@ -90,7 +109,7 @@ async fn tenants(bench: &Bench) -> Result<Measured> {
         met: Some(ratio < 1.1),
         details: Vec::new(),
     }
-    .without_errors(&errors)
+    .without_errors(&beside.errors)
     .with("refused of the other", format!("{refused:.0}/s")))
 }
 
@@ -118,27 +137,40 @@ async fn noisy_tenant(rig: &Rig) -> Result<Sender> {
     ))
 }
 
-/// Sends events from `ours`, by turns alone and beside `others`. Returns the 99th percentile beside them against that
-/// alone, the errors of `ours`, and how many requests of the others were `refused` a second.
+/// Sends events from `ours`, by turns alone and beside `others`, who are expected to get the status `refused`.
 async fn turns(
+    rig: &Rig,
     mut ours: Sender,
     mut others: Sender,
     pace: Pace,
     refused: &str,
-) -> Result<(f64, BTreeMap<String, u64>, f64)> {
+) -> Result<Comparison> {
+    let memory = || float(rig.node.pid().map_or(0, |pid| memory_of(pid).current));
     let (mut quiet, mut beside) = (Answers::default(), Answers::default());
     let (mut count, mut time) = (0, Duration::ZERO);
+    // The process's warm-up would count against the turns alone, and flatter the others.
+    let mut errors = ours.send(OURS, TURN)?.errors;
     for _ in 0..ROUNDS {
-        quiet.add(ours.send(OURS, TURN)?);
+        let at_start = memory();
+        let alone = ours.send(OURS, TURN)?;
+        let between = memory();
+        quiet.add(alone, between - at_start);
+
         let sending = others.start(pace, Window::seconds(0, 60));
-        beside.add(ours.send(OURS, TURN)?);
+        let disturbed = ours.send(OURS, TURN)?;
         let (again, outcome) = sending.stop().await?;
+        beside.add(disturbed, memory() - between);
         others = again;
         count += outcome.errors.get(refused).copied().unwrap_or_default();
         time += outcome.elapsed;
     }
-    let ratio = percentile(&beside.latencies, 99) / percentile(&quiet.latencies, 99);
-    let mut errors = quiet.errors;
-    errors.append(&mut beside.errors);
-    Ok((ratio, errors, float(count) / time.as_secs_f64()))
+    for (what, count) in quiet.errors.into_iter().chain(beside.errors) {
+        *errors.entry(what).or_default() += count;
+    }
+    Ok(Comparison {
+        p99_ratio: percentile(&beside.latencies, 99) / percentile(&quiet.latencies, 99),
+        growth: [quiet.growth, beside.growth].map(|bytes| bytes / 1_048_576.0),
+        errors,
+        refused_per_second: float(count) / time.as_secs_f64(),
+    })
 }
