@@ -11,8 +11,9 @@ PROGRAM := --bin zen-fabric --features testing
 TEST := $(CARGO) test --workspace --features zen-fabric/testing --no-fail-fast
 LOADTEST := target/harness/loadtest
 CHAOS := target/harness/chaos
-# The brokers that the rows in ARGS need; without ARGS, all rows run.
-BROKERS = $(patsubst nats,nats-server,$(filter kafka nats,$(or $(ARGS),kafka nats)))
+# The brokers that the rows in ARGS need. Unless ARGS begins with a row, all rows may run.
+NAMES_ROWS = $(filter-out -%,$(firstword $(ARGS)))
+BROKERS = $(patsubst nats,nats-server,$(filter kafka nats,$(if $(NAMES_ROWS),$(ARGS),kafka nats)))
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
