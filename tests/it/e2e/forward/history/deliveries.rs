@@ -1,5 +1,7 @@
 //! Tests that the history says what became of each delivery, and what the service answered.
 
+use std::time::Duration;
+
 use tokio::sync::Notify;
 
 use super::*;
