@@ -72,17 +72,14 @@ async fn unsigned(bench: &Bench) -> Result<Measured> {
     Ok(Measured {
         row: "unsigned".to_owned(),
         what: format!("500 signed requests/s beside {FLOOD} unsigned ones"),
-        bar: "0 lost, p99 ≤ 3 × the quiet one, ≤ 32 MiB more memory".to_owned(),
-        result: format!("p99 {ratio:.2} ×, {more} MiB more"),
+        bar: "0 lost, p99 ≤ 3 × the quiet one, ≤ 32 MiB more memory, ≥ 95 % of the flood answered"
+            .to_owned(),
+        result: format!("p99 {ratio:.2} ×, {more} MiB more, {others:.0}/s of the flood answered"),
         // A flood that was none says nothing.
         met: Some(others >= 0.95 * f64::from(FLOOD) && ratio <= 3.0 && more <= 32),
         details: Vec::new(),
     }
-    .without_errors(&beside.errors)
-    .with(
-        "unsigned requests that were refused",
-        format!("{others:.0}/s"),
-    ))
+    .without_errors(&beside.errors))
 }
 
 async fn tenants(bench: &Bench) -> Result<Measured> {

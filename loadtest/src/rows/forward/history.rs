@@ -202,7 +202,10 @@ fn search(bench: &Bench, rig: &Rig) -> Result<Search> {
         let start = Moment::now();
         let output = command.output().attempt("run history list")?;
         ms = ms.min(millis(start.elapsed()));
-        if output.stdout != b"No events.\n" || !output.stderr.is_empty() {
+        // An empty result comes with a note on where the history begins. Any other note means a partial search.
+        let notes = String::from_utf8_lossy(&output.stderr);
+        let is_whole = notes.lines().all(|note| note.contains("has all events of"));
+        if output.stdout != b"No events.\n" || !is_whole {
             return Err(Error::new(format!("search the history: {output:?}")));
         }
     }
