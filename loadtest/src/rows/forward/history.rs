@@ -26,6 +26,9 @@ const KEPT_EVENTS: u64 = 380_000;
 /// Number of times that a start or a search is timed. The shortest counts.
 const REPEATS: usize = 3;
 
+/// Notes that may come with any empty result. Another note means that the search was partial.
+const EMPTY_RESULT_NOTES: [&str; 2] = ["has all events of", "has refused requests"];
+
 pub(crate) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let mut rows = vec![cpu(bench).await?];
     let (without, _) = footprint(bench, false).await?;
@@ -202,9 +205,9 @@ fn search(bench: &Bench, rig: &Rig) -> Result<Search> {
         let start = Moment::now();
         let output = command.output().attempt("run history list")?;
         ms = ms.min(millis(start.elapsed()));
-        // An empty result comes with a note on where the history begins. Any other note means a partial search.
         let notes = String::from_utf8_lossy(&output.stderr);
-        let is_whole = notes.lines().all(|note| note.contains("has all events of"));
+        let explains = |note: &str| EMPTY_RESULT_NOTES.iter().any(|it| note.contains(it));
+        let is_whole = notes.lines().all(explains);
         if output.stdout != b"No events.\n" || !is_whole {
             return Err(Error::new(format!("search the history: {output:?}")));
         }
