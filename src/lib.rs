@@ -1,4 +1,4 @@
-//! Zen Fabric: a Kubernetes-native fabric for webhooks and cluster events.
+//! Zen Fabric: a webhook gateway for Kubernetes, which can also turn webhooks and cluster events into Observations.
 //!
 //! ```text
 //!  sender ──▶ gateway ──append──▶ journal ──▶ a queue for each Destination ──▶ service, Kafka, NATS

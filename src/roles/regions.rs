@@ -68,7 +68,7 @@ pub(super) async fn open_dev(
     open(config, credentials.map_err(peer_failed)?, base).await
 }
 
-/// Starts the port on which gateways of other regions forward events and ask whether this region accepts any. Returns
+/// Starts the port on which gateways of other regions hand events over and ask whether this one accepts any. Returns
 /// its address and the admin route `/regions`. Without `regions`, it starts nothing and returns neither.
 pub(super) async fn serve(
     config: &Config,
@@ -83,9 +83,9 @@ pub(super) async fn serve(
     let address = SocketAddr::new(config.fleet.region_bind, config.fleet.region_port);
     let (listener, address) = listen(address, "gateways of other regions", "region-port").await?;
     report_region_state(config, Arc::clone(&regions), ingress, client, base).await;
-    info!(region = regions.own(), %address, "other regions can forward events");
-    let forwarded_event_sink = ingress.gateway.taker();
-    regions.serve(listener, forwarded_event_sink);
+    info!(region = regions.own(), %address, "other regions can hand events over");
+    let event_sink = ingress.gateway.taker();
+    regions.serve(listener, event_sink);
     Ok((Some(address), admin::regions::open(regions)))
 }
 

@@ -53,7 +53,7 @@ impl FleetFlags {
     }
 }
 
-/// The `ConfigMap` beside a fleet that makes its gateways forward events to other regions for as long as it exists.
+/// The `ConfigMap` beside a fleet that makes its gateways hand events over to other regions while it exists.
 pub(super) struct DrainMarker<'a> {
     pub(super) fleet: &'a FleetClient,
 }
@@ -77,7 +77,7 @@ impl DrainMarker<'_> {
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": { "name": self.name() },
             "data": {
-                "about": "While this object is here, the region is drained: its gateways forward events to other regions. `zen-fabric region undrain` removes it.",
+                "about": "While this object is here, the region is drained: its gateways hand events over to other regions. `zen-fabric region undrain` removes it.",
             },
         });
         let uri = self.collection_path();

@@ -12,16 +12,16 @@ use ops::telemetry::context::parse_traceparent;
 /// KiB of headers whose values may take three times as many bytes when they are encoded.
 pub(super) const MAX_MESSAGE_BYTES: usize = 1_024 * 1_024;
 
-/// Size of the chunks of a forwarded body, in bytes. Other events can be sent between two chunks of a large body.
+/// Size of the chunks of an event's body, in bytes. Other events can be sent between two chunks of a large body.
 const PIECE_BYTES: usize = 256 * 1_024;
 
-/// Maximum size of a forwarded body, in bytes. It exceeds any journal's limit, so the receiver's own limit decides.
+/// Maximum size of an event's body, in bytes. It exceeds any journal's limit, so the receiver's own limit decides.
 pub(super) const MAX_BODY_BYTES: usize = 32 * 1_024 * 1_024;
 
 /// Maximum length, in characters, of the reason that another region gives for a refusal.
 const MAX_REASON: usize = 300;
 
-/// Event that a gateway forwards to another region. The gateway there adds its own Ingestor's UID and spec, the
+/// Event that a gateway hands over to another region. The gateway there adds its own Ingestor's UID and spec, the
 /// idempotency keys, and the time of acceptance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardedEvent {
@@ -128,7 +128,7 @@ pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<ForwardedEvent
     })
 }
 
-/// Decodes another region's answer to a forwarded event. `again` marks a duplicate that the region had stored before.
+/// Decodes another region's answer to a hand-over. `again` marks a duplicate that the region had stored before.
 /// The text of a `Malformed` error states the protocol rule that was broken.
 pub(super) fn decode_outcome(response: pb::HandOverResponse) -> Result<Outcome, Malformed> {
     match response.outcome {

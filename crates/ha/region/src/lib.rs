@@ -1,4 +1,4 @@
-//! Forwards events to other regions, and takes events from them. Tracks which regions there are, and their health.
+//! Hands events over to other regions, and takes events from them. Tracks which regions there are, and their health.
 //!
 //! ```text
 //!  Regions::plan_placement ──▶ PlacementPlan ──▶ link ── HandOver ──▶ server ──▶ Taker: a gateway there
@@ -205,7 +205,7 @@ impl Regions {
     }
 
     /// Records whether this region accepts events (`refuses` is the reason why not), and logs a change. While it
-    /// refuses, its gateway forwards events to other regions where possible, and tells other regions' probes so.
+    /// refuses, its gateway hands events over to other regions where possible, and tells other regions' probes so.
     pub fn set_availability(&self, availability: Availability) {
         let previous = self.availability.swap(Arc::new(availability.clone()));
         if previous.refuses == availability.refuses {

@@ -1,4 +1,4 @@
-//! Keeps a connection to one other region, probes whether the region takes events, and forwards events to it.
+//! Keeps a connection to one other region, probes whether the region takes events, and hands events over to it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -66,7 +66,7 @@ struct Connection {
 #[derive(Debug)]
 pub(super) enum HandOverResult {
     Answered(Outcome),
-    /// The event wasn't forwarded, for this reason: a missing or lost connection, or an error of the region.
+    /// The event wasn't handed over, for this reason: a missing or lost connection, or an error of the region.
     Failed(String),
     /// No answer of the region came in time, or too many events wait for its answers already.
     NoAnswer,
@@ -75,7 +75,7 @@ pub(super) enum HandOverResult {
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl RegionLink {
-    /// Creates the client that probes one remote region and forwards events to it. The first probe connects it.
+    /// Creates the client that probes one remote region and hands events over to it. The first probe connects it.
     pub(super) fn new(
         region: &Region,
         address: &str,
@@ -195,7 +195,7 @@ impl RegionLink {
         })
     }
 
-    /// Forwards an event to the region, waits until it is on disk there, and records metrics. `NoAnswer` means a
+    /// Hands an event over to the region, waits until it is on disk there, and records metrics. `NoAnswer` means a
     /// timeout, or that the event wasn't sent because too many bytes are in flight.
     pub(super) async fn hand_over(&self, event: &ForwardedEvent) -> HandOverResult {
         let size = event.body.len().saturating_add(EVENT_OVERHEAD);
@@ -222,10 +222,10 @@ impl RegionLink {
                 debug!(region = %self.region.name, event = %event.event_id, "no answer in time");
             }
         }
-        self.metrics.count_forwarded(&self.region.name, outcome);
+        self.metrics.count_handed_over(&self.region.name, outcome);
         let duration = self.clock.instant().saturating_duration_since(started_at);
         self.metrics
-            .forward_duration
+            .hand_over_duration
             .observe(duration.as_secs_f64());
         answer
     }

@@ -8,13 +8,13 @@ use ops::metrics::{Registrar, STEP_BUCKETS};
 #[derive(Clone, Debug)]
 pub(super) struct Metrics {
     up: IntGaugeVec,
-    forwarded: IntCounterVec,
+    handed_over: IntCounterVec,
     /// Time from the first attempt to hand an event over to another region until its answer.
-    pub(super) forward_duration: Histogram,
+    pub(super) hand_over_duration: Histogram,
     received: IntCounterVec,
 }
 
-/// Returns the metric label `outcome` for a forwarded event. `again` is a duplicate that was stored before.
+/// Returns the metric label `outcome` for a hand-over. `again` is a duplicate that was stored before.
 fn outcome_label(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Stored { again: false, .. } => "stored",
@@ -32,18 +32,18 @@ impl Metrics {
             "region_up",
             "Whether another region accepts events, as far as this gateway knows",
         );
-        let forwarded = Opts::new(
+        let handed_over = Opts::new(
             "region_handed_over_total",
-            "Events forwarded to another region, by what became of them there",
+            "Events handed over to another region, by what became of them there",
         );
         let received = Opts::new(
             "region_taken_total",
-            "Events that another region has forwarded, by what became of them here",
+            "Events that another region has handed over, by what became of them here",
         );
         Ok(Self {
             up: add.put(IntGaugeVec::new(up, &["region"])?)?,
-            forwarded: add.put(IntCounterVec::new(forwarded, &["region", "outcome"])?)?,
-            forward_duration: add.seconds(
+            handed_over: add.put(IntCounterVec::new(handed_over, &["region", "outcome"])?)?,
+            hand_over_duration: add.seconds(
                 "region_hand_over_seconds",
                 "Waiting for another region to store an event",
                 STEP_BUCKETS,
@@ -64,12 +64,12 @@ impl Metrics {
     }
 
     /// Counts an event that was handed over to another region; `outcome` is `None` if no answer came.
-    pub(super) fn count_forwarded(&self, region: &str, outcome: Option<&Outcome>) {
+    pub(super) fn count_handed_over(&self, region: &str, outcome: Option<&Outcome>) {
         let outcome = outcome.map_or("no_answer", outcome_label);
-        self.forwarded.with_label_values(&[region, outcome]).inc();
+        self.handed_over.with_label_values(&[region, outcome]).inc();
     }
 
-    /// Counts an event that `sending_region` has forwarded to this gateway, by what became of it here.
+    /// Counts an event that `sending_region` has handed over to this gateway, by what became of it here.
     pub(super) fn count_received(&self, sending_region: &str, outcome: &Outcome) {
         self.received
             .with_label_values(&[sending_region, outcome_label(outcome)])

@@ -45,7 +45,7 @@ impl PlacementPlan {
         self.copies == 1 && matches!(self.steps.first(), Some(None))
     }
 
-    /// Forwards the event to regions in the planned order until enough copies exist. A step of `None` is this region,
+    /// Hands the event to regions in the planned order until enough copies exist. A step of `None` is this region,
     /// whose copy the caller stores after [`Placed::Here`]. `whole`: no copy is missing. `again`: it was a duplicate.
     pub async fn hand_over(&self, event: &ForwardedEvent) -> Placed {
         let may_store_here = self.steps.iter().any(Option::is_none);

@@ -1,4 +1,4 @@
-//! Serves gateways of other regions: answers their health probes, and stores the events that they forward.
+//! Serves gateways of other regions: answers their health probes, and stores the events that they hand over.
 
 use std::{
     sync::Arc,
@@ -40,7 +40,7 @@ struct ReceivedEvent {
     _reservation: OwnedSemaphorePermit,
 }
 
-/// Returns the gRPC service that answers other regions' probes, and passes their forwarded events to `event_sink`.
+/// Returns the gRPC service that answers other regions' probes, and passes their events to `event_sink`.
 pub(super) fn routes(regions: Arc<Regions>, event_sink: Arc<dyn Taker>) -> Routes {
     let handler = RegionService {
         started_at: regions.deps.clock.instant(),
@@ -70,7 +70,7 @@ impl RegionService {
         now.saturating_duration_since(self.started_at)
     }
 
-    /// Reassembles a forwarded event from its chunks (`Piece`s), and reserves memory for it.
+    /// Reassembles an event from its chunks (`Piece`s), and reserves memory for it.
     async fn receive_event(
         &self,
         mut chunks: Streaming<pb::Piece>,
@@ -150,7 +150,7 @@ impl pb::region_server::Region for RegionService {
         }))
     }
 
-    /// Receives an event that another region forwards in chunks, and stores it unless that region has timed out.
+    /// Receives an event that another region hands over in chunks, and stores it unless that region has timed out.
     async fn hand_over(
         &self,
         request: Request<Streaming<pb::Piece>>,

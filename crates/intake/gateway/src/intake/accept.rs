@@ -57,7 +57,7 @@ impl Intake {
         let mut verified = run_blocking_if(is_slow_to_verify, check)?;
         verified.request_id = Some(pending.id);
         if let Some(answer) = self
-            .forward_to_regions(head, route, spec, &verified)
+            .hand_over_to_regions(head, route, spec, &verified)
             .await?
         {
             pending.is_counted = true;

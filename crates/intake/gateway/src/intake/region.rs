@@ -49,7 +49,7 @@ impl Taker for ForwardedEventSink {
 impl Intake {
     /// Forwards the event to other regions if `spec.placement` says so, and returns the response for the sender, with
     /// the endpoint's success status (`accepted`). `None`: this region must store the event.
-    pub(super) async fn forward_to_regions(
+    pub(super) async fn hand_over_to_regions(
         &self,
         head: &Parts,
         route: &Route,
