@@ -2,7 +2,7 @@
 //! A signed webhook becomes an Observation. If the gateway may not read a namespace's Secrets, the Ingestor's
 //! status says so.
 
-use std::{sync::Arc, time::Duration};
+use std::{process::Command, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http::{Request, StatusCode};
@@ -24,12 +24,12 @@ use zen_fabric::{
         tasks::Tasks,
         time::{Clock, SystemClock},
     },
-    testing::cluster::{RealCluster, User},
+    testing::cluster::{RealCluster, Tool, User, find_tool},
 };
 
 use crate::{
     bench::{Bench, PATIENCE, name_of, names},
-    identities::{grant_secrets, install_with_roles},
+    identities::{bench_of, grant_secrets, install_with_roles},
 };
 
 const BODY: &str = r#"{"repository":{"full_name":"org/repo"}}"#;
@@ -45,6 +45,10 @@ pub(crate) struct Fabric {
 
 impl Fabric {
     pub(crate) async fn start(cluster: &RealCluster) -> Self {
+        Self::start_with(cluster, gateway::Options::loopback()).await
+    }
+
+    async fn start_with(cluster: &RealCluster, options: gateway::Options) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let opened = Wal::open(folder.path(), wal::Options::default(), Arc::clone(&clock));
@@ -59,7 +63,7 @@ impl Fabric {
             readiness: &readiness,
             tasks: &tasks,
         };
-        let gateway = Gateway::start(gateway::Options::loopback(), with);
+        let gateway = Gateway::start(options, with);
         let gateway = gateway.await.unwrap();
         let client = client::from_config(cluster.config(&User::core()).unwrap()).unwrap();
         let options = engine::Options::new("core".to_owned(), 7);
@@ -218,6 +222,49 @@ async fn works_with_shipped_roles() {
     .await;
     t.until("the condition is mended", async || {
         !conditions(t).await.contains("SecretForbidden")
+    })
+    .await;
+    fabric.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver and kubectl: make test-all"]
+async fn secrets_by_name_need_only_the_commands_in_the_status() {
+    let cluster = RealCluster::start().await.unwrap();
+    let t = &install_with_roles(&cluster).await;
+    create_ingestor(t).await;
+    let options = gateway::Options {
+        secrets_by_name: true,
+        ..gateway::Options::loopback()
+    };
+    let fabric = Fabric::start_with(&cluster, options).await;
+
+    let commands = t
+        .eventually("the status has commands", async || {
+            conditions(t).await.split('`').nth(1).map(str::to_owned)
+        })
+        .await;
+    for command in commands.split(" && ") {
+        let output = Command::new(find_tool(Tool::Kubectl).unwrap())
+            .args(command.strip_prefix("kubectl ").unwrap().split(' '))
+            .args(["--namespace", &t.namespace])
+            .env("KUBECONFIG", cluster.kubeconfig(&User::admin()))
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{command}: {output:?}");
+    }
+    t.until("the event is accepted", async || {
+        fabric.send(&t.namespace, "d-0").await == StatusCode::ACCEPTED
+    })
+    .await;
+    let as_gateway = bench_of(t, cluster.client(&User::gateway()).unwrap());
+    let secrets = t.core("secrets");
+    as_gateway.get(&secrets).await.forbidden("cannot list");
+
+    let rotated = json!({ "stringData": { "key": "another-key-of-the-test" } });
+    t.merge(&format!("{secrets}/hook"), &rotated).await.ok();
+    t.until("the old key is refused", async || {
+        fabric.send(&t.namespace, "d-1").await == StatusCode::UNAUTHORIZED
     })
     .await;
     fabric.stop().await;

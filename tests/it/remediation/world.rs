@@ -171,6 +171,8 @@ impl World {
         for object in &objects {
             create(&admin, "zen-system", object).await.unwrap();
         }
+        // Cores refuse a remediation that was created within 10 s after the admission policy. That is a rule about
+        // timestamps, so a slow machine needs no longer.
         tokio::time::sleep(Duration::from_secs(11)).await;
         Self {
             cluster,
