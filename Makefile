@@ -95,6 +95,7 @@ test-ignored: crates tools data
 	@# Not those of `make sim-mutants` and `make journal-crash`, which take long.
 	$(TEST) --tests -- --ignored --skip mutants:: --skip that_hide
 	$(TEST) --doc
+	@./tools/crates.sh keep
 
 tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, Kafka and Gitea (from KUBEBUILDER_ASSETS, the user's cache, Go, Maven or conda-forge)
 	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server kafka gitea
