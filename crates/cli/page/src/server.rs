@@ -293,7 +293,7 @@ impl PageServer {
             "endpoints": urls.collect::<Vec<_>>(),
             "rows": rows,
             "found": found_ids,
-            "histories": with_history.map(|(uid, _)| self.ingestor_name(uid)).collect::<Vec<_>>(),
+            "histories": with_history.map(|(uid, _)| self.ingestor_name(uid)).collect::<BTreeSet<_>>(),
             "opened": self.opened_row(&query.event),
         })
     }
