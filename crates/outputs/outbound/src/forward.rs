@@ -13,13 +13,16 @@ mod health;
 mod http;
 mod large_bodies;
 mod limiter;
+mod link;
 mod lookup;
 mod metrics;
+mod no_receiver;
 mod objects;
 mod pacing;
 mod queue;
 mod receiver;
 mod secrets;
+mod send_result;
 mod supervisor;
 
 use std::{

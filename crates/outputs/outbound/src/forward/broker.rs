@@ -28,7 +28,7 @@ use self::{
     messages::{explain, explain_election, explain_subject},
     shaper::Shaper,
 };
-use super::{health::problem, receiver::SendResult, secrets::Versions};
+use super::{health::problem, secrets::Versions, send_result::SendResult};
 use crate::pool::{Member, Permit};
 use api::destination::DestinationReason;
 use base::{Event, Millis};

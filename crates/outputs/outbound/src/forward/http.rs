@@ -25,10 +25,10 @@ use super::{
     health::{problem, problem_of},
     large_bodies::LargeBodyLock,
     limiter::Limiter,
-    lookup::NoReceiver,
+    no_receiver::NoReceiver,
     objects::ObjectReader,
-    receiver::SendResult,
     secrets::SecretReader,
+    send_result::SendResult,
 };
 use crate::target::{
     SignedRequest, Target,

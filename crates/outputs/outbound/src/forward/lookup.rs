@@ -10,9 +10,10 @@ use super::{
     broker::{BrokerReceiver, settings::SettingsReader},
     health::{problem, problem_of},
     http::HttpReceiver,
+    link::QueueLink,
+    no_receiver::{NoReceiver, NoReceiverCause, read_failed},
     objects::{ObjectReader, UsedObjects, is_absent},
     receiver::Receiver,
-    supervisor::QueueLink,
 };
 use crate::target::errors::destination_read_error;
 use api::{
@@ -21,41 +22,7 @@ use api::{
     destination::DestinationReason,
     receiver::{ForwardSpec, ReceiverSpec},
 };
-use journal::facts::ForwardProblem;
-use ops::kube::{call, failure::Failure};
-
-/// Why a queue has no receiver.
-pub(super) struct NoReceiver {
-    pub(super) cause: NoReceiverCause,
-    pub(super) problem: ForwardProblem,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum NoReceiverCause {
-    /// The Destination or its Secret exists in no form that can be used.
-    Unusable,
-    DestinationMissing,
-    NamespaceReplaced,
-    /// The API server refuses a read. One that has just started does so until it has read its roles.
-    Forbidden,
-    ApiServerFails,
-}
-
-impl From<ForwardProblem> for NoReceiver {
-    fn from(problem: ForwardProblem) -> Self {
-        let cause = NoReceiverCause::Unusable;
-        Self { cause, problem }
-    }
-}
-
-pub(super) fn read_failed(failure: &Failure, problem: ForwardProblem) -> NoReceiver {
-    let cause = match failure.cause.code() {
-        _ if is_absent(failure) => NoReceiverCause::Unusable,
-        Some(403) => NoReceiverCause::Forbidden,
-        _ => NoReceiverCause::ApiServerFails,
-    };
-    NoReceiver { cause, problem }
-}
+use ops::kube::call;
 
 /// The result of reading a queue's objects.
 pub(super) struct Lookup {

@@ -9,7 +9,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-use super::{EntryOrder, Forwarder, IngestorTable, limiter::Limiter, supervisor::QueueLink};
+use super::{EntryOrder, Forwarder, IngestorTable, limiter::Limiter, link::QueueLink};
 use base::{
     DestinationUid, LogId, QueueId,
     pace::{Bounds, Marks, Share, Usage},

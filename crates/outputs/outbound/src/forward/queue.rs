@@ -23,7 +23,7 @@ use self::{
     route::{Route, RouteCache},
     steps::{Queue, Step},
 };
-use super::{EntryOrder, Shared, receiver::Receiver, supervisor::QueueLink};
+use super::{EntryOrder, Shared, link::QueueLink, receiver::Receiver};
 use base::{Position, wait::sleep_until};
 use delivery::schedule::{Attempt, AttemptEnd, Limits, Schedule};
 use journal::facts::ForwardProblem;

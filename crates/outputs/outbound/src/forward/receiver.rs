@@ -7,35 +7,10 @@ use super::{
     budget::{message_cost, request_cost},
     http::HttpReceiver,
     limiter::Limiter,
+    send_result::SendResult,
 };
 use base::{Event, Millis};
-use delivery::{attempts::AttemptLine, schedule::Failure};
-use journal::facts::ForwardProblem;
-
-/// Result of an attempt to send an event.
-pub(super) enum SendResult {
-    Accepted,
-    /// It may be the fault of the event or of the receiver: only other events can tell.
-    Failed(Failure, ForwardProblem),
-    /// The receiver has failed as a whole.
-    Interrupted(ForwardProblem),
-    /// The receiver says that it will never take this event.
-    Rejected(ForwardProblem),
-    /// No request was made, and none can be until the Destination, its Secret or its Namespace changes.
-    Held(ForwardProblem),
-}
-
-impl SendResult {
-    pub(super) const fn problem(&self) -> Option<&ForwardProblem> {
-        match self {
-            Self::Accepted => None,
-            Self::Failed(_, problem)
-            | Self::Interrupted(problem)
-            | Self::Rejected(problem)
-            | Self::Held(problem) => Some(problem),
-        }
-    }
-}
+use delivery::attempts::AttemptLine;
 
 #[derive(Clone)]
 pub(super) enum Receiver {

@@ -10,7 +10,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 
 use super::{
     health::{problem, problem_of},
-    lookup::{NoReceiver, read_failed},
+    no_receiver::{NoReceiver, read_failed},
     objects::ObjectReader,
 };
 use crate::target::{

@@ -2,26 +2,23 @@
 
 use std::{
     collections::HashMap,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
-    },
-    time::{Duration, Instant},
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
 };
 
-use parking_lot::Mutex;
-use tokio::{sync::Notify, time::MissedTickBehavior};
+use tokio::time::MissedTickBehavior;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::error;
 
 use super::{
-    EntryOrder, EntryPolicy, EntryState, ForwardStates, Shared,
+    EntryOrder, EntryState, ForwardStates, Shared,
     health::{QueueHealth, problem},
-    metrics::{DestinationSeries, Levels, Metrics},
+    link::QueueLink,
+    metrics::Levels,
     objects::{UsedObjects, watch_destinations},
     queue,
 };
-use api::{decision::QueueSpec, destination::DestinationReason};
+use api::destination::DestinationReason;
 use base::{HISTORY_QUEUE, IngestorUid, Millis, QueueId};
 use journal::{Tally, facts::ForwardState, forward::LetterCounts};
 
@@ -29,42 +26,6 @@ const REPORT_EVERY: Duration = Duration::from_secs(1);
 
 /// Time for which the status keeps a removed entry after its events were discarded.
 const DISCARD_SHOWN_FOR: Duration = Duration::from_hours(24);
-
-/// Connects the supervisor with the task of one queue.
-pub(super) struct QueueLink {
-    pub(super) id: QueueId,
-    /// The spec at `opened_at`. Its names never change.
-    pub(super) spec: QueueSpec,
-    pub(super) opened_at: Instant,
-    pub(super) wakeup: Notify,
-    /// Set when an object has changed from which the queue's receiver was made.
-    pub(super) must_look_up: AtomicBool,
-    /// Set when events were dropped, discarded or skipped.
-    pub(super) must_forget_removed: AtomicBool,
-    /// Number of waiting events at the last review.
-    pub(super) backlog: AtomicU64,
-    pub(super) policy: Mutex<EntryPolicy>,
-    pub(super) health: Mutex<QueueHealth>,
-    pub(super) used_objects: Mutex<UsedObjects>,
-    series: OnceLock<Arc<DestinationSeries>>,
-}
-
-impl QueueLink {
-    /// Returns the Destination's metrics. The first call adds them, so a queue that never had an event has none.
-    pub(super) fn series(&self, metrics: &Metrics) -> &Arc<DestinationSeries> {
-        let (namespace, name) = (
-            &self.spec.ingestor.namespace,
-            &self.spec.forward.destination,
-        );
-        self.series
-            .get_or_init(|| metrics.series_of(namespace, name))
-    }
-
-    fn request(&self, flag: &AtomicBool) {
-        flag.store(true, Relaxed);
-        self.wakeup.notify_one();
-    }
-}
 
 struct SupervisedQueue {
     link: Arc<QueueLink>,
@@ -153,19 +114,9 @@ impl Supervisor {
             }
             return None;
         };
-        let link = QueueLink {
-            id: id.clone(),
-            spec,
-            opened_at: self.shared.gateway.clock.instant(),
-            wakeup: Notify::new(),
-            must_look_up: AtomicBool::new(false),
-            must_forget_removed: AtomicBool::new(false),
-            backlog: AtomicU64::new(0),
-            policy: Mutex::new(self.shared.gateway.ingestors.entry_policy(id)),
-            health: Mutex::default(),
-            used_objects: Mutex::default(),
-            series: OnceLock::new(),
-        };
+        let gateway = &self.shared.gateway;
+        let policy = gateway.ingestors.entry_policy(id);
+        let link = QueueLink::new(id.clone(), spec, policy, gateway.clock.instant());
         Some(SupervisedQueue {
             link: Arc::new(link),
             task: None,
@@ -273,7 +224,7 @@ impl SupervisedQueue {
         if tally.backlog == 0 {
             self.empty_at = now;
         }
-        if tally.backlog > 0 || letters.unreplayed > 0 || link.series.get().is_some() {
+        if tally.backlog > 0 || letters.unreplayed > 0 || link.has_series() {
             let wait_after = |position| {
                 let accepted_at = shared.gateway.queues.accepted_at_after(&link.id, position);
                 accepted_at.map_or(Duration::ZERO, |at| now.since(at.max(self.empty_at)))

@@ -10,7 +10,7 @@ use super::{BrokerReceiver, shaper::Shaper};
 use crate::forward::{
     Shared,
     health::{problem, problem_of_field},
-    lookup::NoReceiver,
+    no_receiver::NoReceiver,
     objects::ObjectReader,
     secrets::{SecretReader, text, value},
 };

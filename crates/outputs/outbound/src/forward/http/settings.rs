@@ -20,7 +20,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 use super::{HttpClient, oauth::TokenSource};
 use crate::forward::{
     health::{problem, problem_of_field},
-    lookup::NoReceiver,
+    no_receiver::NoReceiver,
     objects::ObjectReader,
     secrets::{SecretReader, Versions, value},
 };

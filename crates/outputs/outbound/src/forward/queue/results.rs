@@ -13,7 +13,7 @@ use super::{
 use crate::forward::{
     health::{problem, status_text},
     lookup::Lookup,
-    receiver::SendResult,
+    send_result::SendResult,
 };
 use api::destination::DestinationReason;
 use delivery::{

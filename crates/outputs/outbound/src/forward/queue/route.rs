@@ -7,7 +7,7 @@ use crate::{
         EntryState,
         health::problem,
         limiter::Limiter,
-        lookup::{NoReceiver, NoReceiverCause},
+        no_receiver::{NoReceiver, NoReceiverCause},
         receiver::Receiver,
     },
     target::RELOAD_EVERY,

@@ -9,9 +9,10 @@ use crate::{
         Shared,
         health::status_text,
         limiter::Ticket,
+        link::QueueLink,
         lookup::{self, Lookup},
-        receiver::{Receiver, SendResult},
-        supervisor::QueueLink,
+        receiver::Receiver,
+        send_result::SendResult,
     },
     pool::{Member, Permit},
 };

@@ -1,0 +1,76 @@
+//! Connects the supervisor with the task of one queue.
+
+use std::{
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
+    time::Instant,
+};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::{
+    EntryPolicy,
+    health::QueueHealth,
+    metrics::{DestinationSeries, Metrics},
+    objects::UsedObjects,
+};
+use api::decision::QueueSpec;
+use base::QueueId;
+
+pub(super) struct QueueLink {
+    pub(super) id: QueueId,
+    /// The spec at `opened_at`. Its names never change.
+    pub(super) spec: QueueSpec,
+    pub(super) opened_at: Instant,
+    pub(super) wakeup: Notify,
+    /// Set when an object has changed from which the queue's receiver was made.
+    pub(super) must_look_up: AtomicBool,
+    /// Set when events were dropped, discarded or skipped.
+    pub(super) must_forget_removed: AtomicBool,
+    /// Number of waiting events at the last review.
+    pub(super) backlog: AtomicU64,
+    pub(super) policy: Mutex<EntryPolicy>,
+    pub(super) health: Mutex<QueueHealth>,
+    pub(super) used_objects: Mutex<UsedObjects>,
+    series: OnceLock<Arc<DestinationSeries>>,
+}
+
+impl QueueLink {
+    pub(super) fn new(id: QueueId, spec: QueueSpec, policy: EntryPolicy, now: Instant) -> Self {
+        Self {
+            id,
+            spec,
+            opened_at: now,
+            wakeup: Notify::new(),
+            must_look_up: AtomicBool::new(false),
+            must_forget_removed: AtomicBool::new(false),
+            backlog: AtomicU64::new(0),
+            policy: Mutex::new(policy),
+            health: Mutex::default(),
+            used_objects: Mutex::default(),
+            series: OnceLock::new(),
+        }
+    }
+
+    /// Returns the Destination's metrics. The first call adds them, so a queue that never had an event has none.
+    pub(super) fn series(&self, metrics: &Metrics) -> &Arc<DestinationSeries> {
+        let (namespace, name) = (
+            &self.spec.ingestor.namespace,
+            &self.spec.forward.destination,
+        );
+        self.series
+            .get_or_init(|| metrics.series_of(namespace, name))
+    }
+
+    pub(super) fn has_series(&self) -> bool {
+        self.series.get().is_some()
+    }
+
+    pub(super) fn request(&self, flag: &AtomicBool) {
+        flag.store(true, Relaxed);
+        self.wakeup.notify_one();
+    }
+}
