@@ -11,6 +11,6 @@ RUN cargo build --profile dist --locked --bin zen-fabric && \
 
 FROM scratch
 COPY --from=build /image /
-ENV PATH=/usr/local/bin SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
+ENV PATH=/usr/local/bin SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt MIMALLOC_ALLOW_THP=0
 USER 65532:65532
 ENTRYPOINT ["/zen-fabric"]
