@@ -19,6 +19,9 @@
 # in a folder named by the versions that are pinned beside this script: checkouts that pin the same
 # share it, and others don't disturb them. What is missing there is built or fetched, with Go, npm, pip, Maven or micromamba.
 # Several at once make it once.
+#
+# Kubernetes, Helm and actionlint are conda-forge's binaries. Where those can't be had, or with ZEN_TOOLS=source, they
+# are built in the versions of their go.mod, which may be newer.
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -37,7 +40,7 @@ die() {
 # Sets, for a name, the folder here that pins it (`pin`), how it is made (`how`), the package that has
 # it (`package`), and what of that package is wanted (`part`).
 look_up() { # name
-    part=
+    part='' packages=packages.txt
     case $1 in
     etcd) pin=etcd how=build package=go.etcd.io/etcd/server/v3 ;;
     kube-apiserver) pin=kubernetes how=build package=k8s.io/kubernetes/cmd/kube-apiserver ;;
@@ -51,7 +54,7 @@ look_up() { # name
     nats-server) pin=nats-server how=build_own package=github.com/nats-io/nats-server/v2 ;;
     argo-events | bento) pin=$1 how=build_own package=. ;;
     kafka) pin=kafka how=install_maven ;;
-    gitea) pin=gitea how=install_conda ;;
+    gitea) pin=gitea how=install_conda part=gitea ;;
     zig) pin=zig how=install_pip ;;
     # `page` drives the page in a browser, judges its accessibility, and formats and checks its scripts.
     buf | openapi-client | page | receivers) pin=$1 how=install_npm ;;
@@ -65,6 +68,21 @@ look_up() { # name
     esac
 }
 
+# Switches from the source that `look_up` has found to conda-forge's binaries: the file that pins them (`packages`), and
+# the programs that are taken together (`part`). Fails if there are none. conda-forge's etcd (3.4.16) can't report the
+# progress of a watch as Kubernetes needs it, and its Prometheus (2.34) is a major version behind.
+look_up_binary() { # name
+    [[ ${ZEN_TOOLS:-} != source ]] || return 1
+    case $1 in
+    # All or none, so that a cluster never mixes two versions.
+    kube*) part="kube-apiserver kube-controller-manager kube-scheduler kubectl kubelet" ;;
+    helm | actionlint) part=$1 ;;
+    helm4) part=helm packages=packages4.txt ;;
+    *) return 1 ;;
+    esac
+    how=install_conda
+}
+
 # What the folder in the cache is named by. Programs also depend on the machine and on how they are built.
 folder_of() { # pin how
     local sum
@@ -76,7 +94,7 @@ folder_of() { # pin how
         *_npm) cat "$root/$1/package.json" "$root/$1/package-lock.json" ;;
         *_maven) cat "$root/$1/pom.xml" ;;
         *_pip) cat "$root/$1/requirements.txt" && uname -sm ;;
-        *_conda) cat "$root/$1/packages.txt" && uname -sm ;;
+        *_conda) cat "$root/$1/$packages" && uname -sm ;;
         esac | cksum
     )
     printf '%s/%s-%s' "$cache" "$1" "${sum// /-}"
@@ -169,19 +187,22 @@ install_maven() { # name target
         org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies >&2
 }
 
-# A program from conda-forge that needs no file beside it. Gitea uses the machine's git.
+# A folder with programs from conda-forge that need no file beside them. Gitea uses the machine's git.
 install_conda() { # name target
+    local prefix=${2%/*}/conda program
     "$client" create --quiet --yes --no-deps --override-channels --channel conda-forge \
-        --prefix "${2%/*}/conda" --file "$root/$pin/packages.txt" >&2 &&
-        cp "${2%/*}/conda/bin/$1" "$2"
+        --prefix "$prefix" --file "$root/$pin/$packages" >&2 && mkdir "$2" || return
+    for program in $part; do
+        mv "$prefix/bin/$program" "$2/" || return
+    done
 }
 
 # Makes a name's file or folder in one that is removed whatever happens, and moves it when it is whole:
 # nothing half-made is ever found under the real name.
 make() { # name folder
-    local client=go work
+    local client=go work made=$1
     case $how in *_npm) client=npm ;; *_pip) client=python3 ;; *_maven) client=mvn ;; esac
-    [[ $how != *_conda ]] || client=$(command -v micromamba || echo conda)
+    [[ $how != *_conda ]] || client=$(command -v micromamba || echo conda) made=bin
     command -v "$client" >/dev/null || die "$1 is missing. $(advice)"
     mkdir -p "$2"
     (
@@ -190,12 +211,12 @@ make() { # name folder
             say "waiting for another run, which makes $1 or something beside it"
             flock 9
         fi
-        [[ ! -e $2/$1 ]] || exit 0
+        [[ ! -e $2/$made ]] || exit 0
         if [[ $how == build* ]]; then say "building $1 (once; minutes)"; else say "fetching $1 (once)"; fi
-        work=$(mktemp -d "$2/.new.XXXXXX")
+        work=$(mktemp -d "$2/.new.XXXXXX") || exit
         trap 'rm -rf "$work"' EXIT
         ("$how" "$1" "$work/$1") || die "$1 could not be had (above). $(advice)"
-        [[ -e $2/$1 ]] || mv "$work/$1" "$2/$1"
+        [[ -e $2/$made ]] || mv "$work/$1" "$2/$made"
     ) 9>"$2/.lock"
 }
 
@@ -212,14 +233,26 @@ advice() {
     esac
 }
 
-# Where a name is; nothing where it isn't.
-find_it() { # name folder
+# Prints where the cache has what was looked up; fails if it doesn't have it.
+find_cached() { # name
+    local path=$1
+    [[ $how != *_conda ]] || path=bin/${1/helm4/helm}
+    path=$(folder_of "$pin" "$how")/$path
+    [[ -e $path ]] && echo "$path"
+}
+
+# Prints where a name is; fails if it is nowhere.
+find_it() { # name
     if [[ $how == build* && -n ${KUBEBUILDER_ASSETS:-} && -x $KUBEBUILDER_ASSETS/$1 ]]; then
         echo "$KUBEBUILDER_ASSETS/$1"
-    elif [[ -e $2/$1 ]]; then
-        echo "$2/$1"
+    else
+        (look_up_binary "$1" && find_cached "$1") || find_cached "$1"
     fi
 }
+
+fetch_binary() ( # name
+    command -v micromamba conda >/dev/null && look_up_binary "$1" && make "$1" "$(folder_of "$pin" "$how")"
+)
 
 mode='make'
 if [[ ${1:-} == --find ]]; then mode="find" && shift; fi
@@ -229,12 +262,13 @@ for name in "$@"; do
 done
 for name in "$@"; do
     look_up "$name"
-    folder=$(folder_of "$pin" "$how")
-    path=$(find_it "$name" "$folder")
-    if [[ -z $path ]]; then
-        [[ $mode == make ]] || die "$name is missing. $(advice)"
-        make "$name" "$folder"
-        path=$folder/$name
-    fi
+    find_it "$name" >/dev/null && continue
+    [[ $mode == make ]] || die "$name is missing. $(advice)"
+    fetch_binary "$name" || make "$name" "$(folder_of "$pin" "$how")"
+done
+# Only now, because the binaries that came with a later name take the place of an earlier one's build.
+for name in "$@"; do
+    look_up "$name"
+    path=$(find_it "$name")
     printf '%s %s\n' "$name" "$path"
 done

@@ -81,7 +81,7 @@ impl Cluster {
         let api = RealCluster::start_with(options).await;
         let api = api.attempt("start an API server")?;
         let controllers = api.controllers().attempt(
-            "find the controllers of Kubernetes: `tools/provide.sh kube-controller-manager kube-scheduler` builds them",
+            "find the controllers of Kubernetes: `tools/provide.sh kube-controller-manager kube-scheduler` provides them",
         )?;
         for controller in &controllers {
             controller.start().attempt("start the controllers")?;

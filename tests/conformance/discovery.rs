@@ -106,13 +106,13 @@ pub(crate) async fn aggregated(t: &Bench) {
     assert_eq!(core["items"][0]["versions"][0]["version"], "v1");
 }
 
-/// The API server reports a version of Kubernetes that docs/install.md lists as supported.
+/// The API server reports a version of Kubernetes that docs/install.md lists as tested or supported.
 pub(crate) async fn of_the_version(t: &Bench) {
     let version = t.get("/version").await.ok();
     assert_eq!(version["major"], "1");
     let minor = text(&version["minor"]);
     let minor = minor.trim_end_matches('+');
-    assert!(["35", "36", "37"].contains(&minor), "{version}");
+    assert!(["34", "35", "36", "37"].contains(&minor), "{version}");
     let begin = format!("v1.{minor}.");
     assert!(
         text(&version["gitVersion"]).starts_with(&begin),

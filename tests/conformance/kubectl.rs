@@ -166,6 +166,12 @@ async fn compare(scenario: impl AsyncFn(&mut Kubectl)) {
     let mut embedded = Kubectl::on_embedded(&namespace).await;
     scenario(&mut real).await;
     scenario(&mut embedded).await;
+    if minor_version().await < 35 {
+        // The refusal by a CEL rule has the type there, in place of the value.
+        for (_, output) in &mut real.transcript {
+            *output = output.replace(r#""string": is immutable"#, r#""low": is immutable"#);
+        }
+    }
     assert_eq!(real.transcript.len(), embedded.transcript.len());
     let differing: Vec<String> = real
         .transcript

@@ -242,15 +242,26 @@ pub(crate) async fn list_types_refuse_duplicates(t: &Bench) {
         .invalid_for(&["FieldValueDuplicate spec.parts[1]: Duplicate value: {\"name\":\"p\"}"]);
 }
 
+/// Returns what the refusal by a CEL rule says about a value: `shown`, or its type before Kubernetes 1.35.
+async fn invalid_value(t: &Bench, json_type: &str, shown: &str) -> String {
+    if t.get("/version").await.ok()["minor"] == "34" {
+        format!("Invalid value: {json_type:?}")
+    } else {
+        format!("Invalid value{shown}")
+    }
+}
+
 /// If an object breaks a CEL rule over several fields, the refusal has the rule's own message, and no value.
 pub(crate) async fn cel_rule(t: &Bench) {
+    let invalid = invalid_value(t, "object", "").await;
+    let cause = format!("spec: {invalid}: min must not exceed max");
     t.create("a", json!({ "size": 1, "min": 3, "max": 2 }))
-    .await
-    .refused(422, "Invalid")
-    .saying(
-        "Widget.conformance.test \"a\" is invalid: spec: Invalid value: min must not exceed max",
-    )
-    .caused_by(&["FieldValueInvalid spec: Invalid value: min must not exceed max"]);
+        .await
+        .refused(422, "Invalid")
+        .saying(&format!(
+            "Widget.conformance.test \"a\" is invalid: {cause}"
+        ))
+        .caused_by(&[&format!("FieldValueInvalid {cause}")]);
     t.create("a", json!({ "size": 1, "min": 2, "max": 2 }))
         .await
         .created();
@@ -265,11 +276,12 @@ pub(crate) async fn cel_message_field_and_reason(t: &Bench) {
 
 /// If an entry of a map or list breaks a CEL rule, the refusal names the entry's key or index, and its value.
 pub(crate) async fn cel_rule_names_the_entry(t: &Bench) {
+    let invalid = invalid_value(t, "integer", ": 13").await;
     t.create("a", json!({ "size": 1, "quotas": { "x.y": 13, "z": 1 }, "parts": [{ "name": "p" }, { "name": "q", "count": 13 }] }))
     .await
     .invalid_for(&[
-        "FieldValueInvalid spec.quotas[x.y]: Invalid value: 13: must not be 13",
-        "FieldValueInvalid spec.parts[1].count: Invalid value: 13: must not be 13",
+        &format!("FieldValueInvalid spec.quotas[x.y]: {invalid}: must not be 13"),
+        &format!("FieldValueInvalid spec.parts[1].count: {invalid}: must not be 13"),
     ]);
 }
 
@@ -282,13 +294,13 @@ pub(crate) async fn cel_transition_rule(t: &Bench) {
     object["spec"]["size"] = 2.into();
     let mut object = t.put(&t.widget("a"), &object).await.ok();
     object["spec"]["serial"] = "y".into();
+    let invalid = invalid_value(t, "string", r#": "y""#).await;
     t.put(&t.widget("a"), &object)
         .await
         .refused(422, "Invalid")
-        .saying(
-            "Widget.conformance.test \"a\" is invalid: spec.serial: Invalid value: \"y\": serial is \
-             immutable",
-        );
+        .saying(&format!(
+            "Widget.conformance.test \"a\" is invalid: spec.serial: {invalid}: serial is immutable"
+        ));
     let patch = json!({ "spec": { "serial": "y" } });
     t.merge(&t.widget("a"), &patch)
         .await
