@@ -62,12 +62,13 @@ impl Figures {
         self.add(what, [float(count)]);
     }
 
-    /// Says which goal the values have that were measured under a name. The last word counts.
+    /// Says which goal the values have that were measured under a name, and prints them at once. The last word counts.
     pub fn goal(&mut self, what: &str, unit: &str, bar: Bar) {
         let found = self.samples.iter().find(|(name, _)| name == what);
         let samples = found.map(|(_, samples)| samples.clone());
         let samples = samples.unwrap_or_default();
         let measured = Measured::from_samples(&self.scenario, what, unit, &samples, &bar);
+        self.note(format!("{what}: {}", measured.result));
         self.measured.retain(|earlier| earlier.what != what);
         self.measured.push(measured);
     }
@@ -117,7 +118,7 @@ impl Figures {
             let [lost, doubled, stale] = [NONE_LOST, NONE_DOUBLED, NONE_STALE]
                 .map(|rule| sum(rule, |check| check.violations));
             rules.result = format!(
-                "{}; of {events} acknowledged events, {lost} lost and {doubled} duplicated; {stale} stale writes",
+                "{}; of {events} acknowledged events, {lost} lost and {doubled} with a second Observation; {stale} stale writes",
                 rules.result
             );
         }

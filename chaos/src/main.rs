@@ -12,7 +12,7 @@ use harness::{
     error::{Error, Result},
     judge::RuleCheck,
     program,
-    report::{Headline, Report},
+    report::{Headline, Report, Results},
 };
 
 /// Injects faults into a fleet of real processes with a real kube-apiserver, and writes a report
@@ -98,7 +98,7 @@ const HEADLINES: &[Headline] = &[
         what: "a sender's wait when the home region is lost",
     },
     Headline {
-        question: "A gateway is killed 50 times under load: what becomes of the events",
+        question: "A gateway is killed 50 times under load: what becomes of the Observations",
         name: "crash",
         what: "checks",
     },
@@ -159,7 +159,9 @@ async fn run_scenarios(cli: &Cli, report: &Report, names: &[String]) -> Result<b
         drop(std::fs::remove_dir_all(cli.scratch.join(scenario.name)));
         match (scenario.run)(&options).await {
             Ok(figures) => {
-                let meets_goals = report.publish(scenario.name, &figures.results())?;
+                let mut results = Results::default();
+                results.add(figures.results())?;
+                let meets_goals = report.publish(scenario.name, results.all())?;
                 met &= if cli.short {
                     figures.checks.iter().all(RuleCheck::holds)
                 } else {

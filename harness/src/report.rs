@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use zen_fabric::ops::samples::Samples;
 
 pub use self::page::{Headline, Report};
-use crate::judge::RuleCheck;
+use crate::{error::Result, judge::RuleCheck, program};
 
 /// Result of a measurement, as it is kept for the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +25,24 @@ pub struct Measured {
     /// Additional figures, as pairs of name and value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub details: Vec<(String, String)>,
+}
+
+/// The results of a benchmark so far. Each is printed as it is added, so a run that fails or is stopped has shown it.
+#[derive(Debug, Default)]
+pub struct Results(Vec<Measured>);
+
+impl Results {
+    pub fn add(&mut self, results: impl IntoIterator<Item = Measured>) -> Result<()> {
+        for measured in results {
+            program::print(&measured.lines())?;
+            self.0.push(measured);
+        }
+        Ok(())
+    }
+
+    pub fn all(&self) -> &[Measured] {
+        &self.0
+    }
 }
 
 /// Goal for measured values. All limits that are set must hold.

@@ -19,7 +19,7 @@ use clap::{Parser, ValueEnum as _};
 use harness::{
     error::Result,
     program,
-    report::{Headline, Report},
+    report::{Headline, Report, Results},
 };
 
 use rig::Bench;
@@ -139,8 +139,9 @@ async fn run(cli: &Cli) -> Result<bool> {
     let chosen = |row: &&Row| cli.rows.is_empty() || cli.rows.contains(row);
     let mut met = true;
     for row in Row::value_variants().iter().filter(chosen) {
-        match row.measure(&bench).await {
-            Ok(results) => met &= report.publish(&row.name(), &results)?,
+        let mut results = Results::default();
+        match row.measure(&bench, &mut results).await {
+            Ok(()) => met &= report.publish(&row.name(), results.all())?,
             // The other benchmarks may still have results.
             Err(error) => {
                 met = false;

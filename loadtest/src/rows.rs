@@ -12,7 +12,7 @@ mod sources;
 mod verification;
 mod visible;
 
-use harness::{error::Result, report::Measured};
+use harness::{error::Result, report::Results};
 use zen_fabric::testing::brokers::Kind;
 
 use crate::rig::Bench;
@@ -55,22 +55,22 @@ impl Row {
         format!("{self:?}").to_lowercase()
     }
 
-    pub(crate) async fn measure(self, bench: &Bench) -> Result<Vec<Measured>> {
+    pub(crate) async fn measure(self, bench: &Bench, results: &mut Results) -> Result<()> {
         match self {
-            Self::Peers => peers::measure(bench).await,
-            Self::Accepted => accepted::measure(bench).await,
-            Self::Visible => visible::measure(bench).await,
-            Self::Destinations => destinations::measure(bench).await,
-            Self::Objects => objects::measure(bench).await,
-            Self::Memory => footprint::measure(bench).await,
-            Self::Ingestors => ingestors::measure(bench).await,
-            Self::Verification => verification::measure(bench).await,
-            Self::Neighbours => neighbours::measure(bench).await,
-            Self::Sources => sources::measure(bench).await,
-            Self::Forward => forward::measure(bench).await,
-            Self::History => forward::history::measure(bench).await,
-            Self::Kafka => forward::brokers::measure(bench, Kind::Kafka).await,
-            Self::Nats => forward::brokers::measure(bench, Kind::Nats).await,
+            Self::Peers => results.add(peers::measure(bench).await?),
+            Self::Accepted => accepted::measure(bench, results).await,
+            Self::Visible => results.add(visible::measure(bench).await?),
+            Self::Destinations => destinations::measure(bench, results).await,
+            Self::Objects => results.add(objects::measure(bench).await?),
+            Self::Memory => footprint::measure(bench, results).await,
+            Self::Ingestors => results.add(ingestors::measure(bench).await?),
+            Self::Verification => results.add(verification::measure(bench).await?),
+            Self::Neighbours => neighbours::measure(bench, results).await,
+            Self::Sources => sources::measure(bench, results).await,
+            Self::Forward => forward::measure(bench, results).await,
+            Self::History => forward::history::measure(bench, results).await,
+            Self::Kafka => forward::brokers::measure(bench, Kind::Kafka, results).await,
+            Self::Nats => forward::brokers::measure(bench, Kind::Nats, results).await,
         }
     }
 }

@@ -6,6 +6,7 @@ use harness::{
     error::Result,
     objects::{DESTINATIONS, INGESTORS, eventually},
     receiver::{Arrival, HEALTHY, Receiver},
+    report::Bar,
 };
 use serde_json::Value;
 
@@ -53,6 +54,8 @@ pub(super) async fn forward(options: &Options) -> Result<Figures> {
         run.fleet.gateway.ready().await?;
         check_round(&mut run, &receiver).await?;
     }
+    count_repeats(&mut run, &receiver);
+
     for round in 0..options.pick(5, 1) {
         receiver.kill();
         run.figures.note(format!("{round}: killed the receiver"));
@@ -68,6 +71,15 @@ pub(super) async fn forward(options: &Options) -> Result<Figures> {
     check_round(&mut run, &receiver).await?;
     check_all_sent(&mut run, &receiver).await?;
     run.finish().await
+}
+
+/// Reports what at least once means for a service. A gateway sends again what it hadn't recorded as sent.
+fn count_repeats(run: &mut Run, receiver: &Receiver) {
+    let received = receiver.received.lock();
+    let repeated = received.arrivals.values().filter(|it| it.times > 1);
+    let what = "events that the service got more than once while the gateway was killed";
+    run.figures.add_count(what, repeated.count());
+    run.figures.goal(what, "events", Bar::NONE);
 }
 
 fn random_pause() -> Duration {

@@ -48,12 +48,9 @@ pub struct Report {
 }
 
 impl Report {
-    /// Prints the results of a benchmark or scenario, keeps them in place of its earlier ones, and writes the page.
+    /// Keeps the results of a benchmark or scenario in place of its earlier ones, and writes the page.
     /// Returns whether none of them misses its goal.
     pub fn publish(&self, name: &str, results: &[Measured]) -> Result<bool> {
-        for measured in results {
-            crate::program::print(&measured.lines())?;
-        }
         self.store(name, results)?;
         self.write()?;
         Ok(results.iter().all(|measured| measured.met != Some(false)))

@@ -6,7 +6,7 @@ use harness::{
     error::{Attempt as _, Result},
     ledger::count,
     objects::{INGESTORS, eventually, is_ready, text},
-    report::{Bar, Measured, format_number, percentile},
+    report::{Bar, Measured, Results, format_number, percentile},
 };
 use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs::default_provider};
 use zen_fabric::ops::samples::Samples;
@@ -66,10 +66,9 @@ impl Answers {
     }
 }
 
-pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
-    let mut results = closed_loop(bench).await?;
-    results.push(open_loop(bench).await?);
-    Ok(results)
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
+    results.add(closed_loop(bench).await?)?;
+    results.add([open_loop(bench).await?])
 }
 
 async fn closed_loop(bench: &Bench) -> Result<Vec<Measured>> {

@@ -8,7 +8,7 @@ use harness::{
     clock::{Moment, millis},
     error::{Attempt as _, Result},
     objects::{DESTINATIONS, INGESTORS},
-    report::{Bar, Measured, percentile},
+    report::{Bar, Measured, Results, percentile},
 };
 use serde::Deserialize;
 use serde_json::json;
@@ -29,8 +29,9 @@ const EVENTS: u64 = 4_000;
 /// API server gets slower as it fills.
 const TURNS: usize = 5;
 
-pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
-    Ok(vec![latency(bench).await?, write_rate(bench).await?])
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
+    results.add([latency(bench).await?])?;
+    results.add([write_rate(bench).await?])
 }
 
 async fn latency(bench: &Bench) -> Result<Measured> {

@@ -9,7 +9,7 @@ use harness::{
     error::Result,
     objects::INGESTORS,
     process::memory_of,
-    report::{Bar, Measured},
+    report::{Bar, Measured, Results},
 };
 use http::StatusCode;
 
@@ -22,9 +22,9 @@ const REST: Duration = Duration::from_secs(10);
 /// probe after another would measure that.
 const PROBES_AT_ONCE: usize = 100;
 
-pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
     let rig = bench.start(Api::Embedded, 1).await?;
-    let mut results = vec![memory(&rig, "memory", "memory of `dev` at rest", 60.0).await];
+    results.add([memory(&rig, "memory", "memory of `dev` at rest", 60.0).await])?;
     let names: Vec<String> = (0..1_000)
         .map(|number| format!("load-{number:04}"))
         .collect();
@@ -43,11 +43,10 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
         .await?;
     let served = millis(begun.elapsed());
     let what = "memory of `dev` with 1,000 Ingestors";
-    results.push(memory(&rig, "memory-ingestors", what, 120.0).await);
+    results.add([memory(&rig, "memory-ingestors", what, 120.0).await])?;
     let what = "1,000 Ingestors applied: all serving after the last apply";
     let bar = Bar::max(2_000.0);
-    results.push(Measured::from_value("routes", what, "ms", served, &bar));
-    Ok(results)
+    results.add([Measured::from_value("routes", what, "ms", served, &bar)])
 }
 
 async fn memory(rig: &Rig, row: &str, what: &str, most: f64) -> Measured {

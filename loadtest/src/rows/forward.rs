@@ -12,7 +12,7 @@ use harness::{
     objects::{DESTINATIONS, eventually},
     process::{cpu_of, memory_of},
     receiver::{HEALTHY, Receiver},
-    report::{Bar, Measured},
+    report::{Bar, Measured, Results},
 };
 use serde_json::{Value, json};
 
@@ -36,14 +36,13 @@ const FULL_SHARE_MIB: usize = 2_048;
 /// cache, a quarter of its index, and forwarding.
 const MEMORY_MIB: f64 = 55.0 + 105.0 + 96.0 + 64.0 + 128.0;
 
-pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
-    let mut rows = cost(bench).await?;
-    rows.extend(shaped::measure(bench).await?);
-    rows.extend(paced::measure(bench).await?);
-    rows.extend(latency::measure(bench).await?);
-    rows.push(memory(bench, 1, 1).await?);
-    rows.push(memory(bench, 2, 5).await?);
-    Ok(rows)
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
+    results.add(cost(bench).await?)?;
+    shaped::measure(bench, results).await?;
+    paced::measure(bench, results).await?;
+    latency::measure(bench, results).await?;
+    results.add([memory(bench, 1, 1).await?])?;
+    results.add([memory(bench, 2, 5).await?])
 }
 
 /// Returns an Ingestor that makes no Observations, and forwards to these Destinations.

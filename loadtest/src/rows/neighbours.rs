@@ -7,7 +7,7 @@ use harness::{
     error::Result,
     objects::{INGESTORS, text},
     process::memory_of,
-    report::{Measured, percentile},
+    report::{Measured, Results, percentile},
 };
 use http::{Method, StatusCode};
 use serde_json::json;
@@ -57,8 +57,9 @@ impl Answers {
     }
 }
 
-pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
-    Ok(vec![unsigned(bench).await?, tenants(bench).await?])
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
+    results.add([unsigned(bench).await?])?;
+    results.add([tenants(bench).await?])
 }
 
 async fn unsigned(bench: &Bench) -> Result<Measured> {

@@ -9,7 +9,7 @@ use harness::{
     error::Result,
     objects::{INGESTORS, Kind, eventually, text},
     process::memory_of,
-    report::{Bar, Measured},
+    report::{Bar, Measured, Results},
 };
 use serde_json::{Value, json};
 use zen_fabric::ops::{samples::Samples, tasks::Tasks};
@@ -22,12 +22,10 @@ const CONFIGMAPS: Kind = ("v1", "configmaps");
 /// Maximum number of parallel requests of the client that creates and changes objects.
 const AT_ONCE: usize = 64;
 
-pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
-    Ok(vec![
-        list(bench).await?,
-        changes(bench, 100).await?,
-        changes(bench, 200).await?,
-    ])
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
+    results.add([list(bench).await?])?;
+    results.add([changes(bench, 100).await?])?;
+    results.add([changes(bench, 200).await?])
 }
 
 async fn list(bench: &Bench) -> Result<Measured> {

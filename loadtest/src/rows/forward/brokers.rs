@@ -6,7 +6,7 @@ use harness::{
     clock::Moment,
     error::{Attempt as _, Error, Result},
     objects::DESTINATIONS,
-    report::{Bar, Measured},
+    report::{Bar, Measured, Results},
     sender::HttpClient,
 };
 use serde_json::{Value, json};
@@ -23,7 +23,11 @@ const TOPIC: &str = "hooks";
 /// Interval at which the gateway is asked how much it has sent. A backlog takes about a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-pub(in crate::rows) async fn measure(bench: &Bench, kind: Kind) -> Result<Vec<Measured>> {
+pub(in crate::rows) async fn measure(
+    bench: &Bench,
+    kind: Kind,
+    results: &mut Results,
+) -> Result<()> {
     std::fs::create_dir_all(&bench.scratch).attempt("make the scratch folder")?;
     let broker = Broker::start(kind, Mode::Measured, &bench.scratch).await;
     let broker = broker.attempt("start the broker")?;
@@ -34,11 +38,11 @@ pub(in crate::rows) async fn measure(bench: &Bench, kind: Kind) -> Result<Vec<Me
         broker.address
     );
     let rig = bench.start_with(Api::Real, 2, &flags).await?;
-    let mut rows = vec![cost(&rig, &broker, bench.broker_events).await?];
+    results.add([cost(&rig, &broker, bench.broker_events).await?])?;
     if kind == Kind::Kafka {
-        rows.push(backlog(&rig, &broker, bench.broker_events).await?);
+        results.add([backlog(&rig, &broker, bench.broker_events).await?])?;
     }
-    Ok(rows)
+    Ok(())
 }
 
 /// Creates a Destination and an Ingestor that forwards to it.

@@ -8,7 +8,7 @@ use harness::{
     objects::DESTINATIONS,
     process::{flag, memory_of},
     receiver::{HEALTHY, Receiver},
-    report::{Bar, Measured},
+    report::{Bar, Measured, Results},
 };
 use serde_json::{Value, json};
 
@@ -29,8 +29,8 @@ const REPEATS: usize = 3;
 /// Notes that may come with any empty result. Another note means that the search was partial.
 const EMPTY_RESULT_NOTES: [&str; 2] = ["has all events of", "has refused requests"];
 
-pub(crate) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
-    let mut rows = vec![cpu(bench).await?];
+pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
+    results.add([cpu(bench).await?])?;
     let (without, _) = footprint(bench, false).await?;
     let (with, searches) = footprint(bench, true).await?;
     let ratio = |row, what, with: f64, without: f64, unit: &str| {
@@ -45,7 +45,7 @@ pub(crate) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
         "memory that 500 MiB of history add",
         with.memory_mib - without.memory_mib,
     );
-    rows.extend([
+    results.add([
         ratio(
             "history-start",
             start,
@@ -62,7 +62,7 @@ pub(crate) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
             "MiB",
         ),
         Measured::from_value("history-memory", memory, "MiB", more_mib, &Bar::max(10.0)),
-    ]);
+    ])?;
     if let [small, large] = &searches[..] {
         let what = "`history list --where` over ten times the events";
         let text =
@@ -74,12 +74,11 @@ pub(crate) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
             large.ms / small.ms,
             &Bar::max(12.0),
         );
-        rows.push(
-            row.with("38,000 events", text(small))
-                .with("380,000 events", text(large)),
-        );
+        results.add([row
+            .with("38,000 events", text(small))
+            .with("380,000 events", text(large))])?;
     }
-    Ok(rows)
+    Ok(())
 }
 
 fn keeping(mut ingestor: Value) -> Value {

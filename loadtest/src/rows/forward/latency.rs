@@ -6,7 +6,7 @@ use harness::{
     ledger::count,
     objects::DESTINATIONS,
     receiver::{Behavior, HEALTHY, Receiver},
-    report::{Measured, format_number, percentile},
+    report::{Measured, Results, format_number, percentile},
 };
 use http::StatusCode;
 
@@ -27,20 +27,12 @@ const PICKY: Behavior = |number| match number % 300 {
 const FAILING: Behavior = |_| Some(StatusCode::INTERNAL_SERVER_ERROR);
 const SILENT: Behavior = |_| None;
 
-pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
     let plain = "request to its arrival at a service, at 200/s";
     let troubled = "the same while 1 % of the events fail, and two other services are down";
-    Ok(vec![
-        arrival(bench, "forward-latency", plain, HEALTHY, &[]).await?,
-        arrival(
-            bench,
-            "forward-failures",
-            troubled,
-            PICKY,
-            &[FAILING, SILENT],
-        )
-        .await?,
-    ])
+    let down = [FAILING, SILENT];
+    results.add([arrival(bench, "forward-latency", plain, HEALTHY, &[]).await?])?;
+    results.add([arrival(bench, "forward-failures", troubled, PICKY, &down).await?])
 }
 
 /// Measures a receiver that has `behavior`. Its Ingestor also forwards to `neighbours`.

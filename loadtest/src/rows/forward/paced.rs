@@ -4,7 +4,7 @@ use harness::{
     error::Result,
     objects::DESTINATIONS,
     receiver::{HEALTHY, Receiver},
-    report::{Bar, Measured},
+    report::{Bar, Measured, Results},
 };
 use serde_json::json;
 
@@ -13,14 +13,13 @@ use crate::rig::{Api, Bench, Rig};
 
 const RATE: u32 = 100;
 
-pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
     let (rig, receiver) = (bench.start(Api::Real, 2).await?, Receiver::start(HEALTHY)?);
     let mut destination = receiver.destination("wide");
     destination["spec"]["http"]["concurrency"] = json!(256);
     rig.load.create(DESTINATIONS, &destination).await?;
-    let mut rows = Vec::from(ordered(&rig, &receiver).await?);
-    rows.push(limited(&rig, &receiver).await?);
-    Ok(rows)
+    results.add(ordered(&rig, &receiver).await?)?;
+    results.add([limited(&rig, &receiver).await?])
 }
 
 async fn ordered(rig: &Rig, receiver: &Receiver) -> Result<[Measured; 2]> {

@@ -4,7 +4,7 @@ use harness::{
     error::Result,
     objects::DESTINATIONS,
     receiver::{HEALTHY, Receiver},
-    report::{Bar, Measured, format_number, percentile},
+    report::{Bar, Measured, Results, format_number, percentile},
 };
 use serde_json::json;
 
@@ -14,13 +14,14 @@ use crate::{
     rig::{Api, Bench, Rig},
 };
 
-pub(super) async fn measure(bench: &Bench) -> Result<[Measured; 2]> {
+pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
     let rig = bench.start(Api::Real, 2).await?;
     let receiver = Receiver::start(HEALTHY)?;
     rig.load
         .create(DESTINATIONS, &receiver.destination("plain"))
         .await?;
-    Ok([cpu(&rig, &receiver).await?, latency_after(&rig).await?])
+    results.add([cpu(&rig, &receiver).await?])?;
+    results.add([latency_after(&rig).await?])
 }
 
 async fn cpu(rig: &Rig, receiver: &Receiver) -> Result<Measured> {
