@@ -18,6 +18,7 @@ pub mod gateway;
 mod ingress;
 mod journal_gate;
 mod map;
+mod open_files;
 mod process;
 mod regions;
 mod replica;

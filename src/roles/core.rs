@@ -42,7 +42,14 @@ struct Running {
 /// # Errors
 /// The core could not be started, an essential part of it has failed, or it was ended before its work was finished.
 pub async fn run(config: Config, until_input_ends: bool, printer: Printer) -> Result<(), Error> {
-    process::run(&config, start(&config, until_input_ends), &printer).await
+    let sender_connections = 0;
+    process::run(
+        &config,
+        sender_connections,
+        start(&config, until_input_ends),
+        &printer,
+    )
+    .await
 }
 
 /// Starts the admin port and the replica. With `until_input_ends`, it also watches standard input.

@@ -91,7 +91,14 @@ pub async fn run(mut loaded: LoadedConfig, printer: Printer) -> Result<(), Error
     let gateway = gateway::PreparedGateway::of(options).await?;
     let gateway = gateway.with_history(ingress::history_options(&loaded.config));
     let starting = start(&loaded, gateway);
-    Box::pin(process::run(&loaded.config, starting, &printer)).await
+    let connections = loaded.config.gateway.max_connections;
+    Box::pin(process::run(
+        &loaded.config,
+        connections,
+        starting,
+        &printer,
+    ))
+    .await
 }
 
 /// Starts the parts of `dev` in the order in which they need each other: journal, API, gateway, cores.

@@ -58,7 +58,8 @@ pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
     let options = gateway::Options::from_config(&config.gateway);
     let gateway = gateway::PreparedGateway::of(options).await?;
     let gateway = gateway.with_history(ingress::history_options(&config));
-    process::run(&config, start(&config, gateway), &printer).await
+    let connections = config.gateway.max_connections;
+    process::run(&config, connections, start(&config, gateway), &printer).await
 }
 
 /// Starts the parts of a gateway in the order in which they need each other.

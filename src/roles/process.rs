@@ -7,7 +7,7 @@ use tracing::{error, info};
 
 use super::{
     error::{Error, write_failed},
-    remove_if_exists,
+    open_files, remove_if_exists,
 };
 use base::time::SystemClock;
 use config::Config;
@@ -35,6 +35,7 @@ pub(super) trait Running: Sized {
 /// process within the grace period.
 pub(super) async fn run<R: Running>(
     config: &Config,
+    sender_connections: usize,
     start: impl Future<Output = Result<R, Error>>,
     printer: &Printer,
 ) -> Result<(), Error> {
@@ -43,6 +44,7 @@ pub(super) async fn run<R: Running>(
         remove_if_exists(path).map_err(write_failed(path))?;
     }
     let telemetry = Telemetry::install(&config.telemetry)?;
+    open_files::raise_limit(sender_connections);
     let mut signals = Signals::of_process()?;
     let running = tokio::select! {
         started = start => started?,

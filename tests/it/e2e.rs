@@ -10,6 +10,7 @@ mod health;
 mod heartbeats;
 mod hooks;
 mod object_health;
+mod open_files;
 mod operations;
 mod process;
 mod quickstart;
