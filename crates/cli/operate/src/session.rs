@@ -54,6 +54,12 @@ pub(crate) enum Error {
         namespace: String,
         level: Level,
     },
+    #[error("{user} may not create eventsessions in the namespace {namespace}: {}", ask_for_role(*needed))]
+    MayNotCreate {
+        user: String,
+        namespace: String,
+        needed: Level,
+    },
     #[error("there is no namespace {0}: check --namespace")]
     NoNamespace(String),
     #[error("cannot open an EventSession")]
@@ -62,16 +68,14 @@ pub(crate) enum Error {
     Random(String),
 }
 
-/// Says which right a user lacks for a level, and how to get it.
+/// Says which right a user lacks for a level above `events`, and how to get it.
 pub(crate) fn missing_right(user: &str, namespace: &str, level: Level) -> String {
-    let right = if level == Level::Events {
-        "create eventsessions".to_owned()
-    } else {
-        format!("use ingestors/{level}")
-    };
-    format!(
-        "{user} may not {right} in the namespace {namespace}: ask its admin for a RoleBinding to the ClusterRole zen-fabric-{level}"
-    )
+    let advice = ask_for_role(level);
+    format!("{user} may not use ingestors/{level} in the namespace {namespace}: {advice}")
+}
+
+fn ask_for_role(level: Level) -> String {
+    format!("ask its admin for a RoleBinding to the ClusterRole zen-fabric-{level}")
 }
 
 /// The sessions of one command, one after the other.
@@ -79,6 +83,8 @@ pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) namespace: String,
     pub(crate) spec: EventSessionSpec,
+    /// The lowest level with which the command works.
+    needed: Level,
     current: tokio::sync::Mutex<Option<Secret>>,
 }
 
@@ -133,6 +139,7 @@ impl Session {
             client,
             namespace,
             spec: EventSessionSpec::new(user, level),
+            needed: levels.needed,
             current: tokio::sync::Mutex::default(),
         })
     }
@@ -165,10 +172,10 @@ impl Session {
             Err(failure) if failure.cause.is_object_missing() => Err(Error::NoNamespace(namespace)),
             // These are RBAC's words. Those of a quota or a policy are passed on.
             Err(failure) if failure.to_string().contains("cannot create resource") => {
-                Err(Error::MissingRight {
+                Err(Error::MayNotCreate {
                     user: self.spec.user.clone(),
                     namespace,
-                    level: Level::Events,
+                    needed: self.needed,
                 })
             }
             Err(failure) => Err(failure.into()),
@@ -223,6 +230,7 @@ mod tests {
             client: Client::new(server, "default"),
             namespace: "shop".to_owned(),
             spec: EventSessionSpec::new("ann".to_owned(), Level::Events),
+            needed: Level::Events,
             current: tokio::sync::Mutex::default(),
         };
         let secret = async || {
@@ -245,5 +253,28 @@ mod tests {
         assert_eq!(metadata["name"], sessions::name_of(first.as_bytes()));
         assert_eq!(metadata["labels"][NO_BACKUP_LABEL], "true");
         assert!(!created[0].to_string().contains(&first));
+    }
+
+    #[tokio::test]
+    async fn refused_session_names_the_role_that_the_command_needs() {
+        let server = tower::service_fn(|_: Request<Body>| async {
+            let status = kube::core::Status::failure("ann cannot create resource", "Forbidden");
+            let body = serde_json::to_vec(&status.with_code(403)).unwrap();
+            Response::builder().status(403).body(Body::from(body))
+        });
+        for needed in [Level::Events, Level::Payloads, Level::Resend] {
+            let session = Session {
+                client: Client::new(server, "default"),
+                namespace: "shop".to_owned(),
+                spec: EventSessionSpec::new("ann".to_owned(), Level::Resend),
+                needed,
+                current: tokio::sync::Mutex::default(),
+            };
+            let message = session.secret().await.err().unwrap().to_string();
+            assert!(
+                message.ends_with(&format!("zen-fabric-{needed}")),
+                "{message}"
+            );
+        }
     }
 }
