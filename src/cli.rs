@@ -183,9 +183,11 @@ fn dispatch(
     }
 }
 
-/// Runs a subcommand that sends requests to a cluster or a process. It mostly waits, so one thread is enough.
+/// Runs a subcommand that sends requests to a cluster or a process. Its own thread may block at a prompt or a full
+/// pipe, so a second one serves its connections, and notices when a server closes an idle one.
 fn block_on(work: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.worker_threads(1);
     runtime.enable_all().build()?.block_on(work)
 }
 

@@ -188,7 +188,7 @@ async fn check_processes(
     fleet_client: &FleetClient,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
-    let http = client::Client::new(None)?;
+    let http = client::Client::for_admin_ports()?;
     let mut findings = Vec::new();
     for url in &args.metrics_url {
         let answer = admin_pods::get(&http, url, METRICS_PATH).await;

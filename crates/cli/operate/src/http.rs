@@ -88,6 +88,12 @@ impl Client {
         Self::build_pool(0, None, ca_file)
     }
 
+    /// Creates a client that reuses no connection. An admin port closes an idle one after 5 s, and a command may wait
+    /// for just that long: for its user, for the reader of its output, or between two polls.
+    pub(crate) fn for_admin_ports() -> Result<Self, TrustError> {
+        Self::without_pooling(None)
+    }
+
     /// Creates a client that authenticates with a certificate (mTLS); the PEM text has it and its private key.
     pub(crate) fn with_identity(
         identity: Option<&SecretString>,
@@ -196,4 +202,34 @@ fn without_query(uri: &Uri) -> Uri {
     let mut parts = uri.clone().into_parts();
     parts.path_and_query = uri.path().parse().ok();
     Uri::from_parts(parts).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{
+        io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn admin_port_is_asked_again_after_it_has_closed_a_connection() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let client = Client::for_admin_ports().unwrap();
+        for _ in 0..3 {
+            let serving = async {
+                let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+                while !lines.next_line().await.unwrap().unwrap().is_empty() {}
+                let answer = b"HTTP/1.1 204 No Content\r\n\r\n";
+                lines.get_mut().write_all(answer).await.unwrap();
+                Ok(lines)
+            };
+            let request = Request::get(&url).body(Full::default()).unwrap();
+            let (connection, _) = tokio::try_join!(serving, client.send(request)).unwrap();
+            // The client's tasks can't notice this before the next request, as while a command waits for its user.
+            drop(connection);
+        }
+    }
 }

@@ -106,7 +106,7 @@ impl Client {
             None => Token::read(data_dir)?,
         };
         let transport = Transport::Http {
-            http: Box::new(client::Client::new(None)?),
+            http: Box::new(client::Client::for_admin_ports()?),
             access: access.into(),
             data_dir: url.is_none().then(|| data_dir.to_owned()),
         };

@@ -160,7 +160,7 @@ impl Replica {
         Ok(Self {
             url: url.trim_end_matches('/').to_owned(),
             data_dir: dir.to_owned(),
-            http: client::Client::new(None)?,
+            http: client::Client::for_admin_ports()?,
         })
     }
 

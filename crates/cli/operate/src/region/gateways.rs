@@ -163,7 +163,7 @@ async fn ask_urls(args: &Args, environment: &Environment) -> Result<RegionsByGat
         let url = std::fs::read_to_string(&path);
         urls.push(url.map_err(|source| Error::Url(path, source))?);
     }
-    let client = web::Client::new(None)?;
+    let client = web::Client::for_admin_ports()?;
     let mut known = RegionsByGateway::new();
     for url in urls {
         let gateway = url.trim().trim_end_matches('/').to_owned();
