@@ -6,7 +6,10 @@ use base64::{
 };
 
 /// Length from which a part of a Secret is hidden, in bytes. Ordinary texts have shorter ones, too.
-const MIN_PART_BYTES: usize = 8;
+const MIN_PART_BYTES: usize = size_of::<Window>();
+
+/// Eight consecutive bytes of a text.
+type Window = u64;
 
 /// Replaces a secret and its substrings in a text by `…`, also in base64. Matching substrings covers a receiver that
 /// echoes the secret with some characters escaped, such as `/`.
@@ -19,30 +22,76 @@ pub(super) fn redacted(text: &str, secret: &str) -> String {
         let bytes = [padding, secret].concat();
         [STANDARD.encode(&bytes), URL_SAFE.encode(&bytes)]
     });
-    let encoded = encoded.iter().flatten();
-    encoded.fold(redact_substrings(&text, secret), |text, encoded| {
-        redact_substrings(&text, encoded)
-    })
+    let forms = encoded.iter().flatten().map(String::as_str).chain([secret]);
+    // Every answer that a history keeps comes here, so each form is read only once, and few of its windows are sorted.
+    let filter = WindowFilter::of(&text);
+    let mut secret_windows = Vec::new();
+    for form in forms {
+        for_each_window(form, |_, window| {
+            if filter.may_contain(window) {
+                secret_windows.push(window);
+            }
+        });
+    }
+    secret_windows.sort_unstable();
+    without_windows(&text, &secret_windows)
 }
 
-/// Replaces by `…` each substring of `text` that also occurs in `secret` and has at least `MIN_PART_BYTES`.
-fn redact_substrings(text: &str, secret: &str) -> String {
-    let mut result = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(first) = rest.chars().next() {
-        let ends = rest.char_indices().map(|(at, char)| at + char.len_utf8());
-        let is_in_secret = |end: &usize| rest.get(..*end).is_some_and(|part| secret.contains(part));
-        let match_len = ends.take_while(is_in_secret).last().unwrap_or_default();
-        let consumed = if match_len >= MIN_PART_BYTES {
-            result.push('…');
-            match_len
-        } else {
-            result.push(first);
-            first.len_utf8()
-        };
-        rest = rest.get(consumed..).unwrap_or_default();
+/// Calls `visit` with the offset and the content of each window of a text.
+fn for_each_window(text: &str, mut visit: impl FnMut(usize, Window)) {
+    let (mut window, mut end): (Window, usize) = (0, 0);
+    for byte in text.as_bytes() {
+        (window, end) = ((window << u8::BITS) | Window::from(*byte), end + 1);
+        if end >= MIN_PART_BYTES {
+            visit(end - MIN_PART_BYTES, window);
+        }
     }
+}
+
+/// Replaces by `…` each run of characters that these sorted windows touch.
+fn without_windows(text: &str, windows: &[Window]) -> String {
+    let mut result = String::with_capacity(text.len());
+    let mut hidden_until = 0;
+    for_each_window(text, |start, window| {
+        if windows.binary_search(&window).is_err() {
+            return;
+        }
+        let shown = text.get(hidden_until..text.floor_char_boundary(start));
+        if let Some(shown) = shown.filter(|shown| !shown.is_empty() || hidden_until == 0) {
+            result.push_str(shown);
+            result.push('…');
+        }
+        hidden_until = text.ceil_char_boundary(start + MIN_PART_BYTES);
+    });
+    result.push_str(text.get(hidden_until..).unwrap_or_default());
     result
+}
+
+/// A Bloom filter with one hash for the windows of a text.
+struct WindowFilter(Box<[bool]>);
+
+impl WindowFilter {
+    /// 32 KiB, of which an answer of 400 bytes sets one entry in eighty.
+    const HASH_BITS: u32 = 15;
+
+    fn of(text: &str) -> Self {
+        let mut entries = vec![false; 1 << Self::HASH_BITS].into_boxed_slice();
+        for_each_window(text, |_, window| {
+            if let Some(entry) = entries.get_mut(Self::hash(window)) {
+                *entry = true;
+            }
+        });
+        Self(entries)
+    }
+
+    fn may_contain(&self, window: Window) -> bool {
+        matches!(self.0.get(Self::hash(window)), Some(true))
+    }
+
+    /// Fibonacci hashing: the factor is 2^64 divided by the golden ratio.
+    const fn hash(window: Window) -> usize {
+        (window.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (64 - Self::HASH_BITS)) as usize
+    }
 }
 
 #[cfg(test)]
@@ -68,5 +117,29 @@ mod tests {
         // The characters at the ends hold bits of other texts, too.
         let inside = STANDARD.encode("user=siem:a-long-password&b=1");
         assert_eq!(redacted(&inside, login), "dXNlcj1…CZiPTE=");
+    }
+
+    #[test]
+    fn every_part_of_a_long_token_is_hidden_and_few_are_compared() {
+        let token: String = (0..200_u32)
+            .map(|n| format!("{:08x}", n.wrapping_mul(2_654_435_761)))
+            .collect();
+        for start in [0, 1, 803, token.len() - MIN_PART_BYTES] {
+            let (part, shorter) = (&token[start..][..8], &token[start..][..7]);
+            let text = format!("{part}ü{shorter}ü{part}");
+            assert_eq!(redacted(&text, &token), format!("…ü{shorter}ü…"));
+        }
+        let answer: String = (0..40).map(|n| format!("sku_{n}: {n},")).collect();
+        assert_eq!(redacted(&answer, &token), answer);
+        let (filter, mut compared) = (WindowFilter::of(&answer), 0);
+        for_each_window(&token, |_, window| {
+            compared += usize::from(filter.may_contain(window))
+        });
+        assert!(compared < token.len() / 20, "{compared}");
+    }
+
+    #[test]
+    fn a_match_that_ends_inside_a_character_hides_all_of_it() {
+        assert_eq!(redacted("a passwordö b", "passwordä"), "a … b");
     }
 }
