@@ -15,6 +15,7 @@ mod queue_specs;
 #[cfg(test)]
 mod tests;
 mod verifiers;
+mod x_keys;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -64,6 +65,8 @@ pub struct Catalog {
     /// Limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
     default_limits: TenantLimits,
     key_objects: KeyCaches,
+    /// Ingestors with `handshake: x`.
+    x_ingestors: BTreeSet<Name>,
     /// Ingestors whose decision spec is being written to the journal.
     pending_spec_writes: BTreeSet<Name>,
     table: Table,
@@ -202,6 +205,7 @@ impl Catalog {
         }
         for name in std::mem::take(&mut self.dirty) {
             let owns_path = self.owns_its_path(&name);
+            let key_conflict = self.x_key_conflict(&name);
             let namespace = self.namespaces.get(&name.0);
             let Some(entry) = self.entries.get_mut(&name) else {
                 continue;
@@ -219,6 +223,7 @@ impl Catalog {
             }
             let source_tenant = entry.has_cluster_source().then(|| Arc::clone(&tenant));
             changes.sources.push((entry.uid.clone(), source_tenant));
+            entry.key_conflict = key_conflict;
             let had_route = entry.route.is_some();
             let endpoint_info = EndpointInfo {
                 public_url: &self.public_url,
@@ -377,6 +382,7 @@ impl Catalog {
         }
         self.by_uid.insert(uid, name.clone());
         self.entries.insert(name.clone(), entry);
+        self.recheck_x_keys(&name);
         self.dirty.insert(name);
     }
 
@@ -389,6 +395,7 @@ impl Catalog {
             self.vacated_paths.extend(entry.served_path());
             deleted_uid = Some(entry.uid);
         }
+        self.recheck_x_keys(name);
         if let Some(uid) = deleted_uid {
             self.by_uid.remove(&uid);
             self.deleted_uids.push(uid);

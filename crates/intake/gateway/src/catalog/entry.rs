@@ -15,7 +15,11 @@ use super::{
     verifiers::{NoVerifier, build_verifier, key_source},
 };
 use crate::secrets::KeySource;
-use api::{DecisionSpec, Ingestor, condition::Reason, ingestor::Strategy};
+use api::{
+    DecisionSpec, Ingestor,
+    condition::Reason,
+    ingestor::{Handshake, SecretRef, Strategy},
+};
 use base::{IngestorUid, SpecDigest};
 use decide::pipeline::Compiled;
 use endpoint::{
@@ -26,7 +30,7 @@ use endpoint::{
 };
 use journal::facts::{ForwardState, HookReport, IngestorState, Refusal, SecretState};
 use outbound::hooks::Job;
-use verify::{EndpointInfo, Verifier};
+use verify::{Descriptor, EndpointInfo, Source, Verifier};
 
 /// Entry of the gateway's catalog: an Ingestor, and everything from which the route to its endpoint is computed.
 #[derive(Debug)]
@@ -35,6 +39,8 @@ pub(super) struct Entry {
     pub(super) path: Arc<str>,
     pub(super) created_at: Option<Timestamp>,
     pub(super) route: Option<Arc<Route>>,
+    /// Why the endpoint must stay closed for the sake of another Ingestor with the same key.
+    pub(super) key_conflict: Option<SecretState>,
     ingestor: Ingestor,
     endpoint: Result<Arc<Endpoint>, InvalidEndpoint>,
     rate_limiter: Option<Arc<TokenBucket>>,
@@ -68,6 +74,7 @@ impl Entry {
             path: Arc::from(""),
             created_at: None,
             route: None,
+            key_conflict: None,
             endpoint: Err(InvalidEndpoint::default()),
             rate_limiter: None,
             is_quota_full: Arc::new(AtomicBool::new(false)),
@@ -128,6 +135,19 @@ impl Entry {
             let name = (namespace.clone(), name.to_owned());
             (kind, name)
         })
+    }
+
+    pub(super) fn secret_refs(&self) -> impl Iterator<Item = &SecretRef> {
+        let entries = self.endpoint.iter().flat_map(|endpoint| &endpoint.auth);
+        entries.filter_map(|auth| match Descriptor::find(auth)?.source(auth)? {
+            Source::Secret(secret) => Some(secret),
+            Source::ConfigMap(_) | Source::Url(_) => None,
+        })
+    }
+
+    pub(super) fn has_x_handshake(&self) -> bool {
+        let endpoint = self.endpoint.as_ref();
+        endpoint.is_ok_and(|it| it.handshake == Some(Handshake::X))
     }
 
     /// Returns the path of the Ingestor's route, and the Ingestor's UID. `None`: it has no route.
@@ -318,6 +338,10 @@ impl Entry {
         info: EndpointInfo<'_>,
         status: &mut IngestorState,
     ) -> (State, bool) {
+        if let Some(conflict) = &self.key_conflict {
+            status.secret = conflict.clone();
+            return (State::Closed(Kind::Closed), true);
+        }
         let (mut verifiers, mut unusable_auth) = (Vec::new(), UnusableAuth::default());
         let (mut secret_faults, mut all_keys_read) = (Vec::new(), true);
         // `remembered` is the idempotency window, in seconds.

@@ -4,6 +4,7 @@ mod forwarding;
 mod incremental;
 mod partial_keys;
 mod tenants;
+mod x_keys;
 
 use secrecy::SecretSlice;
 use serde_json::{Value, json};
