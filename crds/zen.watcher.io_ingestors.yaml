@@ -2528,6 +2528,13 @@ spec:
                 - backlog
                 - sent
                 type: object
+              handshakes:
+                description: >-
+                  Number of requests that the running gateways have answered as a handshake or
+                  `challenge`, and so haven't stored as events. It falls when a gateway restarts.
+                maximum: 9007199254740991.0
+                minimum: 0.0
+                type: integer
               history:
                 description: The requests that gateways keep because of `output.keepFor`.
                 properties:

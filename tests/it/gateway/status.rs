@@ -128,3 +128,20 @@ async fn mended_mapping_clears_condition() {
     mend("'low'").await;
     until_condition("Accepted", "True", "AsExpected").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn event_that_is_taken_for_a_challenge_is_counted() {
+    let world = World::with_options(loopback()).await;
+    let webhook =
+        json!({ "auth": [{ "none": {} }], "challenge": { "echo": { "field": "/code" } } });
+    world.serve("echo", webhook).await;
+    let headers = [("Content-Type", "application/json")];
+    let answer = world
+        .post("/hooks/team/echo", &headers, br#"{"code":"sale"}"#)
+        .await;
+    assert_eq!(answer.status, 200);
+    world.engine().await;
+    world
+        .status("echo", |status| status.handshakes == Some(1))
+        .await;
+}

@@ -49,8 +49,10 @@ struct StatusData {
     refusals: HashMap<IngestorUid, (Arc<str>, RefusalLog)>,
     /// Refused requests whose path belongs to no endpoint.
     unrouted_refusals: RefusalLog,
-    /// Ingestors with refused requests that the cores haven't been told about yet.
-    with_new_refusals: HashSet<IngestorUid>,
+    /// Number of handshakes that each Ingestor's endpoint has answered.
+    handshakes: HashMap<IngestorUid, u64>,
+    /// Ingestors with refused requests or handshakes that the cores haven't been told about yet.
+    with_new_counts: HashSet<IngestorUid>,
     last_report: Option<Instant>,
     forwards: ForwardFacts,
     histories: HashMap<IngestorUid, HistoryState>,
@@ -67,7 +69,8 @@ impl StatusData {
         self.is_quota_full.remove(&ingestor);
         let Some(facts) = facts else {
             self.refusals.remove(&ingestor);
-            self.with_new_refusals.remove(&ingestor);
+            self.handshakes.remove(&ingestor);
+            self.with_new_counts.remove(&ingestor);
             self.by_ingestor.remove(&ingestor);
             return;
         };
@@ -171,8 +174,8 @@ impl StatusTable {
         if !state.by_ingestor.contains_key(ingestor) {
             return None;
         }
-        if !state.with_new_refusals.contains(ingestor) {
-            state.with_new_refusals.insert(ingestor.clone());
+        if !state.with_new_counts.contains(ingestor) {
+            state.with_new_counts.insert(ingestor.clone());
         }
         if !state.refusals.contains_key(ingestor) {
             let refusals = (Arc::clone(name), RefusalLog::default());
@@ -180,6 +183,15 @@ impl StatusTable {
         }
         let (_, refusals) = state.refusals.get_mut(ingestor)?;
         refusals.record(refused, uptime, may_log)
+    }
+
+    /// Counts a request that was answered as a handshake. An event that looks like one would otherwise leave no trace.
+    pub(super) fn record_handshake(&self, ingestor: &IngestorUid) {
+        let mut state = self.state.write();
+        if state.by_ingestor.contains_key(ingestor) {
+            *state.handshakes.entry(ingestor.clone()).or_default() += 1;
+            state.with_new_counts.insert(ingestor.clone());
+        }
     }
 
     /// Returns the endpoints that refused the most requests since the start: the Ingestor's name, the number of
@@ -216,17 +228,17 @@ impl StatusTable {
         lines
     }
 
-    /// Adds the Ingestors with newly refused requests to the change feed, which cores read to update statuses. This
+    /// Adds the Ingestors with new refusals or handshakes to the change feed, which cores read to update statuses. This
     /// happens at most once per [`REPORT_INTERVAL`].
-    fn report_refusals(&self) {
+    fn report_counts(&self) {
         let now = self.clock.instant();
         let mut state = self.state.write();
         let is_recent = |last| now.saturating_duration_since(last) < REPORT_INTERVAL;
-        if state.with_new_refusals.is_empty() || state.last_report.is_some_and(is_recent) {
+        if state.with_new_counts.is_empty() || state.last_report.is_some_and(is_recent) {
             return;
         }
         state.last_report = Some(now);
-        for ingestor in std::mem::take(&mut state.with_new_refusals) {
+        for ingestor in std::mem::take(&mut state.with_new_counts) {
             state.change_feed.note(&ingestor);
         }
     }
@@ -272,6 +284,7 @@ impl FactSource for StatusTable {
             .get(ingestor)
             .copied()
             .unwrap_or_default();
+        facts.handshakes = state.handshakes.get(ingestor).copied().unwrap_or_default();
         let refusals = state.refusals.get(ingestor);
         facts.refused_requests = refusals.map_or_else(Vec::new, |(_, log)| log.requests());
         state.forwards.fill_in(ingestor, &mut facts.destinations);
@@ -305,7 +318,7 @@ impl FactSource for StatusTable {
     /// deleted). First adds changed journal quotas and new refusals to the change feed.
     fn since(&self, cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<IngestorState>)>) {
         self.refresh_quota_flags();
-        self.report_refusals();
+        self.report_counts();
         let (cursor, since) = self.state.write().change_feed.since(cursor);
         let changed = since.map(|uid| {
             let facts = self.facts(&uid);

@@ -366,6 +366,10 @@ pub struct IngestorStatus {
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["reason"])
     )]
     pub refused_requests: Vec<RefusedRequests>,
+    /// Number of requests that the running gateways have answered as a handshake or `challenge`, and so haven't stored as events. It falls when a gateway restarts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub handshakes: Option<i64>,
     /// Conditions of the types Accepted, Ready and Degraded; Unauthenticated where anybody may send, Protected where events are to have two copies, Silent where `silentAfter` is set, and `HookHealthy` where `register` is.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]

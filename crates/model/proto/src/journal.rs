@@ -525,6 +525,9 @@ pub struct Facts {
     /// Set by every gateway that knows response.after, whenFull, and the fields by which Destinations shape requests.
     #[prost(bool, tag = "23")]
     pub can_shape: bool,
+    /// Requests that were answered as handshakes, and so not stored, since the gateway started.
+    #[prost(uint64, tag = "24")]
+    pub handshakes: u64,
 }
 /// The events of an Ingestor for one Destination: queued = sent + dead_lettered + damaged + dropped + backlog.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -146,6 +146,7 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
         truncated: truncated::truncated(inputs),
         last_event_time,
         source: source::source_progress(inputs),
+        handshakes: handshakes(inputs),
         refused_requests: refused::merge_refusals(
             reported.unwrap_or_default(),
             refused_before.unwrap_or_default(),
@@ -154,6 +155,14 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
         ),
         conditions,
     }
+}
+
+/// Returns the gateways' count of answered handshakes. It may fall only if all gateways have reported.
+fn handshakes(inputs: &StatusInputs<'_>) -> Option<i64> {
+    let reported = inputs.facts.map(|facts| saturating_i64(facts.handshakes));
+    let stored = inputs.ingestor.status.as_ref().filter(|_| !inputs.whole);
+    let count = reported.max(stored.and_then(|status| status.handshakes));
+    count.filter(|count| *count > 0)
 }
 
 /// Gives `Ready=True` the reason of `Accepted=False` or `Degraded=True`, since `kubectl get` shows only that of `Ready`.
@@ -201,8 +210,11 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
         && forward::have_same_reasons(&before.destinations, &after.destinations)
         && before.observed_generation == after.observed_generation
         && !source::got_first_position(before.source.as_ref(), after.source.as_ref());
+    // Anybody can cause refusals and unsigned handshakes, so both are written last.
+    let same_unstored =
+        before.refused_requests == after.refused_requests && before.handshakes == after.handshakes;
     match (same_conditions, same_counters) {
-        (true, true) if before.refused_requests == after.refused_requests => StatusChange::Nothing,
+        (true, true) if same_unstored => StatusChange::Nothing,
         (true, true) => StatusChange::Refusals,
         (true, false) => StatusChange::Counters,
         (false, _) => StatusChange::Conditions,

@@ -198,6 +198,7 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
         "lastEventTime": status.last_event_time,
         "source": status.source.as_ref().map(source_patch),
         "refusedRequests": non_empty(&status.refused_requests),
+        "handshakes": status.handshakes,
         "conditions": status.conditions,
         "owner": owner,
     });

@@ -128,7 +128,8 @@ pub struct ForwardProblem {
     reason = "an entry's settings are independent"
 )]
 pub struct ForwardState {
-    /// Name of the Destination.
+    /// Name of the Destination. The ordered queue of a deleted Ingestor, which is reported under its Destination's UID,
+    /// has instead the id by which a core asks for its marks.
     pub name: String,
     /// True if the Ingestor doesn't name the Destination any more. Only for the gateway: cores aren't told.
     pub is_removed: bool,
@@ -221,6 +222,8 @@ pub struct IngestorState {
     pub endpoint: Option<String>,
     /// An entry for each reason for which requests were refused.
     pub refused_requests: Vec<RefusedRequests>,
+    /// Requests that were answered as handshakes, and so not stored, since the gateway started.
+    pub handshakes: u64,
     /// Why no Observations are written, as the Ingestor's status says. Only for the gateway's page: cores aren't told.
     pub writes_held: Option<String>,
     /// The entries of `output.destinations`, and removed ones that still have events or dead letters.

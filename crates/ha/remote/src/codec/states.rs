@@ -119,6 +119,7 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
             .collect(),
         lacks_forwarding: !state.can_forward,
         lacks_shaping: !state.can_shape,
+        handshakes: state.handshakes,
         keep_for: None,
         history: state.history.map(|history| HistoryState {
             since: history.since.map(Millis),
@@ -255,6 +256,7 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
             .collect(),
         can_forward: !state.lacks_forwarding,
         can_shape: !state.lacks_shaping,
+        handshakes: state.handshakes,
         history: state.history.clone().map(|history| pb::History {
             since: history.since.map(|at| at.0),
             bytes: history.bytes,

@@ -146,6 +146,7 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
             destinations: forward_states(serving),
             lacks_forwarding: share_full,
             lacks_shaping: serving,
+            handshakes: 4,
             keep_for: None,
             registration: serving.then(|| journal::facts::HookReport {
                 generation: Some(3),

@@ -31,8 +31,7 @@ impl Shared {
             .and_then(|()| check_framing(head, connection.framing))
             .and_then(|()| self.check_client(route, client));
         if checked.is_ok() {
-            pending.is_counted = true;
-            self.metrics.handshakes_answered.inc();
+            self.count_handshake(route, pending);
         }
         let refusal = |problem| Refusal::at_route(route, problem);
         Some(checked.map(|()| reply).map_err(refusal))
@@ -60,9 +59,14 @@ impl Shared {
             self.verified_request(head, route, body)?;
             reply
         };
+        self.count_handshake(route, pending);
+        Some(reply)
+    }
+
+    pub(super) fn count_handshake(&self, route: &Route, pending: &mut PendingRequest<'_>) {
         pending.is_counted = true;
         self.metrics.handshakes_answered.inc();
-        Some(reply)
+        self.intake.statuses.record_handshake(&route.ingestor);
     }
 
     /// Returns the endpoint's verifiers, and the request as one of them accepts it. `None`: none does.

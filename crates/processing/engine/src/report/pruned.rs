@@ -7,10 +7,15 @@ use api::{Ingestor, IngestorStatus};
 
 /// Each flag stands for the fields that one release has added.
 #[derive(Debug, Default)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each came with another release"
+)]
 pub(super) struct PrunedFields {
     waiting_and_refused: bool,
     truncated: bool,
     dead_letters: bool,
+    handshakes: bool,
 }
 
 impl PrunedFields {
@@ -38,6 +43,11 @@ impl PrunedFields {
                 written.dead_lettered.is_some() && stored.dead_lettered.is_none(),
                 "count discarded events and evicted dead letters",
             ),
+            (
+                &mut self.handshakes,
+                written.handshakes.is_some() && stored.handshakes.is_none(),
+                "count handshakes",
+            ),
         ];
         for (is_known, is_lost, consequence) in losses {
             if is_lost && !std::mem::replace(is_known, true) {
@@ -52,6 +62,9 @@ impl PrunedFields {
         if self.waiting_and_refused {
             status.waiting.clear();
             status.refused_requests.clear();
+        }
+        if self.handshakes {
+            status.handshakes = None;
         }
         if self.truncated {
             status.truncated = None;
