@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use futures::stream;
 use parking_lot::Mutex;
 use tokio::{
-    sync::{Notify, Semaphore, watch},
+    sync::{Notify, watch},
     time::error::Elapsed,
 };
 use tokio_util::sync::CancellationToken;
@@ -19,11 +19,12 @@ use super::{
     metrics::Metrics,
     pb,
 };
-use base::time::Clock;
+use base::{pool::FairPool, time::Clock};
 use peer::{Credentials, ExpectedPeer, Region};
 
-/// Maximum bytes of events that await one region's answers. Further events count as unanswered.
-const MAX_PENDING_BYTES: usize = 64 * 1_024 * 1_024;
+/// Maximum bytes of events that await one region's answers. A namespace that is alone gets half, which is two of the
+/// largest bodies. Further events count as unanswered.
+const MAX_PENDING_BYTES: u32 = 128 * 1_024 * 1_024;
 
 /// Maximum number of bytes that an event takes in memory beside its body.
 const EVENT_OVERHEAD: usize = 64 * 1_024;
@@ -47,7 +48,7 @@ pub(super) struct RegionLink {
     health: Mutex<HealthTracker>,
     connection: watch::Sender<Option<Connection>>,
     connection_lost: Notify,
-    pending_bytes: Semaphore,
+    pending_bytes: FairPool,
     /// Ends the task [`RegionLink::probe_regularly`].
     pub(super) stop: CancellationToken,
 }
@@ -91,7 +92,7 @@ impl RegionLink {
             health: Mutex::default(),
             connection: watch::Sender::new(None),
             connection_lost: Notify::new(),
-            pending_bytes: Semaphore::new(MAX_PENDING_BYTES),
+            pending_bytes: FairPool::new(MAX_PENDING_BYTES),
             stop: deps.tasks.token().child_token(),
         }
     }
@@ -201,9 +202,9 @@ impl RegionLink {
         let size = event.body.len().saturating_add(EVENT_OVERHEAD);
         let started_at = self.clock.instant();
         let permits = u32::try_from(size).unwrap_or(u32::MAX);
-        let answer = match self.pending_bytes.try_acquire_many(permits) {
-            Err(_full) => HandOverResult::NoAnswer,
-            Ok(_permits) => {
+        let answer = match self.pending_bytes.try_take_in(&event.namespace, permits) {
+            None => HandOverResult::NoAnswer,
+            Some(_permits) => {
                 let limit = hand_over_timeout(event.body.len());
                 let sent = tokio::time::timeout(limit, self.send(event)).await;
                 sent.unwrap_or(HandOverResult::NoAnswer)

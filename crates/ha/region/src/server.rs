@@ -6,7 +6,6 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::{Request, Response, Status, Streaming, service::Routes};
 
 use super::{
@@ -15,10 +14,11 @@ use super::{
     health::is_too_late,
     pb,
 };
+use base::pool::{FairPool, Permit};
 use peer::PeerIdentity;
 
 /// Maximum number of bytes of events that may be on their way from other regions into the journal.
-const MAX_INCOMING_BYTES: usize = 64 * 1_024 * 1_024;
+const MAX_INCOMING_BYTES: u32 = 64 * 1_024 * 1_024;
 
 /// Maximum time for an event of another region to arrive completely. Its sender gives up before this time is over.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(40);
@@ -28,7 +28,7 @@ struct RegionService {
     regions: Arc<Regions>,
     event_sink: Arc<dyn Taker>,
     started_at: Instant,
-    incoming_bytes: Arc<Semaphore>,
+    incoming_bytes: FairPool,
 }
 
 /// Event that another region has handed over.
@@ -37,7 +37,7 @@ struct ReceivedEvent {
     /// True if the other region's gateway that sent the event has given up waiting for an answer.
     is_too_late: bool,
     /// Reservation of memory for the event, which ends when this is dropped.
-    _reservation: OwnedSemaphorePermit,
+    _reservation: Permit,
 }
 
 /// Returns the gRPC service that answers other regions' probes, and passes their events to `event_sink`.
@@ -46,7 +46,7 @@ pub(super) fn routes(regions: Arc<Regions>, event_sink: Arc<dyn Taker>) -> Route
         started_at: regions.deps.clock.instant(),
         regions,
         event_sink,
-        incoming_bytes: Arc::new(Semaphore::new(MAX_INCOMING_BYTES)),
+        incoming_bytes: FairPool::new(MAX_INCOMING_BYTES),
     };
     let service = pb::region_server::RegionServer::new(handler)
         .max_decoding_message_size(codec::MAX_MESSAGE_BYTES)
@@ -81,9 +81,9 @@ impl RegionService {
         };
         let length = codec::body_length(&head).map_err(malformed)?;
         let permits = u32::try_from(length).unwrap_or(u32::MAX);
-        let reservation = Arc::clone(&self.incoming_bytes).try_acquire_many_owned(permits);
+        let reservation = self.incoming_bytes.try_take_in(&head.namespace, permits);
         let reservation = reservation
-            .map_err(|_full| Status::resource_exhausted("too many events come at once"))?;
+            .ok_or_else(|| Status::resource_exhausted("too many events come at once"))?;
         let body = receive_body(first.body, length, &mut chunks).await?;
         // uptime| | `served` echoes this gateway's uptime from the sender's last probe. If more time has passed since
         // than a probe interval plus the sender's timeout, the sender has given up on this event.

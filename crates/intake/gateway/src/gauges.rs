@@ -7,9 +7,9 @@ use prometheus::{
     core::{Collector, Desc},
     proto::MetricFamily,
 };
-use tokio::sync::Semaphore;
 
 use super::{body::BodyBudget, facts::StatusTable};
+use base::pool::FairPool;
 use endpoint::limits::FailureLimiter;
 use ops::metrics::INGESTOR;
 
@@ -17,8 +17,7 @@ use ops::metrics::INGESTOR;
 pub(super) struct LoadGauges {
     bodies: Arc<BodyBudget>,
     failures: Arc<FailureLimiter>,
-    wait_permits: Arc<Semaphore>,
-    max_waiters: usize,
+    wait_permits: FairPool,
     body_bytes: IntGauge,
     failing_addresses: IntGauge,
     waiting_requests: IntGauge,
@@ -26,16 +25,15 @@ pub(super) struct LoadGauges {
 
 impl LoadGauges {
     /// Creates gauges for the memory of request bodies, the (address, namespace) pairs with failed requests, and the
-    /// requests that wait until their event is processed (`Prefer: wait`). No wait permit may be taken yet.
+    /// requests that wait until their event is processed (`Prefer: wait`).
     pub(super) fn new(
         bodies: Arc<BodyBudget>,
         failures: Arc<FailureLimiter>,
-        wait_permits: Arc<Semaphore>,
+        wait_permits: FairPool,
     ) -> prometheus::Result<Self> {
         Ok(Self {
             bodies,
             failures,
-            max_waiters: wait_permits.available_permits(),
             wait_permits,
             body_bytes: IntGauge::new(
                 "gateway_bodies_bytes",
@@ -68,8 +66,7 @@ impl Collector for LoadGauges {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let free_permits = self.wait_permits.available_permits();
-        let waiting = self.max_waiters.saturating_sub(free_permits);
+        let waiting = usize::try_from(self.wait_permits.held()).unwrap_or(usize::MAX);
         let levels = [self.bodies.used_bytes(), self.failures.len(), waiting];
         let mut families = Vec::new();
         for (gauge, level) in self.gauges().into_iter().zip(levels) {

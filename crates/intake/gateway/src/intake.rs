@@ -18,12 +18,12 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use tokio::{runtime::Handle, sync::Semaphore};
+use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::{facts::StatusTable, metrics::Metrics};
 use ::region::Regions;
-use base::{tasks::Tasks, time::Clock};
+use base::{locks::FairLock, pool::FairPool, tasks::Tasks, time::Clock};
 use endpoint::{
     limits::FailureLimiter,
     problem::{Kind, Problem},
@@ -31,7 +31,6 @@ use endpoint::{
 };
 use journal::port::{Letters, Log};
 use ops::recent::Recent;
-use outbound::FairPool;
 
 /// Accepts events: from senders, and from gateways of other regions.
 #[derive(Debug)]
@@ -56,7 +55,7 @@ pub(crate) struct IntakeLimits {
     /// Maximum time that a sender may ask to wait until its event is processed.
     pub(crate) max_wait: Duration,
     /// Limits how many senders wait so at once.
-    pub(crate) wait_permits: Arc<Semaphore>,
+    pub(crate) wait_permits: FairPool,
     /// Limits how many senders wait for the Destination in `response.after`.
     pub(crate) awaiting_senders: FairPool,
     /// Limits the failed requests of each client address.
@@ -73,7 +72,7 @@ pub(crate) struct EventStore {
     pub(crate) taps: Arc<ops::tap::Taps>,
     pub(crate) statuses: Arc<StatusTable>,
     /// Held while expressions of Destinations read a large body, whose parsed form can take 100 MiB.
-    pub(crate) large_body_lock: tokio::sync::Mutex<()>,
+    pub(crate) large_body_lock: FairLock,
     pub(crate) metrics: Metrics,
     pub(crate) tasks: Tasks,
     /// Tokio runtime for normal connections. Those with many refused requests have a thread of their own.

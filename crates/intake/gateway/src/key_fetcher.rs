@@ -15,7 +15,7 @@ use fetch::{Bounds, SsrfGuard};
 use parking_lot::Mutex;
 use secrecy::SecretSlice;
 use signatures::sns::Certificate;
-use tokio::sync::{Mutex as AsyncMutex, Notify, Semaphore, mpsc};
+use tokio::sync::{Mutex as AsyncMutex, Notify, mpsc};
 use tracing::warn;
 
 use self::schedule::RefreshSchedule;
@@ -25,7 +25,7 @@ use super::{
     slots::{KeyedPermit, KeyedSemaphore},
     watch::RereadQueue,
 };
-use base::time::Clock;
+use base::{pool::FairPool, time::Clock};
 
 /// Limits for fetching keys. A key set (JWKS) has some kilobytes, or twenty with certificates. A certificate has two.
 const BOUNDS: Bounds = Bounds {
@@ -41,7 +41,10 @@ const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_REQUEST_WAIT: Duration = Duration::from_secs(4);
 
 /// Maximum number of requests that wait for keys at once. More get a 503, because each holds its body in memory.
-const MAX_WAITERS: usize = 256;
+const MAX_WAITERS: u32 = 256;
+
+/// Maximum number of fetches at once; more wait. The HTTP client allows as many, but knows no namespaces.
+const MAX_FETCHES: u32 = 16;
 
 /// Maximum time for which a starting gateway waits for keys from a URL before it becomes ready without them.
 const MAX_STARTUP_WAIT: Duration = Duration::from_secs(3);
@@ -50,6 +53,7 @@ const MAX_STARTUP_WAIT: Duration = Duration::from_secs(3);
 const MAX_URLS: usize = 1_024;
 
 /// Maximum number of key URLs of one namespace, which leaves room for others. A team has a handful of issuers.
+/// Requests to the namespace may name as many again that give no certificate.
 const MAX_URLS_PER_NAMESPACE: usize = 64;
 
 /// Maximum number of certificates fetched from one host within [`MIN_FETCH_INTERVAL`]. Any sender can name their URLs,
@@ -63,7 +67,8 @@ pub(super) struct KeyFetcher {
     urls: Mutex<HashMap<Arc<str>, Arc<CacheEntry>>>,
     /// URLs that are fetched regularly, by the namespace of their Ingestors.
     url_permits_by_namespace: KeyedSemaphore<String>,
-    wait_permits: Semaphore,
+    wait_permits: FairPool,
+    fetches: FairPool,
 }
 
 /// Cache entry of one key URL. Only one fetch runs at a time, and everyone who needs the keys waits for it.
@@ -107,7 +112,8 @@ impl KeyFetcher {
             clock,
             urls: Mutex::default(),
             url_permits_by_namespace: KeyedSemaphore::new(),
-            wait_permits: Semaphore::new(MAX_WAITERS),
+            wait_permits: FairPool::new(MAX_WAITERS),
+            fetches: FairPool::new(MAX_FETCHES),
         }
     }
 
@@ -123,9 +129,9 @@ impl KeyFetcher {
         if let Some(certificate) = state.certificate.get() {
             return Ok(certificate.clone());
         }
-        let permit = self.wait_permits.try_acquire();
-        let _permit = permit.map_err(|_full| "too many requests wait for keys")?;
-        let fetching = self.fetch_if_older(&state, url, MIN_FETCH_INTERVAL);
+        let permit = self.wait_permits.try_take_in(namespace, 1);
+        let _permit = permit.ok_or("too many requests wait for keys")?;
+        let fetching = self.fetch_if_older(&state, url, namespace, MIN_FETCH_INTERVAL);
         let result = tokio::time::timeout(MAX_REQUEST_WAIT, fetching).await;
         let result = result.map_err(|_late| "it did not answer in time")?;
         let body = result.into_fresh_body()?;
@@ -138,8 +144,18 @@ impl KeyFetcher {
     }
 
     /// Requests a URL only for its effect on the server, such as to confirm a subscription.
-    pub(super) async fn visit(&self, url: &str, bounds: Bounds) -> Result<(), fetch::Error> {
-        self.guarded_client.get(url, bounds).await.map(drop)
+    pub(super) async fn visit(
+        &self,
+        url: &str,
+        namespace: &str,
+        bounds: Bounds,
+    ) -> Result<(), String> {
+        let member = self.fetches.member_in(namespace);
+        let permit = tokio::time::timeout(MAX_REQUEST_WAIT, member.take(1)).await;
+        let _permit =
+            permit.map_err(|_late| "too many fetches of the namespace wait for slow hosts")?;
+        let answer = self.guarded_client.get(url, bounds).await;
+        answer.map(drop).map_err(|error| error.with_causes())
     }
 
     /// Returns the cache entry of a public-key URL. A new one is inserted after evicting stale ones. `None`: too many
@@ -169,13 +185,15 @@ impl KeyFetcher {
         });
         let host_of = |url: &str| url.split('/').nth(2).unwrap_or_default().to_owned();
         let host = host_of(url);
-        let counts_against_host = |(known_url, state): &(&Arc<str>, &Arc<CacheEntry>)| {
+        let is_unproven = |(_, state): &(&Arc<str>, &Arc<CacheEntry>)| {
             let is_same_namespace = requesting_namespace.is_some()
                 && state.requesting_namespace.as_deref() == requesting_namespace;
-            is_same_namespace && state.certificate.get().is_none() && host_of(known_url) == host
+            is_same_namespace && state.certificate.get().is_none()
         };
+        let unproven = urls.iter().filter(is_unproven);
         if urls.len() >= MAX_URLS
-            || urls.iter().filter(counts_against_host).count() >= MAX_URLS_PER_HOST
+            || unproven.clone().count() >= MAX_URLS_PER_NAMESPACE
+            || unproven.filter(|(known, _)| host_of(known) == host).count() >= MAX_URLS_PER_HOST
         {
             return None;
         }
@@ -192,15 +210,26 @@ impl KeyFetcher {
         &self,
         state: &CacheEntry,
         url: &str,
+        namespace: &str,
         max_age: Duration,
     ) -> FetchResult {
-        let mut last = state.last_fetch.lock().await;
-        let now = self.clock.instant();
-        if let Some(result) = &*last
-            && now.saturating_duration_since(result.fetched_at) < max_age
-        {
-            return result.clone();
-        }
+        let mut awaited_permit = None;
+        let (mut last, now, _permit) = loop {
+            let last = state.last_fetch.lock().await;
+            let now = self.clock.instant();
+            if let Some(result) = &*last
+                && now.saturating_duration_since(result.fetched_at) < max_age
+            {
+                return result.clone();
+            }
+            if let Some(permit) = awaited_permit.or_else(|| self.fetches.try_take_in(namespace, 1))
+            {
+                break (last, now, permit);
+            }
+            // Another namespace may need the same URL, and must not wait for this one's share.
+            drop(last);
+            awaited_permit = Some(self.fetches.member_in(namespace).take(1).await);
+        };
         let old_body = last.as_ref().and_then(|result| result.body.clone());
         // A timeout is recorded in advance. If the caller is cancelled, the next one then doesn't fetch again at once.
         *last = Some(FetchResult {
@@ -272,7 +301,7 @@ impl KeyFetcher {
             // that a retry really requests the URL.
             let wait = schedule.next_fetch_in(self.clock.instant());
             let max_age = wait.min(MIN_FETCH_INTERVAL) / 2;
-            let mut fetching = pin!(self.fetch_if_older(&state, &url, max_age));
+            let mut fetching = pin!(self.fetch_if_older(&state, &url, &name.0, max_age));
             let result = tokio::select! {
                 biased;
                 result = fetching.as_mut() => result,

@@ -76,7 +76,7 @@ use self::{
     sources::SourceLimiter,
     tls::Certificates,
 };
-use base::{tasks::Tasks, time::Clock};
+use base::{locks::FairLock, pool::FairPool, tasks::Tasks, time::Clock};
 use endpoint::{
     limits::{FailureLimiter, Quota},
     routes::Table,
@@ -230,11 +230,12 @@ impl PreparedGateway {
             limits.bodies_bytes_per_tenant,
         ));
         let failures = Arc::new(FailureLimiter::new(limits.address));
-        let wait_permits = Arc::new(Semaphore::new(limits.waiters));
+        let max_waiters = u32::try_from(limits.waiters).unwrap_or(u32::MAX);
+        let wait_permits = FairPool::new(max_waiters);
         let load_gauges = LoadGauges::new(
             Arc::clone(&bodies),
             Arc::clone(&failures),
-            Arc::clone(&wait_permits),
+            wait_permits.clone(),
         )?;
         registry.register(Box::new(load_gauges))?;
         let statuses = StatusTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(clock));
@@ -253,7 +254,7 @@ impl PreparedGateway {
             recent: Arc::new(recent),
             taps: Arc::default(),
             statuses: Arc::clone(&statuses),
-            large_body_lock: tokio::sync::Mutex::default(),
+            large_body_lock: FairLock::default(),
             metrics: metrics.clone(),
             tasks: tasks.clone(),
             runtime: Runtime::current(),
@@ -265,9 +266,7 @@ impl PreparedGateway {
                 body_bytes: limits.body_bytes,
                 max_wait: limits.wait,
                 wait_permits,
-                awaiting_senders: outbound::FairPool::new(
-                    u32::try_from(limits.waiters).unwrap_or(u32::MAX),
-                ),
+                awaiting_senders: FairPool::new(max_waiters),
                 failed_requests: failures,
             },
             regions: self.regions,

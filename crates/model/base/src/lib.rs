@@ -10,7 +10,9 @@ mod compat;
 pub mod disk;
 mod event;
 mod ids;
+pub mod locks;
 pub mod pace;
+pub mod pool;
 pub mod replica;
 pub mod tasks;
 #[cfg(any(test, feature = "testing"))]

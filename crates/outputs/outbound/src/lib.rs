@@ -6,18 +6,16 @@
 //! | `notify` | Observations to chats, PagerDuty and webhooks |
 //! | [`hooks`] | calls to the providers at which Ingestors register their hooks |
 //!
-//! They share `target`, the address, signature and answer of an HTTP receiver, and `pool`, the rule among namespaces.
+//! They share `target`, the address, signature and answer of an HTTP receiver, and `base::pool`, the rule among namespaces.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod forward;
 pub mod hooks;
 mod notify;
-mod pool;
 mod redact;
 mod target;
 
-pub use self::{
-    notify::Outbound,
-    pool::{FairPool, Permit},
-};
+use base::pool;
+
+pub use self::notify::Outbound;

@@ -35,19 +35,21 @@ use crate::target::{
     send::{RESPONSE_LIMITS, redacted_answer},
 };
 use api::{Destination, destination::DestinationReason};
-use base::{DestinationUid, tasks::Tasks, time::Clock};
-use journal::outgoing::{Answer, NotSent, SendRequest, Sender};
-use ops::{
-    kube::call,
-    memory::{MemoryPool, Reservation},
+use base::{
+    DestinationUid,
+    pool::{FairPool, Permit},
+    tasks::Tasks,
+    time::Clock,
 };
+use journal::outgoing::{Answer, NotSent, SendRequest, Sender};
+use ops::kube::call;
 
 /// Maximum number of requests to receivers of Observations at once, each for another Destination.
-const MAX_REQUESTS: usize = 1_024;
+const MAX_REQUESTS: u16 = 1_024;
 
-/// Maximum bytes of the messages under way, with the Observations that they are made of. One namespace may take half:
-/// twenty batches of the largest size.
-const MAX_MESSAGES_BYTES: usize = 64 * 1_024 * 1_024;
+/// Maximum bytes of the messages under way, with the Observations that they are made of. A namespace that is alone
+/// gets half: twenty batches of the largest size.
+const MAX_MESSAGES_BYTES: u32 = 64 * 1_024 * 1_024;
 
 /// Time without a message to a Destination after which the gateway forgets which Observations its receiver has.
 const FORGET_AFTER: Duration = Duration::from_mins(20);
@@ -67,7 +69,8 @@ struct Dispatcher {
     region: Arc<str>,
     allowed_networks: Vec<IpNet>,
     rate_limit: RateLimit,
-    message_memory: MemoryPool,
+    requests: FairPool,
+    message_memory: FairPool,
     /// For each Destination: when it was last used, its receiver, and what was sent.
     delivery_states: Mutex<HashMap<DestinationUid, (Instant, SharedDeliveryState)>>,
 }
@@ -136,10 +139,11 @@ impl Outbound {
             client,
             clock,
             tasks,
-            http_client: SsrfGuard::with_max_requests(options, MAX_REQUESTS),
+            http_client: SsrfGuard::with_max_requests(options, MAX_REQUESTS.into()),
             region,
             allowed_networks,
-            message_memory: MemoryPool::new(MAX_MESSAGES_BYTES, MAX_MESSAGES_BYTES / 2),
+            requests: FairPool::new(MAX_REQUESTS.into()),
+            message_memory: FairPool::new(MAX_MESSAGES_BYTES),
             delivery_states: Mutex::default(),
         });
         let (sweeper, stop) = (Arc::clone(&inner), inner.tasks.token());
@@ -165,8 +169,9 @@ impl Dispatcher {
     }
 
     /// Reserves memory for a message. It doesn't wait, since the message is in memory already: the core retries.
-    fn reserve(&self, namespace: &str, bytes: usize) -> Result<Reservation, NotSent> {
-        self.message_memory.try_reserve(namespace, bytes).ok_or_else(|| {
+    fn reserve(&self, namespace: &str, bytes: usize) -> Result<Permit, NotSent> {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        self.message_memory.try_take_in(namespace, bytes).ok_or_else(|| {
             let message = "the gateway's memory for messages is taken by others whose receivers are slow; it is tried again";
             not_sent(DestinationReason::GatewayBusy, message)
         })
@@ -281,6 +286,7 @@ impl Dispatcher {
             .into_inner()
             .map_or(0, |body| body.len());
         let _memory = self.reserve(namespace, bytes)?;
+        let _request = self.requests.member_in(namespace).take(1).await;
         let sending = target.send(&self.http_client, request, RESPONSE_LIMITS, connection);
         Ok(redacted_answer(target, &sending.await?, &credentials))
     }

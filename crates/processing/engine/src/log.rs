@@ -16,7 +16,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use base::{Bucket, LogId, time::Clock};
+use base::{Bucket, LogId, locks::FairLock, time::Clock};
 use journal::{
     Parts, Source, Subscription,
     port::{IngestorStates, Intake, Queues},
@@ -48,7 +48,7 @@ pub(super) struct GatewayJournal {
     /// See [`MAX_OVER_BUDGET_QUEUES`].
     pub(super) over_budget_permits: Arc<Semaphore>,
     /// Lets one queue at a time keep a large body while it waits for a spec or a namespace.
-    pub(super) large_body_permit: Semaphore,
+    pub(super) large_body_lock: FairLock,
     /// Cancelled when this core stops using the journal, or stops itself.
     pub(super) detached: CancellationToken,
     /// Wakes the task that claims buckets in the journal, when the owned buckets or this core's name change.
@@ -103,7 +103,7 @@ impl GatewayJournal {
             intake: parts,
             memory_budget: Arc::new(Semaphore::new(BUDGET_KIB)),
             over_budget_permits: Arc::new(Semaphore::new(MAX_OVER_BUDGET_QUEUES)),
-            large_body_permit: Semaphore::new(1),
+            large_body_lock: FairLock::default(),
             detached: stop.child_token(),
             claims_changed: Notify::new(),
             session: Mutex::new(None),

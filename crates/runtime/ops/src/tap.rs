@@ -25,7 +25,7 @@ const MAX_EVENTS_PER_SECOND: u32 = 500;
 /// Maximum size of one tap, unless it holds a single larger event.
 const MAX_TAP_BYTES: usize = 8 << 20;
 
-/// Maximum size of all taps. A namespace gets half.
+/// Maximum size of all taps. A namespace gets half of what the others leave.
 const MAX_BYTES: usize = 64 << 20;
 
 /// The open taps of a gateway.
@@ -86,12 +86,8 @@ impl Taps {
         let number = *tap.accepted.borrow();
         if tap.counts_within_rate(now) {
             let (all, of_namespace) = bytes_of(taps.values(), &tap.namespace_uid);
-            let room = MAX_BYTES.saturating_sub(all);
-            tap.push(
-                number,
-                record,
-                room.min((MAX_BYTES / 2).saturating_sub(of_namespace)),
-            );
+            let share = MAX_BYTES.saturating_sub(all - of_namespace) / 2;
+            tap.push(number, record, share.saturating_sub(of_namespace));
         }
         tap.accepted.send_replace(number + 1);
         taps.insert(ingestor, tap);
@@ -268,15 +264,15 @@ mod tests {
     }
 
     #[test]
-    fn a_namespace_gets_half_of_the_memory() {
+    fn a_namespace_gets_half_of_the_memory_that_others_leave() {
         let taps = Taps::default();
-        let is_kept = |ingestor| {
+        let is_kept = |(ingestor, mib): (&str, usize)| {
             let start = read(&taps, ingestor, None, 0);
-            add(&taps, ingestor, 25 * MIB, 0);
+            add(&taps, ingestor, mib * MIB, 0);
             counts(&read(&taps, ingestor, Some(&start), 0)) == (1, 0)
         };
-        let ingestors = ["a1", "a2", "b1", "c1"];
-        assert_eq!(ingestors.map(is_kept), [true, false, true, false]);
+        let ingestors = [("a1", 31), ("a2", 2), ("b1", 31), ("b2", 16), ("c1", 8)];
+        assert_eq!(ingestors.map(is_kept), [true, false, false, true, true]);
     }
 
     #[test]

@@ -1,30 +1,40 @@
-//! Limits the requests and the bytes of answers that are in flight on a port. A namespace gets half of each.
+//! Limits the requests and the bytes of answers that are in flight on a port, by the rule of [`FairPool`].
 
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
 use axum::http::StatusCode;
-use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 
 use super::route::Route;
 use api::session::Level;
+use base::{
+    locks::NamespaceLocks,
+    pool::{self, FairPool},
+};
 use ops::admin::events::ErrorResponse;
 
 /// A command has one request in flight at each gateway, so this serves 64 people of one team at once.
-const MAX_REQUESTS: usize = 128;
+const MAX_REQUESTS: u32 = 128;
 
 /// Half of it is the largest answer that commands read: a body of 25 MiB, which may double as JSON.
-const MAX_BYTES: usize = 128 << 20;
+const MAX_BYTES: u32 = 128 << 20;
 
-/// Usage of requests in flight, by the namespace's UID. A namespace without requests has no entry.
-#[derive(Debug, Default)]
-pub(super) struct Limits(Mutex<HashMap<String, Usage>>);
+/// Knows namespaces by their UIDs.
+#[derive(Debug)]
+pub(super) struct Limits {
+    requests: FairPool,
+    answer_bytes: FairPool,
+    turns: NamespaceLocks,
+}
 
-#[derive(Debug, Default)]
-struct Usage {
-    requests: usize,
-    bytes: usize,
-    turn: Arc<tokio::sync::Mutex<()>>,
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            requests: FairPool::new(MAX_REQUESTS),
+            answer_bytes: FairPool::new(MAX_BYTES),
+            turns: NamespaceLocks::default(),
+        }
+    }
 }
 
 /// A request in flight, until this is dropped.
@@ -32,8 +42,8 @@ struct Usage {
 pub(super) struct Permit {
     limits: Arc<Limits>,
     namespace_uid: String,
-    bytes: usize,
-    turn: Arc<tokio::sync::Mutex<()>>,
+    /// Its part of the requests, and then that of the bytes.
+    held: Vec<pool::Permit>,
 }
 
 /// The body of an answer, which keeps its request in flight until the last byte is sent.
@@ -44,19 +54,11 @@ pub(super) struct HeldBody {
 
 impl Limits {
     pub(super) fn admit(self: &Arc<Self>, namespace_uid: &str) -> Result<Permit, ErrorResponse> {
-        let mut namespaces = self.0.lock();
-        let all: usize = namespaces.values().map(|usage| usage.requests).sum();
-        let own = namespaces.get(namespace_uid).map_or(0, |it| it.requests);
-        if all >= MAX_REQUESTS || own >= MAX_REQUESTS / 2 {
-            return Err(too_many("requests"));
-        }
-        let usage = namespaces.entry(namespace_uid.to_owned()).or_default();
-        usage.requests += 1;
+        let request = self.requests.try_take_in(namespace_uid, 1);
         Ok(Permit {
             limits: Arc::clone(self),
             namespace_uid: namespace_uid.to_owned(),
-            bytes: 0,
-            turn: Arc::clone(&usage.turn),
+            held: vec![request.ok_or_else(|| too_many("requests"))?],
         })
     }
 }
@@ -65,21 +67,19 @@ impl Permit {
     /// Waits until no other request of the namespace is being worked on. Each namespace so has at most one place in
     /// the queue for the history's files.
     pub(super) async fn turn(&self) -> OwnedMutexGuard<()> {
-        Arc::clone(&self.turn).lock_owned().await
+        self.limits.turns.of(&self.namespace_uid).lock_owned().await
     }
 
     /// Counts the bytes of the answer. One that says what was sent again is never refused: it has a few KiB, and
     /// commands repeat a request after 429.
     pub(super) fn hold(&mut self, bytes: usize, route: Route) -> Result<(), ErrorResponse> {
-        let mut namespaces = self.limits.0.lock();
-        let all: usize = namespaces.values().map(|usage| usage.bytes).sum();
-        let usage = namespaces.entry(self.namespace_uid.clone()).or_default();
-        let fits = all + bytes <= MAX_BYTES && usage.bytes + bytes <= MAX_BYTES / 2;
-        if !fits && route.level() != Level::Resend {
+        let bytes = u32::try_from(bytes).ok().filter(|it| *it <= MAX_BYTES / 2);
+        let pool = &self.limits.answer_bytes;
+        let taken = bytes.and_then(|bytes| pool.try_take_in(&self.namespace_uid, bytes));
+        if taken.is_none() && route.level() != Level::Resend {
             return Err(too_many("bytes of answers"));
         }
-        usage.bytes += bytes;
-        self.bytes += bytes;
+        self.held.extend(taken);
         Ok(())
     }
 
@@ -87,19 +87,6 @@ impl Permit {
         HeldBody {
             json,
             _permit: self,
-        }
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        let mut namespaces = self.limits.0.lock();
-        if let Some(usage) = namespaces.get_mut(&self.namespace_uid) {
-            usage.requests -= 1;
-            usage.bytes -= self.bytes;
-            if usage.requests == 0 {
-                namespaces.remove(&self.namespace_uid);
-            }
         }
     }
 }
@@ -124,14 +111,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_namespace_gets_half_of_the_requests() {
+    fn two_namespaces_leave_requests_for_a_third() {
         let limits = Arc::<Limits>::default();
         let fill = |uid| Vec::from_iter(std::iter::from_fn(|| limits.admit(uid).ok()));
         let (shop, bank) = (fill("shop"), fill("bank"));
-        assert_eq!((shop.len(), bank.len()), (64, 64));
-        assert_eq!(limits.admit("third").unwrap_err().0, 429);
+        assert_eq!((shop.len(), bank.len()), (64, 32));
+        assert_eq!(limits.admit("bank").unwrap_err().0, 429);
+        assert!(limits.admit("third").is_ok());
         drop((shop, bank));
-        assert!(limits.0.lock().is_empty());
+        assert_eq!(limits.requests.held(), 0);
     }
 
     #[test]
@@ -145,10 +133,11 @@ mod tests {
         let shop = answer("shop", 64 << 20, Route::Payloads).unwrap();
         assert!(answer("shop", 1, Route::Search).is_none());
         assert!(answer("shop", 1, Route::Resend).is_some());
-        let _bank = answer("bank", 64 << 20, Route::Payloads).unwrap();
-        assert!(answer("third", 1, Route::Search).is_none());
-        drop(shop);
+        let _bank = answer("bank", 32 << 20, Route::Payloads).unwrap();
+        assert!(answer("bank", 1, Route::Search).is_none());
         assert!(answer("third", 1, Route::Search).is_some());
+        drop(shop);
+        assert!(answer("bank", 1, Route::Search).is_some());
     }
 
     #[test]

@@ -110,9 +110,12 @@ impl Shared {
         match action {
             None => return Ok(None),
             Some(ControlAction::Visit(url)) => {
-                let visiting = Box::pin(self.key_fetcher.visit(&url, CONFIRMATION_LIMITS));
-                if let Err(error) = visiting.await {
-                    let why = error.with_causes();
+                let visiting = Box::pin(self.key_fetcher.visit(
+                    &url,
+                    &route.endpoint.namespace,
+                    CONFIRMATION_LIMITS,
+                ));
+                if let Err(why) = visiting.await {
                     warn!(ingestor = %route.ingestor, why, "subscription not confirmed");
                     let problem =
                         Kind::Closed.because("the subscription can't be confirmed; try again");
@@ -125,8 +128,7 @@ impl Shared {
                 warn!(ingestor = %route.ingestor, what, "somebody has ended this subscription: no events come any more");
             }
         }
-        pending.is_counted = true;
-        self.metrics.handshakes_answered.inc();
+        self.count_handshake(route, pending);
         Ok(Some(HandshakeReply::text("")))
     }
 

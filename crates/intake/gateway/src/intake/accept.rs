@@ -328,7 +328,7 @@ impl Intake {
         record: RecordId,
         seconds: u64,
     ) {
-        let Ok(_permit) = self.limits.wait_permits.try_acquire() else {
+        let Some(_permit) = self.limits.wait_permits.try_take_in(namespace, 1) else {
             return;
         };
         answer.wait_seconds = Some(seconds);

@@ -30,7 +30,7 @@ impl EventStore {
         let queues = &spec.forward_queues;
         let is_slow = event.body.len() > LARGE_BODY && forward::reads_body(queues);
         let lock = if is_slow {
-            Some(self.large_body_lock.lock().await)
+            Some(self.large_body_lock.lock(&route.endpoint.namespace).await)
         } else {
             None
         };

@@ -118,3 +118,26 @@ async fn certificate_is_shared_and_not_counted() {
     let why = fetcher.fetch_for_request(URL, "team").await.unwrap_err();
     assert!(why.contains("planted"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn hanging_hosts_of_one_namespace_leave_room_for_another() {
+    let (fetcher, resolver) = fetcher(true);
+    let url = |n: usize| format!("https://{n}.example.test/");
+    let urls: Vec<_> = (0..MAX_URLS).chain([0; 300]).map(url).collect();
+    let fetch = |url, namespace| {
+        Box::pin(tokio::task::unconstrained(
+            fetcher.fetch_for_request(url, namespace),
+        ))
+    };
+    let mut hanging: Vec<_> = urls.iter().map(|url| fetch(url.as_str(), "team")).collect();
+    hanging.retain_mut(|fetching| fetching.now_or_never().is_none());
+    assert_eq!(
+        (hanging.len(), resolver.asked.load(Ordering::Relaxed)),
+        (128, 8)
+    );
+    // The second is one for which the other namespace waits.
+    for url in [URL, urls[20].as_str()] {
+        assert!(fetch(url, "shop").now_or_never().is_none());
+    }
+    assert_eq!(resolver.asked.load(Ordering::Relaxed), 10);
+}

@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, SemaphorePermit};
+use tokio::sync::OwnedSemaphorePermit;
 
 use super::{
     IngestorQueue, MAX_BYTES, MAX_ITEMS,
@@ -18,7 +18,7 @@ use crate::{
     specs::Decider, verdict::DeadReason, writer::WriteError,
 };
 use api::ingestor::Strategy;
-use base::{IngestorUid, Letter, Position, Record, time::Clock};
+use base::{IngestorUid, Letter, Position, Record, locks::FairGuard, time::Clock};
 use decide::pipeline::{Decision, Verdict};
 use journal::{FetchLimit, Fetched, SubscriptionError};
 use ops::{memory::Reservation, telemetry::context};
@@ -187,13 +187,13 @@ pub(super) async fn fetch(
 
 /// Reads events from the journal, and returns the permit to keep a large body if they have one. If another queue has
 /// the permit, waits for it without the events, and reads them again.
-async fn read<'b>(
+async fn read(
     shared: &Shared,
-    bucket: &'b ClaimedBucket,
+    bucket: &ClaimedBucket,
     uid: &IngestorUid,
     after: Option<Position>,
     limit: FetchLimit,
-) -> Result<(Fetched, Option<SemaphorePermit<'b>>), SubscriptionError> {
+) -> Result<(Fetched, Option<FairGuard>), SubscriptionError> {
     let call = async || {
         shared.running_queues.mark_fetching(uid, bucket.journal.id);
         let call = bucket.subscription.fetch_metered(uid, after, limit);
@@ -205,12 +205,17 @@ async fn read<'b>(
     if bodies.sum::<usize>() <= 2 * super::FETCH_BYTES {
         return Ok((fetched, None));
     }
-    if let Ok(permit) = bucket.journal.large_body_permit.try_acquire() {
+    // The queues of deleted Ingestors take their turns as one namespace.
+    let ingestor = shared.ingestors.get(uid);
+    let namespace = ingestor
+        .and_then(|it| it.metadata.namespace.clone())
+        .unwrap_or_default();
+    if let Some(permit) = bucket.journal.large_body_lock.try_lock(&namespace) {
         return Ok((fetched, Some(permit)));
     }
     drop(fetched);
-    let permit = bucket.journal.large_body_permit.acquire().await.ok();
-    Ok((call().await?, permit))
+    let permit = bucket.journal.large_body_lock.lock(&namespace).await;
+    Ok((call().await?, Some(permit)))
 }
 
 /// Checks that a namespace is still the one for which events were accepted, unless `checked` has the result.

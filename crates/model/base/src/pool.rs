@@ -1,5 +1,4 @@
-//! Shares something scarce among namespaces: requests under way, clients of brokers, calls to providers, and
-//! senders that wait for a Destination.
+//! Shares something scarce among namespaces, such as requests under way, connections or bytes of memory.
 //!
 //! One rule holds for all: **nobody takes more than it leaves.** A namespace holds at most as much as is still free,
 //! and each of its members, such as a queue, at most as much as the namespace could still take. Whoever holds nothing
@@ -33,7 +32,7 @@ struct State {
 
 /// One user of a pool. Its counts change only under the pool's lock.
 #[derive(Debug)]
-pub(crate) struct Member {
+pub struct Member {
     pool: FairPool,
     held: AtomicU32,
     held_by_namespace: Arc<AtomicU32>,
@@ -64,7 +63,8 @@ impl FairPool {
         })))
     }
 
-    pub(crate) fn member_in(&self, namespace: &str) -> Arc<Member> {
+    #[must_use]
+    pub fn member_in(&self, namespace: &str) -> Arc<Member> {
         let namespaces = &mut self.0.lock().held_by_namespace;
         if !namespaces.contains_key(namespace) {
             namespaces.retain(|_, held| Arc::strong_count(held) > 1);
@@ -82,7 +82,15 @@ impl FairPool {
         self.member_in(namespace).try_take(amount)
     }
 
-    pub(crate) fn waiter_count(&self) -> usize {
+    /// Returns how much all namespaces hold together.
+    #[must_use]
+    pub fn held(&self) -> u32 {
+        let state = self.0.lock();
+        state.total - state.free
+    }
+
+    #[must_use]
+    pub fn waiter_count(&self) -> usize {
         let state = self.0.lock();
         let waiters = state.waiters.iter();
         waiters.filter(|waiter| !waiter.reply.is_closed()).count()
@@ -123,23 +131,26 @@ impl State {
 }
 
 impl Member {
-    pub(crate) fn namespace_held(&self) -> u32 {
+    #[must_use]
+    pub fn namespace_held(&self) -> u32 {
         self.held_by_namespace.load(Relaxed)
     }
 
-    pub(crate) fn holds_nothing(&self) -> bool {
+    #[must_use]
+    pub fn holds_nothing(&self) -> bool {
         self.held.load(Relaxed) == 0
     }
 
     /// Returns `None` if the rule doesn't admit `amount` now.
-    pub(crate) fn try_take(self: &Arc<Self>, amount: u32) -> Option<Permit> {
+    #[must_use]
+    pub fn try_take(self: &Arc<Self>, amount: u32) -> Option<Permit> {
         let mut state = self.pool.0.lock();
         let is_admitted = state.admits(self, amount);
         is_admitted.then(|| state.grant(Arc::clone(self), amount))
     }
 
     /// Waits until the rule admits `amount`, which must not exceed the pool.
-    pub(crate) async fn take(self: &Arc<Self>, amount: u32) -> Permit {
+    pub async fn take(self: &Arc<Self>, amount: u32) -> Permit {
         loop {
             let (reply, permit) = oneshot::channel();
             {
@@ -202,7 +213,7 @@ mod tests {
         assert_eq!(taken.each_ref().map(Vec::len), [256, 128, 64, 144, 72]);
         drop(taken);
         assert_eq!(pool.0.lock().free, 1_024);
-        pool.member_in("c");
+        drop(pool.member_in("c"));
         assert_eq!(
             pool.0.lock().held_by_namespace.len(),
             1,
