@@ -55,6 +55,7 @@ pub(super) struct ControlLoop {
     /// Calls to the journal that are in progress: at most two per Ingestor.
     journal_calls: FuturesUnordered<BoxFuture<'static, Option<Input>>>,
     key_watches: BTreeMap<WatchKey, KeyWatch>,
+    retry_budget: Arc<watch::RetryBudget>,
     has_purged_deleted_ingestors: bool,
     was_ready: bool,
 }
@@ -95,6 +96,7 @@ impl ControlLoop {
             inputs,
             journal_calls: FuturesUnordered::new(),
             key_watches: BTreeMap::new(),
+            retry_budget: Arc::default(),
             has_purged_deleted_ingestors: false,
             was_ready: false,
         }
@@ -252,13 +254,14 @@ impl ControlLoop {
             KeySource::Secret | KeySource::ConfigMap => "gateway-secrets",
             KeySource::Url => "gateway-keys",
         };
+        let budget = Arc::clone(&self.retry_budget);
         let has_keys = self.catalog.has_keys_of(&key);
         let watching = match key.kind {
             KeySource::Secret => {
-                watch::watch_keys::<Secret>(client, key, sender, queue, has_keys).boxed()
+                watch::watch_keys::<Secret>(client, key, sender, queue, has_keys, budget).boxed()
             }
             KeySource::ConfigMap => {
-                watch::watch_keys::<ConfigMap>(client, key, sender, queue, has_keys).boxed()
+                watch::watch_keys::<ConfigMap>(client, key, sender, queue, has_keys, budget).boxed()
             }
             KeySource::Url => fetcher.refresh_regularly(key, sender, queue).boxed(),
         };

@@ -1,5 +1,6 @@
 //! Watches Ingestors, namespaces and Secrets, and reports their changes to the gateway's catalog.
 
+mod forbidden;
 mod grace;
 mod rereads;
 
@@ -25,8 +26,12 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use self::{grace::Grace, rereads::DirectReads};
-pub(super) use self::{grace::REFUSAL_GRACE, rereads::RereadQueue};
+pub(super) use self::{forbidden::RetryBudget, grace::REFUSAL_GRACE, rereads::RereadQueue};
+use self::{
+    forbidden::{ForbiddenBackoff, MIN_PAUSE},
+    grace::Grace,
+    rereads::DirectReads,
+};
 use super::{
     access::WatchHealth,
     catalog::{Input, Listing, Name, NamespaceRead, Unreadable, WatchedIngestor, name_of},
@@ -49,10 +54,6 @@ use ops::kube::{
 
 /// Sends watch events to the catalog. A whole list counts as one. A busy catalog holds up watches and API server.
 pub(super) type CatalogSender = mpsc::Sender<Input>;
-
-/// Time after which the gateway asks again for Secrets that it may not read. Once it may, it must use them as
-/// quickly as changed ones. One request per second costs the API server little.
-const FORBIDDEN_RETRY: Duration = Duration::from_secs(1);
 
 /// Wait before Secrets are listed again, so that many new Ingestors cost one list, and at most ten run per second.
 const RELIST_DELAY: Duration = Duration::from_millis(100);
@@ -270,28 +271,31 @@ pub(super) async fn watch_keys<K: KeyObject>(
     sender: CatalogSender,
     rereads: Arc<RereadQueue>,
     has_keys: bool,
+    retry_budget: Arc<RetryBudget>,
 ) {
     let api: Api<K> = Api::namespaced(client, &target.namespace);
-    let mut config = client::watch_config();
-    if let Some(name) = &target.name {
-        config = config.fields(&format!("metadata.name={name}"));
-    }
     let mut grace = Grace::new(&target, has_keys);
-    while let Ok(()) = follow_secrets(&api, &config, &target, &sender, &rereads, &mut grace).await {
-    }
+    let mut backoff = ForbiddenBackoff::new(retry_budget);
+    while let Ok(()) =
+        follow_secrets(&api, &target, &sender, &rereads, &mut grace, &mut backoff).await
+    {}
 }
 
 /// Reports the changes of Secrets or `ConfigMap`s that one watch sees to the catalog, and reads the newly referenced
 /// objects in `rereads`. Returns `Ok` when the watch must restart with a new list. Fails when the catalog is gone.
 async fn follow_secrets<K: KeyObject>(
     api: &Api<K>,
-    config: &watcher::Config,
     key: &WatchKey,
     sender: &CatalogSender,
     rereads: &RereadQueue,
     grace: &mut Grace,
+    backoff: &mut ForbiddenBackoff,
 ) -> Result<(), mpsc::error::SendError<Input>> {
-    let changes = changes(api.clone(), config.clone());
+    let mut config = client::watch_config();
+    if let Some(name) = &key.name {
+        config = config.fields(&format!("metadata.name={name}"));
+    }
+    let changes = changes(api.clone(), config);
     pin_mut!(changes);
     let mut has_listed = false;
     let mut direct_reads = DirectReads::default();
@@ -328,6 +332,7 @@ async fn follow_secrets<K: KeyObject>(
                     WatchChange::Listed(_) => {
                         (has_listed, direct_reads) = (true, DirectReads::default());
                         grace.renew();
+                        backoff.record_success();
                     }
                     WatchChange::Applied(secret) | WatchChange::Deleted(secret) => {
                         if direct_reads.is_outdated(secret.meta()) {
@@ -338,10 +343,13 @@ async fn follow_secrets<K: KeyObject>(
                 sender.send(secret_input(key, change)).await?;
             }
             Some(Err(error)) if trouble::code(&error) == Some(403) => {
-                if grace.is_over_after_refusal(FORBIDDEN_RETRY) {
+                if grace.is_over_after_refusal(MIN_PAUSE) {
                     sender.send(Input::SecretsForbidden(key.clone())).await?;
+                    backoff.wait(&key.namespace).await;
+                } else {
+                    // Keys that are in use must be current soon after an API server has started.
+                    tokio::time::sleep(MIN_PAUSE).await;
                 }
-                tokio::time::sleep(FORBIDDEN_RETRY).await;
                 // A resumed watch is silent while nothing changes. Only a list shows that the right is back.
                 return Ok(());
             }

@@ -193,12 +193,20 @@ impl Watched {
     }
 
     fn start(name: Option<&str>, mode: Mode, has_keys: bool) -> Self {
-        let server = Server::new(mode);
+        Self::start_at(Server::new(mode), ("team", name), has_keys, Arc::default())
+    }
+
+    fn start_at(
+        server: Server,
+        (namespace, name): (&str, Option<&str>),
+        has_keys: bool,
+        budget: Arc<RetryBudget>,
+    ) -> Self {
         let (sender, inputs) = mpsc::channel(16);
         let (rereads, mut task) = (Arc::<RereadQueue>::default(), JoinSet::new());
         let key = WatchKey {
             kind: KeySource::Secret,
-            namespace: "team".to_owned(),
+            namespace: namespace.to_owned(),
             name: name.map(str::to_owned),
         };
         let queue = Arc::clone(&rereads);
@@ -208,6 +216,7 @@ impl Watched {
             sender,
             queue,
             has_keys,
+            budget,
         ));
         Self {
             server,
@@ -360,4 +369,44 @@ async fn watch_of_a_namespace_and_its_successors_share_the_minute() {
 #[tokio::test(start_paused = true)]
 async fn right_that_was_never_there_is_reported_at_once() {
     assert!(Watched::new(Mode::Refuses).is_forbidden_within(1).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn secret_that_stays_forbidden_is_retried_less_often() {
+    let mut watched = Watched::new(Mode::Refuses);
+    watched.run_for(Duration::from_hours(1)).await;
+    watched.server.state().requests = 0;
+    watched.run_for(Duration::from_mins(5)).await;
+    let asked = watched.server.state().requests;
+    assert!((9..=14).contains(&asked), "{asked} times in five minutes");
+}
+
+#[tokio::test(start_paused = true)]
+async fn forbidden_secrets_share_a_budget_in_which_namespaces_take_turns() {
+    let (server, budget) = (Server::new(Mode::Refuses), Arc::<RetryBudget>::default());
+    let start = |server, namespace| {
+        Watched::start_at(
+            server,
+            (namespace, Some("hook")),
+            false,
+            Arc::clone(&budget),
+        )
+    };
+    let mut many: Vec<_> = (0..50).map(|_| start(server.clone(), "team")).collect();
+    let mut other = start(Server::new(Mode::Refuses), "shop");
+    other.run_for(Duration::from_secs(30)).await;
+    let retries = server.state().requests - 50;
+    assert!((60..=120).contains(&retries), "{retries} in 30 s");
+    let version = other.server.resume_with_change(History::Kept);
+    other
+        .expect_version(version, "beside 50 forbidden ones")
+        .await;
+
+    // At four a second, they would take 12 s.
+    let version = server.resume_with_change(History::Kept);
+    tokio::time::sleep(50 * ANSWER).await;
+    let all = many
+        .iter_mut()
+        .map(|it| it.expect_version(version, "after one grant for all"));
+    futures::future::join_all(all).await;
 }
