@@ -1,6 +1,7 @@
 //! Tests the queues in which copies of events wait for Destinations.
 
 mod dead_letters;
+mod dropping;
 mod filtered;
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc};

@@ -62,6 +62,12 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     /// Returns the spec that a queue or an Ingestor had last. It stays while there are events or dead letters.
     fn spec(&self, queue: &QueueId) -> Option<Arc<str>>;
 
+    /// Returns the last spec of a deleted Ingestor's queue, and those of its waiting events. After a compaction and a
+    /// restart, the journal can't tell which of them was the last.
+    fn specs(&self, queue: &QueueId) -> Vec<Arc<str>> {
+        self.spec(queue).into_iter().collect()
+    }
+
     /// Waits until queues get new events, and returns them. Each handle of the queues is told on its own.
     fn ready(&self) -> BoxFuture<'_, Result<Vec<QueueId>, SubscriptionError>>;
 
@@ -93,6 +99,21 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         position: Position,
         letter: Letter,
     ) -> BoxFuture<'a, Result<bool, SubscriptionError>>;
+
+    /// Returns whether [`ForwardQueues::give_up`] would leave this copy queued for lack of room.
+    fn lacks_room_for_letter(
+        &self,
+        _queue: &QueueId,
+        _position: Position,
+        _letter: &Letter,
+    ) -> bool {
+        false
+    }
+
+    /// Returns whether a waiting copy was queued by a replay or a resend.
+    fn is_replay(&self, _queue: &QueueId, _position: Position) -> bool {
+        false
+    }
 
     /// Returns when the copy that [`ForwardQueues::oldest_after`] finds was accepted from its sender.
     fn accepted_at_after(&self, _queue: &QueueId, _after: Option<Position>) -> Option<Millis> {
@@ -141,6 +162,10 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         async { Ok(()) }.boxed()
     }
 
+    /// Divides the room that other events leave among all queues that may drop theirs. Until the next call on this
+    /// handle, that limits the parts of [`ForwardQueues::drop_oldest`].
+    fn divide_spare_room(&self, _dropping: &[QueueId]) {}
+
     /// Returns whether [`ForwardQueues::drop_oldest`] would remove anything.
     fn exceeds_part(&self, _queue: &QueueId, _parts: NonZeroUsize) -> bool {
         false
@@ -163,6 +188,21 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         _up_to: Position,
     ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>> {
         let why = "this journal can't discard events";
+        async { Err(SubscriptionError::Disk(why.to_owned())) }.boxed()
+    }
+
+    /// Returns when the journal's newest dead letter was stored.
+    fn last_letter_at(&self) -> Option<Millis> {
+        None
+    }
+
+    /// Removes the dead letters that a queue has stored up to a time, and keeps its waiting events.
+    fn discard_letters<'a>(
+        &'a self,
+        _queue: &'a QueueId,
+        _up_to: Millis,
+    ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>> {
+        let why = "this journal can't discard dead letters";
         async { Err(SubscriptionError::Disk(why.to_owned())) }.boxed()
     }
 }

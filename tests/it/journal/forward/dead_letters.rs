@@ -270,3 +270,35 @@ fn events_that_wait_under_an_earlier_spec_keep_their_owner_as_dead_letters() {
     pass_an_hour();
     assert_eq!(journal.queues.spec(&billing), Some(edited));
 }
+
+#[test]
+fn discarding_only_dead_letters_keeps_waiting_events_and_their_later_dead_letters() {
+    let teams = Teams::new();
+    let (journal, billing) = (&teams.journal, id("shop/billing"));
+    let waiting = [(); 3].map(|()| teams.append(&billing));
+    teams.fail("shop/billing", 3);
+    let counted_at = journal.queues.last_letter_at().unwrap();
+    let give_up = |position| {
+        teams.clock.advance(Duration::from_secs(1));
+        let letter = Letter {
+            index: 0,
+            reason: "Why".into(),
+            message: String::new(),
+        };
+        assert!(
+            journal
+                .drive(journal.queues.give_up(&billing, position, letter))
+                .unwrap()
+        );
+    };
+    give_up(waiting[0]);
+    let discarded = journal
+        .drive(journal.queues.discard_letters(&billing, counted_at))
+        .unwrap();
+    assert_eq!((discarded.events, discarded.dead_letters), (0, 3));
+    give_up(waiting[1]);
+
+    let teams = teams.restart();
+    assert_eq!(teams.counts("shop/billing").unreplayed, 2);
+    assert_eq!(teams.journal.positions(&billing), [waiting[2]]);
+}

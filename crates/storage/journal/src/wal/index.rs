@@ -273,6 +273,9 @@ impl Index {
             location,
             spec,
         });
+        if matches!(record.origin, StoredOrigin::Replay(_)) {
+            ingestor.queue.replays.insert(record.position);
+        }
         let tally = &mut ingestor.tally;
         tally.backlog_bytes += u64::from(location.len);
         if !record.is_copy {

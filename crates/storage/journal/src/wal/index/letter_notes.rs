@@ -35,6 +35,14 @@ struct Removal {
     highest_position: u64,
 }
 
+/// The last dead letter that a discard removes.
+#[derive(Clone, Copy)]
+pub(in crate::wal) enum DiscardLimit {
+    /// No waiting event of the queue may have this position, or a lower one.
+    Position(u64),
+    FailedAt(Millis),
+}
+
 impl LetterNotes {
     pub(super) fn has(&self, queue: &QueueId) -> bool {
         self.by_queue.contains_key(queue)
@@ -89,12 +97,15 @@ impl Index {
         evicted.last_at = now;
     }
 
-    /// Drops a queue's dead letters up to a position, which no event in the queue may have. Returns how many of them
-    /// weren't replayed.
+    pub(in crate::wal) fn last_letter_at(&self) -> Option<Millis> {
+        Some(self.dead_letters_by_age.last()?.0)
+    }
+
+    /// Drops a queue's oldest dead letters. Returns how many of them weren't replayed.
     pub(in crate::wal) fn discard_letters(
         &mut self,
         queue_id: u32,
-        up_to: u64,
+        up_to: DiscardLimit,
         now: Millis,
     ) -> u64 {
         let Some(uid) = self.ingestor(queue_id).map(|it| it.uid.clone()) else {
@@ -106,11 +117,17 @@ impl Index {
             .discarded
             .get_or_insert_default();
         let count_before = discarded.count;
-        (discarded.last_at, discarded.highest_position) =
-            (now, discarded.highest_position.max(up_to));
+        discarded.last_at = now;
+        if let DiscardLimit::Position(highest) = up_to {
+            discarded.highest_position = discarded.highest_position.max(highest);
+        }
         let mut positions = Vec::new();
-        for (position, letters) in self.dead_letters.range(..=up_to) {
-            if letters.ingestor == queue_id {
+        for (position, letters) in &self.dead_letters {
+            let is_within_limit = match up_to {
+                DiscardLimit::Position(highest) => *position <= highest,
+                DiscardLimit::FailedAt(latest) => letters.failed_at <= latest,
+            };
+            if letters.ingestor == queue_id && is_within_limit {
                 discarded.add((letters.failed_at, *position), letters.unreplayed_count());
                 positions.push(*position);
             }

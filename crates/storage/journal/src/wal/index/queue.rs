@@ -1,6 +1,6 @@
 //! Keeps the queue of one Ingestor's unfinished events, in order.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::wal::format::EntryLocation;
 use base::Millis;
@@ -31,6 +31,8 @@ pub(in crate::wal) struct Queue {
     out_of_order: BTreeMap<u64, QueuedEvent>,
     /// Time at which the oldest event of the queue was accepted. `None`: it must be computed from all events again.
     cached_oldest: Option<Millis>,
+    /// Positions of the replayed and resent events. They are few, and a flag would enlarge every slot by a quarter.
+    pub(in crate::wal) replays: BTreeSet<u64>,
 }
 
 impl Queue {
@@ -96,6 +98,7 @@ impl Queue {
 
     /// Removes an event from the queue and returns it. `None`: it was finished already, or never was here.
     pub(in crate::wal) fn finish(&mut self, position: u64) -> Option<QueuedEvent> {
+        self.replays.remove(&position);
         let Some(index) = self.index_of(position) else {
             return self.out_of_order.remove(&position);
         };

@@ -135,8 +135,14 @@ impl Index {
                         || self.letter_notes.has(&ingestor.uid))
             })
         };
+        let may_be_last_of_orphan = |spec: &Spec| {
+            self.ingestor(spec.ingestor)
+                .is_some_and(|it| it.is_deleted && it.owner.is_some() && !it.queue.is_empty())
+        };
         let specs = self.specs.iter().flatten();
-        let unused = specs.filter(|spec| is_unused(spec) && !names_owner_of_letters(spec));
+        let unused = specs.filter(|spec| {
+            is_unused(spec) && !names_owner_of_letters(spec) && !may_be_last_of_orphan(spec)
+        });
         let unused: Vec<_> = unused.map(|spec| (spec.digest, spec.location)).collect();
         for (digest, location) in unused {
             let Some(spec_id) = self.spec_ids.remove(&digest) else {

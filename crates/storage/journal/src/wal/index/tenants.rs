@@ -45,7 +45,7 @@ impl Tenants {
         });
     }
 
-    pub(super) fn tenant_of(&self, ingestor: u32) -> Option<&str> {
+    pub(in crate::wal) fn tenant_of(&self, ingestor: u32) -> Option<&str> {
         self.by_ingestor.get(&ingestor).map(|tenant| &**tenant)
     }
 

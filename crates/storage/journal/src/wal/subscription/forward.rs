@@ -1,17 +1,24 @@
 //! Gives the journal's own gateway the forward queues, through a subscription that claims nothing.
 
-use std::{num::NonZeroUsize, sync::Arc};
+mod spare_room;
+
+use std::{
+    num::NonZeroUsize,
+    sync::{Arc, Mutex},
+};
 
 use futures::{FutureExt as _, future::BoxFuture};
 
+use self::spare_room::SpareRoom;
 use super::{FLAKY_READ, WalSubscription};
 use crate::{
     EventOutcome, LetterSummary, OutcomeKind, SubscriptionError, Tally,
     forward::{Discarded, ForwardQueues, LetterCounts, OwnerFilter, QueuedCopy},
     wal::{
-        engine::Engine,
+        engine::{Engine, lock},
         entry::{self, single_item_counts},
         index::{
+            letter_notes::DiscardLimit,
             queue::{Queue, QueuedEvent},
             to_u64,
         },
@@ -31,6 +38,7 @@ struct WalForwardQueues {
     subscription: WalSubscription,
     /// Held from the check for room until the dead letter is stored, so that two can't take the same room.
     letter_lock: tokio::sync::Mutex<()>,
+    spare_room: Mutex<SpareRoom>,
 }
 
 pub(in crate::wal) fn open_forward_queues(engine: Arc<Engine>) -> Arc<dyn ForwardQueues> {
@@ -47,6 +55,7 @@ pub(in crate::wal) fn open_forward_queues(engine: Arc<Engine>) -> Arc<dyn Forwar
             is_forwarder: true,
         },
         letter_lock: tokio::sync::Mutex::default(),
+        spare_room: Mutex::default(),
     })
 }
 
@@ -117,6 +126,21 @@ impl WalForwardQueues {
         Ok(events)
     }
 
+    /// `None`: the copy doesn't wait any more.
+    fn has_room_for_letter(
+        &self,
+        queue: &QueueId,
+        position: Position,
+        letter: &Letter,
+    ) -> Option<bool> {
+        let index = &self.subscription.engine.state().index;
+        let queue_id = index.ingestor_id(queue)?;
+        let copy = index.queued_event(queue_id, position.0)?;
+        let text_bytes = letter.reason.len() + letter.message.len() + LETTER_OVERHEAD_BYTES;
+        let bytes = u64::from(copy.location.len) + to_u64(text_bytes);
+        Some(index.has_room_for_letter(queue_id, bytes))
+    }
+
     async fn store_letter(
         &self,
         queue: &QueueId,
@@ -124,17 +148,7 @@ impl WalForwardQueues {
         letter: Letter,
     ) -> Result<bool, SubscriptionError> {
         let _alone = self.letter_lock.lock().await;
-        let Some(copy) = self.find_copy(queue, |queue| queue.get(position.0)) else {
-            return Ok(false);
-        };
-        let text_bytes = letter.reason.len() + letter.message.len() + LETTER_OVERHEAD_BYTES;
-        let bytes = u64::from(copy.bytes) + to_u64(text_bytes);
-        let has_room = {
-            let index = &self.subscription.engine.state().index;
-            let queue_id = index.ingestor_id(queue);
-            queue_id.is_some_and(|queue_id| index.has_room_for_letter(queue_id, bytes))
-        };
-        if !has_room {
+        if self.has_room_for_letter(queue, position, &letter) != Some(true) {
             return Ok(false);
         }
         let outcomes = vec![outcome(position, OutcomeKind::DeadLettered, vec![letter])];
@@ -187,33 +201,41 @@ impl WalForwardQueues {
             let dropped_now = index.ingestor(queue_id).map_or(0, |it| it.tally.filtered);
             discarded.events = dropped_now.saturating_sub(dropped_before);
             if discarded.is_complete {
-                discarded.dead_letters =
-                    index.discard_letters(queue_id, up_to.0, engine.clock.now());
+                discarded.dead_letters = index.discard_letters(
+                    queue_id,
+                    DiscardLimit::Position(up_to.0),
+                    engine.clock.now(),
+                );
             }
         }
         self.save_notes().await?;
         Ok(discarded)
     }
 
-    /// Returns up to `limit` of the oldest events without which a queue fits into its part.
+    async fn discard_letters_only(
+        &self,
+        queue: &QueueId,
+        up_to: Millis,
+    ) -> Result<Discarded, SubscriptionError> {
+        let engine = &self.subscription.engine;
+        let _no_new_letters = self.letter_lock.lock().await;
+        let dead_letters = {
+            let index = &mut engine.state().index;
+            index.ingestor_id(queue).map_or(0, |queue_id| {
+                index.discard_letters(queue_id, DiscardLimit::FailedAt(up_to), engine.clock.now())
+            })
+        };
+        self.save_notes().await?;
+        Ok(Discarded {
+            events: 0,
+            dead_letters,
+            is_complete: true,
+        })
+    }
+
     fn surplus(&self, queue: &QueueId, parts: NonZeroUsize, limit: usize) -> Vec<Position> {
         let engine = &self.subscription.engine;
-        let part_bytes = engine.options.share_bytes / 2 / to_u64(parts.get());
-        let index = &engine.state().index;
-        let Some(known) = index.ingestor_id(queue).and_then(|id| index.ingestor(id)) else {
-            return Vec::new();
-        };
-        let mut bytes = known.tally.backlog_bytes;
-        let all_but_newest = known.queue.len().saturating_sub(1);
-        let mut positions = Vec::new();
-        for event in known.queue.iter_after(None).take(all_but_newest.min(limit)) {
-            if bytes <= part_bytes {
-                break;
-            }
-            bytes = bytes.saturating_sub(event.location.len.into());
-            positions.push(Position(event.position));
-        }
-        positions
+        lock(&self.spare_room).surplus(engine, queue, parts, limit)
     }
 
     async fn drop_surplus(
@@ -258,6 +280,13 @@ impl ForwardQueues for WalForwardQueues {
         spec.has_text().then(|| Arc::clone(&spec.text))
     }
 
+    fn specs(&self, queue: &QueueId) -> Vec<Arc<str>> {
+        let index = &self.subscription.engine.state().index;
+        let (queue_id, all) = (index.ingestor_id(queue), index.specs.iter().flatten());
+        let own = all.filter(|spec| Some(spec.ingestor) == queue_id && spec.has_text());
+        own.map(|spec| Arc::clone(&spec.text)).collect()
+    }
+
     fn ready(&self) -> BoxFuture<'_, Result<Vec<QueueId>, SubscriptionError>> {
         self.subscription.ready_queues().boxed()
     }
@@ -299,6 +328,16 @@ impl ForwardQueues for WalForwardQueues {
         letter: Letter,
     ) -> BoxFuture<'a, Result<bool, SubscriptionError>> {
         self.store_letter(queue, position, letter).boxed()
+    }
+
+    fn lacks_room_for_letter(&self, queue: &QueueId, position: Position, letter: &Letter) -> bool {
+        self.has_room_for_letter(queue, position, letter) == Some(false)
+    }
+
+    fn is_replay(&self, queue: &QueueId, position: Position) -> bool {
+        let index = &self.subscription.engine.state().index;
+        let known = index.ingestor_id(queue).and_then(|id| index.ingestor(id));
+        known.is_some_and(|known| known.queue.replays.contains(&position.0))
     }
 
     fn accepted_at_after(&self, queue: &QueueId, after: Option<Position>) -> Option<Millis> {
@@ -371,6 +410,11 @@ impl ForwardQueues for WalForwardQueues {
         self.save_notes().boxed()
     }
 
+    fn divide_spare_room(&self, dropping: &[QueueId]) {
+        let divided = SpareRoom::divide(&self.subscription.engine, dropping);
+        *lock(&self.spare_room) = divided;
+    }
+
     fn exceeds_part(&self, queue: &QueueId, parts: NonZeroUsize) -> bool {
         !self.surplus(queue, parts, 1).is_empty()
     }
@@ -389,5 +433,17 @@ impl ForwardQueues for WalForwardQueues {
         up_to: Position,
     ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>> {
         self.discard_batch(queue, up_to).boxed()
+    }
+
+    fn last_letter_at(&self) -> Option<Millis> {
+        self.subscription.engine.state().index.last_letter_at()
+    }
+
+    fn discard_letters<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        up_to: Millis,
+    ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>> {
+        self.discard_letters_only(queue, up_to).boxed()
     }
 }
