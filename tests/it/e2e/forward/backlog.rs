@@ -178,6 +178,32 @@ async fn discard_asks_first_and_the_status_counts_what_it_removed() {
 }
 
 #[tokio::test]
+async fn discard_can_keep_the_waiting_events() {
+    let (shop, service) = (Shop::start(1).await, Service::start(Some("")).await);
+    shop.destination("billing", json!({ "url": service.url }))
+        .await;
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    shop.post("", &[], "[0]").await;
+    let refused = service.first_refused().await;
+    shop.post("", &[], "[1]").await;
+    let id = refused["webhook-id"].to_str().unwrap();
+    shop.events(&format!("skip --destination shop/billing {id}"))
+        .await
+        .ok();
+
+    let discarded = shop
+        .events("discard --destination shop/billing --dead-letters-only --yes")
+        .await;
+    assert_eq!(discarded.ok(), "discarded 1 dead letter of shop/billing\n");
+    assert!(shop.dead_letters().await.is_empty());
+    service.mend();
+    shop.until_entry("billing", |it| {
+        (it.sent, it.dropped, it.discarded_dead_letters) == (1, 0, 1)
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn services_that_hang_hold_up_no_other_queue() {
     let (shop, quick) = (Shop::start(1).await, Service::start(None).await);
     let hanging = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,5 +1,6 @@
 //! `zen-fabric events discard`: deletes the events that wait for a Destination, and its dead letters.
 
+use http::StatusCode;
 use serde_json::json;
 
 use super::parse_destination;
@@ -16,6 +17,9 @@ pub(super) struct Args {
     /// The Destination, which need not exist any more
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = parse_destination)]
     pub(super) destination: String,
+    /// Delete only the dead letters, and keep the events that wait
+    #[arg(long)]
+    dead_letters_only: bool,
     /// Count the events and dead letters, and delete nothing
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
@@ -37,18 +41,35 @@ impl Counts {
         self.dead_letters += answer.dead_letters;
     }
 
-    fn describe(&self, destination: &str) -> String {
+    fn describe(&self, args: &Args) -> String {
         let plural = |count| if count == 1 { "" } else { "s" };
         let Self {
             events,
             dead_letters,
         } = *self;
-        format!(
-            "{events} waiting event{} and {dead_letters} dead letter{} of {destination}",
-            plural(events),
-            plural(dead_letters)
-        )
+        let letters = format!(
+            "{dead_letters} dead letter{} of {}",
+            plural(dead_letters),
+            args.destination
+        );
+        if args.dead_letters_only {
+            return letters;
+        }
+        format!("{events} waiting event{} and {letters}", plural(events))
     }
+}
+
+/// Returns what a gateway lacks, if it has refused the request because it runs an earlier release.
+fn missing_ability(error: &process::Error) -> Option<&'static str> {
+    if let process::Error::Refused {
+        status: StatusCode::BAD_REQUEST,
+        detail,
+    } = error
+        && detail.contains("deadLettersOnly")
+    {
+        return Some("discard only dead letters");
+    }
+    error.is_unknown_route().then_some("discard events")
 }
 
 /// Deletes only what it has counted before it asks. Events that come meanwhile stay.
@@ -61,16 +82,14 @@ pub(super) async fn run(
     let (destination, mut exit) = (&args.destination, Exit::Success);
     let mut request = Discard::default();
     request.destination.clone_from(destination);
+    request.dead_letters_only = args.dead_letters_only;
     let (mut found, mut limits) = (Counts::default(), Vec::new());
     for client in clients {
         let counted = client.discard(&request).await;
-        if counted
-            .as_ref()
-            .is_err_and(process::Error::is_unknown_route)
-        {
+        if let Some(ability) = counted.as_ref().err().and_then(missing_ability) {
             let gateway = client.pod().unwrap_or("the gateway");
             return Err(
-                format!("{gateway} runs a release that can't discard events: upgrade it").into(),
+                format!("{gateway} runs a release that can't {ability}: upgrade it").into(),
             );
         }
         if let Some(counted) = answer_of(client, counted, &mut exit, streams)? {
@@ -80,10 +99,12 @@ pub(super) async fn run(
     }
     let (mut counts, mut verb) = (found, "would discard");
     if !args.dry_run {
-        let question = format!(
-            "Discard {}? Only requests under way may still arrive.",
-            counts.describe(destination)
-        );
+        let consequence = if args.dead_letters_only {
+            "The waiting events stay."
+        } else {
+            "Only requests under way may still arrive."
+        };
+        let question = format!("Discard {}? {consequence}", counts.describe(args));
         if !args.yes && counts != Counts::default() && !confirms(streams, &question)? {
             writeln!(
                 streams.err,
@@ -105,7 +126,7 @@ pub(super) async fn run(
         }
     }
     match format {
-        Format::Text => writeln!(streams.out, "{verb} {}", counts.describe(destination))?,
+        Format::Text => writeln!(streams.out, "{verb} {}", counts.describe(args))?,
         Format::Json => streams.print_json(&json!({
             "destination": destination, "events": counts.events, "deadLetters": counts.dead_letters, "dryRun": args.dry_run,
         }))?,

@@ -32,9 +32,15 @@ pub(super) async fn run(
     // A sender's repeat has the same id at another gateway.
     let (mut skipped, mut has_unread_events) = (0, false);
     for client in clients {
-        if let Some(answer) = answer_of(client, client.skip(&request).await, &mut exit, streams)? {
-            skipped += u32::from(answer.is_skipped);
-            has_unread_events |= answer.has_unread_events;
+        request.from = None;
+        while let Some(answer) = answer_of(client, client.skip(&request).await, &mut exit, streams)?
+        {
+            request.from = answer.continue_from;
+            if request.from.is_none() {
+                skipped += u32::from(answer.is_skipped);
+                has_unread_events |= answer.has_unread_events;
+                break;
+            }
         }
     }
     if skipped == 0 {

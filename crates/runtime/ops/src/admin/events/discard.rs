@@ -8,7 +8,7 @@ use tracing::warn;
 use super::{ErrorResponse, Events, TIME_PER_REQUEST, parse_request};
 use crate::admin::wire;
 use base::{
-    HISTORY_QUEUE, Position, QueueId,
+    HISTORY_QUEUE, Millis, Position, QueueId,
     time::{Clock as _, SystemClock},
 };
 
@@ -50,7 +50,17 @@ pub(super) async fn discard(
         return Ok(Json(answer));
     };
     // Before the counts, so that no event is discarded that they leave out.
-    answer.up_to = request.up_to.unwrap_or_else(|| queues.highest_position().0);
+    answer.up_to = request.up_to.unwrap_or_else(|| {
+        if request.dead_letters_only {
+            queues
+                .last_letter_at()
+                .unwrap_or_default()
+                .0
+                .cast_unsigned()
+        } else {
+            queues.highest_position().0
+        }
+    });
     let letters: HashMap<_, _> = queues.letter_counts().into_iter().collect();
     let deadline = SystemClock.instant() + TIME_PER_REQUEST;
     for (queue, tally) in queues
@@ -59,14 +69,24 @@ pub(super) async fn discard(
         .filter(|(queue, _)| events.is_queue_of(queue, (namespace, name)))
     {
         let unreplayed = letters.get(queue).map_or(0, |counts| counts.unreplayed);
+        let backlog = if request.dead_letters_only {
+            0
+        } else {
+            tally.backlog
+        };
         if request.up_to.is_none() {
-            answer.events += tally.backlog;
+            answer.events += backlog;
             answer.dead_letters += unreplayed;
             continue;
         }
-        let mut is_done = tally.backlog == 0 && unreplayed == 0;
+        let mut is_done = backlog == 0 && unreplayed == 0;
         while !is_done && SystemClock.instant() < deadline {
-            let discarded = queues.discard(queue, Position(answer.up_to)).await.map_err(|error| {
+            let discarding = if request.dead_letters_only {
+                queues.discard_letters(queue, Millis(answer.up_to.cast_signed()))
+            } else {
+                queues.discard(queue, Position(answer.up_to))
+            };
+            let discarded = discarding.await.map_err(|error| {
                 let detail = format!("discard the events of {namespace}/{name}: {error}. Some may be gone: run the command again");
                 ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, detail)
             })?;

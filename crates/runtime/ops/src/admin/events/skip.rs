@@ -1,5 +1,7 @@
 //! Makes a dead letter of an event that waits for a Destination.
 
+use std::collections::BTreeMap;
+
 use axum::{Json, body::Bytes, extract::State, http::StatusCode};
 use tracing::warn;
 
@@ -7,13 +9,16 @@ use super::{ErrorResponse, Events, TIME_PER_REQUEST, discard::split_destination,
 use crate::admin::wire;
 use api::destination::DestinationReason;
 use base::{
-    Letter, Position,
+    Event, Letter, Position, QueueId,
     time::{Clock as _, SystemClock},
 };
 use decide::forward::{WEBHOOK_ID_HEADER, header};
-use journal::SubscriptionError;
+use journal::{SubscriptionError, forward::ForwardQueues};
 
-/// Answers `POST /events/skip`. It reads the queues' events by age, since one that holds up others is among the oldest.
+/// Bytes of events that are read together with the next one.
+const BATCH_BYTES: u32 = 1_024 * 1_024;
+
+/// Answers `POST /events/skip`. A long backlog takes several requests.
 pub(super) async fn skip(
     State(events): State<Events>,
     body: Bytes,
@@ -35,42 +40,78 @@ pub(super) async fn skip(
         .tallies()
         .into_iter()
         .filter(|(queue, _)| events.is_queue_of(queue, destination));
-    let mut cursors: Vec<(_, Option<Position>)> = chosen.map(|(queue, _)| (queue, None)).collect();
-    let (deadline, mut answer) = (
-        SystemClock.instant() + TIME_PER_REQUEST,
-        wire::Skipped::default(),
-    );
-    while !cursors.is_empty() && SystemClock.instant() < deadline {
-        let (queue, after) = cursors.remove(0);
-        let Some(position) = queues.oldest_after(&queue, after).map(|it| it.position) else {
-            continue;
-        };
-        let copy = queues
-            .read(&queue, &[position])
-            .await
-            .map_err(journal_failed)?
-            .pop()
-            .flatten();
-        if copy.is_none_or(|copy| header(&copy, WEBHOOK_ID_HEADER) != Some(id)) {
-            cursors.push((queue, Some(position)));
-            continue;
+    let before = request.from.and_then(|it| it.checked_sub(1)).map(Position);
+    let mut search = Search::new(&*queues, chosen.map(|(queue, _)| queue), before);
+    let deadline = SystemClock.instant() + TIME_PER_REQUEST;
+    let (queue, position) = loop {
+        if let Some(found) = search.read_batch(id).await.map_err(journal_failed)? {
+            break found;
         }
-        let letter = Letter {
-            index: 0,
-            reason: DestinationReason::Skipped.as_str().into(),
-            message: "`zen-fabric events skip` has given it up".to_owned(),
-        };
-        if !queues
-            .give_up(&queue, position, letter)
-            .await
-            .map_err(journal_failed)?
-        {
-            return Err(failed("it was just sent, or its namespace has no room for dead letters: replay or discard some".to_owned()));
+        let continue_from = search.unread.keys().next().map(|position| position.0);
+        if continue_from.is_none() || SystemClock.instant() >= deadline {
+            return Ok(Json(wire::Skipped {
+                is_skipped: false,
+                has_unread_events: continue_from.is_some(),
+                continue_from,
+            }));
         }
-        warn!(destination = %request.destination, webhook_id = %id, "an event was skipped on request");
-        answer.is_skipped = true;
-        break;
+    };
+    let letter = Letter {
+        index: 0,
+        reason: DestinationReason::Skipped.as_str().into(),
+        message: "`zen-fabric events skip` has given it up".to_owned(),
+    };
+    let is_stored = queues.give_up(&queue, position, letter).await;
+    if !is_stored.map_err(journal_failed)? {
+        let why = "it was just sent, or its namespace has no room for dead letters: replay some, or delete them with `zen-fabric events discard --dead-letters-only`";
+        return Err(failed(why.to_owned()));
     }
-    answer.has_unread_events = !answer.is_skipped && !cursors.is_empty();
-    Ok(Json(answer))
+    warn!(destination = %request.destination, webhook_id = %id, "an event was skipped on request");
+    Ok(Json(wire::Skipped {
+        is_skipped: true,
+        ..wire::Skipped::default()
+    }))
+}
+
+/// Reads several queues by the age of their events, so that one position says where to continue in all.
+struct Search<'a> {
+    queues: &'a dyn ForwardQueues,
+    /// Each queue, by the position of its first unread event.
+    unread: BTreeMap<Position, QueueId>,
+}
+
+impl<'a> Search<'a> {
+    fn new(
+        queues: &'a dyn ForwardQueues,
+        chosen: impl Iterator<Item = QueueId>,
+        after: Option<Position>,
+    ) -> Self {
+        let with_first = |queue| Some((queues.oldest_after(&queue, after)?.position, queue));
+        let unread = chosen.filter_map(with_first).collect();
+        Self { queues, unread }
+    }
+
+    /// Returns the event with this `webhook-id`, if it is among the next ones.
+    async fn read_batch(
+        &mut self,
+        webhook_id: &str,
+    ) -> Result<Option<(QueueId, Position)>, SubscriptionError> {
+        let Some((first, queue)) = self.unread.pop_first() else {
+            return Ok(None);
+        };
+        let (mut positions, mut bytes) = (vec![first], 0);
+        while let Some(next) = self.queues.oldest_after(&queue, positions.last().copied()) {
+            bytes += next.bytes;
+            if bytes > BATCH_BYTES {
+                self.unread.insert(next.position, queue.clone());
+                break;
+            }
+            positions.push(next.position);
+        }
+        let copies = self.queues.read(&queue, &positions).await?;
+        let is_wanted = |copy: &Event| header(copy, WEBHOOK_ID_HEADER) == Some(webhook_id);
+        let mut read = positions.into_iter().zip(copies);
+        let found = read.find(|(_, copy)| copy.as_ref().is_some_and(is_wanted));
+        Ok(found.map(|(position, _)| (queue, position)))
+    }
 }
