@@ -35,6 +35,7 @@ pub(super) fn start(
         failed_attempts: Arc::clone(&shared.failed_attempts),
         namespaces: shared.options.namespaces.clone(),
         clock: Arc::clone(&process.clock),
+        seed: rand::random(),
         tasks: process.tasks.clone(),
         fetch: shared.options.fetch.clone(),
         allowed_networks: shared.options.receivers.clone(),

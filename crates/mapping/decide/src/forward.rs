@@ -2,6 +2,7 @@
 
 mod header_bytes;
 mod headers;
+mod stored_policy;
 #[cfg(test)]
 mod tests;
 
@@ -20,6 +21,7 @@ pub use self::{
         HEADERS_OF_EVERY_COPY, KEY_HEADER, METHOD_HEADER, WEBHOOK_ID_HEADER, has_looped, header,
         is_own, is_removed, is_resent, mark_resent, webhook_id,
     },
+    stored_policy::StoredPolicy,
 };
 use super::{
     body::BodyError,
@@ -88,6 +90,24 @@ impl CompiledQueue {
             spec,
             when,
             key,
+        })
+    }
+
+    /// Compiles a spec that the journal has stored. `None`: this release can't read it.
+    #[must_use]
+    pub fn from_stored(text: &str) -> Option<Self> {
+        let spec: QueueSpec = serde_json::from_str(text).ok()?;
+        let queue = Self::new(spec.ingestor, spec.forward).ok()?;
+        queue.with_policy(StoredPolicy::in_spec(text)).ok()
+    }
+
+    /// Returns the queue with this policy in the text of its spec.
+    pub fn with_policy(self, policy: StoredPolicy) -> serde_json::Result<Self> {
+        let text = policy.spec_text(&self.spec)?;
+        Ok(Self {
+            digest: SpecDigest::of(&text),
+            text,
+            ..self
         })
     }
 

@@ -1,5 +1,8 @@
 //! Decides when an ordered event may be sent: in a gateway by lanes, and between gateways by marks (ADR 0043).
 
+mod arbiter;
+mod replays;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     time::Duration,
@@ -7,6 +10,8 @@ use std::{
 
 use sha2::{Digest as _, Sha256};
 
+pub use self::arbiter::{Arbiter, merged, wait_for};
+use self::replays::Replays;
 use crate::schedule::{Backlog, Queued};
 use base::{
     Event, LogId, Millis, Position,
@@ -57,6 +62,7 @@ pub struct Lanes {
     /// The lane of each released head, by its number.
     released: BTreeMap<Position, u16>,
     last_number: u64,
+    replays: Replays,
 }
 
 impl Lanes {
@@ -110,6 +116,7 @@ impl Lanes {
                 return self.set_head(lane, (position, event), (mark, now), others);
             }
         }
+        self.continue_with_replay(lane, mark, find, now);
     }
 
     fn set_head(
@@ -152,7 +159,9 @@ impl Lanes {
     #[must_use]
     pub fn oldest_unreleased(&self) -> Option<Millis> {
         let unreleased = self.lanes.values().filter(|it| it.number.is_none());
-        unreleased.map(|it| it.mark).min()
+        // The floor stands still only while no owner asks.
+        let of_replays = self.replays.wait_for_owner().then_some(self.floor);
+        unreleased.map(|it| it.mark).chain(of_replays).min()
     }
 
     /// Returns the marks for the owner. `now` must have been read before it was found that all events are read.
@@ -176,8 +185,9 @@ impl Lanes {
         }
     }
 
-    /// Releases the heads that come before the owner's bounds. Returns whether there are new ones.
+    /// Releases the heads that come before the owner's bounds. Returns whether more events may be sent.
     pub fn set_bounds(&mut self, own: LogId, bounds: Bounds) -> bool {
+        self.renew_replay_allowance(bounds.of_other_lanes.at);
         self.bounds = Some((own, bounds));
         let unreleased = self.lanes.iter().filter(|(_, it)| it.number.is_none());
         let mut oldest_first: Vec<_> = unreleased
@@ -188,7 +198,19 @@ impl Lanes {
         for (_, lane) in oldest_first {
             self.release_if_due(lane);
         }
-        self.last_number != earlier_number
+        self.last_number != earlier_number || self.next_idle_lane_with_replays().is_some()
+    }
+
+    /// Releases all heads, now and later, whatever other gateways have.
+    pub fn release_all(&mut self) {
+        let bounds = Bounds {
+            of_other_lanes: Turn {
+                at: Millis(i64::MAX),
+                log: LogId(0),
+            },
+            by_lane: BTreeMap::new(),
+        };
+        self.set_bounds(LogId(0), bounds);
     }
 
     fn release_if_due(&mut self, lane: u16) {
@@ -223,55 +245,6 @@ impl Backlog for Lanes {
     fn newest_before(&self, before: Option<Position>) -> Option<Queued> {
         let end = before.unwrap_or(Position(u64::MAX));
         self.numbered(self.released.range(..end).next_back()?)
-    }
-}
-
-/// The owner's view of one ordered queue: the last marks of each gateway. An outdated mark only makes events wait.
-#[derive(Debug, Default)]
-pub struct Arbiter {
-    marks: BTreeMap<LogId, Marks>,
-}
-
-impl Arbiter {
-    pub fn record(&mut self, gateway: LogId, marks: Marks) {
-        self.marks.insert(gateway, marks);
-    }
-
-    /// Returns whether events wait in any gateway.
-    #[must_use]
-    pub fn has_events(&self) -> bool {
-        self.marks.values().any(|it| !it.by_lane.is_empty())
-    }
-
-    /// Returns the least of the other gateways' marks for each lane. `None`: an `awaited` one has reported none yet.
-    pub fn bounds(&mut self, gateway: LogId, awaited: &[LogId]) -> Option<Bounds> {
-        self.marks.retain(|log, _| awaited.contains(log));
-        if self.marks.len() < awaited.len() {
-            return None;
-        }
-        // Without this cap, bounds would release events that came after a gateway that the owner doesn't know yet.
-        let own_floor = Turn {
-            at: self.marks.get(&gateway)?.floor,
-            log: LogId(u32::MAX),
-        };
-        let others = self.marks.iter().filter(|(log, _)| **log != gateway);
-        let floors = others.clone().map(|(log, it)| Turn {
-            at: it.floor,
-            log: *log,
-        });
-        let mut bounds = Bounds {
-            of_other_lanes: floors.fold(own_floor, Ord::min),
-            by_lane: BTreeMap::new(),
-        };
-        for (log, marks) in others {
-            for (lane, at) in &marks.by_lane {
-                let turn = Turn { at: *at, log: *log };
-                if turn < bounds.of(*lane) {
-                    bounds.by_lane.insert(*lane, turn);
-                }
-            }
-        }
-        Some(bounds)
     }
 }
 

@@ -4,12 +4,12 @@
 //! 503. So only other events tell. An event is *overtaken* once the receiver accepts a request that began after the
 //! event had failed. Only overtaken events are given up, and only the others pause the queue.
 
+mod choice;
 #[cfg(test)]
 mod tests;
 mod trouble;
 
 use std::{
-    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
@@ -25,12 +25,6 @@ const FAILURES_UNTIL_PAUSE: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const LONGEST_REQUESTED_PAUSE: Duration = Duration::from_mins(1);
-
-/// Bytes of events that one queue has under way. A larger event goes alone.
-const MAX_BYTES_UNDER_WAY: u64 = 16 * 1_024 * 1_024;
-
-/// Number of due events among which a paused queue looks for the one with the fewest failures.
-const PROBE_CANDIDATES: usize = 1_024;
 
 /// Time between two first attempts while [`Limits::is_throttled`] is set.
 const THROTTLED_INTERVAL: Duration = Duration::from_secs(1);
@@ -64,6 +58,11 @@ pub struct Queued {
 pub trait Backlog {
     fn oldest_after(&self, after: Option<Position>) -> Option<Queued>;
     fn newest_before(&self, before: Option<Position>) -> Option<Queued>;
+
+    /// Returns whether an event was replayed or resent, and so comes after all new ones.
+    fn is_replay(&self, _position: Position) -> bool {
+        false
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +83,7 @@ pub struct Attempt {
     began_at: Micros,
     /// True if it is the one request of a paused queue.
     is_probe: bool,
+    is_untried_replay: bool,
 }
 
 /// An answer other than 2xx, or no answer.
@@ -92,6 +92,17 @@ pub struct Failure {
     /// True for the status 429.
     pub is_rate_limit: bool,
     pub retry_after: Option<Duration>,
+    pub cause: FailureCause,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FailureCause {
+    /// The receiver hasn't seen the event, which therefore can't be at fault.
+    NoConnection,
+    /// There was no response, or one that a proxy gives for a service that is down: 502, 503 or 504.
+    Unavailable,
+    #[default]
+    Other,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,10 +125,19 @@ struct Retry {
     bytes: u32,
     /// Number of failed requests; 0 if the event was only postponed.
     failures: u16,
-    is_overtaken: bool,
+    /// Number of failures that have doubled its wait. Those of a receiver that is down don't.
+    doublings: u8,
+    is_postponed: bool,
+    /// 0 until it is overtaken.
     overtaken_at: Micros,
     first_failed_at: Micros,
     last_failed_at: Micros,
+}
+
+impl Retry {
+    const fn is_overtaken(&self) -> bool {
+        self.overtaken_at > 0
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -130,8 +150,10 @@ struct Pause {
 /// State of sending one queue. Times are measured from any fixed start.
 #[derive(Debug, Default)]
 pub struct Schedule {
-    /// All events up to this one were tried.
+    /// All events up to this one were tried, or are in `untried_replays`.
     cursor: Option<Position>,
+    /// Sizes of the replays that wait until no new event does. Each takes less memory than in the journal's index.
+    untried_replays: BTreeMap<Position, u32>,
     /// Events behind `cursor` that a paused queue has tried out of turn.
     tried_ahead: BTreeSet<Position>,
     waiting_retries: BTreeSet<Retry>,
@@ -149,150 +171,7 @@ pub struct Schedule {
     last_accepted_at: Micros,
 }
 
-/// The event that is sent next.
-enum Choice {
-    Untried(Queued),
-    Retry(Retry),
-}
-
 impl Schedule {
-    /// Begins the next attempt. `None`: nothing may be sent now.
-    pub fn start(
-        &mut self,
-        backlog: &impl Backlog,
-        limits: &Limits,
-        now: Duration,
-    ) -> Option<Attempt> {
-        let now = micros(now);
-        if self.attempts_under_way >= limits.concurrency {
-            return None;
-        }
-        let choice = match self.pause {
-            Some(pause) if self.is_probing || now < pause.until => return None,
-            _ if let Some(retry) = self.oldest_interrupted() => Choice::Retry(retry),
-            Some(pause) => self.choose_probe(backlog, pause, now)?,
-            None => self.choose(backlog, limits, now)?,
-        };
-        let event = match choice {
-            Choice::Untried(event) => event,
-            Choice::Retry(Retry {
-                position, bytes, ..
-            }) => Queued { position, bytes },
-        };
-        let bytes = self.bytes_under_way + u64::from(event.bytes);
-        if self.attempts_under_way > 0 && bytes > MAX_BYTES_UNDER_WAY {
-            return None;
-        }
-        self.take(&choice, now);
-        self.attempts_under_way += 1;
-        self.bytes_under_way = bytes;
-        let is_probe = self.pause.is_some();
-        self.is_probing |= is_probe;
-        Some(Attempt {
-            event,
-            journal_position: event.position,
-            began_at: now,
-            is_probe,
-        })
-    }
-
-    fn oldest_interrupted(&self) -> Option<Retry> {
-        let first = self.waiting_retries.first().copied();
-        first.filter(|retry| retry.due_at == INTERRUPTED)
-    }
-
-    /// Chooses a due retry or the oldest untried event. They take turns, so that neither starves with one place.
-    fn choose(&mut self, backlog: &impl Backlog, limits: &Limits, now: Micros) -> Option<Choice> {
-        let has_place = self.running_retries.len() < limits.concurrency.div_ceil(2);
-        let retry = self.waiting_retries.first().copied();
-        let retry = retry
-            .filter(|retry| has_place && retry.due_at <= now)
-            .map(Choice::Retry);
-        if retry.is_some() && !self.was_last_a_retry {
-            return retry;
-        }
-        if limits.is_throttled && now < self.last_first_attempt_at + micros(THROTTLED_INTERVAL) {
-            return retry;
-        }
-        self.oldest_untried(backlog).map(Choice::Untried).or(retry)
-    }
-
-    /// Chooses the due event with the fewest failures. The newest comes first, so that a run of bad events holds up
-    /// nobody. After a 429 no event is suspect, and the oldest comes first.
-    fn choose_probe(
-        &mut self,
-        backlog: &impl Backlog,
-        pause: Pause,
-        now: Micros,
-    ) -> Option<Choice> {
-        let untried = if pause.is_rate_limit {
-            self.oldest_untried(backlog)
-        } else {
-            self.newest_untried(backlog)
-        };
-        if let Some(event) = untried {
-            return Some(Choice::Untried(event));
-        }
-        let due = self
-            .waiting_retries
-            .iter()
-            .take_while(|retry| retry.due_at <= now);
-        let due = due.take(PROBE_CANDIDATES).copied();
-        let retry = if pause.is_rate_limit {
-            due.min_by_key(|retry| (retry.failures, retry.position))
-        } else {
-            due.min_by_key(|retry| (retry.failures, Reverse(retry.position)))
-        };
-        retry.map(Choice::Retry)
-    }
-
-    fn oldest_untried(&mut self, backlog: &impl Backlog) -> Option<Queued> {
-        loop {
-            let event = backlog.oldest_after(self.cursor)?;
-            if !self.tried_ahead.contains(&event.position) {
-                return Some(event);
-            }
-            self.advance_cursor(event.position);
-        }
-    }
-
-    fn newest_untried(&self, backlog: &impl Backlog) -> Option<Queued> {
-        let mut event = backlog.newest_before(None)?;
-        while self.tried_ahead.contains(&event.position) {
-            event = backlog.newest_before(Some(event.position))?;
-        }
-        (Some(event.position) > self.cursor).then_some(event)
-    }
-
-    fn advance_cursor(&mut self, position: Position) {
-        self.cursor = Some(position);
-        while self
-            .tried_ahead
-            .first()
-            .is_some_and(|first| *first <= position)
-        {
-            self.tried_ahead.pop_first();
-        }
-    }
-
-    /// Marks the chosen event as under way.
-    fn take(&mut self, choice: &Choice, now: Micros) {
-        self.was_last_a_retry = matches!(choice, Choice::Retry(_));
-        match choice {
-            Choice::Retry(retry) => {
-                self.waiting_retries.remove(retry);
-                self.running_retries.insert(retry.position, *retry);
-            }
-            Choice::Untried(event) if self.pause.is_some() => {
-                self.tried_ahead.insert(event.position);
-            }
-            Choice::Untried(event) => {
-                self.advance_cursor(event.position);
-                self.last_first_attempt_at = now;
-            }
-        }
-    }
-
     /// Returns how often the event of an attempt under way has failed before. Interruptions don't count.
     #[must_use]
     pub fn earlier_failures(&self, attempt: &Attempt) -> u32 {
@@ -310,18 +189,17 @@ impl Schedule {
             .overtaken_at
             .saturating_add(micros(limits.give_up_after));
         let receiver_works = self.last_accepted_at > retry.last_failed_at;
-        retry.is_overtaken
+        retry.is_overtaken()
             && attempt.began_at >= deadline
             && receiver_works
             && !failure.is_rate_limit
+            && failure.cause != FailureCause::NoConnection
     }
 
     /// Ends an attempt, and frees its place. `jitter` is a random number from 0 to 1.
     pub fn finish(&mut self, attempt: Attempt, end: AttemptEnd, now: Duration, jitter: f64) {
         let now = micros(now);
-        self.attempts_under_way -= 1;
-        self.bytes_under_way -= u64::from(attempt.event.bytes);
-        self.is_probing &= !attempt.is_probe;
+        self.free_place(&attempt);
         let earlier = self.running_retries.remove(&attempt.event.position);
         let mut retry = earlier.unwrap_or_else(|| Retry {
             position: attempt.event.position,
@@ -329,6 +207,7 @@ impl Schedule {
             first_failed_at: now,
             ..Retry::default()
         });
+        retry.is_postponed = matches!(end, AttemptEnd::Postponed(_));
         match end {
             AttemptEnd::Accepted => return self.record_success(&attempt, now),
             AttemptEnd::Removed => return,
@@ -340,7 +219,7 @@ impl Schedule {
                 // The pause is that after a 429: it begins at once, and only its own request ends it.
                 let failure = Failure {
                     is_rate_limit: true,
-                    retry_after: None,
+                    ..Failure::default()
                 };
                 self.pause_if_needed(&attempt, &Retry::default(), failure, now, jitter);
             }
@@ -350,6 +229,12 @@ impl Schedule {
             }
         }
         self.waiting_retries.insert(retry);
+    }
+
+    fn free_place(&mut self, attempt: &Attempt) {
+        self.attempts_under_way -= 1;
+        self.bytes_under_way -= u64::from(attempt.event.bytes);
+        self.is_probing &= !attempt.is_probe;
     }
 
     fn record_success(&mut self, attempt: &Attempt, now: Micros) {
@@ -367,15 +252,30 @@ impl Schedule {
             retry.first_failed_at = now;
         }
         // Looking only now spares a pass over all failing events at each success. It can only delay giving up.
-        if !retry.is_overtaken && self.accepted_began_at > retry.first_failed_at {
-            (retry.is_overtaken, retry.overtaken_at) = (true, self.last_accepted_at);
+        let may_be_at_fault = failure.cause != FailureCause::NoConnection;
+        if may_be_at_fault
+            && !retry.is_overtaken()
+            && self.accepted_began_at > retry.first_failed_at
+        {
+            retry.overtaken_at = self.last_accepted_at;
         }
+        let is_receiver_down = match failure.cause {
+            FailureCause::NoConnection => true,
+            FailureCause::Unavailable => !retry.is_overtaken(),
+            FailureCause::Other => false,
+        };
         let wait = match failure.retry_after {
             Some(wait) => wait.clamp(FIRST_RETRY, LONGEST_RETRY_AFTER),
-            None => jittered(
-                doubled(FIRST_RETRY, retry.failures.into(), LONGEST_RETRY),
+            // The queue's pause spares the receiver, and the event is due whenever that ends.
+            None if is_receiver_down => jittered(
+                doubled(FIRST_RETRY, retry.failures.into(), LONGEST_PAUSE),
                 jitter,
             ),
+            None => {
+                let wait = doubled(FIRST_RETRY, retry.doublings.into(), LONGEST_RETRY);
+                retry.doublings = retry.doublings.saturating_add(1);
+                jittered(wait, jitter)
+            }
         };
         retry.failures = retry.failures.saturating_add(1);
         retry.last_failed_at = now;
@@ -390,10 +290,10 @@ impl Schedule {
         now: Micros,
         jitter: f64,
     ) {
-        if !retry.is_overtaken {
+        if !retry.is_overtaken() || failure.cause == FailureCause::NoConnection {
             self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
         }
-        let is_new_rate_limit = failure.is_rate_limit && !retry.is_overtaken;
+        let is_new_rate_limit = failure.is_rate_limit && !retry.is_overtaken();
         let failed_probes = match self.pause {
             Some(pause) if attempt.is_probe => pause.failed_probes.saturating_add(1),
             Some(pause) if is_new_rate_limit => pause.failed_probes,
@@ -417,6 +317,30 @@ impl Schedule {
         self.pause = None;
     }
 
+    /// Ends all waits, because the receiver's settings have changed. A paused queue tries one event first.
+    pub fn retry_all(&mut self, now: Duration) {
+        if let Some(pause) = &mut self.pause {
+            (pause.until, pause.failed_probes) = (micros(now), 0);
+        }
+        self.make_due(now, |_| true);
+    }
+
+    /// Ends the waits of [`AttemptEnd::Postponed`], because their cause is gone.
+    pub fn retry_postponed(&mut self, now: Duration) {
+        self.make_due(now, |retry| retry.is_postponed);
+    }
+
+    fn make_due(&mut self, now: Duration, is_chosen: impl Fn(&Retry) -> bool) {
+        let hasten = |mut retry: Retry| {
+            if is_chosen(&retry) {
+                retry.due_at = retry.due_at.min(micros(now));
+            }
+            retry
+        };
+        let retries = std::mem::take(&mut self.waiting_retries);
+        self.waiting_retries = retries.into_iter().map(hasten).collect();
+    }
+
     /// Forgets the failures of events that have left the backlog without an attempt, as dropped ones do.
     pub fn forget_removed(&mut self, backlog: &impl Backlog) {
         let is_waiting = |position: &Position| {
@@ -425,10 +349,12 @@ impl Schedule {
         };
         self.waiting_retries
             .retain(|retry| is_waiting(&retry.position));
+        self.untried_replays
+            .retain(|position, _| is_waiting(position));
         self.tried_ahead.retain(is_waiting);
     }
 
-    /// Returns the position up to which all events were tried.
+    /// Returns the position up to which all new events were tried.
     #[must_use]
     pub const fn tried_up_to(&self) -> Option<Position> {
         self.cursor

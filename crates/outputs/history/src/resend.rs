@@ -7,7 +7,7 @@ use crate::{
     filter::count_failure,
     search::{MAX_EVENTS, Step},
 };
-use api::{DecisionSpec, decision::QueueSpec, ingestor::Strategy};
+use api::{DecisionSpec, ingestor::Strategy};
 use base::{Event, IngestorUid, LetterId, Origin, SpecDigest};
 use decide::{
     forward::{self, CompiledQueue},
@@ -19,7 +19,7 @@ use ops::{
     kube::sessions::Scope,
 };
 
-/// Number of waiting events above which a queue gets no more from the history, so that new events come first.
+/// Number of waiting events above which a queue gets no more from the history, so that Ctrl-C stops a resend soon.
 const MAX_BACKLOG: u64 = 1_000;
 
 enum Target {
@@ -136,10 +136,7 @@ impl History {
         let stored = journal
             .spec_in_force(&uid.forward_queue(to))
             .ok_or_else(loading)?;
-        let spec: QueueSpec =
-            serde_json::from_str(&stored.text).map_err(|_unreadable| loading())?;
-        let queue =
-            CompiledQueue::new(spec.ingestor, spec.forward).map_err(|_outdated| loading())?;
+        let queue = CompiledQueue::from_stored(&stored.text).ok_or_else(loading)?;
         Ok(Target::Destination(Box::new(queue)))
     }
 

@@ -18,11 +18,14 @@ mod lookup;
 mod metrics;
 mod no_receiver;
 mod objects;
+mod order;
 mod pacing;
 mod queue;
 mod receiver;
 mod secrets;
 mod send_result;
+#[cfg(test)]
+pub(crate) mod simulation;
 mod supervisor;
 
 use std::{
@@ -34,7 +37,9 @@ use std::{
 
 use ipnet::IpNet;
 use kube::Client;
+use parking_lot::Mutex;
 use prometheus::Registry;
+use rand::{SeedableRng as _, rngs::SmallRng};
 
 pub use self::objects::{ObjectCache, ObjectName};
 use self::{
@@ -42,6 +47,7 @@ use self::{
 };
 use crate::pool::FairPool;
 use base::{DestinationUid, IngestorUid, LogId, QueueId, tasks::Tasks, time::Clock};
+use decide::forward::StoredPolicy;
 use delivery::attempts::AttemptBuffer;
 use journal::{
     facts::{ForwardProblem, ForwardState},
@@ -102,6 +108,35 @@ pub trait IngestorTable: Send + Sync + fmt::Debug + 'static {
     fn record_forward_problem(&self, queue: &QueueId, problem: ForwardProblem);
 }
 
+/// Returns the policy of a queue. That of a deleted Ingestor keeps the one that the journal has stored.
+fn policy_of(
+    queue: &QueueId,
+    ingestors: &dyn IngestorTable,
+    queues: &dyn ForwardQueues,
+) -> EntryPolicy {
+    // Read first, since an Ingestor may be deleted between the two calls, but never comes back.
+    let policy = ingestors.entry_policy(queue);
+    if ingestors.entry_state(queue) != EntryState::IngestorDeleted {
+        return policy;
+    }
+    // If its specs differ, the one that promises more counts.
+    let stored: Vec<_> = queues
+        .specs(queue)
+        .iter()
+        .map(|it| StoredPolicy::in_spec(it))
+        .collect();
+    let drops_oldest = !stored.is_empty() && stored.iter().all(|it| it.drops_oldest);
+    EntryPolicy {
+        dropping_entries: drops_oldest.then_some(NonZeroUsize::MIN),
+        is_awaited: false,
+        order: if stored.iter().any(|it| it.ordered) {
+            EntryOrder::Ordered
+        } else {
+            EntryOrder::Unordered
+        },
+    }
+}
+
 /// Parts of the gateway that forwarding uses.
 pub struct Forwarder {
     pub log: LogId,
@@ -115,6 +150,8 @@ pub struct Forwarder {
     /// The namespaces that the gateway serves. Empty: all.
     pub namespaces: Vec<String>,
     pub clock: Arc<dyn Clock>,
+    /// Decides the jitter of all waits.
+    pub seed: u64,
     pub tasks: Tasks,
     pub fetch: fetch::Options,
     /// Networks in which every namespace's receivers may be although they aren't public.
@@ -139,23 +176,38 @@ struct Shared {
     budget: FairPool,
     /// Number of events that wait for a retry, in all queues.
     failing_events: AtomicUsize,
+    /// Seeds the generator of each task.
+    random: Mutex<SmallRng>,
     metrics: Metrics,
 }
 
 impl Forwarder {
+    fn policy_of(&self, queue: &QueueId) -> EntryPolicy {
+        policy_of(queue, &*self.ingestors, &*self.queues)
+    }
+
     /// Starts to send, until the gateway's tasks are stopped. Returns the part that cores call.
     ///
     /// # Errors
     /// The metrics are registered already.
     pub fn start(self, registry: &Registry) -> prometheus::Result<Arc<dyn Paced>> {
+        self.start_with_budget(registry, budget::TOTAL_BYTES)
+    }
+
+    fn start_with_budget(
+        self,
+        registry: &Registry,
+        budget_bytes: u32,
+    ) -> prometheus::Result<Arc<dyn Paced>> {
         let (tasks, pacing) = (self.tasks.clone(), Arc::new(Pacing::new(&self)));
         let shared = Shared {
             http: Arc::new(HttpClient::new(&self.fetch, Arc::clone(&self.clock))),
             brokers: BrokerPool::default(),
             pacing: Arc::clone(&pacing),
-            budget: FairPool::new(budget::TOTAL_BYTES),
+            budget: FairPool::new(budget_bytes),
             failing_events: AtomicUsize::new(0),
             metrics: Metrics::register(registry)?,
+            random: Mutex::new(SmallRng::seed_from_u64(self.seed)),
             gateway: self,
         };
         let mut supervisor = Supervisor::new(Arc::new(shared));

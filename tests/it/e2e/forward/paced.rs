@@ -1,5 +1,8 @@
 //! Tests `rateLimit` and `ordered` with one gateway. The chaos scenarios `order` and `rate-limit` have three.
 
+use k8s_openapi::api::events::v1::Event;
+use kube::api::ListParams;
+
 use super::*;
 
 impl Service {
@@ -97,6 +100,73 @@ async fn removing_ordered_sends_the_waiting_events() {
         .merge_patch("hook", unordered)
         .await;
     shop.until_entry("billing", |it| it.sent == 7 && it.backlog == 1)
+        .await;
+    let events = shop.api::<Event>().await;
+    eventually("the Destination has an Event", async || {
+        let events = events.list(&ListParams::default()).await.unwrap();
+        events
+            .iter()
+            .any(|it| it.reason.as_deref() == Some("OrderBroken"))
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn order_outlasts_a_prune_and_a_restart() {
+    let service = Service::start(Some("")).await;
+    let shop = Shop::ordered_by_customer(1, &service).await;
+    shop.post_with_poison().await;
+    shop.api::<Ingestor>().await.delete_named("hook").await;
+    shop.api::<Destination>()
+        .await
+        .delete_named("billing")
+        .await;
+    let shop = shop.restart().await;
+
+    // The deleted Ingestor's events get their turn without a successor.
+    service.state.lock().unwrap().fails_on = Some("poison");
+    shop.destination("billing", json!({ "url": service.url }))
+        .await;
+    service.until_it_has(5).await;
+
+    shop.ingestor(json!([{ "name": "billing", "key": "body.customer", "ordered": true }]))
+        .await;
+    for customer in ["ann", "bob"] {
+        shop.post(
+            "",
+            &[],
+            &json!({ "customer": customer, "n": 5 }).to_string(),
+        )
+        .await;
+    }
+    shop.until_reason("billing", "WaitingForTurn").await;
+    service.until_it_has(6).await;
+    assert_eq!(service.numbers_of("ann"), [1]);
+    assert_eq!(service.numbers_of("bob"), [1, 2, 3, 4, 5]);
+    service.mend();
+    service.until_it_has(10).await;
+    assert_eq!(service.numbers_of("ann"), [1, 2, 3, 4, 5]);
+}
+
+#[tokio::test]
+async fn skip_finds_an_event_behind_megabytes_of_another_key() {
+    let service = Service::start(Some("")).await;
+    let shop = Shop::ordered_by_customer(1, &service).await;
+    for n in 0..5 {
+        let body = json!({ "customer": "ann", "n": n, "text": "x".repeat(600_000) });
+        shop.post("", &[], &body.to_string()).await;
+    }
+    shop.post("", &[], r#"{"customer":"bob"}"#).await;
+    let refused = found("the second key is tried", async || {
+        let refused = &service.state.lock().unwrap().refused;
+        refused.iter().find(|it| it["zen-key"] == "bob").cloned()
+    })
+    .await;
+    let id = refused["webhook-id"].to_str().unwrap();
+    shop.events(&format!("skip --destination shop/billing {id}"))
+        .await
+        .ok();
+    shop.until_entry("billing", |it| (it.dead_lettered, it.backlog) == (1, 5))
         .await;
 }
 

@@ -5,11 +5,15 @@ use std::{collections::BTreeMap, sync::Arc};
 use api::{
     Ingestor,
     condition::Reason,
-    decision::{Identity, QueueEntry, QueueSpec},
+    decision::{Identity, QueueEntry},
     ingestor::{FORWARD_MESSAGE, Forward, history_reasons},
 };
 use base::{HISTORY_QUEUE, IngestorUid};
-use decide::{forward::CompiledQueue, pipeline::CompileError, text::clip};
+use decide::{
+    forward::{CompiledQueue, StoredPolicy},
+    pipeline::CompileError,
+    text::clip,
+};
 use endpoint::routes::Endpoint;
 use journal::{
     SpecText,
@@ -37,8 +41,7 @@ pub(super) enum QueueStep {
 impl QueueSpecs {
     pub(super) fn new(in_force: &[SpecText], keeps_history: bool) -> Self {
         let compile = |stored: &SpecText| {
-            let spec: QueueSpec = serde_json::from_str(&stored.text).ok()?;
-            let queue = CompiledQueue::new(spec.ingestor, spec.forward).ok()?;
+            let queue = CompiledQueue::from_stored(&stored.text)?;
             // A text that another release has worded differently is stored anew.
             (queue.text == *stored.text).then(|| (queue.destination().to_owned(), queue))
         };
@@ -91,7 +94,7 @@ impl QueueSpecs {
             let stored = self.stored.get(&entry.name);
             let (queue, error) = form_in_force(identity, entry, stored);
             errors.extend(error.map(|error| format!("output.destinations[{index}].{error}")));
-            match queue {
+            match queue.and_then(|it| it.with_policy(StoredPolicy::of(entry)).ok()) {
                 Some(queue) if Some(&queue) == stored => queues.push(queue),
                 Some(queue) => {
                     let step = QueueStep::Write(queue.id.clone(), queue.text.as_str().into());

@@ -8,6 +8,7 @@ const STEP: Duration = Duration::from_millis(10);
 const FAILS: Option<Failure> = Some(Failure {
     is_rate_limit: false,
     retry_after: None,
+    cause: FailureCause::Other,
 });
 
 impl Backlog for BTreeMap<Position, u32> {
@@ -108,6 +109,7 @@ fn rate_limit(seconds: u64) -> Option<Failure> {
     Some(Failure {
         is_rate_limit: true,
         retry_after: Some(Duration::from_secs(seconds)),
+        cause: FailureCause::Other,
     })
 }
 
@@ -122,6 +124,43 @@ fn retries_double_up_to_a_minute() {
         queue.schedule.trouble(),
         Some(Trouble::Outage { since: STEP })
     );
+}
+
+#[test]
+fn a_receiver_that_is_down_does_not_double_the_wait() {
+    for cause in [FailureCause::NoConnection, FailureCause::Unavailable] {
+        let mut queue = Simulation::new(32);
+        queue.queue(1, 1);
+        queue.run(30, 0, |_| {
+            Some(Failure {
+                cause,
+                ..Failure::default()
+            })
+        });
+        // Its first failure of its own counts as the first.
+        queue.run(10, 0, |_| FAILS);
+        assert_eq!(
+            queue.attempt_seconds(0),
+            [0, 1, 3, 7, 12, 17, 22, 27, 32, 33, 36]
+        );
+    }
+}
+
+#[test]
+fn only_an_event_that_the_receiver_has_seen_is_given_up() {
+    for (cause, dead) in [
+        (FailureCause::NoConnection, 0),
+        (FailureCause::Unavailable, 1),
+    ] {
+        let mut queue = Simulation::new(32);
+        queue.run(30, 1, |event| {
+            (event == 0).then(|| Failure {
+                cause,
+                ..Failure::default()
+            })
+        });
+        assert_eq!(queue.dead.len(), dead);
+    }
 }
 
 #[test]

@@ -29,7 +29,7 @@ impl Schedule {
             return Some(Trouble::Outage { since });
         }
         // One without a failed request can't be sent, and its dead letter has no room.
-        let stuck = all.filter(|retry| retry.is_overtaken || retry.failures == 0);
+        let stuck = all.filter(|retry| retry.is_overtaken() || retry.failures == 0);
         Some(Trouble::SingleEvents {
             since: stuck.clone().map(since).min()?,
             count: stuck.count(),

@@ -115,10 +115,10 @@ impl OpenClient {
 
 /// Returns the result for an event that is given up if others succeed. If none does, the Destination or the entry is
 /// wrong, and the queue waits instead of giving up all of them.
-const fn maybe_own_fault(problem: ForwardProblem, retry_after: Duration) -> SendResult {
+fn maybe_own_fault(problem: ForwardProblem, retry_after: Duration) -> SendResult {
     let failure = Failure {
-        is_rate_limit: false,
         retry_after: Some(retry_after),
+        ..Failure::default()
     };
     SendResult::Failed(failure, problem)
 }

@@ -16,7 +16,6 @@ use http_body_util::Full;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use self::settings::{Rejection, Settings, SettingsCache};
 use super::{
@@ -39,18 +38,26 @@ use api::{
     Destination,
     destination::{ANSWER, DestinationReason, Http},
 };
-use base::{Event, Millis, time::Clock};
+use base::{
+    Event, Millis,
+    pool::{FairPool, Permit},
+    time::Clock,
+};
 use decide::text::clip;
-use delivery::{attempts::AttemptLine, schedule::Failure, shares::Limit};
+use delivery::{
+    attempts::AttemptLine,
+    schedule::{Failure, FailureCause},
+    shares::Limit,
+};
 use journal::facts::ForwardProblem;
 
 /// Maximum number of connections of all queues that stay open between two requests. Others are closed.
-const MAX_IDLE_CONNECTIONS: usize = 1_024;
+const MAX_IDLE_CONNECTIONS: u32 = 1_024;
 
 /// State that all `http` Destinations of a gateway share.
 pub(super) struct HttpClient {
     guard: SsrfGuard,
-    idle_connections: Arc<Semaphore>,
+    idle_connections: FairPool,
     pub(super) large_body_lock: LargeBodyLock,
     settings: SettingsCache,
     clock: Arc<dyn Clock>,
@@ -66,7 +73,7 @@ impl HttpClient {
         let max_requests = usize::try_from(MAX_REQUESTS).unwrap_or(usize::MAX);
         Self {
             guard: SsrfGuard::with_max_requests(options, max_requests),
-            idle_connections: Arc::new(Semaphore::new(MAX_IDLE_CONNECTIONS)),
+            idle_connections: FairPool::new(MAX_IDLE_CONNECTIONS),
             large_body_lock: LargeBodyLock::default(),
             settings: SettingsCache::default(),
             clock,
@@ -88,7 +95,7 @@ pub(super) struct HttpReceiver {
     namespace: Option<Arc<Namespace>>,
     /// `None`: the Destination has no `rateLimit`.
     pub(super) limiter: Option<Arc<Limiter>>,
-    idle: Mutex<Vec<(KeepAlive, OwnedSemaphorePermit)>>,
+    idle: Mutex<Vec<(KeepAlive, Permit)>>,
 }
 
 impl HttpReceiver {
@@ -176,10 +183,7 @@ impl HttpReceiver {
         };
         let response = match self.exchange(signed.request).await {
             Ok(response) => response,
-            Err(problem) if problem.reason == DestinationReason::Unreachable => {
-                return SendResult::Failed(Failure::default(), problem);
-            }
-            Err(problem) => return SendResult::Held(problem),
+            Err(error) => return self.result_without_response(&error),
         };
         if let Some(line) = line {
             line.status = Some(response.status().as_u16());
@@ -228,20 +232,30 @@ impl HttpReceiver {
         Ok((signed, token))
     }
 
+    fn namespace_name(&self) -> &str {
+        let namespace = self.namespace.as_ref();
+        namespace
+            .and_then(|it| it.metadata.name.as_deref())
+            .unwrap_or_default()
+    }
+
     async fn shape(&self, copy: &Event) -> Result<Request<Bytes>, String> {
         if !self.settings.shape.is_slow_for(copy) {
             return self.settings.request(copy);
         }
         let (settings, copy) = (Arc::clone(&self.settings), copy.clone());
         let shape = move || settings.request(&copy);
-        self.client.large_body_lock.run(shape).await
+        self.client
+            .large_body_lock
+            .run(self.namespace_name(), shape)
+            .await
     }
 
     /// Sends a request over one of the idle connections, or over a new one.
     async fn exchange(
         &self,
         request: Request<Full<Bytes>>,
-    ) -> Result<Response<Bytes>, ForwardProblem> {
+    ) -> Result<Response<Bytes>, fetch::Error> {
         let (mut connection, idle_slot) = self.idle.lock().pop().unzip();
         let keep_alive = connection.get_or_insert_default();
         let bounds = Bounds {
@@ -250,17 +264,39 @@ impl HttpReceiver {
         };
         let response = self
             .target
-            .send(&self.settings.guard, request, bounds, keep_alive)
+            .exchange(&self.settings.guard, request, bounds, keep_alive)
             .await;
         let new_slot = || {
-            Arc::clone(&self.client.idle_connections)
-                .try_acquire_owned()
-                .ok()
+            self.client
+                .idle_connections
+                .try_take_in(self.namespace_name(), 1)
         };
         self.idle
             .lock()
             .extend(connection.zip(idle_slot.or_else(new_slot)));
-        response.map_err(|error| problem_of(&error))
+        response
+    }
+
+    fn result_without_response(&self, error: &fetch::Error) -> SendResult {
+        let problem = problem_of(&self.target.explain(error));
+        if problem.reason != DestinationReason::Unreachable {
+            return SendResult::Held(problem);
+        }
+        let cause = if matches!(
+            error,
+            fetch::Error::Connect { .. } | fetch::Error::Resolve { .. }
+        ) {
+            FailureCause::NoConnection
+        } else {
+            FailureCause::Unavailable
+        };
+        SendResult::Failed(
+            Failure {
+                cause,
+                ..Failure::default()
+            },
+            problem,
+        )
     }
 
     fn failure_of(&self, response: &Response<Bytes>, credentials: &[HeaderValue]) -> SendResult {
@@ -299,6 +335,10 @@ impl HttpReceiver {
         let failure = Failure {
             is_rate_limit: status == StatusCode::TOO_MANY_REQUESTS,
             retry_after: answer.retry_after,
+            cause: match status.as_u16() {
+                502..=504 => FailureCause::Unavailable,
+                _ => FailureCause::Other,
+            },
         };
         SendResult::Failed(
             failure,

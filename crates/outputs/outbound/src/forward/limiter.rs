@@ -17,6 +17,9 @@ use delivery::shares::{Denied, Limit, TokenBucket};
 /// Time for which a backlog counts as demand after its queue has had its turn.
 const HELD_BACK_FOR: Duration = Duration::from_secs(1);
 
+/// Rounding can leave a wait of zero, which would spin until the clock moves.
+const SHORTEST_WAIT: Duration = Duration::from_micros(1);
+
 pub(super) struct Limiter {
     clock: Arc<dyn Clock>,
     started_at: Instant,
@@ -110,7 +113,7 @@ impl Limiter {
                 Ok(ticket) => return ticket,
                 Err(Denied::UntilRequestEnds) => self.changed.notified().await,
                 Err(Denied::For(wait)) => {
-                    tokio::time::timeout(wait, self.changed.notified())
+                    tokio::time::timeout(wait.max(SHORTEST_WAIT), self.changed.notified())
                         .await
                         .ok();
                 }

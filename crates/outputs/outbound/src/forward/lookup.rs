@@ -30,6 +30,7 @@ pub(super) struct Lookup {
     /// `None`: there is no Destination, or it isn't of the queue's team.
     pub(super) destination_uid: Option<String>,
     pub(super) used: UsedObjects,
+    pub(super) versions: Vec<String>,
 }
 
 /// A receiver that must not be used before its Namespace is checked.
@@ -63,6 +64,7 @@ pub(super) async fn look_up(
         destination_uid,
         receiver,
         used: objects.used,
+        versions: objects.versions,
     }
 }
 

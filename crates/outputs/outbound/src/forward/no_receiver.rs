@@ -17,6 +17,8 @@ pub(super) enum NoReceiverCause {
     NamespaceReplaced,
     /// The API server refuses a read. One that has just started does so until it has read its roles.
     Forbidden,
+    /// A Secret is read again only after its watch has reported a change, or has itself been refused for a minute.
+    SecretForbidden,
     ApiServerFails,
 }
 

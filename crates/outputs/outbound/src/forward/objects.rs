@@ -17,7 +17,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use kube::{Client, Resource};
+use kube::{Client, Resource, api::ObjectMeta};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
@@ -33,6 +33,10 @@ use ops::kube::{
 
 /// Time for which a failed read answers for all queues.
 const FAILURE_SHARED_FOR: Duration = Duration::from_secs(2);
+
+/// A 403 answers for a tenth of the time for which the object has been forbidden, and at most for this long. Each
+/// refused read is a line in the cluster's audit log.
+const MAX_REFUSAL_SHARED_FOR: Duration = Duration::from_secs(30);
 
 /// Namespace and name of an object. The first is empty for a Namespace.
 pub type ObjectName = (String, String);
@@ -65,6 +69,8 @@ struct Reading<K> {
     changes_before: u64,
     began_at: Instant,
     ended_at: Instant,
+    /// Time of the first in an unbroken series of 403s that ends with this reading.
+    forbidden_since: Option<Instant>,
 }
 
 /// Returns whether the API server says that an object doesn't exist. A 404 that names no resource only says that the
@@ -82,7 +88,10 @@ impl<K> Reading<K> {
     fn is_current(&self, changes: u64, is_watched: bool, now: Instant) -> bool {
         let age = now.saturating_duration_since(self.ended_at);
         if !self.is_answer() {
-            return age < FAILURE_SHARED_FOR;
+            let forbidden_for = self
+                .ended_at
+                .saturating_duration_since(self.forbidden_since.unwrap_or(self.ended_at));
+            return age < (forbidden_for / 10).clamp(FAILURE_SHARED_FOR, MAX_REFUSAL_SHARED_FOR);
         }
         self.changes_before == changes && (is_watched || age < RELOAD_EVERY)
     }
@@ -194,6 +203,8 @@ pub(super) struct ObjectReader<'a> {
     clock: &'a dyn Clock,
     pub(super) namespace: &'a str,
     pub(super) used: UsedObjects,
+    /// UID and version of the Destination and of each Secret that was found.
+    pub(super) versions: Vec<String>,
     /// Objects that were read before this time may belong to an earlier namespace of the same name.
     pub(super) not_before: Option<Instant>,
     /// When the newest of the objects so far was read.
@@ -208,6 +219,7 @@ impl<'a> ObjectReader<'a> {
             clock: &*gateway.clock,
             namespace,
             used: UsedObjects::default(),
+            versions: Vec::new(),
             not_before: None,
             newest_read_at: None,
         }
@@ -261,6 +273,7 @@ impl<'a> ObjectReader<'a> {
             let is_new_enough = !last.is_answer() || Some(last.began_at) >= not_before;
             is_new_enough && last.is_current(changes_before, is_watched, began_at)
         };
+        let forbidden_since = slot.last.lock().as_ref().and_then(|it| it.forbidden_since);
         let known = {
             let mut last = slot.last.lock();
             *last = last.take().filter(is_usable);
@@ -271,7 +284,11 @@ impl<'a> ObjectReader<'a> {
         } else {
             let namespace = Some(&*name.0).filter(|namespace| !namespace.is_empty());
             let result = call::get::<K>(self.client, namespace, &name.1).await;
+            let is_forbidden = result
+                .as_ref()
+                .is_err_and(|it| it.cause.code() == Some(403));
             let reading = Reading {
+                forbidden_since: forbidden_since.or(Some(began_at)).filter(|_| is_forbidden),
                 result: result.map(without_managed_fields).map(Arc::new),
                 changes_before,
                 began_at,
@@ -280,7 +297,10 @@ impl<'a> ObjectReader<'a> {
             slot.last.lock().insert(reading).clone()
         };
         drop(turn);
-        if reading.result.is_ok() {
+        if let Ok(object) = &reading.result {
+            if object.meta().namespace.is_some() {
+                self.versions.push(settings_version(object.meta()));
+            }
             self.newest_read_at = self.newest_read_at.max(Some(reading.ended_at));
         }
         let seen = reading.changes_before;
@@ -289,6 +309,13 @@ impl<'a> ObjectReader<'a> {
             .push(Box::new(move || slot.changes.load(Relaxed) != seen));
         reading.result
     }
+}
+
+/// Returns a text that changes with an object's settings. Where the kind has a generation, a new status leaves it alone.
+fn settings_version(metadata: &ObjectMeta) -> String {
+    let generation = metadata.generation.map(|it| it.to_string());
+    let version = generation.as_ref().or(metadata.resource_version.as_ref());
+    format!("{:?} {version:?}", metadata.uid)
 }
 
 /// They are often larger than the rest of the object.

@@ -3,29 +3,20 @@
 use std::{
     collections::HashMap,
     fmt,
-    sync::{Arc, Weak},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
 
-use super::{EntryOrder, Forwarder, IngestorTable, limiter::Limiter, link::QueueLink};
+use super::{Forwarder, limiter::Limiter, order::Orders};
 use base::{
-    DestinationUid, LogId, QueueId,
-    pace::{Bounds, Marks, Share, Usage},
+    DestinationUid,
+    pace::{Share, Usage},
     time::Clock,
 };
-use delivery::{lanes::Lanes, shares::Limit};
-use journal::{
-    forward::ForwardQueues,
-    pace::{Ask, PaceAnswer, Paced, Subject},
-};
-
-/// The lanes of an ordered queue whose task runs.
-pub(super) struct SharedLanes {
-    pub(super) lanes: Mutex<Lanes>,
-    link: Arc<QueueLink>,
-}
+use delivery::shares::Limit;
+use journal::pace::{Ask, PaceAnswer, Paced, Subject};
 
 /// Time for which a limiter outlasts its queues, as while their Secret is missing. It is the longest `period`.
 const UNUSED_KEPT_FOR: Duration = Duration::from_hours(1);
@@ -36,14 +27,10 @@ struct KeptLimiter {
 }
 
 pub(super) struct Pacing {
-    log: LogId,
-    queues: Arc<dyn ForwardQueues>,
-    ingestors: Arc<dyn IngestorTable>,
     clock: Arc<dyn Clock>,
     /// By the Destination's UID.
     limiters: Mutex<HashMap<String, KeptLimiter>>,
-    /// By the queue's id.
-    lanes: Mutex<HashMap<QueueId, Weak<SharedLanes>>>,
+    pub(super) orders: Orders,
 }
 
 impl fmt::Debug for Pacing {
@@ -55,12 +42,9 @@ impl fmt::Debug for Pacing {
 impl Pacing {
     pub(super) fn new(gateway: &Forwarder) -> Self {
         Self {
-            log: gateway.log,
-            queues: Arc::clone(&gateway.queues),
-            ingestors: Arc::clone(&gateway.ingestors),
             clock: Arc::clone(&gateway.clock),
             limiters: Mutex::default(),
-            lanes: Mutex::default(),
+            orders: Orders::new(gateway),
         }
     }
 
@@ -77,18 +61,6 @@ impl Pacing {
         Arc::clone(&kept.limiter)
     }
 
-    /// Returns empty lanes for a queue, of which cores are told until they are dropped.
-    pub(super) fn new_lanes(&self, link: &Arc<QueueLink>) -> Arc<SharedLanes> {
-        let lanes = Arc::new(SharedLanes {
-            lanes: Mutex::default(),
-            link: Arc::clone(link),
-        });
-        self.lanes
-            .lock()
-            .insert(link.id.clone(), Arc::downgrade(&lanes));
-        lanes
-    }
-
     pub(super) fn sweep(&self) {
         let now = self.clock.instant();
         self.limiters.lock().retain(|_, kept| {
@@ -97,33 +69,12 @@ impl Pacing {
             }
             now < kept.used_at + UNUSED_KEPT_FOR
         });
-        self.lanes.lock().retain(|_, it| it.strong_count() > 0);
     }
 
     fn usage(&self, destination: &DestinationUid, share: Option<Share>) -> Usage {
         let limiters = self.limiters.lock();
         let kept = limiters.get(&*destination.0);
         kept.map(|it| it.limiter.pace(share)).unwrap_or_default()
-    }
-
-    /// `None`: the queue may have ordered events that aren't in lanes yet.
-    fn marks(&self, queue: &QueueId, bounds: Option<Bounds>) -> Option<Marks> {
-        // An event that the journal lacks after this moment was acknowledged after it.
-        let now = self.clock.now();
-        let Some(shared) = self.lanes.lock().get(queue).and_then(Weak::upgrade) else {
-            let is_unordered = self.ingestors.entry_policy(queue).order == EntryOrder::Unordered;
-            let holds_up_nobody = is_unordered || self.queues.oldest_after(queue, None).is_none();
-            return holds_up_nobody.then(|| Lanes::default().marks(now, true));
-        };
-        let mut lanes = shared.lanes.lock();
-        if bounds.is_some_and(|bounds| lanes.set_bounds(self.log, bounds)) {
-            shared.link.wakeup.notify_one();
-        }
-        let are_all_read = self
-            .queues
-            .oldest_after(queue, lanes.read_up_to())
-            .is_none();
-        Some(lanes.marks(now, are_all_read))
     }
 }
 
@@ -142,7 +93,7 @@ impl Paced for Pacing {
                     answer.usages.push((destination, usage));
                 }
                 Subject::Order(queue, bounds) => {
-                    let marks = self.marks(&queue, bounds);
+                    let marks = self.orders.marks(&queue, bounds);
                     answer.marks.extend(marks.map(|marks| (queue, marks)));
                 }
             }

@@ -2,6 +2,8 @@
 
 mod admission;
 mod attempts;
+mod commits;
+mod dead_letters;
 mod ordered;
 mod report;
 mod results;
@@ -15,10 +17,13 @@ use std::{
 };
 
 use futures::{FutureExt, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
+use rand::{SeedableRng as _, rngs::SmallRng};
 use tokio_util::sync::CancellationToken;
 
 use self::{
     admission::Admission,
+    commits::Commits,
+    dead_letters::RefusedLetter,
     ordered::Ordered,
     route::{Route, RouteCache},
     steps::{Queue, Step},
@@ -27,9 +32,6 @@ use super::{EntryOrder, Shared, link::QueueLink, receiver::Receiver};
 use base::{Position, wait::sleep_until};
 use delivery::schedule::{Attempt, AttemptEnd, Limits, Schedule};
 use journal::facts::ForwardProblem;
-
-/// Number of sent events that aren't marked yet at which sending stops, as while the disk fails.
-const MAX_UNCOMMITTED: usize = 16_384;
 
 /// Wait after the journal has failed, or has had no room for a dead letter.
 const JOURNAL_RETRY: Duration = Duration::from_secs(5);
@@ -48,10 +50,6 @@ const MAX_FAILING_EVENTS: usize = 500_000;
 const FAILING_EVENTS_OF_ANY_QUEUE: usize = 1_024;
 
 /// Times are measured from `started_at`.
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "steps of each kind run independently"
-)]
 struct QueueTask {
     queue: Arc<Queue>,
     started_at: Instant,
@@ -71,12 +69,9 @@ struct QueueTask {
     deferred: Vec<Attempt>,
     /// Time since which the queue has waited for the budget.
     starved_since: Option<Duration>,
-    is_committing: bool,
-    /// Events that were sent, and aren't being marked as sent yet.
-    uncommitted: Vec<Position>,
-    /// Events of an ordered queue that are being marked as sent.
-    committing: Vec<Position>,
-    commit_at: Option<Duration>,
+    commits: Commits,
+    refused_letter: Option<RefusedLetter>,
+    random: SmallRng,
     report_at: Option<Duration>,
     /// Time of the last attempt. `None`: the queue is idle.
     active_at: Option<Duration>,
@@ -115,10 +110,9 @@ fn new_task(queue: &Arc<Queue>) -> QueueTask {
         is_reading: false,
         deferred: Vec::new(),
         starved_since: None,
-        is_committing: false,
-        uncommitted: Vec::new(),
-        committing: Vec::new(),
-        commit_at: None,
+        commits: Commits::default(),
+        refused_letter: None,
+        random: SmallRng::from_rng(&mut *queue.shared.random.lock()),
         report_at: None,
         active_at: None,
         blocked_until: Duration::ZERO,
@@ -141,13 +135,20 @@ impl QueueTask {
         now.saturating_duration_since(self.started_at)
     }
 
-    /// Returns when the entry's `ordered` has changed.
+    /// Returns whether a new task must take over: `ordered` has changed, or a Destination is back whose events were
+    /// released without regard to their order.
+    fn is_outdated(&self) -> bool {
+        let has_released_all = self.ordered.as_ref().is_some_and(|it| it.has_released_all);
+        self.queue.link.policy.lock().order != self.order
+            || has_released_all && !matches!(self.routes.route, Route::Gone(_))
+    }
+
     async fn run(&mut self) {
         let (link, clock) = (
             Arc::clone(&self.queue.link),
             Arc::clone(&self.queue.shared.gateway.clock),
         );
-        while link.policy.lock().order == self.order {
+        while !self.is_outdated() {
             let now = self.now();
             if link.must_forget_removed.swap(false, Ordering::Relaxed) {
                 match &mut self.ordered {
@@ -161,6 +162,7 @@ impl QueueTask {
                 self.steps
                     .extend(ordered.next_sorting().map(FutureExt::boxed));
             }
+            self.retry_if_letter_has_room(now);
             self.start_attempts(now);
             if !self.is_reading {
                 self.admission.give_back(self.routes.limiter());
@@ -169,6 +171,7 @@ impl QueueTask {
                 self.close_connections_if_idle(now),
                 self.start_lookup_if_due(now),
                 self.start_commit_if_due(now),
+                self.refused_letter.as_ref().map(|it| it.check_at),
                 self.report_if_due(now),
                 self.schedule.next_wakeup(&self.limits(), now),
                 Some(self.blocked_until).filter(|until| *until > now),
@@ -207,11 +210,7 @@ impl QueueTask {
             }
         };
         tokio::time::timeout(STOP_GRACE, ending).await.ok();
-        let sent = std::mem::take(&mut self.uncommitted);
-        if !sent.is_empty() {
-            let committed = Arc::clone(&self.queue).commit(sent).await;
-            self.on_step(committed);
-        }
+        self.commit_the_rest().await;
     }
 
     fn limits(&self) -> Limits {
@@ -233,8 +232,7 @@ impl QueueTask {
 
     /// Begins all attempts that the schedule allows.
     fn start_attempts(&mut self, now: Duration) {
-        if self.is_reading || now < self.blocked_until || self.uncommitted.len() >= MAX_UNCOMMITTED
-        {
+        if self.is_reading || now < self.blocked_until || self.commits.is_full() {
             return;
         }
         if self.routes.is_stale(now, self.active_at.is_some()) {
@@ -242,6 +240,7 @@ impl QueueTask {
         }
         let limits = self.limits();
         let mut attempts = std::mem::take(&mut self.deferred);
+        self.schedule.take_back_replays(&mut attempts);
         // At most one attempt waits for a ticket. Others would ignore the failures and pauses that come meanwhile.
         while self
             .routes
@@ -335,25 +334,6 @@ impl QueueTask {
         };
         self.steps
             .push(Arc::clone(&self.queue).look_up(current).boxed());
-        None
-    }
-
-    /// Marks the sent events, and drops those beyond the queue's part. Returns when to look again.
-    fn start_commit_if_due(&mut self, now: Duration) -> Option<Duration> {
-        if self.commit_at.is_none() && !self.is_committing && self.queue.exceeds_part() {
-            self.commit_at = Some(now);
-        }
-        let commit_at = self.commit_at.filter(|_| !self.is_committing)?;
-        if now < commit_at {
-            return Some(commit_at);
-        }
-        (self.is_committing, self.commit_at) = (true, None);
-        let sent = std::mem::take(&mut self.uncommitted);
-        if self.ordered.is_some() {
-            self.committing.clone_from(&sent);
-        }
-        self.steps
-            .push(Arc::clone(&self.queue).commit(sent).boxed());
         None
     }
 }

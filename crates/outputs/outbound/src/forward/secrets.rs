@@ -10,7 +10,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 
 use super::{
     health::{problem, problem_of},
-    no_receiver::{NoReceiver, read_failed},
+    no_receiver::{NoReceiver, NoReceiverCause, read_failed},
     objects::ObjectReader,
 };
 use crate::target::{
@@ -92,7 +92,11 @@ impl<'a, 'b> SecretReader<'a, 'b> {
     async fn read(&mut self, name: &str) -> Result<Arc<Secret>, NoReceiver> {
         let secret = self.objects.secret(name).await.map_err(|failure| {
             let error = secret_read_error(&failure, self.objects.namespace, name);
-            read_failed(&failure, problem_of(&error))
+            let mut failed = read_failed(&failure, problem_of(&error));
+            if failed.cause == NoReceiverCause::Forbidden {
+                failed.cause = NoReceiverCause::SecretForbidden;
+            }
+            failed
         })?;
         self.versions.secrets.push(secret.resource_version());
         Ok(secret)

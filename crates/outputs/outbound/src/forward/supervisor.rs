@@ -1,7 +1,7 @@
 //! Starts and stops the tasks of the forward queues, and reports their states once a second.
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -16,6 +16,7 @@ use super::{
     link::QueueLink,
     metrics::Levels,
     objects::{UsedObjects, watch_destinations},
+    order::order_id,
     queue,
 };
 use api::destination::DestinationReason;
@@ -39,7 +40,7 @@ struct SupervisedQueue {
 
 pub(super) struct Supervisor {
     shared: Arc<Shared>,
-    queues: HashMap<QueueId, SupervisedQueue>,
+    queues: BTreeMap<QueueId, SupervisedQueue>,
     is_watching: bool,
     has_logged_lost_spec: bool,
     stop: CancellationToken,
@@ -50,7 +51,7 @@ impl Supervisor {
         Self {
             stop: shared.gateway.tasks.token(),
             shared,
-            queues: HashMap::new(),
+            queues: BTreeMap::new(),
             is_watching: false,
             has_logged_lost_spec: false,
         }
@@ -62,6 +63,7 @@ impl Supervisor {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
+                biased;
                 () = self.stop.cancelled() => return,
                 _ = ticks.tick() => self.review_queues(),
                 ready = queues.ready() => {
@@ -115,8 +117,9 @@ impl Supervisor {
             return None;
         };
         let gateway = &self.shared.gateway;
-        let policy = gateway.ingestors.entry_policy(id);
+        let policy = gateway.policy_of(id);
         let link = QueueLink::new(id.clone(), spec, policy, gateway.clock.instant());
+        self.shared.pacing.orders.add_queue(&link);
         Some(SupervisedQueue {
             link: Arc::new(link),
             task: None,
@@ -147,7 +150,7 @@ impl Supervisor {
         let (gateway, now) = (&shared.gateway, shared.gateway.clock.now());
         let letters: HashMap<_, _> = gateway.queues.letter_counts().into_iter().collect();
         let (mut states, mut levels) = (ForwardStates::default(), Levels::default());
-        let mut reviewed = HashMap::with_capacity(self.queues.len());
+        let mut reviewed = BTreeMap::new();
         for (id, tally) in gateway.queues.tallies() {
             let parts = id.split_forward_queue();
             let Some((ingestor, name)) = parts.filter(|(_, name)| *name != HISTORY_QUEUE) else {
@@ -177,18 +180,47 @@ impl Supervisor {
             if let Some(destination) = destination.filter(|_| entry == EntryState::IngestorDeleted)
             {
                 let orphans = states.orphans_by_destination.entry(destination);
-                orphans.or_default().push(state.clone());
+                orphans.or_default().push(self.orphan_state(&id, &state));
             }
             states.by_ingestor.entry(ingestor).or_default().push(state);
             reviewed.extend(self.queues.remove_entry(&id));
         }
         self.queues = reviewed;
+        self.divide_spare_room();
+        shared
+            .pacing
+            .orders
+            .retain_queues(|id| self.queues.contains_key(id));
         shared.metrics.publish(levels);
         shared.brokers.sweep();
         shared.http.sweep();
         shared.pacing.sweep();
         gateway.objects.sweep();
         gateway.ingestors.set_forward_states(states);
+    }
+
+    /// Returns the state of a deleted Ingestor's queue, as the owner of its Destination gets it.
+    fn orphan_state(&self, id: &QueueId, state: &ForwardState) -> ForwardState {
+        let mut state = state.clone();
+        let link = self.queues.get(id).map(|queue| &queue.link);
+        if let Some(link) = link.filter(|it| it.policy.lock().order == EntryOrder::Ordered) {
+            state.name = order_id(&link.spec).to_string();
+        }
+        state
+    }
+
+    /// Sets the room of all queues with `whenFull: DropOldest`, and wakes those that have more than that.
+    fn divide_spare_room(&self) {
+        let journal = &self.shared.gateway.queues;
+        let links = self.queues.values().map(|queue| &queue.link);
+        let dropping = links.filter_map(|link| Some((link, link.policy.lock().dropping_entries?)));
+        let ids: Vec<_> = dropping.clone().map(|(link, _)| link.id.clone()).collect();
+        journal.divide_spare_room(&ids);
+        for (link, parts) in dropping {
+            if journal.exceeds_part(&link.id, parts) {
+                link.wakeup.notify_one();
+            }
+        }
     }
 }
 
@@ -210,7 +242,7 @@ impl SupervisedQueue {
             link.request(&link.must_look_up);
         }
         link.backlog.store(tally.backlog, Relaxed);
-        let policy = shared.gateway.ingestors.entry_policy(&link.id);
+        let policy = shared.gateway.policy_of(&link.id);
         // A skipped event that holds up no other is found gone at its next retry.
         let is_ordered = policy.order == EntryOrder::Ordered;
         let removed = tally.filtered + if is_ordered { tally.dead_lettered } else { 0 };

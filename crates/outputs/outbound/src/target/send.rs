@@ -27,12 +27,30 @@ impl Target {
         bounds: Bounds,
         connection: &mut KeepAlive,
     ) -> Result<Response<Bytes>, NotSent> {
+        let response = self.exchange(guard, request, bounds, connection).await;
+        response.map_err(|error| self.explain(&error))
+    }
+
+    /// Sends a request as [`Target::send`] does, for a caller that needs the kind of its error.
+    pub(crate) async fn exchange(
+        &self,
+        guard: &SsrfGuard,
+        request: Request<Full<Bytes>>,
+        bounds: Bounds,
+        connection: &mut KeepAlive,
+    ) -> Result<Response<Bytes>, fetch::Error> {
+        #[cfg(test)]
+        if let Some(services) = crate::forward::simulation::Services::of_this_thread() {
+            return services.respond(request, bounds.time).await;
+        }
         let direct = self.is_listed.then(|| guard.direct());
         let guard = direct.as_ref().unwrap_or(guard);
         let sending = guard.send(request, bounds, &self.allowed_networks, connection);
-        sending
-            .await
-            .map_err(|error| request_error(&error, &self.spec))
+        sending.await
+    }
+
+    pub(crate) fn explain(&self, error: &fetch::Error) -> NotSent {
+        request_error(error, &self.spec)
     }
 }
 

@@ -1,7 +1,11 @@
 //! Writes the status of a Destination that gets forwarded events. Gateways send those by themselves, so the status
 //! only sums up what the Ingestors that name it say, and what gateways say of the queues of deleted Ingestors.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use kube::ResourceExt as _;
 use tokio_util::sync::CancellationToken;
@@ -18,7 +22,7 @@ use api::{
     ingestor::{Followed, ForwardStatus},
     receiver::ReceiverSpec,
 };
-use base::{Bucket, DestinationUid, IngestorUid, Millis};
+use base::{Bucket, DestinationUid, IngestorUid, Millis, QueueId};
 use journal::facts::ForwardState;
 use resources::status::{Target, replace_or_get};
 
@@ -52,7 +56,13 @@ pub(super) async fn run(
             let ingestors = context.ingestors.of_destination(&name[0], &name[1]);
             let orphans = orphaned_queues(&context, &uid);
             let waiting = pacing
-                .update(&context, &shared.pacer, &destination, &ingestors)
+                .update(
+                    &context,
+                    &shared.pacer,
+                    &destination,
+                    &ingestors,
+                    &order_ids(&orphans),
+                )
                 .await;
             let outdated = outdated_gateway_condition(&context, &uid, &destination, &ingestors);
             let status = compute_status(
@@ -104,6 +114,7 @@ fn orphaned_queues(context: &Context, destination: &DestinationUid) -> Vec<Forwa
     let to_status = |queue: ForwardState| {
         let (reason, message) = queue.failure.map(|it| (it.reason, it.message)).unzip();
         ForwardStatus {
+            name: queue.name,
             backlog: i64::try_from(queue.backlog).unwrap_or(i64::MAX),
             to: queue.host,
             reason,
@@ -115,6 +126,16 @@ fn orphaned_queues(context: &Context, destination: &DestinationUid) -> Vec<Forwa
     states
         .flat_map(|state| state.destinations)
         .map(to_status)
+        .collect()
+}
+
+/// Returns the ids by which gateways are asked for the marks of deleted Ingestors' queues. Unordered ones have none.
+fn order_ids(orphans: &[ForwardStatus]) -> BTreeSet<QueueId> {
+    let names = orphans
+        .iter()
+        .map(|it| IngestorUid(it.name.as_str().into()));
+    names
+        .filter(|name| name.split_forward_queue().is_some())
         .collect()
 }
 

@@ -7,14 +7,16 @@ use kube::ResourceExt as _;
 use super::pacing::{PacedDestination, Pacer, SharedDestination};
 use crate::{Context, conditions::ConditionState, events::Events};
 use api::{Destination, Ingestor, destination::DestinationReason};
-use base::{DestinationUid, IngestorUid};
+use base::{DestinationUid, IngestorUid, QueueId};
 
 #[derive(Default)]
 pub(super) struct Pacing {
     /// `None`: the Destination needs no calls.
     paced: Option<SharedDestination>,
-    /// Gateways for which the Destination has got an Event `OrderBroken`.
-    reported: BTreeSet<String>,
+    /// Gateways whose `waitForGateway` has passed.
+    given_up: BTreeSet<String>,
+    /// Notes for which the Destination has no Event `OrderBroken` yet: at most one for each gateway or Ingestor and cause.
+    unreported: BTreeSet<String>,
 }
 
 impl Pacing {
@@ -25,21 +27,31 @@ impl Pacing {
         pacer: &Pacer,
         destination: &Destination,
         ingestors: &[Arc<Ingestor>],
+        orphans: &BTreeSet<QueueId>,
     ) -> Option<ConditionState> {
         let (uid, now) = (IngestorUid(destination.uid()?.into()), context.now());
         self.paced.take_if(|paced| {
             let mut paced = paced.lock();
-            paced.update(ingestors);
+            self.unreported
+                .extend(paced.update(ingestors, orphans, now.instant));
             !paced.is_needed()
         });
         if self.paced.is_none() {
-            let paced = PacedDestination::if_needed(destination, ingestors, now.instant)?;
-            self.paced = Some(pacer.add(&uid, paced));
+            let paced = PacedDestination::if_needed(destination, ingestors, orphans, now.instant);
+            self.paced = paced.map(|paced| pacer.add(&uid, paced));
         }
-        let gateways = pacer.gateways(context);
-        let silent = self.paced.as_ref()?.lock().silent_gateways(&gateways, now);
-        self.report_broken_order(context, &uid, destination, silent.given_up)
-            .await;
+        let silent = self
+            .paced
+            .as_ref()
+            .map(|it| it.lock().silent_gateways(&pacer.gateways(context), now));
+        let silent = silent.unwrap_or_default();
+        for gateway in silent.given_up.difference(&self.given_up) {
+            self.unreported.insert(format!(
+                "waitForGateway has passed, so ordered events no longer wait for {gateway}. If it returns, its events arrive out of order"
+            ));
+        }
+        self.given_up = silent.given_up;
+        self.report_broken_order(context, &uid, destination).await;
         let names = Vec::from_iter(silent.awaited).join(", ");
         (!names.is_empty()).then(|| {
             let message = format!(
@@ -54,26 +66,18 @@ impl Pacing {
         context: &Context,
         uid: &DestinationUid,
         destination: &Destination,
-        given_up: BTreeSet<String>,
     ) {
-        self.reported.retain(|gateway| given_up.contains(gateway));
-        for gateway in given_up {
-            let Some(owner) = context
-                .status_owner(uid)
-                .filter(|_| !self.reported.contains(&gateway))
-            else {
-                continue;
-            };
-            let note = format!(
-                "waitForGateway has passed, so ordered events no longer wait for {gateway}. If it returns, its events arrive out of order"
-            );
+        while let Some(note) = self.unreported.first().cloned()
+            && let Some(owner) = context.status_owner(uid)
+        {
             let events = Events::new(context.client.clone(), owner.holder);
-            if events
+            if !events
                 .warn(destination, "OrderBroken", "Deliver", note)
                 .await
             {
-                self.reported.insert(gateway);
+                return;
             }
+            self.unreported.pop_first();
         }
     }
 }

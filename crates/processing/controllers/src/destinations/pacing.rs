@@ -1,6 +1,7 @@
 //! Calls each gateway in a loop, for this core's Destinations that have `rateLimit` or ordered queues (ADR 0043).
 
 mod destination;
+mod ordered_queue;
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -8,22 +9,23 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ::feed::Now;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 
-use self::destination::Gateways;
 pub(super) use self::destination::PacedDestination;
+use self::ordered_queue::Gateways;
 use crate::{Context, Gateway};
-use base::{Bucket, DestinationUid, LogId};
+use base::{Bucket, DestinationUid, LogId, wait::sleep_until};
 use journal::{
     outgoing::NotSent,
-    pace::{Ask, MAX_ASKS, PaceAnswer, PaceRequest},
+    pace::{Ask, MAX_ASKS, PaceAnswer, PaceRequest, Subject},
 };
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Pauses between two passes over a gateway's queues: while ordered events wait, and otherwise.
+/// Pauses between two calls to a gateway: about the queues whose ordered events move, and about everything.
 const BUSY_PAUSE: Duration = Duration::from_millis(20);
 const IDLE_PAUSE: Duration = Duration::from_millis(200);
 
@@ -31,6 +33,8 @@ const IDLE_PAUSE: Duration = Duration::from_millis(200);
 const WARM_UP: Duration = Duration::from_secs(5);
 
 pub(super) type SharedDestination = Arc<Mutex<PacedDestination>>;
+
+type SubjectsOf = fn(&mut PacedDestination, LogId, Option<&Gateways>, Now) -> Vec<Subject>;
 
 pub(super) struct Pacer {
     started_at: Instant,
@@ -96,8 +100,24 @@ impl Pacer {
         }
     }
 
-    /// Asks a gateway about all Destinations, and pauses.
+    /// Asks a gateway about all Destinations, and then only about busy queues until the next pass is due.
     async fn pass(&self, context: &Context, gateway: Arc<dyn Gateway>) -> LogId {
+        let mut has_answered = self
+            .ask(context, &*gateway, PacedDestination::subjects)
+            .await;
+        let ends_at = context.clock.instant() + IDLE_PAUSE;
+        while has_answered && context.clock.instant() + BUSY_PAUSE < ends_at {
+            sleep(BUSY_PAUSE).await;
+            has_answered = self
+                .ask(context, &*gateway, PacedDestination::busy_subjects)
+                .await;
+        }
+        sleep_until(&*context.clock, Some(ends_at)).await;
+        gateway.log()
+    }
+
+    /// Returns whether there was anything to ask, and the gateway has answered.
+    async fn ask(&self, context: &Context, gateway: &dyn Gateway, subjects_of: SubjectsOf) -> bool {
         let (log, now) = (gateway.log(), context.now());
         let is_warm = now.instant.saturating_duration_since(self.started_at) >= WARM_UP;
         let gateways = self.gateways(context);
@@ -111,9 +131,12 @@ impl Pacer {
         for (uid, destination) in &destinations {
             if let Some((own, epoch)) = context.ownership.owner(Bucket::of(uid)) {
                 holder = Some(own);
-                let subjects = destination
-                    .lock()
-                    .subjects(log, is_warm.then_some(&gateways), now);
+                let subjects = subjects_of(
+                    &mut destination.lock(),
+                    log,
+                    is_warm.then_some(&gateways),
+                    now,
+                );
                 asks.extend(subjects.into_iter().map(|subject| {
                     let ask = Ask {
                         destination: uid.clone(),
@@ -126,23 +149,21 @@ impl Pacer {
         }
         // A Destination's loop may end during the calls, and its successor must not get their answers.
         drop(destinations);
-        let mut has_events = false;
+        let has_asks = !asks.is_empty();
         while let Some(holder) = holder.clone().filter(|_| !asks.is_empty()) {
             let (asks, asked): (_, Vec<_>) = asks.drain(..asks.len().min(MAX_ASKS)).unzip();
-            let Some(answer) = self.call(&*gateway, PaceRequest { holder, asks }).await else {
-                has_events = false;
-                break;
+            let Some(answer) = self.call(gateway, PaceRequest { holder, asks }).await else {
+                return false;
             };
             let mut asked: Vec<_> = asked.iter().filter_map(Weak::upgrade).collect();
             asked.dedup_by(|one, other| Arc::ptr_eq(one, other));
             for destination in asked {
-                let mut destination = destination.lock();
-                destination.record(log, &answer, context.clock.instant());
-                has_events |= destination.has_ordered_events();
+                destination
+                    .lock()
+                    .record(log, &answer, context.clock.instant());
             }
         }
-        sleep(if has_events { BUSY_PAUSE } else { IDLE_PAUSE }).await;
-        log
+        has_asks
     }
 
     async fn call(&self, gateway: &dyn Gateway, request: PaceRequest) -> Option<PaceAnswer> {

@@ -21,10 +21,12 @@ impl History {
             2 => AttemptEnd::Failed(Failure {
                 is_rate_limit: true,
                 retry_after: Some(seconds),
+                cause: FailureCause::Other,
             }),
             3 => AttemptEnd::Failed(Failure {
                 is_rate_limit: false,
                 retry_after: Some(seconds),
+                cause: FailureCause::Other,
             }),
             _ => AttemptEnd::Failed(Failure::default()),
         }

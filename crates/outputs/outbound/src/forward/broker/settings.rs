@@ -61,6 +61,7 @@ impl<'a, 'b> SettingsReader<'a, 'b> {
         let shaper = Shaper {
             shape: compile().map_err(|it| problem_of_field(&it))?,
             header_secrets,
+            namespace: namespace.clone(),
             large_body_lock: self.shared.http.large_body_lock.clone(),
         };
         Ok(pool.insert(&namespace, uid, (settings, shaper), versions))

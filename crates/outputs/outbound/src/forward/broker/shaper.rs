@@ -12,6 +12,7 @@ pub(super) struct Shaper {
     pub(super) shape: MessageShape,
     /// A value for each header with a `secretRef`.
     pub(super) header_secrets: Vec<HeaderValue>,
+    pub(super) namespace: String,
     pub(super) large_body_lock: LargeBodyLock,
 }
 
@@ -22,6 +23,6 @@ impl Shaper {
         }
         let shaper = Arc::clone(self);
         let shape = move || shaper.shape.message(copy, &shaper.header_secrets);
-        Box::pin(self.large_body_lock.run(shape)).await
+        Box::pin(self.large_body_lock.run(&self.namespace, shape)).await
     }
 }

@@ -47,6 +47,7 @@ impl Bench {
             clock: &self.clock,
             namespace: "shop",
             used: UsedObjects::default(),
+            versions: Vec::new(),
             not_before: None,
             newest_read_at: None,
         };
@@ -105,4 +106,20 @@ async fn what_no_watch_covers_is_read_again_after_a_while() {
     bench.look_up("billing", "forbidden").await;
     assert_eq!(bench.requests_before(HOUR), "billing forbidden shop");
     assert!(bench.cache.secrets_to_watch().borrow().is_empty());
+}
+
+#[tokio::test]
+async fn secret_that_stays_forbidden_is_read_twice_a_minute() {
+    let bench = Bench::new();
+    let _queue = bench.look_up("billing", "forbidden").await;
+    bench.requests_before(HOUR);
+    let mut reads = 0;
+    for _ in 0..12 {
+        bench.look_up("billing", "forbidden").await;
+        reads += bench
+            .requests_before(Duration::from_secs(5))
+            .matches("forbidden")
+            .count();
+    }
+    assert_eq!(reads, 2);
 }

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use super::steps::{Queue, Step};
-use crate::forward::{budget::request_cost, health::status_text, pacing::SharedLanes};
+use crate::forward::{budget::request_cost, health::status_text, order::SharedLanes};
 use base::{Event, Millis, Position};
 use decide::forward::{WEBHOOK_ID_HEADER, header};
 use delivery::{
@@ -30,6 +30,8 @@ pub(super) struct Ordered {
     /// By journal position.
     begun: HashMap<Position, BegunHead>,
     pub(super) is_sorting: bool,
+    /// True once the events are to become dead letters. No core gives bounds for a Destination that is gone.
+    pub(super) has_released_all: bool,
     /// Time since which the next events can't be read, from the start of the queue's task.
     pub(super) unreadable_since: Option<Duration>,
 }
@@ -37,10 +39,11 @@ pub(super) struct Ordered {
 impl Ordered {
     pub(super) fn new(queue: Arc<Queue>) -> Self {
         Self {
-            shared: queue.shared.pacing.new_lanes(&queue.link),
+            shared: queue.shared.pacing.orders.new_lanes(&queue.link),
             queue,
             begun: HashMap::new(),
             is_sorting: false,
+            has_released_all: false,
             unreadable_since: None,
         }
     }
@@ -63,7 +66,16 @@ impl Ordered {
         limits: &Limits,
         now: Duration,
     ) -> Option<Attempt> {
-        let lanes = self.shared.lanes.lock();
+        let mut lanes = self.shared.lanes.lock();
+        if !schedule.has_untried(&*lanes) {
+            if self.has_released_all {
+                lanes.release_all();
+            }
+            lanes.admit_replays(
+                |at| self.queue.find(at),
+                self.queue.shared.gateway.clock.now(),
+            );
+        }
         let mut attempt = schedule.start(&*lanes, limits, now)?;
         // A retry's head may have been skipped meanwhile. No event has the highest position, so it is found gone.
         let head = lanes.released_head(attempt.event.position);
@@ -184,6 +196,9 @@ async fn sort(
     let (now, mut lanes) = (gateway.clock.now(), shared.lanes.lock());
     for (position, copy) in positions.into_iter().zip(copies) {
         match copy.zip(queue.find(position)) {
+            Some((copy, _)) if queue.is_replay(position) => {
+                lanes.add_replay(lane_of(&copy), position)
+            }
             Some((copy, event)) => lanes.add(lane_of(&copy), position, event, now),
             None => lanes.skip(position),
         }

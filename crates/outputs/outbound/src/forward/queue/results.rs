@@ -3,30 +3,22 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
-use tracing::warn;
+use rand::RngExt as _;
 
 use super::{
     JOURNAL_RETRY, QueueTask,
     route::Route,
     steps::{ReadEvent, Step},
 };
-use crate::forward::{
-    health::{problem, status_text},
-    lookup::Lookup,
-    send_result::SendResult,
-};
+use crate::forward::{health::problem, lookup::Lookup, send_result::SendResult};
 use api::destination::DestinationReason;
 use delivery::{
     attempts::AttemptLine,
     schedule::{Attempt, AttemptEnd},
 };
-use journal::{SubscriptionError, facts::ForwardProblem};
+use journal::SubscriptionError;
 
-/// Time for which sent events are collected before they are marked in the journal, which costs a sync. A gateway that
-/// is killed sends those again. A queue for which senders or later events wait marks them at once.
-const COMMIT_DELAY: Duration = Duration::from_millis(50);
-
-/// Wait of a looped or rejected event for which no dead letter could be stored. Each try reads one in full.
+/// Wait of a looped or rejected event for which no dead letter could be stored, unless room is freed earlier.
 const UNSENDABLE_RETRY: Duration = Duration::from_mins(15);
 
 impl QueueTask {
@@ -48,42 +40,16 @@ impl QueueTask {
                 }
             }
             Step::Sent(attempt, result, line) => self.on_sent(attempt, result, line, now),
-            // It was discarded during its last attempt.
-            Step::GaveUp {
-                attempt,
-                stored: Ok(false),
-                ..
-            } if !self.queue.has(attempt.journal_position) => {
-                self.end_attempt(attempt, AttemptEnd::Removed, now);
-            }
             Step::GaveUp {
                 attempt,
                 letter,
                 stored,
                 otherwise,
             } => {
-                let end = self
-                    .on_dead_letter(&letter, stored, now)
-                    .unwrap_or(otherwise);
-                self.end_attempt(attempt, end, now);
+                let end = self.on_dead_letter(&attempt, letter, stored, now);
+                self.end_attempt(attempt, end.unwrap_or(otherwise), now);
             }
-            Step::Committed(Ok(())) => self.end_commit(),
-            Step::Committed(Err((sent, error))) => {
-                warn!(queue = %self.queue.link.id, %error, "forwarded events aren't marked as sent or dropped; trying again");
-                if !sent.is_empty() {
-                    self.committing.clear();
-                }
-                self.end_commit();
-                self.uncommitted.extend(sent);
-                self.commit_at = Some(now + JOURNAL_RETRY);
-            }
-        }
-    }
-
-    fn end_commit(&mut self) {
-        self.is_committing = false;
-        if let Some(ordered) = &mut self.ordered {
-            self.committing.drain(..).for_each(|it| ordered.leave(it));
+            Step::Committed(result) => self.on_committed(result, now),
         }
     }
 
@@ -115,11 +81,12 @@ impl QueueTask {
         if let Some(ordered) = &mut self.ordered {
             ordered.end_attempt(position, end);
         }
-        self.schedule.finish(attempt, end, now, rand::random());
+        self.schedule
+            .finish(attempt, end, now, self.random.random());
     }
 
     /// Returns which of its event's attempts this is, from 1.
-    fn number_of(&self, attempt: &Attempt) -> u32 {
+    pub(super) fn number_of(&self, attempt: &Attempt) -> u32 {
         let interruptions = self.interruptions.get(&attempt.journal_position);
         1 + self.schedule.earlier_failures(attempt) + interruptions.unwrap_or(&0)
     }
@@ -129,12 +96,19 @@ impl QueueTask {
         *link.used_objects.lock() = lookup.used;
         link.health.lock().destination_uid = lookup.destination_uid;
         let entry = self.queue.shared.gateway.ingestors.entry_state(&link.id);
+        if lookup.receiver.is_ok() && lookup.versions != self.routes.versions {
+            self.routes.versions = lookup.versions;
+            self.schedule.retry_all(now);
+        }
         self.routes.update(lookup.receiver, entry, now);
         if matches!(self.routes.route, Route::Gone(_)) {
             self.schedule.resume();
+            if let Some(ordered) = &mut self.ordered {
+                ordered.has_released_all = true;
+            }
         }
         // The supervisor would tell only within a second that the Ingestors are read.
-        *link.policy.lock() = self.queue.shared.gateway.ingestors.entry_policy(&link.id);
+        *link.policy.lock() = self.queue.shared.gateway.policy_of(&link.id);
         (self.is_looking_up, self.report_at) = (false, Some(now));
     }
 
@@ -180,14 +154,7 @@ impl QueueTask {
     ) {
         let end = match result {
             SendResult::Accepted => {
-                self.uncommitted.push(attempt.journal_position);
-                let is_awaited = self.queue.link.policy.lock().is_awaited;
-                let delay = if is_awaited || self.ordered.is_some() {
-                    Duration::ZERO
-                } else {
-                    COMMIT_DELAY
-                };
-                self.commit_at.get_or_insert(now + delay);
+                self.commit_soon(attempt.journal_position, now);
                 AttemptEnd::Accepted
             }
             SendResult::Failed(failure, answer)
@@ -231,43 +198,5 @@ impl QueueTask {
         };
         self.queue.record(line.as_deref());
         self.end_attempt(attempt, end, now);
-    }
-
-    /// Turns an event into a dead letter. If that can't be stored, the attempt ends as `otherwise`.
-    pub(super) fn give_up(
-        &self,
-        attempt: Attempt,
-        line: Option<Box<AttemptLine>>,
-        letter: ForwardProblem,
-        otherwise: AttemptEnd,
-    ) {
-        let number = self.number_of(&attempt);
-        let storing = Arc::clone(&self.queue).give_up((attempt, number), line, letter, otherwise);
-        self.steps.push(storing.boxed());
-    }
-
-    /// Reports why a dead letter isn't stored, if it isn't. `None`: the event stays in the queue.
-    fn on_dead_letter(
-        &mut self,
-        letter: &ForwardProblem,
-        stored: Result<bool, SubscriptionError>,
-        now: Duration,
-    ) -> Option<AttemptEnd> {
-        let why = match stored {
-            Ok(true) => return Some(AttemptEnd::Removed),
-            Ok(false) => {
-                "the namespace's room for dead letters (--journal-letter-bytes) is full, so replay or discard some".to_owned()
-            }
-            Err(error) => error.to_string(),
-        };
-        let message = format!("an event stays queued, since {why}: {}", letter.message);
-        self.last_failure = Some(ForwardProblem {
-            reason: letter.reason.clone(),
-            message: status_text(&message),
-        });
-        if matches!(self.routes.route, Route::Gone(_)) {
-            self.blocked_until = now + JOURNAL_RETRY;
-        }
-        None
     }
 }

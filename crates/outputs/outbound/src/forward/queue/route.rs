@@ -52,6 +52,8 @@ pub(super) struct RouteCache {
     /// Time since which both the Destination and its entry are missing.
     gone_since: Option<Duration>,
     read_at: Duration,
+    /// Versions of the objects from which the last receiver was made.
+    pub(super) versions: Vec<String>,
     /// True if the last reading has failed for a cause that no watch may report, such as a broker that is down.
     is_unusable: bool,
 }
@@ -134,6 +136,7 @@ impl RouteCache {
             }
             NoReceiverCause::ApiServerFails
             | NoReceiverCause::Forbidden
+            | NoReceiverCause::SecretForbidden
             | NoReceiverCause::DestinationMissing
             | NoReceiverCause::Unusable => Route::Held(error.problem),
         };
@@ -193,6 +196,7 @@ mod tests {
         for (cause, entry, routes) in [
             (ApiServerFails, Removed, "open open open open open"),
             (Forbidden, Removed, "open open held held held"),
+            (SecretForbidden, Present, "held held held held held"),
             (Unusable, Removed, "held held held held held"),
             (DestinationMissing, Present, "held held held held held"),
             (DestinationMissing, Removed, "held gone gone gone gone"),

@@ -65,7 +65,22 @@ const fn to_queued(QueuedCopy { position, bytes }: QueuedCopy) -> Queued {
     Queued { position, bytes }
 }
 
+pub(super) fn to_letter(problem: &ForwardProblem) -> Letter {
+    Letter {
+        index: 0,
+        reason: problem.reason.as_str().into(),
+        message: problem.message.clone(),
+    }
+}
+
 impl Backlog for Queue {
+    fn is_replay(&self, position: Position) -> bool {
+        self.shared
+            .gateway
+            .queues
+            .is_replay(&self.link.id, position)
+    }
+
     fn oldest_after(&self, after: Option<Position>) -> Option<Queued> {
         self.shared
             .gateway
@@ -85,7 +100,10 @@ impl Backlog for Queue {
 
 impl Queue {
     pub(super) fn new(shared: Arc<Shared>, link: Arc<QueueLink>) -> Self {
-        let budget = shared.budget.member_in(&link.spec.ingestor.namespace);
+        let namespace = &link.spec.ingestor.namespace;
+        #[cfg(test)]
+        let namespace = crate::forward::simulation::budget_namespace(namespace);
+        let budget = shared.budget.member_in(namespace);
         Self {
             ingestor: IngestorUid(link.spec.ingestor.uid.as_str().into()),
             shared,
@@ -248,14 +266,9 @@ impl Queue {
             }
             request => request,
         };
-        let stored_letter = Letter {
-            index: 0,
-            reason: letter.reason.as_str().into(),
-            message: letter.message.clone(),
-        };
         let queues = &self.shared.gateway.queues;
         let stored = queues
-            .give_up(&self.link.id, attempt.journal_position, stored_letter)
+            .give_up(&self.link.id, attempt.journal_position, to_letter(&letter))
             .await;
         if let Some(line) = &mut line {
             line.gave_up = matches!(stored, Ok(true));

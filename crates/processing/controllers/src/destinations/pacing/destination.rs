@@ -6,13 +6,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::delivery::{
-    lanes::Arbiter,
-    shares::{Dealer, Limit},
-};
+use ::delivery::shares::{Dealer, Limit};
 use ::feed::Now;
 use kube::ResourceExt as _;
 
+use super::ordered_queue::{Gateways, OrderedQueue};
 use crate::conditions::parse_time;
 use api::{Destination, Ingestor, duration, ingestor::Forward};
 use base::{DestinationUid, IngestorUid, LogId, Millis, QueueId};
@@ -24,15 +22,6 @@ const WAIT_FOR_GATEWAY: Duration = Duration::from_mins(15);
 /// Silence of an awaited gateway after which the Destination's status names it.
 const LONG_WAIT: Duration = Duration::from_mins(1);
 
-/// The gateways that a core knows.
-#[derive(Default)]
-pub(in crate::destinations) struct Gateways {
-    /// Names of those that it has reached in the last two minutes, except `outdated` ones.
-    pub(super) recent: BTreeMap<LogId, String>,
-    /// Those of a release without the call. They ignore the fields, so nobody waits for them.
-    pub(super) outdated: BTreeSet<LogId>,
-}
-
 /// Names of the gateways that hold ordered events up.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(in crate::destinations) struct SilentGateways {
@@ -40,45 +29,6 @@ pub(in crate::destinations) struct SilentGateways {
     pub(in crate::destinations) awaited: BTreeSet<String>,
     /// Those whose events are overtaken, since `waitForGateway` has passed.
     pub(in crate::destinations) given_up: BTreeSet<String>,
-}
-
-#[derive(Default)]
-struct OrderedQueue {
-    arbiter: Arbiter,
-    wait_for_gateway: Duration,
-    /// The Ingestor's `status.waiting`: each gateway's name, and its `missingSince`.
-    listed: BTreeMap<LogId, (String, Option<Millis>)>,
-    /// When each gateway has last reported marks, or was first awaited.
-    heard_at: HashMap<LogId, Instant>,
-}
-
-impl OrderedQueue {
-    /// Returns the name of each gateway that may have events, and for how long it has reported no marks.
-    fn silences(&mut self, gateways: &Gateways, now: Now) -> BTreeMap<LogId, (String, Duration)> {
-        let recent = gateways
-            .recent
-            .iter()
-            .map(|(log, name)| (*log, (name.clone(), Duration::ZERO)));
-        let mut silences: BTreeMap<_, _> = recent.collect();
-        for (log, (name, missing_since)) in &self.listed {
-            // The status knows of a silence that began before this owner did, but may be behind a gateway's return.
-            let missing_for = missing_since.map_or(Duration::ZERO, |since| now.wall.since(since));
-            if !gateways.outdated.contains(log) {
-                silences
-                    .entry(*log)
-                    .or_insert_with(|| (name.clone(), missing_for));
-            }
-        }
-        self.heard_at.retain(|log, _| silences.contains_key(log));
-        for (log, (_, silence)) in &mut silences {
-            let heard_at = *self.heard_at.entry(*log).or_insert(now.instant);
-            *silence = now
-                .instant
-                .saturating_duration_since(heard_at)
-                .max(*silence);
-        }
-        silences
-    }
 }
 
 pub(in crate::destinations) struct PacedDestination {
@@ -91,10 +41,11 @@ pub(in crate::destinations) struct PacedDestination {
 }
 
 impl PacedDestination {
-    /// `None`: the Destination has no `rateLimit`, and none of its Ingestors has `ordered` for it.
+    /// `None`: the Destination has no `rateLimit`, and no ordered queue.
     pub(in crate::destinations) fn if_needed(
         destination: &Destination,
         ingestors: &[Arc<Ingestor>],
+        orphans: &BTreeSet<QueueId>,
         now: Instant,
     ) -> Option<Self> {
         let limit = destination
@@ -109,7 +60,7 @@ impl PacedDestination {
             dealer: limit.map(|it| Dealer::new(Limit::of(it))),
             queues: HashMap::new(),
         };
-        paced.update(ingestors);
+        paced.update(ingestors, orphans, now);
         paced.is_needed().then_some(paced)
     }
 
@@ -118,26 +69,51 @@ impl PacedDestination {
     }
 
     /// Takes the ordered queues, and the gateways in which their events wait, from the Ingestors that name it.
-    pub(in crate::destinations) fn update(&mut self, ingestors: &[Arc<Ingestor>]) {
+    /// `orphans` are the ids that gateways report for the ordered queues of deleted Ingestors.
+    ///
+    /// Returns a note for each order that was given up while events waited.
+    pub(in crate::destinations) fn update(
+        &mut self,
+        ingestors: &[Arc<Ingestor>],
+        orphans: &BTreeSet<QueueId>,
+        now: Instant,
+    ) -> BTreeSet<String> {
         let mut earlier = std::mem::take(&mut self.queues);
+        let forgotten = earlier
+            .values_mut()
+            .flat_map(|it| std::mem::take(&mut it.forgotten));
+        let mut notes: BTreeSet<_> = forgotten
+            .map(|log| format!("ordered events no longer wait for the gateway with the journal {log}, which had some at its last answer. If it returns, they arrive out of order"))
+            .collect();
         for ingestor in ingestors {
+            let id =
+                IngestorUid(ingestor.uid().unwrap_or_default().into()).forward_queue(&self.name);
+            let mut queue = earlier.remove(&id).unwrap_or_default();
             let is_ordered = |it: &&Forward| it.name == self.name && it.ordered;
-            let entry = ingestor.spec.output.destinations.iter().find(is_ordered);
-            let Some((entry, uid)) = entry.zip(ingestor.uid()) else {
+            let Some(entry) = ingestor.spec.output.destinations.iter().find(is_ordered) else {
+                // Gateways that have seen the change first have just reported empty lanes.
+                if queue.has_events() || queue.is_moving(now) {
+                    notes.insert(format!(
+                        "the Ingestor {} has no ordered entry for this Destination any more, so its waiting events are sent without order",
+                        ingestor.name_any()
+                    ));
+                }
                 continue;
             };
-            let id = IngestorUid(uid.into()).forward_queue(&self.name);
             let wait = entry
                 .wait_for_gateway
                 .as_deref()
                 .and_then(|it| duration::parse(it).ok());
-            let queue = OrderedQueue {
-                wait_for_gateway: wait.unwrap_or(WAIT_FOR_GATEWAY),
-                listed: listed_gateways(ingestor),
-                ..earlier.remove(&id).unwrap_or_default()
-            };
+            queue.wait_for_gateway = wait.unwrap_or(WAIT_FOR_GATEWAY);
+            queue.listed = listed_gateways(ingestor);
             self.queues.insert(id, queue);
         }
+        for id in orphans {
+            let mut queue = earlier.remove(id).unwrap_or_default();
+            queue.wait_for_gateway = WAIT_FOR_GATEWAY;
+            self.queues.insert(id.clone(), queue);
+        }
+        notes
     }
 
     /// Returns what to ask a gateway, and to tell it. Until all `gateways` are known, it is told nothing.
@@ -156,16 +132,30 @@ impl PacedDestination {
             ));
         }
         for (id, queue) in &mut self.queues {
-            let bounds = gateways.and_then(|gateways| {
-                let mut awaited = queue.silences(gateways, now);
-                awaited.retain(|_, (_, silence)| *silence < queue.wait_for_gateway);
-                queue
-                    .arbiter
-                    .bounds(gateway, &awaited.into_keys().collect::<Vec<_>>())
-            });
+            let bounds = gateways.and_then(|it| queue.bounds(gateway, it, now));
             subjects.push(Subject::Order(id.clone(), bounds));
         }
         subjects
+    }
+
+    /// Returns those of the [`PacedDestination::subjects`] in which waiting events may get their turn at any moment.
+    pub(super) fn busy_subjects(
+        &mut self,
+        gateway: LogId,
+        gateways: Option<&Gateways>,
+        now: Now,
+    ) -> Vec<Subject> {
+        let subject = |(id, queue): (&QueueId, &mut OrderedQueue)| {
+            Subject::Order(
+                id.clone(),
+                gateways.and_then(|it| queue.bounds(gateway, it, now)),
+            )
+        };
+        let queues = self.queues.iter_mut();
+        queues
+            .filter(|(_, it)| it.has_events() && it.is_moving(now.instant))
+            .map(subject)
+            .collect()
     }
 
     /// Takes its part of a gateway's answer.
@@ -176,14 +166,9 @@ impl PacedDestination {
         }
         for (id, marks) in &answer.marks {
             if let Some(queue) = self.queues.get_mut(id) {
-                queue.arbiter.record(gateway, marks.clone());
-                queue.heard_at.insert(gateway, now);
+                queue.record(gateway, marks.clone(), now);
             }
         }
-    }
-
-    pub(super) fn has_ordered_events(&self) -> bool {
-        self.queues.values().any(|queue| queue.arbiter.has_events())
     }
 
     pub(in crate::destinations) fn silent_gateways(
@@ -247,9 +232,10 @@ mod tests {
             serde_json::from_value(destination).unwrap(),
             SystemClock.instant(),
         );
-        assert!(PacedDestination::if_needed(&destination, &[], start).is_none());
+        assert!(PacedDestination::if_needed(&destination, &[], &BTreeSet::new(), start).is_none());
         let mut paced =
-            PacedDestination::if_needed(&destination, &ingestors(waiting), start).unwrap();
+            PacedDestination::if_needed(&destination, &ingestors(waiting), &BTreeSet::new(), start)
+                .unwrap();
         let marks = vec![(IngestorUid("i/billing".into()), Marks::default())];
         paced.record(
             OWN,
@@ -307,8 +293,62 @@ mod tests {
         let ((mut paced, at), own) = (paced(waiting), recent(&[OWN]));
         assert_eq!(state(&mut paced, &own, at(299)), (false, 1, 0));
         assert_eq!(state(&mut paced, &own, at(300)), (true, 0, 1));
-        paced.update(&ingestors(json!([])));
+        paced.update(&ingestors(json!([])), &BTreeSet::new(), at(200).instant);
         assert_eq!(state(&mut paced, &own, at(200)), (true, 0, 0));
+    }
+
+    fn report_head(paced: &mut PacedDestination, gateway: LogId, mark: i64, now: Now) {
+        let marks = Marks {
+            floor: now.wall,
+            by_lane: [(7, Millis(mark))].into(),
+        };
+        let marks = vec![(IngestorUid("i/billing".into()), marks)];
+        paced.record(
+            gateway,
+            &PaceAnswer {
+                usages: Vec::new(),
+                marks,
+            },
+            now.instant,
+        );
+    }
+
+    #[test]
+    fn a_backlog_is_busy_only_while_it_moves() {
+        let ((mut paced, at), own) = (paced(json!([])), recent(&[OWN]));
+        for (second, mark, busy) in [(1, 5, 1), (2, 5, 1), (3, 5, 0), (9, 6, 1)] {
+            report_head(&mut paced, OWN, mark, at(second));
+            assert_eq!(paced.busy_subjects(OWN, Some(&own), at(second)).len(), busy);
+            assert_eq!(paced.subjects(OWN, Some(&own), at(second)).len(), 1);
+        }
+    }
+
+    #[test]
+    fn removing_ordered_is_reported_only_with_a_backlog() {
+        for has_backlog in [false, true] {
+            let ((mut paced, at), mut unordered) = (paced(json!([])), ingestors(json!([])));
+            Arc::make_mut(&mut unordered[0]).spec.output.destinations[0].ordered = false;
+            if has_backlog {
+                report_head(&mut paced, OWN, 5, at(1));
+            }
+            let notes = paced.update(&unordered, &BTreeSet::new(), at(60).instant);
+            assert_eq!(notes.len(), usize::from(has_backlog));
+        }
+    }
+
+    #[test]
+    fn a_gateway_that_is_forgotten_with_its_events_is_reported_once() {
+        let (mut paced, at) = paced(json!([]));
+        report_head(&mut paced, LOST, 5, at(1));
+        for notes in [1, 0] {
+            paced.subjects(OWN, Some(&recent(&[OWN])), at(130));
+            assert_eq!(
+                paced
+                    .update(&ingestors(json!([])), &BTreeSet::new(), at(130).instant)
+                    .len(),
+                notes
+            );
+        }
     }
 
     #[test]

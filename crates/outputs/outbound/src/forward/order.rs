@@ -1,0 +1,195 @@
+//! Gives cores the marks of ordered queues, and applies their bounds (ADR 0043).
+//!
+//! An Ingestor that is deleted and created again has another UID, and so another queue. Both queues share one order:
+//! cores get their marks merged, and each waits for the other as it would for another gateway.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::{Arc, Weak},
+    time::{Duration, Instant},
+};
+
+use parking_lot::Mutex;
+use sha2::{Digest as _, Sha256};
+
+use super::{EntryOrder, EntryState, Forwarder, IngestorTable, link::QueueLink, policy_of};
+use api::decision::QueueSpec;
+use base::{
+    IngestorUid, LogId, Millis, QueueId,
+    pace::{Bounds, Marks},
+    time::Clock,
+};
+use delivery::lanes::{Lanes, merged, wait_for};
+use journal::forward::ForwardQueues;
+
+/// Time by which a core may know a new Ingestor before this gateway has its queue.
+const MAX_WATCH_LAG: Duration = Duration::from_secs(30);
+
+/// Names the order of all queues with the same namespace UID, Ingestor name and Destination name. It has the form of a
+/// queue's id, because cores ask by it once the Ingestor is deleted.
+type OrderId = QueueId;
+
+const ORDER_ID_PREFIX: &str = "order-";
+
+pub(super) fn order_id(QueueSpec { ingestor, forward }: &QueueSpec) -> OrderId {
+    let digest = Sha256::digest(format!("{}/{}", ingestor.namespace_uid, ingestor.name));
+    let uid = uuid::Uuid::from_bytes(digest.first_chunk().copied().unwrap_or_default());
+    IngestorUid(format!("{ORDER_ID_PREFIX}{uid}").into()).forward_queue(&forward.destination)
+}
+
+/// The lanes of an ordered queue whose task runs.
+pub(super) struct SharedLanes {
+    pub(super) lanes: Mutex<Lanes>,
+    link: Arc<QueueLink>,
+}
+
+pub(super) struct Orders {
+    log: LogId,
+    queues: Arc<dyn ForwardQueues>,
+    ingestors: Arc<dyn IngestorTable>,
+    clock: Arc<dyn Clock>,
+    state: Mutex<State>,
+}
+
+/// Has all queues, because any may turn out to be ordered.
+#[derive(Default)]
+struct State {
+    order_by_queue: HashMap<QueueId, OrderId>,
+    queues_by_order: HashMap<OrderId, BTreeMap<QueueId, Weak<SharedLanes>>>,
+    /// When a core has first and last asked for each queue that the gateway doesn't have.
+    unknown_queues: HashMap<QueueId, (Instant, Instant)>,
+}
+
+impl State {
+    fn insert(&mut self, link: &QueueLink, lanes: Weak<SharedLanes>) {
+        let order = order_id(&link.spec);
+        self.order_by_queue.insert(link.id.clone(), order.clone());
+        let queues = self.queues_by_order.entry(order).or_default();
+        queues.insert(link.id.clone(), lanes);
+    }
+}
+
+impl Orders {
+    pub(super) fn new(gateway: &Forwarder) -> Self {
+        Self {
+            log: gateway.log,
+            queues: Arc::clone(&gateway.queues),
+            ingestors: Arc::clone(&gateway.ingestors),
+            clock: Arc::clone(&gateway.clock),
+            state: Mutex::default(),
+        }
+    }
+
+    pub(super) fn add_queue(&self, link: &QueueLink) {
+        self.state.lock().insert(link, Weak::new());
+    }
+
+    /// Returns empty lanes for a queue, of which cores are told until they are dropped.
+    pub(super) fn new_lanes(&self, link: &Arc<QueueLink>) -> Arc<SharedLanes> {
+        let lanes = Arc::new(SharedLanes {
+            lanes: Mutex::default(),
+            link: Arc::clone(link),
+        });
+        self.state.lock().insert(link, Arc::downgrade(&lanes));
+        lanes
+    }
+
+    pub(super) fn retain_queues(&self, exists: impl Fn(&QueueId) -> bool) {
+        let (now, mut state) = (self.clock.instant(), self.state.lock());
+        state.order_by_queue.retain(|queue, _| exists(queue));
+        state.queues_by_order.retain(|_, queues| {
+            queues.retain(|queue, _| exists(queue));
+            !queues.is_empty()
+        });
+        state
+            .unknown_queues
+            .retain(|_, (_, last)| now < *last + MAX_WATCH_LAG);
+    }
+
+    /// Applies a core's bounds, and returns the marks of the order that a queue's id or an [`OrderId`] names.
+    /// `None`: it may have events that aren't in lanes yet.
+    pub(super) fn marks(&self, asked: &QueueId, bounds: Option<Bounds>) -> Option<Marks> {
+        // An event that the journal lacks after this moment was acknowledged after it.
+        let now = self.clock.now();
+        let members = self.lanes_in_order_of(asked)?;
+        let marks: Vec<_> = members.iter().map(|it| self.marks_of(it, now)).collect();
+        let bounds = std::iter::repeat_n(bounds, members.len()).flatten();
+        for (index, (member, mut bounds)) in members.iter().zip(bounds).enumerate() {
+            // Only the bounds for an Ingestor's own queue regard the gateways that its status lists.
+            let id = &member.link.id;
+            if id != asked && self.ingestors.entry_state(id) != EntryState::IngestorDeleted {
+                continue;
+            }
+            for (other, marks) in marks
+                .iter()
+                .enumerate()
+                .filter(|(other, _)| *other != index)
+            {
+                let wins_ties = index < other;
+                wait_for(
+                    &mut bounds,
+                    marks,
+                    LogId(self.log.0.saturating_add(wins_ties.into())),
+                );
+            }
+            if member.lanes.lock().set_bounds(self.log, bounds) {
+                member.link.wakeup.notify_one();
+            }
+        }
+        let marks = marks.into_iter().reduce(merged);
+        Some(marks.unwrap_or_else(|| Lanes::default().marks(now, true)))
+    }
+
+    fn marks_of(&self, member: &SharedLanes, now: Millis) -> Marks {
+        let mut lanes = member.lanes.lock();
+        let unread = self
+            .queues
+            .oldest_after(&member.link.id, lanes.read_up_to());
+        lanes.marks(now, unread.is_none())
+    }
+
+    fn lanes_in_order_of(&self, asked: &QueueId) -> Option<Vec<Arc<SharedLanes>>> {
+        let state = &mut *self.state.lock();
+        let order = state.order_by_queue.get(asked).unwrap_or(asked);
+        let Some(queues) = state.queues_by_order.get(order) else {
+            let may_have_events =
+                self.may_have_ordered_events(asked) || self.may_have_predecessor(state, asked);
+            return (!may_have_events).then(Vec::new);
+        };
+        let mut members = Vec::new();
+        for (queue, lanes) in queues {
+            match lanes.upgrade() {
+                Some(lanes) => members.push(lanes),
+                None if self.may_have_ordered_events(queue) => return None,
+                None => {}
+            }
+        }
+        Some(members)
+    }
+
+    /// Returns whether a queue that the gateway is about to learn of may share the order of waiting events. Its id tells
+    /// only the Destination's name.
+    fn may_have_predecessor(&self, state: &mut State, unknown: &QueueId) -> bool {
+        let now = self.clock.instant();
+        let (first_asked_at, last_asked_at) = state
+            .unknown_queues
+            .entry(unknown.clone())
+            .or_insert((now, now));
+        *last_asked_at = now;
+        let is_candidate = |queue| {
+            destination_of(queue) == destination_of(unknown) && self.may_have_ordered_events(queue)
+        };
+        !unknown.0.starts_with(ORDER_ID_PREFIX)
+            && now < *first_asked_at + MAX_WATCH_LAG
+            && state.order_by_queue.keys().any(is_candidate)
+    }
+
+    fn may_have_ordered_events(&self, queue: &QueueId) -> bool {
+        self.queues.oldest_after(queue, None).is_some()
+            && policy_of(queue, &*self.ingestors, &*self.queues).order != EntryOrder::Unordered
+    }
+}
+
+fn destination_of(queue: &QueueId) -> Option<&str> {
+    Some(queue.split_forward_queue()?.1)
+}

@@ -1,0 +1,100 @@
+//! Collects the events that the receiver has accepted, and marks them as sent in the journal.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::FutureExt as _;
+use tracing::warn;
+
+use super::{JOURNAL_RETRY, QueueTask};
+use base::Position;
+use journal::SubscriptionError;
+
+/// Number of sent events that aren't marked yet at which sending stops, as while the disk fails.
+const MAX_UNCOMMITTED: usize = 16_384;
+
+/// Time for which sent events are collected before they are marked in the journal, which costs a sync. A gateway that
+/// is killed sends those again. A queue for which senders or later events wait marks them at once.
+const COMMIT_DELAY: Duration = Duration::from_millis(50);
+
+#[derive(Default)]
+pub(super) struct Commits {
+    /// Events that were sent, and are in no commit yet.
+    waiting: Vec<Position>,
+    due_at: Option<Duration>,
+    is_running: bool,
+    /// The events of the running commit, if the queue is ordered.
+    running_heads: Vec<Position>,
+}
+
+impl Commits {
+    pub(super) const fn is_full(&self) -> bool {
+        self.waiting.len() >= MAX_UNCOMMITTED
+    }
+}
+
+impl QueueTask {
+    pub(super) fn commit_soon(&mut self, sent: Position, now: Duration) {
+        let is_urgent = self.queue.link.policy.lock().is_awaited || self.ordered.is_some();
+        let delay = if is_urgent {
+            Duration::ZERO
+        } else {
+            COMMIT_DELAY
+        };
+        self.commits.waiting.push(sent);
+        self.commits.due_at.get_or_insert(now + delay);
+    }
+
+    /// Marks the sent events, and drops those beyond the queue's part. Returns when to look again.
+    pub(super) fn start_commit_if_due(&mut self, now: Duration) -> Option<Duration> {
+        let commits = &mut self.commits;
+        if commits.is_running {
+            return None;
+        }
+        let due_at = commits
+            .due_at
+            .or_else(|| self.queue.exceeds_part().then_some(now))?;
+        if now < due_at {
+            return Some(due_at);
+        }
+        (commits.is_running, commits.due_at) = (true, None);
+        let sent = std::mem::take(&mut commits.waiting);
+        if self.ordered.is_some() {
+            commits.running_heads.clone_from(&sent);
+        }
+        self.steps
+            .push(Arc::clone(&self.queue).commit(sent).boxed());
+        None
+    }
+
+    pub(super) fn on_committed(
+        &mut self,
+        result: Result<(), (Vec<Position>, SubscriptionError)>,
+        now: Duration,
+    ) {
+        let commits = &mut self.commits;
+        commits.is_running = false;
+        if let Err((unmarked, error)) = result {
+            warn!(queue = %self.queue.link.id, %error, "forwarded events aren't marked as sent or dropped; trying again");
+            if !unmarked.is_empty() {
+                commits.running_heads.clear();
+            }
+            commits.waiting.extend(unmarked);
+            commits.due_at = Some(now + JOURNAL_RETRY);
+        }
+        if let Some(ordered) = &mut self.ordered {
+            commits
+                .running_heads
+                .drain(..)
+                .for_each(|it| ordered.leave(it));
+        }
+    }
+
+    /// Makes the last commit of a task that ends.
+    pub(super) async fn commit_the_rest(&mut self) {
+        let sent = std::mem::take(&mut self.commits.waiting);
+        if !sent.is_empty() {
+            let committed = Arc::clone(&self.queue).commit(sent).await;
+            self.on_step(committed);
+        }
+    }
+}

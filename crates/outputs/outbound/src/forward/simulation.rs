@@ -1,0 +1,129 @@
+//! Runs two real [`Forwarder`](super::Forwarder)s with real journals on a paused clock, through seeded histories.
+//!
+//! | module | stands for |
+//! |---|---|
+//! | `cluster` | the API server and the teams' manifests |
+//! | `gateway`, `queues` | the rest of a gateway, and its disk |
+//! | `owner` | the core that passes shares and marks |
+//! | `services` | the receivers |
+//! | `fleet`, `history` | senders, operators and faults |
+//! | `ledger` | the promises, which it checks at each request and at the end |
+//!
+//! `ZEN_FORWARD_SEEDS=N` runs N histories. `ZEN_FORWARD_SEED=S` runs that one, and prints its operations.
+
+#![expect(clippy::disallowed_methods, reason = "variables choose the seeds")]
+
+mod cluster;
+mod fleet;
+mod gateway;
+mod history;
+mod ledger;
+mod owner;
+mod queues;
+mod services;
+
+use std::cell::Cell;
+
+pub(crate) use self::services::Services;
+use self::{
+    history::History,
+    ledger::{Promise, Violation},
+};
+
+/// A fault that the histories must find. Most are planted where the loop meets the journal or the gateway.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mistake {
+    PruneForgetsOrder,
+    SuccessorHasItsOwnOrder,
+    SendsBeforeIngestorsAreRead,
+    FailedCommitCountsAsDone,
+    ReplaysCountAsNew,
+    EachDroppingQueueHasItsOwnRoom,
+    FreedLetterRoomGoesUnnoticed,
+    FailedConnectionsDoubleTheWait,
+    NamespacesShareOneBudget,
+    EachGatewayGetsTheWholeRate,
+    AwaitedEventsAreCommittedLate,
+    UnreadableEventIsDiscarded,
+}
+
+thread_local! {
+    static PLANTED: Cell<Option<Mistake>> = const { Cell::new(None) };
+}
+
+impl Mistake {
+    fn is_planted(self) -> bool {
+        PLANTED.get() == Some(self)
+    }
+}
+
+pub(super) fn budget_namespace(namespace: &str) -> &str {
+    if Mistake::NamespacesShareOneBudget.is_planted() {
+        "all"
+    } else {
+        namespace
+    }
+}
+
+fn variable(name: &str) -> Option<u64> {
+    Some(std::env::var(name).ok()?.parse().expect(name))
+}
+
+/// Returns the number and time of each request.
+fn run(seed: u64, mistake: Option<Mistake>) -> Result<Vec<(usize, base::Millis)>, Violation> {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
+    PLANTED.set(mistake);
+    let result = runtime.block_on(async { History::begin(seed).await.run().await });
+    PLANTED.set(None);
+    result
+}
+
+#[test]
+fn no_history_breaks_a_promise() {
+    let seeds = match variable("ZEN_FORWARD_SEED") {
+        Some(seed) => seed..seed + 1,
+        None => 0..variable("ZEN_FORWARD_SEEDS").unwrap_or(8),
+    };
+    let broken = seeds.filter_map(|seed| {
+        Some(format!(
+            "ZEN_FORWARD_SEED={seed}: {:?}",
+            run(seed, None).err()?
+        ))
+    });
+    let broken: Vec<_> = broken.take(10).collect();
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn a_seed_repeats_its_history() {
+    assert!(run(1, None).unwrap() == run(1, None).unwrap());
+}
+
+#[test]
+fn each_planted_mistake_breaks_its_promise() {
+    use {Mistake::*, Promise::*};
+    // The search begins with a seed that is known to find the mistake.
+    let mistakes = [
+        (PruneForgetsOrder, Order, 1),
+        (SuccessorHasItsOwnOrder, Order, 3),
+        (SendsBeforeIngestorsAreRead, Order, 0),
+        (FailedCommitCountsAsDone, Order, 0),
+        (ReplaysCountAsNew, NewEventsFirst, 7),
+        (EachDroppingQueueHasItsOwnRoom, SendersAreAccepted, 2),
+        (FreedLetterRoomGoesUnnoticed, Recovery, 1),
+        (FailedConnectionsDoubleTheWait, Recovery, 4),
+        (NamespacesShareOneBudget, NoWaitForOthers, 2),
+        (EachGatewayGetsTheWholeRate, Rate, 2),
+        (AwaitedEventsAreCommittedLate, NoWaitForOthers, 0),
+        (UnreadableEventIsDiscarded, Accounting, 1),
+    ];
+    let is_missed = |(mistake, promise, first_seed): &(_, _, u64)| {
+        let finds = |seed: &u64| run(*seed, Some(*mistake)).is_err_and(|it| it.promise == *promise);
+        let seed = (*first_seed..first_seed + 40).find(finds);
+        println!("{mistake:?}: seed {seed:?}");
+        seed.is_none()
+    };
+    let missed: Vec<_> = mistakes.into_iter().filter(is_missed).collect();
+    assert_eq!(missed, []);
+}

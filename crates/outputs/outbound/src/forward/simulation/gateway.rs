@@ -1,0 +1,183 @@
+//! Starts a `Forwarder` on a journal, and gives it the Ingestors as a gateway's catalog does.
+
+use std::{collections::BTreeMap, num::NonZeroUsize, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+
+use super::{
+    Mistake,
+    cluster::{AWAITED, Cluster, DROPPING, IngestorName, ORDERED, entries_of},
+    ledger::Ledger,
+    queues::Queues,
+};
+use crate::forward::{
+    EntryOrder, EntryPolicy, EntryState, ForwardStates, Forwarder, IngestorTable,
+    budget::request_cost,
+};
+use base::{IngestorUid, QueueId, tasks::Tasks, testing::disk::SimDisk, time::Clock};
+use decide::forward::{CompiledQueue, StoredPolicy};
+use journal::{
+    facts::ForwardProblem,
+    pace::Paced,
+    port::{Endpoints as _, Log as _},
+    wal::{Options, Wal},
+};
+
+/// Small enough for a few hanging services to use up.
+const MAX_REQUESTS: u32 = 16;
+
+/// Small enough for a history to fill the journal, and the room for dead letters.
+fn journal_options() -> Options {
+    Options {
+        segment_bytes: 256 << 10,
+        total_bytes: 4 << 20,
+        share_bytes: 2 << 20,
+        letter_bytes: 6 << 10,
+        ..Options::default()
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Catalog {
+    /// By Ingestor and Destination. `None` until the Ingestors are read.
+    entries: Mutex<Option<BTreeMap<(IngestorName, String), CompiledQueue>>>,
+    pub(super) states: Mutex<ForwardStates>,
+}
+
+impl IngestorTable for Catalog {
+    fn entry_state(&self, queue: &QueueId) -> EntryState {
+        match &*self.entries.lock() {
+            Some(entries) if entries.values().all(|it| it.id != *queue) => {
+                EntryState::IngestorDeleted
+            }
+            _ => EntryState::Present,
+        }
+    }
+
+    fn entry_policy(&self, queue: &QueueId) -> EntryPolicy {
+        let mut policy = EntryPolicy::default();
+        let Some(entries) = &*self.entries.lock() else {
+            if !Mistake::SendsBeforeIngestorsAreRead.is_planted() {
+                policy.order = EntryOrder::Unknown;
+            }
+            return policy;
+        };
+        match entries
+            .values()
+            .find(|it| it.id == *queue)
+            .map(CompiledQueue::destination)
+        {
+            Some(ORDERED) => policy.order = EntryOrder::Ordered,
+            Some(AWAITED) => {
+                policy.is_awaited = !Mistake::AwaitedEventsAreCommittedLate.is_planted()
+            }
+            Some(DROPPING) => policy.dropping_entries = Some(NonZeroUsize::MIN),
+            _ => {}
+        }
+        policy
+    }
+
+    fn may_keep_history(&self, _: &IngestorUid) -> bool {
+        false
+    }
+
+    fn set_forward_states(&self, states: ForwardStates) {
+        *self.states.lock() = states;
+    }
+
+    fn record_forward_problem(&self, _: &QueueId, _: ForwardProblem) {}
+}
+
+pub(super) struct Gateway {
+    pub(super) queues: Arc<Queues>,
+    pub(super) catalog: Arc<Catalog>,
+    pub(super) paced: Arc<dyn Paced>,
+    disk: Arc<SimDisk>,
+    tasks: Tasks,
+}
+
+impl Gateway {
+    /// `number` becomes the id of a new journal.
+    pub(super) fn start(
+        number: u64,
+        disk: SimDisk,
+        cluster: &Arc<Cluster>,
+        ledger: &Arc<Ledger>,
+    ) -> Arc<Self> {
+        let (disk, clock): (_, Arc<dyn Clock>) = (Arc::new(disk), Arc::new(ledger.clock));
+        let wal = Wal::open_manual(disk.clone(), journal_options(), clock.clone(), number).unwrap();
+        let queues = Arc::new(Queues {
+            real: wal.forward_queues().unwrap(),
+            wal,
+            ledger: Arc::clone(ledger),
+            fails_writes: false.into(),
+            fails_reads: false.into(),
+        });
+        let (catalog, tasks) = (Arc::<Catalog>::default(), Tasks::new());
+        let forwarder = Forwarder {
+            log: queues.wal.log(),
+            queues: queues.clone(),
+            ingestors: catalog.clone(),
+            client: cluster.client(),
+            objects: Arc::default(),
+            attempts: None,
+            failed_attempts: Arc::default(),
+            namespaces: Vec::new(),
+            clock,
+            seed: number,
+            tasks: tasks.clone(),
+            fetch: fetch::Options::default(),
+            allowed_networks: Vec::new(),
+            allowed_brokers: Vec::new(),
+        };
+        let budget_bytes = MAX_REQUESTS * request_cost(0);
+        let paced = forwarder
+            .start_with_budget(&prometheus::Registry::new(), budget_bytes)
+            .unwrap();
+        Arc::new(Self {
+            queues,
+            catalog,
+            paced,
+            disk,
+            tasks,
+        })
+    }
+
+    /// Returns the disk after a power cut.
+    pub(super) async fn stop(&self) -> SimDisk {
+        self.tasks.stop(Duration::from_secs(5)).await.unwrap();
+        let disk = self.disk.fork();
+        disk.crash();
+        disk
+    }
+
+    pub(super) fn read_ingestors(&self, cluster: &Cluster) {
+        let (wal, ingestors) = (&self.queues.wal, cluster.ingestors.lock());
+        let mut entries = BTreeMap::new();
+        for (name, identity) in &*ingestors {
+            for entry in entries_of(*name) {
+                let queue = CompiledQueue::new(identity.clone(), (&entry).into()).unwrap();
+                let queue = queue.with_policy(StoredPolicy::of(&entry)).unwrap();
+                self.queues
+                    .complete(wal.put_spec(&queue.id, queue.text.as_str().into()))
+                    .unwrap();
+                entries.insert((*name, entry.name), queue);
+            }
+        }
+        for (uid, _) in wal.tallies() {
+            if ingestors.values().all(|it| *it.uid != *uid.0) {
+                self.queues.complete(wal.forget(&uid)).unwrap();
+            }
+        }
+        *self.catalog.entries.lock() = Some(entries);
+    }
+
+    pub(super) fn queue(&self, ingestor: IngestorName, destination: &str) -> Option<CompiledQueue> {
+        self.catalog
+            .entries
+            .lock()
+            .as_ref()?
+            .get(&(ingestor, destination.to_owned()))
+            .cloned()
+    }
+}
