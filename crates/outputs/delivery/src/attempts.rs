@@ -105,8 +105,8 @@ impl AttemptBuffer {
         let lines = &mut *self.0.lock();
         let of_namespace = lines.bytes_by_namespace.entry(namespace.into());
         let of_namespace = of_namespace.or_default();
-        if lines.bytes + text.len() > BUFFER_BYTES || *of_namespace + text.len() > BUFFER_BYTES / 2
-        {
+        // A namespace holds at most as much as stays free.
+        if lines.bytes + *of_namespace + 2 * text.len() > BUFFER_BYTES {
             lines.lost += 1;
             return;
         }
@@ -195,6 +195,17 @@ mod tests {
             .collect();
         assert_eq!(numbers, [1, 2, 3, 4, 5, 8, 16, 32, 40]);
         assert_eq!(accepted_at_of(&text), Some(Millis(1_800_000_000_000)));
+    }
+
+    #[test]
+    fn two_namespaces_leave_room_for_a_third() {
+        let buffer = AttemptBuffer::default();
+        let mut large = failure(1);
+        large.answer = Some("x".repeat(BUFFER_BYTES / 64));
+        for namespace in ["a", "b", "c"] {
+            (0..40).for_each(|_| buffer.add(namespace, &uid(namespace), &large));
+        }
+        assert!(buffer.unwritten(&uid("c")).len() > BUFFER_BYTES / 10);
     }
 
     #[test]
