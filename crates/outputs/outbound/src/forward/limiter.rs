@@ -35,6 +35,8 @@ struct State {
     waiting_backlog: u64,
     /// That sum when a wait last ended, and the time of that.
     last_backlog: (u64, Duration),
+    /// Number of [`Stall`]s.
+    stalls: usize,
 }
 
 /// The right to one request, which is open until this is dropped.
@@ -43,6 +45,16 @@ pub(super) struct Ticket(Arc<Limiter>);
 impl Drop for Ticket {
     fn drop(&mut self) {
         self.0.state.lock().bucket.end_request();
+        self.0.changed.notify_one();
+    }
+}
+
+/// Stops the limiter while a ticket waits for memory. Otherwise each queue would get one, and all use theirs at once.
+pub(super) struct Stall(Arc<Limiter>);
+
+impl Drop for Stall {
+    fn drop(&mut self) {
+        self.0.state.lock().stalls -= 1;
         self.0.changed.notify_one();
     }
 }
@@ -67,6 +79,7 @@ impl Limiter {
                 bucket: TokenBucket::new(limit, Duration::ZERO),
                 waiting_backlog: 0,
                 last_backlog: (0, Duration::ZERO),
+                stalls: 0,
             }),
             turn: tokio::sync::Mutex::default(),
             changed: Notify::new(),
@@ -121,8 +134,17 @@ impl Limiter {
         }
     }
 
+    pub(super) fn stall(self: &Arc<Self>) -> Stall {
+        self.state.lock().stalls += 1;
+        Stall(Arc::clone(self))
+    }
+
     fn begin_request(self: &Arc<Self>) -> Result<Ticket, Denied> {
-        self.state.lock().bucket.begin_request(self.now())?;
+        let mut state = self.state.lock();
+        if state.stalls > 0 {
+            return Err(Denied::UntilRequestEnds);
+        }
+        state.bucket.begin_request(self.now())?;
         Ok(Ticket(Arc::clone(self)))
     }
 }

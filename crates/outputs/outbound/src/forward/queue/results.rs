@@ -81,6 +81,11 @@ impl QueueTask {
         if let Some(ordered) = &mut self.ordered {
             ordered.end_attempt(position, end);
         }
+        // An event that was discarded during its attempt would count as failing until its retry.
+        if !matches!(end, AttemptEnd::Accepted | AttemptEnd::Removed) && !self.queue.has(position) {
+            let link = &self.queue.link;
+            link.request(&link.must_forget_removed);
+        }
         self.schedule
             .finish(attempt, end, now, self.random.random());
     }

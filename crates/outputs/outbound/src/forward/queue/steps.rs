@@ -8,7 +8,7 @@ use crate::{
     forward::{
         Shared,
         health::status_text,
-        limiter::Ticket,
+        limiter::{Limiter, Ticket},
         link::QueueLink,
         lookup::{self, Lookup},
         receiver::Receiver,
@@ -139,6 +139,7 @@ impl Queue {
         receiver: Receiver,
     ) -> Step {
         if let Some((first, others)) = attempts.split_first().filter(|_| permits.is_empty()) {
+            let _stall = receiver.limiter().map(Limiter::stall);
             permits.push(self.budget.take(receiver.cost(first.event.bytes)).await);
             permits.extend(self.take_budget(others, &receiver));
         }
