@@ -40,10 +40,13 @@ pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
 pub(crate) async fn found<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     let asking = async {
         loop {
+            let asked = tokio::time::Instant::now();
             if let Some(answer) = ask().await {
                 return answer;
             }
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            // A question can be a request or a whole process. Asked without rest, it takes more CPU than what is tested.
+            let (least, most) = (Duration::from_millis(10), Duration::from_millis(250));
+            tokio::time::sleep((asked.elapsed() * 20).clamp(least, most)).await;
         }
     };
     soon(what, asking).await

@@ -1,7 +1,10 @@
 //! Tests that the Rust types of this project's kinds have the same defaults as the CRDs, and can read every object
 //! that an API server accepts.
 
-use proptest::prelude::*;
+use proptest::{
+    prelude::*,
+    test_runner::{RngAlgorithm, TestRng, TestRunner},
+};
 use regex::Regex;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -224,7 +227,9 @@ fn reads_what_is_admitted<T: DeserializeOwned>(plural: &str, kind: &str) {
     const TRIES: u32 = 600;
     const ENOUGH: u32 = 100;
     let mut store = store();
-    let mut runner = proptest::test_runner::TestRunner::deterministic();
+    // Unoptimized, the default generator would take most of the time.
+    let random = TestRng::deterministic_rng(RngAlgorithm::XorShift);
+    let mut runner = TestRunner::new_with_rng(Default::default(), random);
     let specs = any_value(&schema_of(kind)["properties"]["spec"]);
     let mut admitted = 0;
     // The generator doesn't know the rules that span several fields, so a kind with many needs more tries.

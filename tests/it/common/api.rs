@@ -4,7 +4,7 @@ use std::{
     fmt::Debug,
     pin::Pin,
     sync::{
-        Arc,
+        Arc, LazyLock,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll},
@@ -17,7 +17,7 @@ use kube::{
     Api, Client, Resource, ResourceExt as _,
     api::{Patch, PostParams},
     client::Body,
-    core::Status,
+    core::{Request, Status},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
@@ -146,9 +146,13 @@ where
 
 /// Installs this project's CRDs, and creates namespaces.
 pub(crate) async fn install(client: &Client, namespaces: &[&str]) {
-    for crd in crds() {
-        let api = Api::all(client.clone());
-        api.create(&PostParams::default(), &crd).await.unwrap();
+    // Hundreds of tests install them, so they are generated once, and the answers aren't decoded.
+    static CRDS: LazyLock<Vec<String>> =
+        LazyLock::new(|| crds().iter().map(|crd| json!(crd).to_string()).collect());
+    for crd in CRDS.iter() {
+        let url = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+        let request = Request::new(url).create(&PostParams::default(), crd.clone().into());
+        client.request_text(request.unwrap()).await.unwrap();
     }
     for name in namespaces {
         namespace(client, name).await;

@@ -148,7 +148,11 @@ impl Rig {
             while !stop.is_cancelled() {
                 idle = if journal.step() { 0 } else { idle + 1 };
                 while journal.step() {}
-                let pause = if idle < 20 { 1 } else { 5 };
+                let pause = match idle {
+                    0..20 => 1,
+                    20..200 => 5,
+                    _ => 25,
+                };
                 tokio::time::sleep(Duration::from_millis(pause)).await;
             }
         });
@@ -370,8 +374,10 @@ impl Rig {
 
     pub(super) async fn until(&self, what: &str, holds: impl AsyncFn() -> bool) {
         let waiting = async {
+            let begun = Instant::now();
             while !holds().await {
-                tokio::time::sleep(Duration::from_millis(20)).await;
+                // Some waits take simulated minutes. Each ends at most a fiftieth late.
+                tokio::time::sleep(Duration::from_millis(20).max(begun.elapsed() / 50)).await;
             }
         };
         let waited = tokio::time::timeout(PATIENCE, waiting).await;

@@ -28,7 +28,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Says which objects are this core's to work on. An object is in the bucket that follows from its UID.
 pub trait Ownership: Send + Sync {
-    fn owned(&self) -> BTreeSet<Bucket>;
+    fn owned(&self) -> Arc<BTreeSet<Bucket>>;
 
     /// Returns this core's name, and the epoch under which it owns a bucket; `None`: it doesn't own it.
     fn owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)>;

@@ -119,7 +119,7 @@ struct Manager {
     sources: Arc<Sources>,
     /// The version of a loop is the digest of the source's fields: a source starts anew when they change.
     loops: ControlLoops<IngestorUid, String>,
-    owned: BTreeSet<Bucket>,
+    owned: Arc<BTreeSet<Bucket>>,
     cursor: Cursor,
 }
 
@@ -130,7 +130,7 @@ pub async fn manage(context: Arc<Context>, sources: Arc<Sources>) {
         context: Arc::clone(&context),
         sources,
         loops: ControlLoops::new("engine: source", context.tasks.clone(), &context.stop),
-        owned: BTreeSet::new(),
+        owned: Arc::default(),
         cursor: Cursor::default(),
     };
     manager.reconcile();
@@ -144,7 +144,11 @@ impl Manager {
     /// Starts or stops the sources of Ingestors that have changed or moved between cores, and restarts ended ones.
     fn reconcile(&mut self) {
         let owned_before = std::mem::replace(&mut self.owned, self.context.ownership.owned());
-        let moved_buckets = &owned_before ^ &self.owned;
+        let moved_buckets = if Arc::ptr_eq(&owned_before, &self.owned) {
+            BTreeSet::new()
+        } else {
+            &*owned_before ^ &*self.owned
+        };
         let (cursor, changed) = self.context.ingestors.since(self.cursor);
         self.cursor = cursor;
         let changed = match changed {

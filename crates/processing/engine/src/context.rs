@@ -57,8 +57,8 @@ pub(super) fn spawn(
 }
 
 impl Ownership for Shared {
-    fn owned(&self) -> BTreeSet<Bucket> {
-        self.owned_buckets().keys().copied().collect()
+    fn owned(&self) -> Arc<BTreeSet<Bucket>> {
+        self.owned.lock().writable_set()
     }
 
     fn owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)> {

@@ -17,7 +17,7 @@
 mod work;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -424,6 +424,10 @@ impl OwnedBuckets {
     /// Returns the epoch and acquisition of each owned bucket for which writes may begin. The map is cached.
     pub(super) fn writable_buckets(&mut self) -> Arc<BTreeMap<Bucket, BucketOwnership>> {
         self.buckets.writable_buckets()
+    }
+
+    pub(super) fn writable_set(&mut self) -> Arc<BTreeSet<Bucket>> {
+        self.buckets.writable_set()
     }
 
     /// Queues a report of the owned buckets' loads. It replaces an earlier one that wasn't sent yet.

@@ -1,6 +1,9 @@
 //! Finds out whether an API server would accept an object, by a dry-run create in the store of the embedded API.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
 
 use serde_json::{Value, json};
 
@@ -58,6 +61,10 @@ pub(super) const DEFAULT_NAMESPACE: &str = "default";
 impl Server {
     /// Creates a store in memory, and installs this project's CRDs in it.
     pub(super) fn new() -> Self {
+        // Generating them takes longer than most validations.
+        static CRDS: LazyLock<Vec<Value>> =
+            LazyLock::new(|| crds().iter().map(|crd| json!(crd)).collect());
+
         let mut server = Self {
             store: Store::new(Limits::default()),
             request_count: 0,
@@ -66,11 +73,12 @@ impl Server {
         };
         let context = server.next_context();
         server.store.create_default_namespaces(&context);
-        for crd in crds() {
-            let names = &crd.spec.names;
-            for version in &crd.spec.versions {
-                let key = (version.name.clone(), names.kind.clone());
-                server.plurals.insert(key, names.plural.clone());
+        for crd in CRDS.iter() {
+            let text = |value: &Value, pointer: &str| text_at(value, pointer).to_owned();
+            let versions = crd.pointer("/spec/versions").and_then(Value::as_array);
+            for version in versions.into_iter().flatten() {
+                let key = (text(version, "/name"), text(crd, "/spec/names/kind"));
+                server.plurals.insert(key, text(crd, "/spec/names/plural"));
             }
             let target = Target {
                 group: "apiextensions.k8s.io".to_owned(),
@@ -78,9 +86,8 @@ impl Server {
                 plural: "customresourcedefinitions".to_owned(),
                 ..Target::default()
             };
-            let definition = serde_json::to_value(&crd).unwrap_or_default();
             server
-                .create(target, definition, WriteOptions::default())
+                .create(target, crd.clone(), WriteOptions::default())
                 .ok();
         }
         server

@@ -14,11 +14,12 @@ use super::{Action, BucketOwnership};
 /// Limit of rival owners reported per bucket and epoch, since anybody who may edit statuses can invent them.
 pub(super) const MAX_RIVALS_REPORTED: usize = 8;
 
-/// Owned buckets. `writable` is a cache for readers that ask several times a second; every mutable access drops it.
+/// Owned buckets. The other fields are caches for readers that ask several times a second; mutable access drops them.
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     by_bucket: BTreeMap<Bucket, BucketState>,
     writable: Option<Arc<BTreeMap<Bucket, BucketOwnership>>>,
+    writable_set: Option<Arc<BTreeSet<Bucket>>>,
 }
 
 impl Deref for Buckets {
@@ -31,7 +32,7 @@ impl Deref for Buckets {
 
 impl DerefMut for Buckets {
     fn deref_mut(&mut self) -> &mut Self::Target {
-        self.writable = None;
+        (self.writable, self.writable_set) = (None, None);
         &mut self.by_bucket
     }
 }
@@ -55,6 +56,13 @@ impl Buckets {
             Arc::new(writable.collect())
         });
         Arc::clone(cached)
+    }
+
+    /// Returns the keys of [`Self::writable_buckets`].
+    pub(super) fn writable_set(&mut self) -> Arc<BTreeSet<Bucket>> {
+        let writable = self.writable_buckets();
+        let keys = || Arc::new(writable.keys().copied().collect());
+        Arc::clone(self.writable_set.get_or_insert_with(keys))
     }
 }
 

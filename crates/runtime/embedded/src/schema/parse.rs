@@ -1,5 +1,9 @@
 //! Reads structural schemas from their `OpenAPI` form.
 
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use regex::Regex;
 use serde_json::Value;
 
 use super::{
@@ -266,15 +270,33 @@ fn parse_constraints(
 }
 
 /// Compiles the `pattern` of a schema's node, if it has one. An invalid regular expression is added to `errors`.
-fn parse_pattern(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Option<regex::Regex> {
+fn parse_pattern(raw: &Value, path: &str, errors: &mut Vec<FieldError>) -> Option<Regex> {
     let text = raw.get("pattern")?.as_str()?;
-    regex::Regex::new(text)
+    compile(text)
         .inspect_err(|error| {
             let why = format!("must be a valid regular expression, but isn't: {error}");
             let path = format!("{path}.pattern");
             errors.push(FieldError::invalid_text(path, text, why));
         })
         .ok()
+}
+
+/// Compiles a pattern once for all schemas. Few patterns occur many times, and compiling each anew would be four fifths
+/// of the time that reading a CRD takes.
+fn compile(pattern: &str) -> Result<Regex, regex::Error> {
+    /// More than twice the patterns of this project's CRDs. Further ones are compiled each time.
+    const MAX_KEPT: usize = 128;
+    static KEPT: Mutex<BTreeMap<String, Regex>> = Mutex::new(BTreeMap::new());
+
+    if let Some(regex) = KEPT.lock().get(pattern) {
+        return Ok(regex.clone());
+    }
+    let regex = Regex::new(pattern)?;
+    let mut kept = KEPT.lock();
+    if kept.len() < MAX_KEPT {
+        kept.insert(pattern.to_owned(), regex.clone());
+    }
+    Ok(regex)
 }
 
 /// Reads the `minimum` or `maximum` of a schema's node.
