@@ -303,8 +303,10 @@ fn last_applied() -> Result<String, Error> {
     parse_yaml::<serde_json::Value>(INGESTOR).map(|file| format!("{file}\n"))
 }
 
+/// Goes through JSON, because a YAML deserializer for a whole kind would be a third of this crate's machine code.
 fn parse_yaml<T: DeserializeOwned>(file: &str) -> Result<T, Error> {
-    serde_saphyr::from_str(file).map_err(|error| Error::Malformed(error.to_string()))
+    let json = serde_saphyr::from_str(file).map_err(|error| Error::Malformed(error.to_string()))?;
+    serde_json::from_value(json).map_err(|error| Error::Malformed(error.to_string()))
 }
 
 /// Returns whether an earlier build has created the sample Ingestor `stored`, and no user has changed it since.
