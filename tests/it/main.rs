@@ -43,6 +43,7 @@ mod kubeconfig;
 mod page;
 mod peer;
 mod privileges;
+mod public_api;
 mod reference;
 mod released_paths;
 mod released_programs;

@@ -30,6 +30,13 @@ impl Kind {
 
 #[doc(hidden)]
 impl Refusal {
+    #[must_use]
+    pub fn continue_expired() -> Self {
+        let message = "The provided continue parameter is too old to display a consistent list \
+                       result. You can start a new list without the continue parameter.";
+        Self::plain(410, "Expired", message)
+    }
+
     pub fn no_page() -> Self {
         Self::unknown_path()
     }
