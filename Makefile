@@ -20,7 +20,7 @@ ROW_PROGRAMS = $(foreach row,$(if $(NAMES_ROWS),$(ARGS),kafka nats peers),$(PROG
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions build check check-quick check-format check-page check-shell fmt lint lint-rival test test-it test-rest test-fast test-all test-ignored tools data crds contracts charts reference image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-programs test-docs public-api test-it test-rest test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -38,7 +38,9 @@ first-build:
 build: ## Build the release binary
 	$(CARGO) build --release --bin zen-fabric
 
-check: check-format check-shell lint lint-rival check-page ## Formatting, lints, docs, and the types of the web UI's scripts; needs npm and shellcheck
+check: check-code test-docs ## Formatting, lints, docs, and the types of the web UI's scripts; needs npm and shellcheck
+
+check-code: check-format check-shell lint-code lint-rival check-page
 
 check-quick: check-format crates ## Formatting and lints of the product alone, without tests and docs
 	$(CARGO) clippy --bin zen-fabric --all-features -- -D warnings
@@ -62,40 +64,58 @@ check-format:
 	$(CARGO) fmt --all -- --check
 	$(CARGO) fmt --manifest-path chaos/rival/Cargo.toml -- --check
 
-lint: crates
+lint: lint-code test-docs
+
+# What `cargo clippy` sets. `cargo doc` gets it too, or it would check each of our crates once more.
+CLIPPY = RUSTC_WORKSPACE_WRAPPER="$$(rustc --print sysroot)/bin/clippy-driver" CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
+
+lint-code: crates
 	$(CARGO) clippy --workspace --all-targets --all-features -- -D warnings
 	@# As it is released: every test compiles the program with the feature `testing`.
 	$(CARGO) check --bin zen-fabric --features same-crates
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --all-features --quiet
+	@# The packages without a library, which test-docs doesn't see.
+	$(CLIPPY) RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --all-features --bin lab --bin loadtest
 
 # Has a build folder of its own, so `make -j2 check` runs it while `lint` leaves a CPU idle.
 lint-rival:
 	$(CARGO) clippy --locked --manifest-path chaos/rival/Cargo.toml --target-dir target/chaos/rival -- -D warnings
 
-test: crates ## Test the whole product; needs Rust and a C compiler alone
-	$(TEST) --tests --no-run
+test: test-programs ## Test the whole product; needs Rust and a C compiler alone. T=filter: the tests with that in their name
 	@# Side by side, because most tests wait.
 	@$(MAKE) --jobs=2 --keep-going test-it test-rest
+
+test-programs: crates
+	$(TEST) --tests --no-run
 	@./tools/crates.sh keep
 
 test-it:
-	$(TEST) --test it
+	$(TEST) --test it -- $(T)
 
 test-rest:
-	$(TEST) --lib --bins --test '[!i]*'
+	$(TEST) --lib --bins --test '[!i]*' -- $(T)
 
 test-fast: test
 
-test-all: test ## Also run the tests that need programs or data of others: they are marked with #[ignore = "needs …"]
-	@$(MAKE) test-ignored
+test-all: export ZEN_FORWARD_SEEDS ?= 200
+test-all: ## Also run more seeds, and the tests that need programs or data of others: they are marked with #[ignore = "needs …"]
+	@./tools/phase.sh test $(MAKE) test
+	@./tools/phase.sh test-ignored $(MAKE) test-ignored
 
 # Dozens of API servers start here. Rarer garbage collection saves each a tenth of its CPU, for 200 MB.
 test-ignored: export GOGC ?= 400
-test-ignored: crates tools data
-	@# Not those of `make sim-mutants` and `make journal-crash`, which take long.
-	$(TEST) --tests -- --ignored --skip mutants:: --skip that_hide
-	$(TEST) --doc
-	@./tools/crates.sh keep
+test-ignored: test-programs tools data
+	@$(MAKE) --jobs=2 --keep-going test-with-tools test-docs
+
+test-with-tools:
+	@# Not those of `make sim-mutants` and `make journal-crash`, which take long, nor that of test-docs.
+	$(TEST) --tests -- --ignored --skip mutants:: --skip that_hide --skip public_api:: $(T)
+
+test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare the public Rust API with contracts/rust-api.txt
+	RUSTDOC="$(CURDIR)/tools/rustdoc.sh" nice $(TEST) --doc
+	$(TEST) --test it -- --ignored public_api::
+
+public-api: ## Add new paths of the library to contracts/rust-api.txt; removes none
+	@UPDATE_GOLDEN=1 $(MAKE) test-docs
 
 tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, Kafka and Gitea (from KUBEBUILDER_ASSETS, the user's cache, Go, Maven or conda-forge)
 	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server kafka gitea

@@ -4,23 +4,37 @@ on:
   push: { branches: [main] }
   pull_request:
   workflow_call:
+    inputs:
+      tools:
+        description: "`source` builds Kubernetes and Helm in the versions of their go.mod"
+        type: string
+        default: binaries
 permissions: { contents: read }
 jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
-    strategy:
-      fail-fast: false
-      matrix: { target: [check, test, test-ignored] }
+    env:
+      ZEN_TOOLS: ${{ inputs.tools || 'binaries' }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
-      # The runner's Miniconda fetches Gitea.
+      # Some tests have a network of their own, in a user namespace.
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      # The runner's Miniconda fetches the programs from conda-forge.
       - run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
-      # Its folders are named by what they were built from, so an older cache is never wrong, only incomplete.
-      - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+      - run: rustup toolchain install
+      - uses: Swatinem/rust-cache@c19371144df3bb44fab255c43d04cbc2ab54d1c4 # v2.9.1
         with:
-          path: ~/.cache/zen-fabric
-          key: ${{ matrix.target }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tools/**') }}
-          restore-keys: ${{ matrix.target }}-
-      - run: .ci/run ${{ matrix.target }}
+          workspaces: |
+            . -> target
+            chaos/rival -> ../../target/chaos/rival
+      # Its folders are named by what they were built from, so an older cache is never wrong, only incomplete.
+      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+        with:
+          path: |
+            ~/.cache/zen-fabric/*
+            !~/.cache/zen-fabric/crates
+          key: ${{ env.ZEN_TOOLS }}-${{ hashFiles('tools/**') }}
+          restore-keys: ${{ env.ZEN_TOOLS }}-
+      - run: .ci/run

@@ -1,4 +1,4 @@
-# Publishes a tag such as v0.2.0. By hand, log in and run the last two commands.
+# Publishes a tag such as v0.3.0. By hand, log in and run the last two commands.
 name: Release
 on:
   push: { tags: ["v*"] }
@@ -15,6 +15,7 @@ jobs:
   test:
     needs: changelog
     uses: ./.github/workflows/ci.yml
+    with: { tools: source }
   audit:
     uses: ./.github/workflows/audit.yml
   publish:

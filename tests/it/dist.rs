@@ -94,16 +94,16 @@ fn release_is_complete() {
     }
 }
 
-/// Runs a copy of one of the repository's scripts in `dir`, where `programs` only record how they were called. A call
-/// that begins with `failing` fails. Returns the calls in their order.
-fn calls_of(dir: &Path, script: &[&str], programs: &[&str], failing: &str) -> String {
+/// Prepares a copy of one of the repository's scripts in `dir`, where `programs` only record how they were called. A
+/// call that begins with `failing` fails.
+fn with_recorders(dir: &Path, script: &[&str], programs: &[&str], failing: &str) -> Command {
     let write = |name: &str, text: &str| {
         let path = dir.join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, text).unwrap();
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
     };
-    for file in [script[0], "charts/zen-fabric/Chart.yaml"] {
+    for file in [script[0], "tools/phase.sh", "charts/zen-fabric/Chart.yaml"] {
         write(file, &read(file));
     }
     write("tools/provide.sh", "#!/bin/sh\necho helm helm\n");
@@ -118,7 +118,13 @@ fn calls_of(dir: &Path, script: &[&str], programs: &[&str], failing: &str) -> St
     let mut command = Command::new("bash");
     command.args(script).current_dir(dir).env("PATH", path);
     command.env("CALLS", dir.join("calls"));
-    stdout_of(command.env("FAILING", failing).env("TAG", "v1"));
+    command.env("FAILING", failing).env("TAG", "v1");
+    command
+}
+
+/// Runs such a script, which must succeed, and returns the calls in their order.
+fn calls_of(dir: &Path, script: &[&str], programs: &[&str], failing: &str) -> String {
+    stdout_of(&mut with_recorders(dir, script, programs, failing));
     read(dir.join("calls"))
 }
 
@@ -130,6 +136,24 @@ fn ci_installs_rust_before_parallel_jobs() {
     let calls = calls_of(dir.path(), &[".ci/run"], &programs, "nothing");
     let (before, _) = calls.split_once("make ").unwrap();
     assert_contains(before, "cargo --version");
+}
+
+#[test]
+fn ci_fails_with_any_phase() {
+    for failing in [
+        "make -j2 tools",
+        "make test-programs",
+        "make --keep-going",
+        "make test-all",
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let programs = ["apt-get", "cargo", "make", "sudo"];
+        let output = with_recorders(dir.path(), &[".ci/run"], &programs, failing)
+            .output()
+            .unwrap();
+        assert!(!output.status.success(), "{failing}");
+        assert_contains(&String::from_utf8_lossy(&output.stdout), "s of CPU, FAILED");
+    }
 }
 
 #[test]
