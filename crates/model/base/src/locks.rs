@@ -67,7 +67,7 @@ mod tests {
             order.lock().push_str(namespace);
             tokio::task::yield_now().await;
         };
-        join_all(["a", "a", "a", "a", "b", "b", "c"].map(|namespace| work(namespace))).await;
+        join_all(["a", "a", "a", "a", "b", "b", "c"].map(work)).await;
         assert_eq!(*order.lock(), "abcabaa");
     }
 

@@ -197,7 +197,7 @@ async fn sort(
     for (position, copy) in positions.into_iter().zip(copies) {
         match copy.zip(queue.find(position)) {
             Some((copy, _)) if queue.is_replay(position) => {
-                lanes.add_replay(lane_of(&copy), position)
+                lanes.add_replay(lane_of(&copy), position);
             }
             Some((copy, event)) => lanes.add(lane_of(&copy), position, event, now),
             None => lanes.skip(position),
