@@ -2410,7 +2410,7 @@ spec:
                   entry stays while it has a backlog or dead letters, and for a day after they were
                   discarded.
                 items:
-                  description: "Events that were queued for one Destination: queued = sent + deadLettered + damaged + dropped + backlog."
+                  description: "Events that were queued for one Destination: queued = sent + deadLettered + damaged + dropped + lost + backlog."
                   properties:
                     backlog:
                       description: Events that wait to be sent.
@@ -2445,6 +2445,11 @@ spec:
                       type: integer
                     dropped:
                       description: "Events that `whenFull: DropOldest` or `zen-fabric events discard` has removed while they waited."
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    lost:
+                      description: Events that waited in a gateway when `zen-fabric abandon` gave it up.
                       maximum: 9007199254740991.0
                       minimum: 0.0
                       type: integer
@@ -2557,6 +2562,143 @@ spec:
                 required:
                 - bytes
                 type: object
+              journals:
+                description: >-
+                  Each journal's part of the counts, by which they stay right when a gateway is
+                  removed or loses its volume.
+                items:
+                  description: Events of an Ingestor in one gateway's journal, as of the gateway's last answer.
+                  properties:
+                    abandoned:
+                      description: >-
+                        Whether its events were given up. They count in `status.lost`, unless the
+                        journal returns.
+                      type: boolean
+                    backlog:
+                      description: Events that no core has processed.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    counters:
+                      description: The journal's part of `status.counters`.
+                      properties:
+                        accepted:
+                          description: Accepted events.
+                          maximum: 9007199254740991.0
+                          minimum: 0.0
+                          type: integer
+                        damaged:
+                          default: 0
+                          description: Events that were lost to disk damage; normally 0.
+                          maximum: 9007199254740991.0
+                          minimum: 0.0
+                          type: integer
+                        deadLettered:
+                          description: >-
+                            Events that could not be processed. They are kept as dead letters, for
+                            inspection and replay.
+                          maximum: 9007199254740991.0
+                          minimum: 0.0
+                          type: integer
+                        deduplicated:
+                          description: >-
+                            Events that are duplicates of an earlier one by the rules of `dedup`. With the
+                            strategy `aggregate`, the Observation counts them.
+                          maximum: 9007199254740991.0
+                          minimum: 0.0
+                          type: integer
+                        filtered:
+                          description: "Events that made no Observation: a filter has dropped them, or the Ingestor has no `normalize`. They are forwarded all the same: see `destinations`."
+                          maximum: 9007199254740991.0
+                          minimum: 0.0
+                          type: integer
+                        observed:
+                          description: Events that created an Observation.
+                          maximum: 9007199254740991.0
+                          minimum: 0.0
+                          type: integer
+                      required:
+                      - accepted
+                      - deadLettered
+                      - deduplicated
+                      - filtered
+                      - observed
+                      type: object
+                    destinations:
+                      description: The journal's part of `status.destinations`.
+                      items:
+                        description: Events that one journal has queued for one Destination.
+                        properties:
+                          backlog:
+                            description: Events that were not sent yet.
+                            maximum: 9007199254740991.0
+                            minimum: 0.0
+                            type: integer
+                          damaged:
+                            description: Events that were lost to disk damage.
+                            maximum: 9007199254740991.0
+                            minimum: 0.0
+                            type: integer
+                          deadLettered:
+                            description: Events that became dead letters.
+                            maximum: 9007199254740991.0
+                            minimum: 0.0
+                            type: integer
+                          discardedDeadLetters:
+                            description: Dead letters that were discarded.
+                            maximum: 9007199254740991.0
+                            minimum: 0.0
+                            type: integer
+                          dropped:
+                            description: Events that were removed while they waited.
+                            maximum: 9007199254740991.0
+                            minimum: 0.0
+                            type: integer
+                          name:
+                            description: Name of the Destination.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          queued:
+                            description: Events that were stored for the Destination.
+                            maximum: 9007199254740991.0
+                            minimum: 0.0
+                            type: integer
+                          sent:
+                            description: Events that the receiver has accepted.
+                            maximum: 9007199254740991.0
+                            minimum: 0.0
+                            type: integer
+                        required:
+                        - name
+                        type: object
+                      maxItems: 32
+                      type: array
+                    evictedDeadLetters:
+                      description: Dead letters that were deleted for lack of room.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    gateway:
+                      description: Name of the gateway's Pod.
+                      maxLength: 253
+                      type: string
+                    log:
+                      description: >-
+                        Id of the journal, or `earlier` for the sum of the journals that are no longer
+                        listed.
+                      maxLength: 16
+                      minLength: 1
+                      type: string
+                    missing:
+                      description: Whether `status.waiting` lists the journal with `missingSince`.
+                      type: boolean
+                  required:
+                  - counters
+                  - log
+                  type: object
+                maxItems: 64
+                type: array
               lastEventTime:
                 description: When the last event was accepted.
                 format: date-time
@@ -2564,6 +2706,11 @@ spec:
                 pattern: >-
                   ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
+              lost:
+                description: "Number of events that `zen-fabric abandon` has given up with a gateway, counted as in `waiting`. Absent: there are none."
+                maximum: 9007199254740991.0
+                minimum: 0.0
+                type: integer
               observedGeneration:
                 description: Generation of the spec that this status describes.
                 minimum: 0.0

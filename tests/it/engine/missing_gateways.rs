@@ -79,6 +79,7 @@ async fn backlog_stays_until_abandoned() {
     sleep(Duration::from_secs(30)).await;
     let now = status(&bench).await;
     assert_eq!((now.waiting.len(), now.backlog), (0, Some(0)));
+    assert_eq!(now.lost, Some(7));
     assert_eq!(degraded(&bench).await, "Paused");
     assert_eq!(engine.missing(), []);
 
@@ -86,6 +87,7 @@ async fn backlog_stays_until_abandoned() {
     engine.attach(bench.links[0].source());
     until_backlog_in_status(&bench, 7).await;
     assert_eq!(bench.backlog(0), 7);
+    assert_eq!(status(&bench).await.lost, None);
     bench.close().await;
 }
 
@@ -105,5 +107,21 @@ async fn silent_gateway_is_missing() {
     let now = status(&bench).await;
     assert_eq!(now.backlog, Some(8));
     assert_eq!(now.waiting[0].missing_since, None);
+    bench.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_core_counts_on_from_a_journal_that_it_never_met() {
+    let mut bench = Gateways::new(2, paced(0)).await;
+    let accepted =
+        |count| move |it: &IngestorStatus| it.counters.is_some_and(|it| it.accepted == count);
+    let engine = bench.sole_engine().await;
+    bench.accept_many(1, "e", 7).await;
+    bench.until_status("github", accepted(7)).await;
+    engine.stopped().cancel();
+    bench.links.pop();
+    let _engine = bench.sole_engine().await;
+    bench.accept_many(0, "f", 2).await;
+    bench.until_status("github", accepted(9)).await;
     bench.close().await;
 }

@@ -60,6 +60,8 @@ spec:
         && object.?status.?forwarded == oldObject.?status.?forwarded
         && object.?status.?deadLettered == oldObject.?status.?deadLettered
         && object.?status.?evictedDeadLetters == oldObject.?status.?evictedDeadLetters
+        && object.?status.?lost == oldObject.?status.?lost
+        && object.?status.?journals == oldObject.?status.?journals
         && object.?status.?history == oldObject.?status.?history
         && object.?status.?registration == oldObject.?status.?registration
         && object.?status.?source == oldObject.?status.?source

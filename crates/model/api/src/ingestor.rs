@@ -10,6 +10,7 @@ mod history;
 mod informer;
 mod inside;
 mod journal_usage;
+mod journals;
 mod keys;
 mod logs;
 mod placement;
@@ -38,6 +39,7 @@ pub use history::{HistoryStatus, history_reasons};
 pub use informer::{Followed, Gap, Informer, Initial, Listed, Missed};
 pub use inside::{ClusterSource, Watched};
 pub use journal_usage::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters};
+pub use journals::{JOURNALS_IN_STATUS, JournalCounts, QueueCounts};
 pub use keys::{
     CaSource, Claim, ConfigMapRef, HttpAlgorithm, HttpSignatureAuth, JwtAlgorithm, JwtAuth,
     KeySource, MtlsAuth, PaypalAuth, SnsAuth,
@@ -349,6 +351,14 @@ pub struct IngestorStatus {
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["log"])
     )]
     pub waiting: Vec<Waiting>,
+    /// Number of events that `zen-fabric abandon` has given up with a gateway, counted as in `waiting`. Absent: there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub lost: Option<i64>,
+    /// Each journal's part of the counts, by which they stay right when a gateway is removed or loses its volume.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = JOURNALS_IN_STATUS))]
+    pub journals: Vec<JournalCounts>,
     /// Observations whose `details` were too large, and were cut. Absent: there were none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub truncated: Option<Truncated>,

@@ -41,8 +41,8 @@ use super::{
     metrics::set_gauge,
     shared::Shared,
     status::{
-        StatusChange, StatusInputs, change, compute_status, eviction_shown_for, gap_shown_for,
-        keep_stored_silence, silence_recheck_after, truncation_shown_for,
+        StatusChange, StatusInputs, change, compute_fleet_status, eviction_shown_for,
+        gap_shown_for, keep_stored_silence, silence_recheck_after, truncation_shown_for,
     },
     verdict::{Verdict, verdict},
 };
@@ -341,7 +341,7 @@ impl StatusReporter {
         let gateway_report =
             totals::merge(journals.filter_map(|journal| journal.states.facts(uid)));
         let wall_time = self.shared.clock.now();
-        let (tally, gateway_backlogs) = self.count_events(uid, ingestor, now, wall_time);
+        let (tally, by_journal) = self.count_events(uid, ingestor, now, wall_time);
         let write_state = self.shared.write_states.find(uid);
         let state = write_state.as_ref().map(|write_state| write_state.lock());
         let backoff_message = state.as_ref().and_then(|state| {
@@ -366,15 +366,16 @@ impl StatusReporter {
             )
         });
         let recent = recent.unwrap_or_default();
-        let mut status = compute_status(&StatusInputs {
+        let conflict = self.shared.ingestors.conflict(ingestor);
+        let inputs = StatusInputs {
             ingestor,
             tally,
             whole: self.view.has_all_counts(),
-            waiting: &gateway_backlogs,
+            waiting: &by_journal.waiting,
             facts: gateway_report.as_ref(),
             unserved: self.shared.journals.are_all_unreachable(now),
             served_for: self.view.gateways_available_for(&self.shared, now),
-            conflict: self.shared.ingestors.conflict(ingestor).as_ref(),
+            conflict: conflict.as_ref(),
             held: held.as_deref(),
             source: source.as_deref(),
             letter: recent.dead_letter.as_ref(),
@@ -382,7 +383,8 @@ impl StatusReporter {
             truncations: state.as_ref().and_then(|state| state.truncations.as_ref()),
             core: self.context.core_account(),
             now: wall_time,
-        });
+        };
+        let mut status = compute_fleet_status(&inputs, Some(&by_journal));
         let cut_expires_in = truncation_shown_for(status.truncated.as_ref(), wall_time);
         let eviction_expires_in =
             eviction_shown_for(status.evicted_dead_letters.as_ref(), wall_time);
@@ -390,7 +392,8 @@ impl StatusReporter {
         if notification.is_some() {
             keep_stored_silence(ingestor, &mut status);
         }
-        self.pruned_fields.remove_from(&mut status);
+        self.pruned_fields
+            .remove_from(&mut status, ingestor.status.as_ref());
         let gap_expires_in = gap_shown_for(ingestor, source.as_deref(), wall_time);
         let silence_check_in = silence_recheck_after(ingestor, &status, wall_time);
         let expiries = [

@@ -3,6 +3,7 @@
 mod forward;
 mod history;
 mod journal_usage;
+pub(crate) mod journals;
 mod refused;
 pub(crate) mod registration;
 mod silence;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp};
 
+use self::journals::CountsByJournal;
 pub(super) use self::{
     journal_usage::eviction_shown_for,
     refused::new_refusals_note,
@@ -90,6 +92,14 @@ pub enum StatusChange {
 /// Computes an Ingestor's status from its stored status, the gateways' report (`facts`) and their backlogs (`waiting`).
 #[must_use]
 pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
+    compute_fleet_status(inputs, None)
+}
+
+/// Computes the status like [`compute_status`]. With `journals`, it also counts the events of gateways that are gone.
+pub(crate) fn compute_fleet_status(
+    inputs: &StatusInputs<'_>,
+    journals: Option<&CountsByJournal>,
+) -> IngestorStatus {
     let ingestor = inputs.ingestor;
     let stored_status = ingestor.status.as_ref();
     let generation = ingestor.metadata.generation;
@@ -129,7 +139,7 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
     let destinations = forward::destinations(inputs);
     let counters = counters(&inputs.tally, stored_status);
     let dead_letters = destinations.iter().map(|entry| entry.dead_lettered);
-    IngestorStatus {
+    let mut status = IngestorStatus {
         observed_generation: generation,
         endpoint: inputs.facts.and_then(|report| report.endpoint.clone()),
         owner: stored_status.and_then(|status| status.owner.clone()),
@@ -143,6 +153,8 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
         // `registration::update` replaces this, and the condition `HookHealthy`.
         registration: stored_status.and_then(|status| status.registration.clone()),
         waiting: waiting.to_vec(),
+        lost: stored_status.and_then(|status| status.lost),
+        journals: stored_status.map_or_else(Vec::new, |status| status.journals.clone()),
         truncated: truncated::truncated(inputs),
         last_event_time,
         source: source::source_progress(inputs),
@@ -154,7 +166,11 @@ pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
             inputs.now,
         ),
         conditions,
+    };
+    if let Some(journals) = journals.filter(|_| inputs.whole) {
+        journals.write_into(&mut status, ingestor);
     }
+    status
 }
 
 /// Returns the gateways' count of answered handshakes. It may fall only if all gateways have reported.
@@ -198,6 +214,8 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
         && before.evicted_dead_letters == after.evicted_dead_letters
         && before.backlog == after.backlog
         && before.waiting == after.waiting
+        && before.lost == after.lost
+        && before.journals == after.journals
         && before.truncated == after.truncated
         && before.destinations == after.destinations
         && before.history == after.history

@@ -194,6 +194,8 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
             "lastLoss": hook.last_loss,
         })),
         "waiting": non_empty(&status.waiting),
+        "lost": status.lost,
+        "journals": non_empty(&status.journals),
         "truncated": status.truncated,
         "lastEventTime": status.last_event_time,
         "source": status.source.as_ref().map(source_patch),

@@ -102,7 +102,7 @@ impl Forward {
     }
 }
 
-/// Events that were queued for one Destination: queued = sent + deadLettered + damaged + dropped + backlog.
+/// Events that were queued for one Destination: queued = sent + deadLettered + damaged + dropped + lost + backlog.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ForwardStatus {
@@ -129,6 +129,10 @@ pub struct ForwardStatus {
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub discarded_dead_letters: i64,
+    /// Events that waited in a gateway when `zen-fabric abandon` gave it up.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub lost: i64,
     /// Events that wait to be sent.
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub backlog: i64,
@@ -154,7 +158,7 @@ pub struct ForwardStatus {
     clippy::trivially_copy_pass_by_ref,
     reason = "serde passes a reference"
 )]
-const fn is_zero(count: &i64) -> bool {
+pub(super) const fn is_zero(count: &i64) -> bool {
     *count == 0
 }
 

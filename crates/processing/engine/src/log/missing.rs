@@ -7,10 +7,12 @@ use std::{
 };
 
 use super::{GatewayJournal, Journals, KnownJournals};
-use crate::status::waiting::{GatewayBacklog, MISSING, UNSERVED, WRITTEN, step};
+use crate::status::{
+    journals::{JournalReport, ReportedCounts},
+    waiting::{MISSING, UNSERVED, step},
+};
 use base::{IngestorUid, LogId};
 use controllers::RecentGateway;
-use journal::facts::IngestorState;
 
 /// Last known state of a journal whose gateway has left, such as the number of its unfinished events.
 #[derive(Debug)]
@@ -19,29 +21,20 @@ pub(super) struct DetachedJournal {
     /// Since when the journal can't be reached. Its gateway may have disappeared from the cluster only later.
     unreachable_since: Instant,
     gateway: Arc<str>,
-    /// Number of unfinished events that each Ingestor had in the journal when the gateway disappeared.
-    backlogs: HashMap<IngestorUid, u64>,
-}
-
-/// Returns the number of an Ingestor's copies that wait for Destinations.
-fn forward_backlog(state: &IngestorState) -> u64 {
-    state.destinations.iter().map(|queue| queue.backlog).sum()
+    /// Last counts of each Ingestor that has had events in the journal.
+    counts: HashMap<IngestorUid, ReportedCounts>,
 }
 
 impl DetachedJournal {
     pub(super) fn from_journal(journal: &GatewayJournal, now: Instant) -> Self {
-        let tallies = journal.states.tallies().into_iter();
-        let mut backlogs: HashMap<_, _> =
-            tallies.map(|(uid, tally)| (uid, tally.backlog)).collect();
-        for (uid, state) in journal.states.all_facts() {
-            *backlogs.entry(uid).or_default() += forward_backlog(&state);
-        }
-        backlogs.retain(|_, events| *events > 0);
+        let tallies = journal.states.tallies().into_iter().map(|(uid, _)| uid);
+        let uids = tallies.chain(journal.states.all_facts().into_iter().map(|(uid, _)| uid));
+        let counts = uids.map(|uid| (uid.clone(), journal.counts(&uid)));
         Self {
             detached_at: now,
             unreachable_since: now.checked_sub(journal.unreachable_for(now)).unwrap_or(now),
             gateway: journal.gateway_name(),
-            backlogs,
+            counts: counts.filter(|(_, it)| !it.is_empty()).collect(),
         }
     }
 
@@ -66,6 +59,16 @@ impl GatewayJournal {
         self.unreachable_for(now) >= MISSING
     }
 
+    fn counts(&self, uid: &IngestorUid) -> ReportedCounts {
+        ReportedCounts::new(&self.states.tally(uid), self.states.facts(uid).as_ref())
+    }
+
+    /// Returns for how long the journal has been unreachable. `None`: it can be reached.
+    pub(crate) fn outage(&self, now: Instant) -> Option<Duration> {
+        let is_away = self.is_unreachable() && !self.queues.is_local();
+        is_away.then(|| self.unreachable_for(now))
+    }
+
     fn gateway_name(&self) -> Arc<str> {
         // A gateway of an earlier release doesn't tell its name.
         let name = self.states.gateway();
@@ -74,32 +77,22 @@ impl GatewayJournal {
 }
 
 impl Journals {
-    /// Returns how many unfinished events of an Ingestor each remote gateway had when it last answered. `lost_for` is
-    /// the length of its outage. After the duration [`WRITTEN`], that count is taken as `written` to the status.
-    pub(crate) fn gateway_backlogs(&self, uid: &IngestorUid, now: Instant) -> Vec<GatewayBacklog> {
+    /// Returns what each journal has last reported about an Ingestor.
+    pub(crate) fn reports(&self, uid: &IngestorUid, now: Instant) -> Vec<JournalReport> {
         let KnownJournals { attached, detached } = &*self.by_state.read();
-        let attached = attached
-            .values()
-            .filter(|journal| !journal.queues.is_local());
-        let attached = attached.map(|journal| {
-            let facts = journal.states.facts(uid);
-            let copies = facts.as_ref().map_or(0, forward_backlog);
-            GatewayBacklog {
-                log: journal.id,
-                gateway: journal.gateway_name(),
-                events: journal.states.tally(uid).backlog + copies,
-                copies,
-                lost_for: journal.unreachable_for(now),
-                written: journal.unreachable_for(now) >= WRITTEN,
-            }
+        let attached = attached.values().map(|journal| JournalReport {
+            log: journal.id,
+            gateway: journal.gateway_name(),
+            counts: journal.counts(uid),
+            outage: journal.outage(now),
+            is_local: journal.queues.is_local(),
         });
-        let detached = detached.iter().map(|(id, journal)| GatewayBacklog {
+        let detached = detached.iter().map(|(id, journal)| JournalReport {
             log: *id,
             gateway: Arc::clone(&journal.gateway),
-            events: journal.backlogs.get(uid).copied().unwrap_or_default(),
-            copies: 0,
-            lost_for: journal.unreachable_for(now),
-            written: journal.unreachable_for(now) >= WRITTEN,
+            counts: journal.counts.get(uid).cloned().unwrap_or_default(),
+            outage: Some(journal.unreachable_for(now)),
+            is_local: false,
         });
         attached.chain(detached).collect()
     }
@@ -112,7 +105,8 @@ impl Journals {
         let attached = attached.flat_map(|journal| journal.states.tallies());
         let attached = attached.map(|(uid, tally)| (uid, tally.backlog));
         let detached = detached.values().filter(|journal| !journal.is_missing(now));
-        let detached = detached.flat_map(|journal| journal.backlogs.clone());
+        let detached = detached.flat_map(|journal| &journal.counts);
+        let detached = detached.map(|(uid, counts)| (uid.clone(), counts.backlog()));
         let backlogs = attached.chain(detached);
         backlogs.filter(|(_, events)| *events > 0).collect()
     }
@@ -124,7 +118,8 @@ impl Journals {
         let attached = attached.values().filter(|journal| !journal.is_missing(now));
         let attached = attached.map(|journal| journal.states.tally(uid).backlog);
         let detached = detached.values().filter(|journal| !journal.is_missing(now));
-        let detached = detached.filter_map(|journal| journal.backlogs.get(uid).copied());
+        let detached =
+            detached.filter_map(|journal| journal.counts.get(uid).map(ReportedCounts::backlog));
         attached.chain(detached).sum()
     }
 

@@ -6,8 +6,8 @@ use std::{
 };
 
 use super::StatusReporter;
-use crate::status::waiting::{WRITTEN, waiting};
-use api::{Ingestor, ingestor::Waiting};
+use crate::status::{journals::CountsByJournal, waiting::WRITTEN};
+use api::{Ingestor, IngestorStatus};
 use base::{IngestorUid, Millis};
 use journal::{Tally, totals};
 
@@ -15,43 +15,30 @@ use journal::{Tally, totals};
 const GAUGE_EVERY: Duration = Duration::from_secs(10);
 
 impl StatusReporter {
-    /// Returns an Ingestor's event counts over all journals, and `status.waiting`: its backlog in each gateway.
+    /// Returns an Ingestor's counts in the attached journals with the backlog of all, and the counts of each journal.
     pub(super) fn count_events(
         &self,
         uid: &IngestorUid,
         ingestor: &Ingestor,
         now: Instant,
         wall_time: Millis,
-    ) -> (Tally, Vec<Waiting>) {
+    ) -> (Tally, CountsByJournal) {
         let mut tally = Tally::default();
         for journal in self.view.journals() {
-            let mut journal_tally = journal.states.tally(uid);
-            if !journal.queues.is_local() {
-                // Gateways' backlogs are added below, from `waiting`, which also covers gateways that are gone.
-                journal_tally.backlog = 0;
-            }
-            totals::add(&mut tally, &journal_tally);
+            totals::add(&mut tally, &journal.states.tally(uid));
         }
-        let journals = &self.shared.journals;
-        let mut backlogs = journals.gateway_backlogs(uid, now);
-        // Cores get the duration `WRITTEN` to put a lost gateway's backlog into the status. If this core couldn't write
-        // during that time, its own numbers are used instead of the stored ones.
+        let (journals, no_status) = (&self.shared.journals, IngestorStatus::default());
+        let stored = ingestor.status.as_ref().unwrap_or(&no_status);
+        let mut reports = journals.reports(uid, now);
+        // Cores get the duration `WRITTEN` to put a lost gateway's counts into the status. From then on the status
+        // alone counts, unless this core couldn't write during that time.
         let is_recent = |at| now.saturating_duration_since(at) < WRITTEN;
-        if self.writes_blocked_at.is_some_and(is_recent) {
-            for backlog in &mut backlogs {
-                backlog.written = false;
-            }
+        if !self.writes_blocked_at.is_some_and(is_recent) {
+            reports.retain(|report| report.outage.is_none_or(|outage| outage < WRITTEN));
         }
-        let stored = ingestor.status.as_ref().map(|status| &status.waiting);
-        let stored = stored.map_or(&[][..], Vec::as_slice);
-        let entries = waiting(&backlogs, stored, journals.uptime(now), wall_time);
-        let events = entries.iter().flat_map(|entry| u64::try_from(entry.events));
-        // Copies have counts of their own. Only those of a gateway that is gone stay in the backlog, until it is abandoned.
-        let current = backlogs.iter().filter(|backlog| !backlog.written);
-        let copies = current.map(|backlog| backlog.copies).sum();
-        let all = events.fold(tally.backlog, u64::saturating_add);
-        tally.backlog = all.saturating_sub(copies);
-        (tally, entries)
+        let by_journal = CountsByJournal::new(stored, &reports, journals.uptime(now), wall_time);
+        tally.backlog = by_journal.backlog();
+        (tally, by_journal)
     }
 
     /// Updates the gauge of events that are stranded on unreachable (missing) gateways, at most every [`GAUGE_EVERY`].

@@ -15,6 +15,7 @@ pub(super) struct PrunedFields {
     waiting_and_refused: bool,
     truncated: bool,
     dead_letters: bool,
+    journals: bool,
     handshakes: bool,
 }
 
@@ -48,6 +49,11 @@ impl PrunedFields {
                 written.handshakes.is_some() && stored.handshakes.is_none(),
                 "count handshakes",
             ),
+            (
+                &mut self.journals,
+                !written.journals.is_empty() && stored.journals.is_empty(),
+                "keep the counts of gateways that are gone",
+            ),
         ];
         for (is_known, is_lost, consequence) in losses {
             if is_lost && !std::mem::replace(is_known, true) {
@@ -58,13 +64,20 @@ impl PrunedFields {
         }
     }
 
-    pub(super) fn remove_from(&self, status: &mut IngestorStatus) {
+    pub(super) fn remove_from(&self, status: &mut IngestorStatus, stored: Option<&IngestorStatus>) {
         if self.waiting_and_refused {
             status.waiting.clear();
             status.refused_requests.clear();
         }
         if self.handshakes {
             status.handshakes = None;
+        }
+        // If the stored status has entries, the CRDs were upgraded and another core has written them.
+        if self.journals && stored.is_none_or(|stored| stored.journals.is_empty()) {
+            (status.journals, status.lost) = (Vec::new(), None);
+            for entry in &mut status.destinations {
+                entry.lost = 0;
+            }
         }
         if self.truncated {
             status.truncated = None;

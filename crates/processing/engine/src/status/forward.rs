@@ -31,6 +31,7 @@ pub(super) fn destinations(inputs: &StatusInputs<'_>) -> Vec<ForwardStatus> {
             dropped: saturating_i64(state.dropped).max(stored.dropped),
             discarded_dead_letters: saturating_i64(state.discarded_dead_letters)
                 .max(stored.discarded_dead_letters),
+            lost: stored.lost,
             backlog: saturating_i64(state.backlog).max(least_backlog),
             to: state.host.clone().or(stored.to),
             reason: state.failure.as_ref().map(|failure| failure.reason.clone()),

@@ -1,0 +1,200 @@
+use serde_json::json;
+
+use super::*;
+use crate::status::{
+    StatusInputs, compute_fleet_status,
+    tests::{ingestor, inputs},
+};
+use journal::{facts::ForwardState, totals};
+
+/// A gateway that only forwards, to `billing`.
+#[derive(Clone)]
+struct Gateway {
+    log: u32,
+    tally: Tally,
+    facts: Option<IngestorState>,
+    outage: Option<Duration>,
+}
+
+fn gateway(log: u32, sent: u64, backlog: u64) -> Gateway {
+    let queued = sent + backlog;
+    let queue = ForwardState {
+        name: "billing".into(),
+        queued,
+        sent,
+        backlog,
+        ..ForwardState::default()
+    };
+    Gateway {
+        log,
+        tally: Tally {
+            requests: queued,
+            filtered: queued,
+            ..Tally::default()
+        },
+        facts: Some(IngestorState {
+            generation: Some(3),
+            serving: true,
+            destinations: vec![queue],
+            ..IngestorState::default()
+        }),
+        outage: None,
+    }
+}
+
+impl Gateway {
+    fn away(self, outage: Duration) -> Self {
+        Self {
+            outage: Some(outage),
+            ..self
+        }
+    }
+
+    fn report(&self) -> JournalReport {
+        JournalReport {
+            log: LogId(self.log),
+            gateway: format!("gateway-{}", self.log).into(),
+            counts: ReportedCounts::new(&self.tally, self.facts.as_ref()),
+            outage: self.outage,
+            is_local: false,
+        }
+    }
+}
+
+/// Returns the status that a core writes after `uptime`, and checks that it wouldn't write another.
+fn after(uptime: Duration, stored: &IngestorStatus, gateways: &[Gateway]) -> IngestorStatus {
+    let compute = |stored: &IngestorStatus| {
+        let mut ingestor =
+            ingestor(&json!({ "output": { "destinations": [{ "name": "billing" }] } }));
+        ingestor.status = Some(stored.clone());
+        let reports: Vec<_> = gateways.iter().map(Gateway::report).collect();
+        let journals = CountsByJournal::new(stored, &reports, uptime, Millis(3_600_000));
+        let facts = totals::merge(gateways.iter().filter_map(|it| it.facts.clone()));
+        let inputs = StatusInputs {
+            waiting: &journals.waiting,
+            tally: Tally {
+                backlog: journals.backlog(),
+                ..Tally::default()
+            },
+            ..inputs(&ingestor, facts.as_ref())
+        };
+        compute_fleet_status(&inputs, Some(&journals))
+    };
+    let status = compute(stored);
+    assert_eq!(compute(&status), status);
+    status
+}
+
+fn next(stored: &IngestorStatus, gateways: &[Gateway]) -> IngestorStatus {
+    after(MISSING, stored, gateways)
+}
+
+fn first(gateways: &[Gateway]) -> IngestorStatus {
+    next(&IngestorStatus::default(), gateways)
+}
+
+/// Returns the numbers of accepted, sent, unsent and lost events.
+fn counts(status: &IngestorStatus) -> [i64; 4] {
+    let (accepted, sums) = (status.counters.unwrap().accepted, status.forwarded.unwrap());
+    [accepted, sums.sent, sums.backlog, status.lost.unwrap_or(0)]
+}
+
+#[test]
+fn counts_go_on_without_a_journal_and_its_return_counts_nothing_twice() {
+    let both = first(&[gateway(1, 0, 0), gateway(2, 100, 0)]);
+    for uptime in [Duration::ZERO, MISSING] {
+        let one = after(uptime, &both, &[gateway(1, 50, 0)]);
+        assert_eq!((counts(&one), one.waiting.len()), ([150, 150, 0, 0], 0));
+        let back = next(&one, &[gateway(1, 50, 0), gateway(2, 101, 0)]);
+        assert_eq!(counts(&back), [151, 151, 0, 0]);
+    }
+}
+
+#[test]
+fn abandoned_events_are_lost_until_their_journal_returns() {
+    let both = first(&[gateway(1, 0, 50), gateway(2, 5, 9)]);
+    let gateways = [gateway(1, 50, 0), gateway(2, 5, 10).away(MISSING)];
+    let mut missing = next(&both, &gateways);
+    assert_eq!(
+        (counts(&missing), missing.backlog),
+        ([65, 55, 10, 0], Some(0))
+    );
+    assert_eq!(after(Duration::ZERO, &missing, &gateways[..1]), missing);
+    missing.waiting.clear();
+    for known in [&gateways[..], &gateways[..1]] {
+        let lost = next(&missing, known);
+        assert_eq!(counts(&lost), [65, 55, 0, 10]);
+        assert_eq!((lost.destinations[0].lost, lost.waiting.len()), (10, 0));
+        assert_eq!(counts(&next(&lost, &[gateway(2, 6, 9)])), [65, 56, 9, 0]);
+    }
+}
+
+#[test]
+fn an_older_report_and_a_starting_gateway_change_no_count() {
+    let stored = first(&[gateway(1, 8, 2)]);
+    let starting = Gateway {
+        facts: None,
+        ..gateway(1, 8, 2)
+    };
+    for gateway in [gateway(1, 3, 7).away(MISSING / 2), starting] {
+        let status = next(&stored, &[gateway]);
+        assert_eq!(
+            (counts(&status), status.waiting[0].events),
+            ([10, 8, 2, 0], 2)
+        );
+    }
+}
+
+#[test]
+fn what_an_older_release_has_counted_is_counted_once() {
+    let mut old = first(&[gateway(1, 10, 0), gateway(2, 100, 0)]);
+    // It leaves the entries as they are, if there are any.
+    for journals in [first(&[gateway(1, 4, 0)]).journals, Vec::new()] {
+        old.journals = journals;
+        let one_found = after(Duration::ZERO, &old, &[gateway(1, 10, 0)]);
+        let both_found = next(&one_found, &[gateway(1, 11, 0), gateway(2, 100, 0)]);
+        assert_eq!(counts(&both_found), [111, 111, 0, 0]);
+        let never_found = next(&one_found, &[gateway(1, 10, 0)]);
+        assert_eq!(
+            counts(&next(&never_found, &[gateway(1, 11, 0)])),
+            [111, 111, 0, 0]
+        );
+    }
+}
+
+#[test]
+fn a_journal_that_an_older_release_has_missed_stays_missed_and_may_return() {
+    let mut old = first(&[gateway(1, 10, 0), gateway(2, 5, 7).away(MISSING)]);
+    old.journals.clear();
+    let status = next(&old, &[gateway(1, 10, 0)]);
+    assert_eq!(
+        (counts(&status), &status.waiting),
+        ([22, 15, 7, 0], &old.waiting)
+    );
+    assert_eq!(counts(&next(&status, &[gateway(2, 12, 0)])), [22, 22, 0, 0]);
+}
+
+#[test]
+fn a_backlog_that_ended_under_an_older_release_is_neither_missed_nor_lost() {
+    let mut old = first(&[gateway(1, 10, 0)]);
+    old.journals = first(&[gateway(1, 4, 6)]).journals;
+    let status = next(&old, &[]);
+    assert_eq!((counts(&status), status.waiting.len()), ([10, 10, 0, 0], 0));
+}
+
+#[test]
+fn the_list_is_bounded_and_the_sums_stay_exact() {
+    let mut status = IngestorStatus::default();
+    for log in 1..=40 {
+        status = next(&status, &[]);
+        status.waiting.clear();
+        status = next(&status, &[gateway(log, 2, 1)]);
+    }
+    assert_eq!(counts(&status), [120, 80, 1, 39]);
+    assert_eq!(status.journals.len(), DEPARTED_KEPT + 2);
+    let many = first(&Vec::from_iter((1..=70).map(|log| gateway(log, 1, 0))));
+    assert_eq!(
+        (counts(&many), many.journals.len()),
+        ([70, 70, 0, 0], JOURNALS_IN_STATUS)
+    );
+}
