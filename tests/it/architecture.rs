@@ -75,6 +75,7 @@ const PURE: &[&str] = &[
     "crates/processing/engine/src/status/journal_usage.rs",
     "crates/processing/engine/src/status/journals.rs",
     "crates/processing/engine/src/status/journals/",
+    "crates/processing/engine/src/status/missing.rs",
     "crates/processing/engine/src/status/refused.rs",
     "crates/processing/engine/src/status/registration.rs",
     "crates/processing/engine/src/status/silence.rs",

@@ -42,12 +42,12 @@ use super::{
     shared::Shared,
     status::{
         StatusChange, StatusInputs, change, compute_fleet_status, eviction_shown_for,
-        gap_shown_for, keep_stored_silence, silence_recheck_after, truncation_shown_for,
+        gap_shown_for, keep_stored_silence, merge_current_facts, silence_recheck_after,
+        truncation_shown_for,
     },
     verdict::{Verdict, verdict},
 };
 use controllers::{Context, events::Events};
-use journal::totals;
 use pacing::hold::backoff;
 
 /// Shortest time between two checks of the Ingestors' statuses: changes that come together become one write.
@@ -338,8 +338,8 @@ impl StatusReporter {
         now: Instant,
     ) -> (IngestorStatus, Option<Instant>) {
         let journals = self.view.journals();
-        let gateway_report =
-            totals::merge(journals.filter_map(|journal| journal.states.facts(uid)));
+        let facts = journals.filter_map(|it| Some((it.states.facts(uid)?, it.outage(now))));
+        let gateway_report = merge_current_facts(facts);
         let wall_time = self.shared.clock.now();
         let (tally, by_journal) = self.count_events(uid, ingestor, now, wall_time);
         let write_state = self.shared.write_states.find(uid);

@@ -4,6 +4,7 @@ mod forward;
 mod history;
 mod journal_usage;
 pub(crate) mod journals;
+mod missing;
 mod refused;
 pub(crate) mod registration;
 mod silence;
@@ -18,6 +19,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp}
 use self::journals::CountsByJournal;
 pub(super) use self::{
     journal_usage::eviction_shown_for,
+    missing::merge_current_facts,
     refused::new_refusals_note,
     silence::{is_silent, keep_stored_silence, silence_notification, silence_recheck_after},
     source::gap_shown_for,
@@ -112,7 +114,8 @@ pub(crate) fn compute_fleet_status(
         .map(|report| report.refused_requests.as_slice());
     let refused_before = stored_status.map(|status| status.refused_requests.as_slice());
     let last_event_time = last_event_time(&inputs.tally, stored_status);
-    let degraded = gateway_missing_condition(waiting).unwrap_or_else(|| degraded_condition(inputs));
+    let degraded =
+        missing::degraded_condition(waiting).unwrap_or_else(|| degraded_condition(inputs));
     let silent = silence::silent_condition(inputs, last_event_time.as_deref());
     let unauthenticated = unauthenticated_condition(inputs);
     let states = [
@@ -169,6 +172,7 @@ pub(crate) fn compute_fleet_status(
     };
     if let Some(journals) = journals.filter(|_| inputs.whole) {
         journals.write_into(&mut status, ingestor);
+        missing::explain_backlogs(&mut status.destinations, journals, inputs);
     }
     status
 }
@@ -344,25 +348,6 @@ fn serving_message(report: &IngestorState) -> String {
     parts.extend(broken_entry);
     parts.extend(report.keys.iter().cloned().chain(unused));
     parts.join("; ")
-}
-
-/// Returns the condition `Degraded` if gateways with unfinished events are missing. No other cause is as urgent.
-fn gateway_missing_condition(waiting: &[Waiting]) -> Option<ConditionState> {
-    let messages = waiting.iter().filter_map(|entry| {
-        let since = entry.missing_since.as_ref()?;
-        let (gateway, events) = (&entry.gateway, entry.events);
-        Some(format!(
-            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it"
-        ))
-    });
-    let messages: Vec<_> = messages.collect();
-    if messages.is_empty() {
-        return None;
-    }
-    let advice =
-        "bring the gateway back with its volume, or give up the events with `zen-fabric abandon`";
-    let message = format!("{}; {advice}", messages.join("; "));
-    Some(condition_true(Reason::GatewayMissing, message))
 }
 
 /// Computes the condition `Degraded` from the first cause that applies: writes back off after failures, the journal

@@ -7,7 +7,7 @@ import { count, shortTime, sum } from './format.js';
 /** @import { Entry, Health, HealthState, Ingestor, Objects } from './types.js' */
 
 /** Reasons of an entry with which it may recover by itself. It is failing once it has `behindSince`. */
-const PASSING = ['EventsFailing', 'ReceiverFails', 'Unreachable'];
+const PASSING = ['EventsFailing', 'GatewayMissing', 'ReceiverFails', 'Unreachable'];
 
 /** Reasons of an entry whose events wait as its spec says, each with the end of a sentence about the Destination. */
 const PACED = new Map([
@@ -69,16 +69,18 @@ const drawDestinationProblem = (name, queues) => {
   const state = stateOfEntry(entry);
   const since = queues.flatMap(queue => queue.entry.behindSince ?? []).sort()[0];
   const failing = since ? `has been failing since ${shortTime(since)}` : 'gets no events';
+  const isStranded = entry.reason === 'GatewayMissing';
   const title = {
     failing,
-    warning: 'fails on some events',
+    warning: isStranded ? 'has events in a missing gateway' : 'fails on some events',
     disabled: 'is disabled',
     working: PACED.get(entry.reason ?? ''),
   }[state];
   const backlog = sum(queues.map(queue => queue.entry.backlog));
   const senders = queues.filter(queue => queue.entry.backlog).map(queue => queue.ingestor);
   const waiting = `${count(backlog, 'event')} from ${senders.join(', ')} ${backlog === 1 ? 'waits' : 'wait'} on disk`;
-  const retried = state === 'disabled' || state === 'working' ? '' : ` and ${backlog === 1 ? 'is' : 'are'} retried`;
+  const isRetried = state !== 'disabled' && state !== 'working' && !isStranded;
+  const retried = isRetried ? ` and ${backlog === 1 ? 'is' : 'are'} retried` : '';
   const cause = entry.reason === 'ReceiverFails' ? 'Last answer: ' : `${entry.reason}: `;
   const href = link('events', { ingestor, outcome: 'waiting' });
   const action = backlog > 0 && make('a', { class: 'button', href }, 'Show waiting events');

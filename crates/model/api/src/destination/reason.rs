@@ -86,6 +86,8 @@ with_names! {
         WaitingForGateway,
         /// A dead letter: `zen-fabric events skip` has given the event up.
         Skipped,
+        /// Some events wait in a gateway that doesn't answer. The other gateways send theirs.
+        GatewayMissing,
     }
 }
 

@@ -169,6 +169,7 @@ impl ForwardStatus {
         let may_pass = [
             DestinationReason::EventsFailing,
             DestinationReason::ExpressionErrors,
+            DestinationReason::GatewayMissing,
             DestinationReason::RateLimited,
             DestinationReason::WaitingForTurn,
             DestinationReason::ReceiverFails,

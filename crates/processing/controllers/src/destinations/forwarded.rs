@@ -215,6 +215,8 @@ fn compute_status(
     };
     let queues = || entries.iter().map(|(_, entry)| *entry).chain(orphans);
     let failing = queues().find(|queue| queue.is_not_working());
+    let stranded = queues()
+        .find(|queue| queue.reason.as_deref() == Some(DestinationReason::GatewayMissing.as_str()));
     let to = queues().find_map(|queue| queue.to.clone());
     let is_used = ingestors.iter().any(is_named) || queues().any(|queue| queue.backlog > 0);
     let ready =
@@ -225,6 +227,9 @@ fn compute_status(
             _ if let Some(fault) = gateway_fault => fault,
             Some((reason, message)) if reason != DestinationReason::DestinationMissing.as_str() => {
                 ConditionState::not_ok(reason, message)
+            }
+            None if let Some(message) = stranded.and_then(|queue| queue.message.as_deref()) => {
+                ConditionState::ok(DestinationReason::GatewayMissing, message)
             }
             None if is_used && to.is_some() => ConditionState::ok(
                 DestinationReason::AsExpected,

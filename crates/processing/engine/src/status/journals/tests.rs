@@ -2,10 +2,10 @@ use serde_json::json;
 
 use super::*;
 use crate::status::{
-    StatusInputs, compute_fleet_status,
+    StatusInputs, compute_fleet_status, merge_current_facts,
     tests::{ingestor, inputs},
 };
-use journal::{facts::ForwardState, totals};
+use journal::facts::{ForwardProblem, ForwardState};
 
 /// A gateway that only forwards, to `billing`.
 #[derive(Clone)]
@@ -69,7 +69,11 @@ fn after(uptime: Duration, stored: &IngestorStatus, gateways: &[Gateway]) -> Ing
         ingestor.status = Some(stored.clone());
         let reports: Vec<_> = gateways.iter().map(Gateway::report).collect();
         let journals = CountsByJournal::new(stored, &reports, uptime, Millis(3_600_000));
-        let facts = totals::merge(gateways.iter().filter_map(|it| it.facts.clone()));
+        let facts = merge_current_facts(
+            gateways
+                .iter()
+                .filter_map(|it| Some((it.facts.clone()?, it.outage))),
+        );
         let inputs = StatusInputs {
             waiting: &journals.waiting,
             tally: Tally {
@@ -197,4 +201,33 @@ fn the_list_is_bounded_and_the_sums_stay_exact() {
         (counts(&many), many.journals.len()),
         ([70, 70, 0, 0], JOURNALS_IN_STATUS)
     );
+}
+
+#[test]
+fn a_dead_gateway_is_named_and_its_last_report_blames_nobody() {
+    let mut failing = gateway(2, 0, 10);
+    let facts = failing.facts.as_mut().unwrap();
+    facts.generation = Some(2);
+    facts.destinations[0].behind_since = Some(Millis(0));
+    facts.destinations[0].failure = Some(ForwardProblem {
+        reason: "ReceiverFails".into(),
+        message: "503".into(),
+    });
+    let restarting = first(&[
+        gateway(1, 0, 50),
+        failing.clone().away(Duration::from_secs(5)),
+    ]);
+    assert!(restarting.destinations[0].is_not_working());
+    let gateways = [gateway(1, 50, 0), failing.away(MISSING)];
+    let status = next(&restarting, &gateways);
+    assert_eq!(status.conditions[0].status, "True", "the spec is in force");
+    for known in [&gateways[..], &gateways[1..], &[]] {
+        let entry = next(&status, known).destinations.remove(0);
+        assert!(!entry.is_not_working());
+        assert_eq!(
+            (entry.reason.as_deref(), entry.backlog),
+            (Some("GatewayMissing"), 10)
+        );
+        assert!(entry.message.unwrap().contains("10 in gateway-2"));
+    }
 }

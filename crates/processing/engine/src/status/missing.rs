@@ -1,0 +1,81 @@
+//! Computes what an Ingestor's status says about gateways that don't answer. It does no I/O.
+
+use std::time::Duration;
+
+use super::{StatusInputs, condition_true, journals::CountsByJournal, waiting::UNSERVED};
+use api::{
+    condition::Reason,
+    destination::DestinationReason,
+    ingestor::{FORWARD_MESSAGE, ForwardStatus, Waiting},
+};
+use base::pace::is_pacing_reason;
+use controllers::conditions::ConditionState;
+use journal::{facts::IngestorState, totals};
+
+/// Merges the gateways' facts, each given with the length of its gateway's outage. After [`UNSERVED`], what a gateway
+/// has last said about receivers, Secrets and the spec is outdated.
+pub(crate) fn merge_current_facts(
+    reports: impl Iterator<Item = (IngestorState, Option<Duration>)>,
+) -> Option<IngestorState> {
+    let (current, outdated): (Vec<_>, Vec<_>) =
+        reports.partition(|(_, outage)| outage.is_none_or(|outage| outage < UNSERVED));
+    if !current.is_empty() {
+        return totals::merge(current.into_iter().map(|(facts, _)| facts));
+    }
+    // The status keeps its endpoint while no gateway answers.
+    let mut last = totals::merge(outdated.into_iter().map(|(facts, _)| facts))?;
+    last.share_full = false;
+    for queue in &mut last.destinations {
+        (queue.failure, queue.behind_since, queue.recent_problem) = (None, None, None);
+    }
+    Some(last)
+}
+
+/// Names the missing gateways in each entry of `status.destinations` for which they hold events.
+pub(super) fn explain_backlogs(
+    destinations: &mut [ForwardStatus],
+    journals: &CountsByJournal,
+    inputs: &StatusInputs<'_>,
+) {
+    for entry in destinations {
+        // Without facts, the entry is the stored one.
+        let was_missing =
+            entry.reason.as_deref() == Some(DestinationReason::GatewayMissing.as_str());
+        if was_missing || (inputs.facts.is_none() && inputs.unserved) {
+            (entry.reason, entry.message, entry.behind_since) = (None, None, None);
+        }
+        let missing = journals.entries.iter().filter(|journal| journal.missing);
+        let parts = missing.filter_map(|journal| {
+            let events = journal.backlog_for(&entry.name);
+            (events > 0).then(|| format!("{events} in {}", journal.gateway))
+        });
+        let parts = parts.collect::<Vec<_>>().join(", ");
+        // A failure at the other gateways is more urgent.
+        if !parts.is_empty() && entry.reason.as_deref().is_none_or(is_pacing_reason) {
+            let message = format!(
+                "events aren't sent until their gateway is back with its volume: {parts}. See the Ingestor's condition Degraded"
+            );
+            entry.reason = Some(DestinationReason::GatewayMissing.as_str().to_owned());
+            entry.message = Some(message.chars().take(FORWARD_MESSAGE).collect());
+        }
+    }
+}
+
+/// Returns the condition `Degraded` if gateways with unfinished events are missing. No other cause is as urgent.
+pub(super) fn degraded_condition(waiting: &[Waiting]) -> Option<ConditionState> {
+    let messages = waiting.iter().filter_map(|entry| {
+        let since = entry.missing_since.as_ref()?;
+        let (gateway, events) = (&entry.gateway, entry.events);
+        Some(format!(
+            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it"
+        ))
+    });
+    let messages: Vec<_> = messages.collect();
+    if messages.is_empty() {
+        return None;
+    }
+    let advice =
+        "bring the gateway back with its volume, or give up the events with `zen-fabric abandon`";
+    let message = format!("{}; {advice}", messages.join("; "));
+    Some(condition_true(Reason::GatewayMissing, message))
+}
