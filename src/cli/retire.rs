@@ -176,7 +176,7 @@ pub(super) async fn run(
     if dead_letter_count > 0 {
         writeln!(
             streams.out,
-            "it has {dead_letter_count} dead letters, which are lost with its volume: zen-fabric events shows and reprocesses them"
+            "it has {dead_letter_count} dead letters, which are lost with its volume: zen-fabric events shows, replays and discards them. If any are left, the removed gateway counts as missing until zen-fabric abandon"
         )?;
     }
     if let Some(bytes @ 1..) = history_bytes {

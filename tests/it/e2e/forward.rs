@@ -511,6 +511,10 @@ async fn a_bad_event_becomes_a_dead_letter_that_can_be_sent_again() {
     shop.events("replay --all --destination other/billing")
         .await
         .complains(0, "no dead letter of other/billing");
+    let holds = |count| {
+        move |it: IngestorStatus| (it.journals.first()?.dead_letters == count).then_some(())
+    };
+    shop.until_status("both dead letters", holds(2)).await;
     let replayed = shop
         .events("replay --all --destination shop/billing")
         .await
@@ -521,6 +525,7 @@ async fn a_bad_event_becomes_a_dead_letter_that_can_be_sent_again() {
         arrived.last().unwrap().0["webhook-id"],
         billing.first_refused().await["webhook-id"]
     );
+    shop.until_status("one dead letter", holds(1)).await;
     let all = i64::try_from(good).unwrap();
     shop.until_entry("billing", |entry| {
         entry.sent == all + 1 && entry.dead_lettered == 1

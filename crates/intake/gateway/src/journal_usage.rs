@@ -107,6 +107,11 @@ impl UsageReader {
                 }
             }
             for (ingestor, counts) in self.queues.letter_counts() {
+                if counts.unreplayed > 0 {
+                    let of_queue = ingestor.split_forward_queue().map(|(owner, _)| owner);
+                    let owner = of_queue.unwrap_or_else(|| ingestor.clone());
+                    usages.entry(owner).or_default().dead_letters += counts.unreplayed;
+                }
                 let Some(evicted) = counts.evicted else {
                     continue;
                 };

@@ -66,7 +66,7 @@ impl Metrics {
         let calls = Opts::new("engine_api_calls_total", "Calls to the Kubernetes API.");
         let missing = Opts::new(
             "engine_missing_events",
-            "Accepted events without an end in gateways that don't respond; every core reports all.",
+            "Accepted events without an end, and dead letters, in gateways that don't respond; every core reports all.",
         );
         let metrics = Self {
             items: add.counters(

@@ -114,8 +114,8 @@ pub(crate) fn compute_fleet_status(
         .map(|report| report.refused_requests.as_slice());
     let refused_before = stored_status.map(|status| status.refused_requests.as_slice());
     let last_event_time = last_event_time(&inputs.tally, stored_status);
-    let degraded =
-        missing::degraded_condition(waiting).unwrap_or_else(|| degraded_condition(inputs));
+    let degraded = missing::degraded_condition(waiting, journals)
+        .unwrap_or_else(|| degraded_condition(inputs));
     let silent = silence::silent_condition(inputs, last_event_time.as_deref());
     let unauthenticated = unauthenticated_condition(inputs);
     let states = [

@@ -192,6 +192,8 @@ pub struct JournalUsage {
     /// Number of unreplayed dead letters that were removed for lack of room.
     pub evicted_dead_letters: u64,
     pub last_evicted_at: Option<Millis>,
+    /// Number of unreplayed dead letters, of the mapping and of all Destinations.
+    pub dead_letters: u64,
 }
 
 /// State of one Ingestor at a gateway, which a core writes into the Ingestor's status.

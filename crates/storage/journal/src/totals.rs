@@ -61,6 +61,7 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         usage.evicted_dead_letters = usage
             .evicted_dead_letters
             .saturating_add(other_usage.evicted_dead_letters);
+        usage.dead_letters = usage.dead_letters.saturating_add(other_usage.dead_letters);
         usage.last_evicted_at = usage.last_evicted_at.max(other_usage.last_evicted_at);
         merged.handshakes = merged.handshakes.saturating_add(other.handshakes);
         merged.single |= other.single;

@@ -2627,6 +2627,11 @@ spec:
                       - filtered
                       - observed
                       type: object
+                    deadLetters:
+                      description: Dead letters that the journal holds, and that weren't replayed.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
                     destinations:
                       description: The journal's part of `status.destinations`.
                       items:
@@ -3025,7 +3030,7 @@ spec:
                     events:
                       description: |-
                         Number of the Ingestor's events in the journal that weren't processed when the gateway last answered.
-                        An event that waited to be forwarded counts once for each Destination.
+                        An event that waited to be forwarded counts once for each Destination. With `missingSince`, dead letters count too.
                       maximum: 9007199254740991.0
                       minimum: 0.0
                       type: integer

@@ -97,6 +97,7 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
     let mut journal_usage = JournalUsage::default();
     journal_usage.is_share_half_full = state.share_half_full;
     journal_usage.evicted_dead_letters = state.evicted_dead_letters;
+    journal_usage.dead_letters = state.dead_letters;
     journal_usage.last_evicted_at = state.last_evicted_at.map(Millis);
     Ok(IngestorState {
         journal_usage,
@@ -241,6 +242,7 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
         share_full: state.share_full,
         share_half_full: state.journal_usage.is_share_half_full,
         evicted_dead_letters: state.journal_usage.evicted_dead_letters,
+        dead_letters: state.journal_usage.dead_letters,
         last_evicted_at: state.journal_usage.last_evicted_at.map(|at| at.0),
         is_of_destination: state.is_of_destination,
         refused_expression: expression,

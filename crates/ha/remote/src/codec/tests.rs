@@ -128,6 +128,7 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
         let mut journal_usage = journal::facts::JournalUsage::default();
         journal_usage.is_share_half_full = serving;
         journal_usage.evicted_dead_letters = 6;
+        journal_usage.dead_letters = 4;
         journal_usage.last_evicted_at = generation.map(Millis);
         IngestorState {
             journal_usage,

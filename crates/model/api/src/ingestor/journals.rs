@@ -27,6 +27,10 @@ pub struct JournalCounts {
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub backlog: i64,
+    /// Dead letters that the journal holds, and that weren't replayed.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub dead_letters: i64,
     /// Dead letters that were deleted for lack of room.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]

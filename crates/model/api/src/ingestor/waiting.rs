@@ -20,7 +20,7 @@ pub struct Waiting {
     #[schemars(length(min = 1, max = 16))]
     pub log: String,
     /// Number of the Ingestor's events in the journal that weren't processed when the gateway last answered.
-    /// An event that waited to be forwarded counts once for each Destination.
+    /// An event that waited to be forwarded counts once for each Destination. With `missingSince`, dead letters count too.
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub events: i64,
     /// Time since which the gateway hasn't answered. Absent: it is responding.

@@ -191,7 +191,8 @@ impl CountsByJournal {
             entry.backlog = awaited.backlog_for(&entry.name).max(least_backlog);
             entry.lost = lost.backlog_for(&entry.name);
         }
-        status.lost = Some(lost.unfinished()).filter(|lost| *lost > 0);
+        status.lost =
+            Some(lost.unfinished().saturating_add(lost.dead_letters)).filter(|lost| *lost > 0);
         status.forwarded = forward::totals(&status.destinations);
         let of_mappings = status.counters.unwrap_or_default().dead_lettered;
         let dead_letters = status.destinations.iter().map(|entry| entry.dead_lettered);
@@ -229,7 +230,8 @@ fn update_entry(
         }
     }
     let is_overdue = outage >= MISSING || listed.is_some_and(|it| it.missing_since.is_some());
-    entry.missing = is_overdue && waiting_events(entry, report, listed) > 0;
+    let holds_events = entry.dead_letters > 0 || waiting_events(entry, report, listed) > 0;
+    entry.missing = is_overdue && holds_events && !entry.abandoned;
 }
 
 /// Takes a report's numbers into the journal's entry. Returns whether a counter has risen.
@@ -243,11 +245,14 @@ fn take_report(entry: &mut JournalCounts, report: &JournalReport) -> bool {
     if has_news || report.outage.is_none() {
         entry.backlog = counts.backlog;
         if *has_queues {
+            entry.dead_letters = counts.dead_letters;
             for queue in &mut entry.destinations {
                 queue.backlog = counts.backlog_for(&queue.name);
             }
         }
     }
+    // A gateway reports its dead letters up to a second after its counters. In doubt, they are missed.
+    entry.dead_letters = entry.dead_letters.max(counts.dead_letters);
     has_news
 }
 
@@ -264,7 +269,12 @@ fn waiting_events(
     let at_least = listed
         .filter(|_| report.is_none())
         .map_or(0, |it| it.events);
-    entry.unfinished().max(at_least)
+    // Nobody can replay the dead letters of a missing journal, so they wait for it like the other events.
+    let dead_letters = if entry.missing { entry.dead_letters } else { 0 };
+    entry
+        .unfinished()
+        .saturating_add(dead_letters)
+        .max(at_least)
 }
 
 #[cfg(test)]

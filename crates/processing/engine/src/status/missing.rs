@@ -62,12 +62,20 @@ pub(super) fn explain_backlogs(
 }
 
 /// Returns the condition `Degraded` if gateways with unfinished events are missing. No other cause is as urgent.
-pub(super) fn degraded_condition(waiting: &[Waiting]) -> Option<ConditionState> {
+pub(super) fn degraded_condition(
+    waiting: &[Waiting],
+    journals: Option<&CountsByJournal>,
+) -> Option<ConditionState> {
     let messages = waiting.iter().filter_map(|entry| {
         let since = entry.missing_since.as_ref()?;
         let (gateway, events) = (&entry.gateway, entry.events);
+        let journal = journals.and_then(|all| all.entries.iter().find(|it| it.log == entry.log));
+        let dead_letters = match journal.map_or(0, |journal| journal.dead_letters) {
+            0 => String::new(),
+            count => format!(", {count} of them as dead letters"),
+        };
         Some(format!(
-            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it"
+            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it{dead_letters}"
         ))
     });
     let messages: Vec<_> = messages.collect();

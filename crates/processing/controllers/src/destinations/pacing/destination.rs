@@ -12,7 +12,10 @@ use kube::ResourceExt as _;
 
 use super::ordered_queue::{Gateways, OrderedQueue};
 use crate::conditions::parse_time;
-use api::{Destination, Ingestor, duration, ingestor::Forward};
+use api::{
+    Destination, Ingestor, duration,
+    ingestor::{Forward, Waiting},
+};
 use base::{DestinationUid, IngestorUid, LogId, Millis, QueueId};
 use journal::pace::{PaceAnswer, Subject};
 
@@ -105,7 +108,7 @@ impl PacedDestination {
                 .as_deref()
                 .and_then(|it| duration::parse(it).ok());
             queue.wait_for_gateway = wait.unwrap_or(WAIT_FOR_GATEWAY);
-            queue.listed = listed_gateways(ingestor);
+            queue.listed = listed_gateways(ingestor, &self.name);
             self.queues.insert(id, queue);
         }
         for id in orphans {
@@ -190,9 +193,24 @@ impl PacedDestination {
     }
 }
 
-fn listed_gateways(ingestor: &Ingestor) -> BTreeMap<LogId, (String, Option<Millis>)> {
+/// Returns the gateways in `status.waiting` that may have events for the Destination of this name.
+fn listed_gateways(
+    ingestor: &Ingestor,
+    destination: &str,
+) -> BTreeMap<LogId, (String, Option<Millis>)> {
     let entries = ingestor.status.iter().flat_map(|status| &status.waiting);
-    let listed = entries.filter_map(|entry| {
+    let may_have_events = |entry: &&Waiting| {
+        let mut journals = ingestor.status.iter().flat_map(|status| &status.journals);
+        journals
+            .find(|it| it.log == entry.log)
+            .is_none_or(|journal| {
+                // A core of an older release updates only `status.waiting`.
+                let is_outdated =
+                    journal.unfinished().saturating_add(journal.dead_letters) < entry.events;
+                is_outdated || journal.backlog_for(destination) > 0
+            })
+    };
+    let listed = entries.filter(may_have_events).filter_map(|entry| {
         let log = LogId(u32::from_str_radix(&entry.log, 16).ok()?);
         let missing_since = entry.missing_since.as_deref().and_then(parse_time);
         Some((log, (entry.gateway.clone(), missing_since)))
@@ -295,6 +313,29 @@ mod tests {
         assert_eq!(state(&mut paced, &own, at(300)), (true, 0, 1));
         paced.update(&ingestors(json!([])), &BTreeSet::new(), at(200).instant);
         assert_eq!(state(&mut paced, &own, at(200)), (true, 0, 0));
+    }
+
+    #[test]
+    fn dead_letters_and_events_for_other_destinations_hold_nothing_up() {
+        for (name, events, is_awaited) in [
+            ("audit", 3, false),
+            ("billing", 3, true),
+            ("audit", 4, true),
+        ] {
+            let mut ingestors = ingestors(
+                json!([{ "gateway": "lost", "log": LOST.to_string(), "events": events }]),
+            );
+            let journals = json!([{
+                "log": LOST.to_string(), "counters": api::ingestor::Counters::default(),
+                "deadLetters": 2, "destinations": [{ "name": name, "backlog": 1 }],
+            }]);
+            let ingestor = Arc::make_mut(&mut ingestors[0]);
+            ingestor.status.as_mut().unwrap().journals = serde_json::from_value(journals).unwrap();
+            assert_eq!(
+                listed_gateways(ingestor, "billing").contains_key(&LOST),
+                is_awaited
+            );
+        }
     }
 
     fn report_head(paced: &mut PacedDestination, gateway: LogId, mark: i64, now: Now) {

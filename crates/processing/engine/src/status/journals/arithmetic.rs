@@ -16,6 +16,7 @@ pub(super) fn of_report(tally: &Tally, facts: Option<&IngestorState>) -> Journal
         return counts;
     };
     counts.evicted_dead_letters = saturating_i64(facts.journal_usage.evicted_dead_letters);
+    counts.dead_letters = saturating_i64(facts.journal_usage.dead_letters);
     for state in facts.destinations.iter().filter(|state| state.queued > 0) {
         let mut queue = empty_queue(&state.name);
         queue.queued = saturating_i64(state.queued);
@@ -85,12 +86,13 @@ pub(super) fn excess(mut counts: JournalCounts, other: &JournalCounts) -> Journa
     counts
 }
 
-/// Adds up counters and backlogs.
+/// Adds up counters, backlogs and dead letters.
 pub(super) fn sum<'a>(journals: impl IntoIterator<Item = &'a JournalCounts>) -> JournalCounts {
     let mut sum = JournalCounts::default();
     for journal in journals {
         combine_counters(&mut sum, journal, i64::saturating_add);
         sum.backlog = sum.backlog.saturating_add(journal.backlog);
+        sum.dead_letters = sum.dead_letters.saturating_add(journal.dead_letters);
         for queue in &mut sum.destinations {
             queue.backlog = queue
                 .backlog

@@ -231,3 +231,24 @@ fn a_dead_gateway_is_named_and_its_last_report_blames_nobody() {
         assert!(entry.message.unwrap().contains("10 in gateway-2"));
     }
 }
+
+#[test]
+fn dead_letters_are_missed_with_their_journal_also_by_a_new_core() {
+    let mut holder = gateway(2, 5, 0);
+    holder.facts.as_mut().unwrap().journal_usage.dead_letters = 3;
+    let stored = first(&[holder.clone()]);
+    assert_eq!(after(MISSING / 2, &stored, &[]).waiting, []);
+    for known in [vec![holder.clone().away(MISSING)], Vec::new()] {
+        let mut status = next(&stored, &known);
+        assert_eq!(api::ingestor::missing([&status])[0].events, 3);
+        assert!(
+            status.conditions[2]
+                .message
+                .contains("3 of them as dead letters")
+        );
+        assert_eq!(next(&status, &[holder.clone()]).waiting, []);
+        status.waiting.clear();
+        let abandoned = next(&status, &known);
+        assert_eq!((abandoned.waiting.len(), abandoned.lost), (0, Some(3)));
+    }
+}
