@@ -46,7 +46,7 @@ pub struct Args {
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(
-        "{left} events still wait after {waited:?}{failing}: those of Ingestors that are paused or held wait until that ends, and cores must run and reach the gateway (zen-fabric check). It stays retired, and this command can be repeated"
+        "{left} events still wait after {waited:?}{failing}: those of Ingestors that are paused or held wait until that ends, and cores must run, reach the gateway and update the Ingestors' status.waiting (zen-fabric check). It stays retired, and this command can be repeated"
     )]
     EventsWait {
         left: u64,

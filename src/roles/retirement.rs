@@ -67,6 +67,15 @@ pub(super) fn is_retired(journal_dir: &Path) -> bool {
     journal_dir.join(MARKER).exists()
 }
 
+/// Returns the number of events that keep the gateway from leaving: those in its journal, and after them those that
+/// statuses still list, for which it would count as missing.
+fn waiting_events(journal: &Wal, gateway: &gateway::Handle) -> u64 {
+    match journal.stats().backlog {
+        0 => gateway.listed_backlog(),
+        backlog => backlog,
+    }
+}
+
 /// Takes back the retirement of a gateway that doesn't run, so that it accepts events when it is started.
 /// Returns whether it was retired.
 pub fn remove_marker(journal_dir: &Path) -> io::Result<bool> {
@@ -132,7 +141,7 @@ impl Retiring for GatewayRetirement {
         let stats = self.journal.stats();
         Retirement {
             retired: self.is_drained.load(Ordering::Relaxed),
-            waiting: stats.backlog,
+            waiting: waiting_events(&self.journal, &self.gateway),
             letters: stats.letters,
         }
     }
@@ -157,8 +166,9 @@ impl Retiring for GatewayRetirement {
             return Ok(());
         }
         let (journal, is_drained) = (Arc::clone(&self.journal), Arc::clone(&self.is_drained));
+        let gateway = self.gateway.clone();
         spawn_until_stopped(&self.tasks, "retirement: end", async move {
-            while !is_drained.load(Ordering::Relaxed) || journal.stats().backlog > 0 {
+            while !is_drained.load(Ordering::Relaxed) || waiting_events(&journal, &gateway) > 0 {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
             tokio::time::sleep(EXIT_DELAY).await;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use serde_json::json;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -11,7 +12,7 @@ use super::{
     http2::{Sender, delivery},
     world::{BODY, GITHUB, World, exchange, loopback, request, send_head, signed},
 };
-use crate::common::{PATIENCE, eventually, found, soon};
+use crate::common::{PATIENCE, api::ApiExt as _, eventually, found, soon, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn finishes_begun_requests() {
@@ -93,4 +94,27 @@ async fn serves_until_balancers_notice() {
     world.gateway.drain(PATIENCE).await;
     assert!(TcpStream::connect(world.address()).await.is_err());
     assert_eq!(world.tally(&uid).requests, 5);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn knows_for_which_events_it_would_be_missed() {
+    let (world, _) = World::with_github(loopback()).await;
+    let own = json!({ "gateway": "own", "log": world.journal.log().to_string(), "events": 22 });
+    let other = json!({ "gateway": "other", "log": "other", "events": 5 });
+    for (waiting, events) in [
+        (json!([own, other]), 22),
+        (json!([other]), 0),
+        (json!([own]), 22),
+    ] {
+        world
+            .ingestors()
+            .merge_status("github", json!({ "waiting": waiting }))
+            .await;
+        until("it has read the status", || {
+            world.gateway.listed_backlog() == events
+        })
+        .await;
+    }
+    world.ingestors().delete_named("github").await;
+    until("nothing is listed", || world.gateway.listed_backlog() == 0).await;
 }

@@ -140,6 +140,7 @@ impl ControlLoop {
 
     fn apply(&mut self, input: Input) {
         forwarding::note_change(&self.shared.forward_objects, &input);
+        self.shared.listed_backlog.note_change(&input);
         self.catalog.apply(input);
     }
 

@@ -84,6 +84,7 @@ pub(super) struct Shared {
     /// Cancelled when the gateway accepts no more events.
     pub(super) draining: CancellationToken,
     pub(super) tasks: Tasks,
+    pub(super) listed_backlog: super::listed_backlog::ListedBacklog,
     pub(super) readiness: Readiness,
     pub(super) responder: Responder,
 }

@@ -30,6 +30,7 @@ mod handler;
 mod intake;
 mod journal_usage;
 mod key_fetcher;
+mod listed_backlog;
 mod listener;
 mod metrics;
 mod movable;
@@ -294,6 +295,7 @@ impl PreparedGateway {
             metrics,
             watch_health: Arc::<WatchHealth>::default(),
             forward_objects: Arc::default(),
+            listed_backlog: listed_backlog::ListedBacklog::new(process.journal.log()),
             failed_attempts: Arc::default(),
             tasks: tasks.clone(),
             readiness: process.readiness.clone(),

@@ -29,7 +29,8 @@ use super::{
 pub struct Retirement {
     /// True if the gateway gets no more events: new requests are refused, and those that were open are done.
     pub retired: bool,
-    /// Accepted events that no core has finished yet, and copies that wait for Destinations.
+    /// Accepted events that no core has finished yet, and copies that wait for Destinations. If there are none: those
+    /// that the Ingestors' statuses still list.
     pub waiting: u64,
     /// Dead letters that the gateway keeps.
     pub letters: u64,
