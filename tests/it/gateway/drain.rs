@@ -7,10 +7,11 @@ use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
 };
+use zen_fabric::{gateway::GATE, ops::ready::Readiness};
 
 use super::{
     http2::{Sender, delivery},
-    world::{BODY, GITHUB, World, exchange, loopback, request, send_head, signed},
+    world::{BODY, GITHUB, World, exchange, github, loopback, request, send_head, signed},
 };
 use crate::common::{PATIENCE, api::ApiExt as _, eventually, found, soon, until};
 
@@ -117,4 +118,20 @@ async fn knows_for_which_events_it_would_be_missed() {
     }
     world.ingestors().delete_named("github").await;
     until("nothing is listed", || world.gateway.listed_backlog() == 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stays_unready_when_an_ingestor_changes() {
+    let (world, _) = World::with_github(loopback()).await;
+    let readiness = Readiness::new();
+    let gateway = world.gateway_of(world.client.clone(), &readiness).await;
+    until("it is ready", || readiness.failing_checks().is_empty()).await;
+    gateway.leave(Duration::ZERO).await;
+    // When it serves the second, it has finished with the first.
+    for name in ["first", "second"] {
+        let uid = world.serve(name, github()).await;
+        let is_served = || gateway.facts().facts(&uid).is_some_and(|it| it.serving);
+        until("it serves the Ingestor", is_served).await;
+    }
+    assert_eq!(readiness.why(GATE).as_deref(), Some("draining"));
 }

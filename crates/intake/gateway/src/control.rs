@@ -183,16 +183,26 @@ impl ControlLoop {
         }
         self.update_key_watches(changes.watches, &changes.unread);
         self.purge_deleted_ingestors();
-        let not_ready_reason = self.catalog.waiting();
-        match not_ready_reason {
-            _ if self.shared.draining.is_cancelled() => {}
-            None => {
-                self.was_ready = true;
-                self.ready_gate.open();
-            }
-            // Once the gateway is ready, a spec on its way into the journal doesn't make it unready.
-            Some(why) if !self.was_ready => self.ready_gate.shut(why),
-            Some(_) => {}
+        self.update_readiness();
+    }
+
+    /// Makes the gateway ready, at most once. Later, neither does a spec on its way into the journal make it unready,
+    /// nor does a change make a leaving gateway ready again.
+    fn update_readiness(&mut self) {
+        let shared = &self.shared;
+        let is_leaving = || shared.terminating.is_cancelled() || shared.draining.is_cancelled();
+        if self.was_ready || is_leaving() {
+            return;
+        }
+        if let Some(why) = self.catalog.waiting() {
+            self.ready_gate.shut(why);
+            return;
+        }
+        self.was_ready = true;
+        self.ready_gate.open();
+        // Another thread may have shut the gate since the check above. It cancels the token first.
+        if is_leaving() {
+            self.ready_gate.shut("draining");
         }
     }
 

@@ -461,16 +461,16 @@ impl Handle {
     /// Makes the gateway unready, tells clients to close their connections, and waits for `delay`. Events are still
     /// accepted, so that load balancers have time to stop sending.
     pub async fn leave(&self, delay: Duration) {
-        self.ready_gate.shut("draining");
         self.shared.terminating.cancel();
+        self.ready_gate.shut("draining");
         tokio::time::sleep(delay).await;
     }
 
     /// Stops accepting events: accepts no connections, answers new requests with 503, finishes requests in
     /// progress, and cuts off the rest after `deadline`. The gateway becomes unready at once.
     pub async fn drain(&self, deadline: Duration) {
-        self.ready_gate.shut("draining");
         self.shared.terminating.cancel();
+        self.ready_gate.shut("draining");
         self.shared.draining.cancel();
         let mut ended = self.listener_ended.clone();
         let waiting = tokio::time::timeout(deadline, ended.wait_for(|ended| *ended));
