@@ -182,9 +182,13 @@ pub(super) async fn run(
     if let Some(bytes @ 1..) = history_bytes {
         writeln!(
             streams.out,
-            "its history has {bytes} bytes, which are lost with its volume: keep it until output.keepFor has passed, or save those of each Ingestor with zen-fabric history list --ingestor NAMESPACE/NAME --limit 0 --payloads"
+            "its history has {bytes} bytes, which are lost with its volume: save the events of each Ingestor with zen-fabric history list --ingestor NAMESPACE/NAME --limit 0 --payloads"
         )?;
     }
+    writeln!(
+        streams.out,
+        "a retired gateway is unready, so it blocks node drains and rolling updates while it stays"
+    )?;
     writeln!(
         streams.out,
         "no event waits in its journal: the gateway can be removed"

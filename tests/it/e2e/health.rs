@@ -94,6 +94,7 @@ async fn empty_gateway_retires() {
 
     let retired = installation.run("retire --end").await;
     retired.prints(0, "the gateway can be removed");
+    retired.prints(0, "blocks node drains");
     assert!(gateway.ended().await.success());
 }
 
