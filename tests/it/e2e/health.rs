@@ -178,3 +178,17 @@ async fn full_journal_is_not_ready() {
     assert_contains(&metrics, "zen_fabric_ready{gate=\"journal\"} 0");
     assert_contains(&metrics, "zen_fabric_ready{gate=\"gateway\"} 1");
 }
+
+#[tokio::test]
+async fn without_the_api_server_the_history_says_that_the_gateway_is_starting() {
+    let (_dir, dev) = Dev::fresh(&[]).await;
+    let installation = Installation::new(&dev.ready.kubeconfig).await;
+    drop(dev);
+    let _gateway = installation.gateway("--history-bytes=64MiB", &[]);
+    eventually("it says why it has no history", async || {
+        let list = installation.run("history list --ingestor shop/hook").await;
+        assert!(!list.err.contains("there is no Ingestor"), "{}", list.err);
+        list.err.contains("hasn't read the Ingestors yet")
+    })
+    .await;
+}

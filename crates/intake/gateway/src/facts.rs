@@ -327,6 +327,11 @@ impl FactSource for StatusTable {
         (cursor, changed)
     }
 
+    fn why_incomplete(&self) -> Option<&'static str> {
+        let why = "the gateway is starting, and hasn't read the Ingestors yet. Try again, and check that it reaches the API server";
+        (!self.state.read().forwards.are_ingestors_listed).then_some(why)
+    }
+
     fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }

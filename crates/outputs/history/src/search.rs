@@ -98,8 +98,12 @@ impl History {
             let state = is_wanted.then(|| self.gateway.ingestors.facts(&uid))??;
             Some((owner, state.keep_for?))
         };
+        let why_incomplete = self.gateway.ingestors.why_incomplete();
         let found = self.gateway.queues.tallies().into_iter().find_map(find);
         found.ok_or_else(|| {
+            if let Some(why) = why_incomplete {
+                return Refusal::Unavailable(format!("cannot read the history of {name}: {why}"));
+            }
             Refusal::NotFound(format!(
                 "there is no Ingestor {name} with spec.output.keepFor: check NAMESPACE/NAME, or set that field to keep events from now on"
             ))

@@ -260,6 +260,11 @@ pub trait FactSource: Send + Sync + fmt::Debug + 'static {
     /// Returns the state of each Ingestor that the gateway knows. The order is undefined.
     fn all(&self) -> Vec<(IngestorUid, IngestorState)>;
 
+    /// Returns why an Ingestor that the gateway doesn't know may exist all the same. `None`: it has read them all.
+    fn why_incomplete(&self) -> Option<&'static str> {
+        None
+    }
+
     /// Returns the next cursor, and the Ingestors whose state has changed since `cursor`. `None` instead of a state:
     /// the gateway doesn't know the Ingestor any more. The default tracks nothing: every state may have changed.
     fn since(&self, _cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<IngestorState>)>) {

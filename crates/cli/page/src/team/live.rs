@@ -26,8 +26,13 @@ impl Call {
     ) -> Result<Done, ErrorResponse> {
         let request: LiveRequest = self.json()?;
         let cursor = request.cursor.as_deref().map(parse_cursor).transpose()?;
+        let why_incomplete = server.parts.dead_letters.facts.why_incomplete();
         let uid = history.find_any_ingestor(Some(&self.scope), ingestor);
         let uid = uid.ok_or_else(|| {
+            if let Some(why) = why_incomplete {
+                let detail = format!("cannot listen to {ingestor}: {why}");
+                return ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, detail);
+            }
             let detail =
                 format!("the gateway has no Ingestor {ingestor}: check its name and status");
             ErrorResponse(StatusCode::NOT_FOUND, detail)

@@ -21,7 +21,7 @@ const PROBLEM_REPLACED_AFTER: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub(super) struct ForwardFacts {
     /// True once all Ingestors are read, so that an unknown one is a deleted one.
-    are_ingestors_listed: bool,
+    pub(super) are_ingestors_listed: bool,
     by_ingestor: HashMap<IngestorUid, Vec<ForwardState>>,
     orphans_by_destination: HashMap<DestinationUid, Vec<ForwardState>>,
     problems_by_queue: HashMap<QueueId, (Instant, ForwardProblem)>,

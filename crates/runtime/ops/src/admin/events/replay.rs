@@ -59,6 +59,9 @@ impl Events {
         failed: &IngestorUid,
         to: Option<&str>,
     ) -> Result<ReplayTarget, String> {
+        if let Some(why) = self.facts.why_incomplete() {
+            return Err(why.to_owned());
+        }
         match failed.split_forward_queue() {
             Some((_, name)) => self.forward_target(failed, to.unwrap_or(name)),
             None if to.is_some() => Err(
