@@ -7,6 +7,7 @@ metadata:
   namespace: zen-system
 data:
   pods: "zen-fabric-gateway-0"
+  furtherPods: "zen-fabric-gateway-1,zen-fabric-gateway-2,zen-fabric-gateway-3,zen-fabric-gateway-4,zen-fabric-gateway-5,zen-fabric-gateway-6,zen-fabric-gateway-7,zen-fabric-gateway-8"
   port: "8087"
 ---
 # The three levels, for RoleBindings in a team's namespace. Commands name them in their errors, so their names don't
@@ -136,6 +137,14 @@ rules:
     resources: [pods/proxy]
     resourceNames:
       - "https:zen-fabric-gateway-0:8087"
+      - "https:zen-fabric-gateway-1:8087"
+      - "https:zen-fabric-gateway-2:8087"
+      - "https:zen-fabric-gateway-3:8087"
+      - "https:zen-fabric-gateway-4:8087"
+      - "https:zen-fabric-gateway-5:8087"
+      - "https:zen-fabric-gateway-6:8087"
+      - "https:zen-fabric-gateway-7:8087"
+      - "https:zen-fabric-gateway-8:8087"
     verbs: [get, create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

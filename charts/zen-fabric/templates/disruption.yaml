@@ -1,7 +1,8 @@
 {{- $core := .Values.core }}
 {{- $fixed := ternary 2 $core.replicas (kindIs "invalid" $core.replicas) }}
 {{- $cores := ternary $core.autoscaling.minReplicas $fixed $core.autoscaling.enabled | int }}
-{{- range $role, $replicas := dict "core" $cores "gateway" (int .Values.gateway.replicas) }}
+{{- $gateways := .Values.gateway.replicas | default 2 | int }}
+{{- range $role, $replicas := dict "core" $cores "gateway" $gateways }}
 {{- if gt $replicas 1 }}
 ---
 # A budget for a single Pod would block every drain. Pods that aren't Ready may always be evicted, or a

@@ -133,3 +133,19 @@ fn helm_4_renders_the_same() {
         assert_eq!(three, four);
     }
 }
+
+#[test]
+#[ignore = "needs helm: make test-all"]
+fn without_a_number_of_gateways_teams_find_them_and_a_budget_guards_them() {
+    let text = render(&[
+        "--set=gateway.replicas=null,core.replicas=1,teams.enabled=true",
+        "--set=teams.subjects[0].kind=Group,teams.subjects[0].name=developers",
+    ]);
+    for expected in [
+        "kind: PodDisruptionBudget",
+        "gateway-0:8087",
+        "gateway-8:8087",
+    ] {
+        assert!(text.contains(expected), "{expected}");
+    }
+}

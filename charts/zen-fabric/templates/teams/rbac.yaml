@@ -2,8 +2,14 @@
 {{- $full := include "zen-fabric.fullname" . }}
 {{- $labels := include "zen-fabric.labels" (list . "teams") }}
 {{- $pods := list }}
-{{- range until (int .Values.gateway.replicas) }}
+{{- $replicas := int (.Values.gateway.replicas | default 1) }}
+{{- range until $replicas }}
 {{- $pods = append $pods (printf "%s-gateway-%d" $full .) }}
+{{- end }}
+{{- /* Pods that `kubectl scale` or an autoscaler may add. Each costs a command one request to the API server. */}}
+{{- $furtherPods := list }}
+{{- range until 8 }}
+{{- $furtherPods = append $furtherPods (printf "%s-gateway-%d" $full (add $replicas .)) }}
 {{- end }}
 # The three levels, for RoleBindings in a team's namespace. Commands name them in their errors, so their names don't
 # depend on the release.
@@ -97,6 +103,7 @@ metadata:
   labels: {{- $labels | nindent 4 }}
 data:
   pods: {{ join "," $pods | quote }}
+  furtherPods: {{ join "," $furtherPods | quote }}
   port: "8087"
 ---
 # The way to the gateways' port for teams, and to no other. It shows nothing without a session.
@@ -112,7 +119,7 @@ rules:
     resourceNames: [{{ .Values.fleet }}-gateways]
     verbs: [get]
   {{- /* A rule without names would open every port of every Pod. */}}
-  {{- with $pods }}
+  {{- with concat $pods $furtherPods }}
   - apiGroups: [""]
     resources: [pods/proxy]
     resourceNames:

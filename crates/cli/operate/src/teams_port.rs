@@ -1,5 +1,7 @@
 //! Calls the gateways' port for teams through the API server (`pods/proxy`), with the secret of a session.
 
+mod added;
+
 use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
@@ -102,10 +104,21 @@ async fn read_gateways(client: &Client, fleet: &FleetNames) -> Result<(Vec<Strin
         }
         result => result?,
     };
-    let pods = text_at(&config_map, "/data/pods").split(',');
-    let pods: Vec<_> = pods.map(|pod| pod.trim().to_owned()).collect();
+    let names_at = |pointer| -> Vec<String> {
+        let names = text_at(&config_map, pointer).split_terminator(',');
+        names.map(|pod| pod.trim().to_owned()).collect()
+    };
+    let (mut pods, further_pods) = (names_at("/data/pods"), names_at("/data/furtherPods"));
+    let are_valid = !pods.is_empty()
+        && pods
+            .iter()
+            .chain(&further_pods)
+            .all(|pod| is_subdomain(pod));
     match text_at(&config_map, "/data/port").parse() {
-        Ok(port) if pods.iter().all(|pod| is_subdomain(pod)) => Ok((pods, port)),
+        Ok(port) if are_valid => {
+            pods.extend(added::find(client, namespace, further_pods, port).await?);
+            Ok((pods, port))
+        }
         Ok(_) | Err(_) => Err(format!(
             "cannot find the gateways: the {object} must have `pods`, their names with commas between them, and `port`"
         )
