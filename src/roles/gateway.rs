@@ -21,8 +21,8 @@ use ops::{
     shutdown::{Budget, Draining},
 };
 
-/// Time for which a drained gateway stays, so that cores get its last counts. Its queues report once a second, and it
-/// tells cores every 200 ms.
+/// Time for which a drained gateway stays, so that cores get its last counts and marks. Its queues report once a
+/// second, and it tells cores every 200 ms.
 const LAST_REPORT: Duration = Duration::from_millis(1_500);
 
 /// Contents of a gateway's ready file, which it writes when it accepts events.
@@ -156,6 +156,7 @@ impl process::Running for Running {
         let shutdown = async {
             let timeout = config.gateway.drain_timeout;
             self.ingress.drain(shutdown_delay, timeout).await;
+            self.ingress.final_marks.leave();
             tokio::time::sleep(LAST_REPORT.min(budget.half())).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();

@@ -16,7 +16,7 @@ use super::{
 };
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use config::{Bytes, Config, SyncMode};
-use gateway::{Gateway, Surroundings};
+use gateway::{Gateway, Surroundings, final_marks::FinalMarks};
 use journal::{
     Journal as _, Local,
     outgoing::StoredObservations,
@@ -39,6 +39,7 @@ pub(super) const READINESS_CHECKS: [&str; 3] = [gateway::JOURNAL, gateway::ACCES
 pub(super) struct GatewayStack {
     pub(super) journal: Arc<Wal>,
     pub(super) gateway: gateway::Handle,
+    pub(super) final_marks: Arc<FinalMarks>,
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet_view: Arc<page::Fleet>,
     /// Statuses of Ingestors, Destinations and rules, which the web page shows.
@@ -164,6 +165,12 @@ impl GatewayStack {
         let (reader, own_client, clock) =
             (Arc::clone(&health), client.clone(), Arc::clone(&base.clock));
         let reading = async move { reader.run(own_client, clock).await };
+        let final_marks = FinalMarks::open(
+            &config.journal_dir(),
+            Arc::clone(&base.clock),
+            &base.readiness,
+            &tasks,
+        );
         let surroundings = Surroundings {
             client: client.clone(),
             journal: Arc::<Wal>::clone(&journal),
@@ -192,6 +199,7 @@ impl GatewayStack {
         Ok(Self {
             journal,
             gateway,
+            final_marks,
             fleet_view: Arc::default(),
             health,
             observation_count: watch::Sender::default(),
@@ -245,7 +253,7 @@ impl GatewayStack {
         Local::new(journal, self.gateway.facts())
             .until(self.gateway.draining())
             .sending(self.gateway.sender())
-            .pacing(self.gateway.paced())
+            .pacing(self.gateway.paced().map(|it| self.final_marks.wrap(it)))
             .reporting_to(self.observation_count.clone())
     }
 

@@ -4,7 +4,10 @@ use k8s_openapi::api::events::v1::Event;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use zen_fabric::{
-    api::{Ingestor, ingestor::Waiting},
+    api::{
+        Ingestor,
+        ingestor::{Counters, Waiting},
+    },
     ops::time::{Clock as _, SystemClock},
 };
 
@@ -76,4 +79,28 @@ async fn gives_up_events_of_lost_gateway() {
     let is_first = |note: &String| note.starts_with("1200 accepted events");
     assert!(notes.iter().any(is_first), "{notes:?}");
     assert_eq!(abandon("gateway-1").await.code, 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn gives_up_a_replaced_journal_at_once_but_not_its_successor() {
+    let cluster = Cluster::new().await;
+    let now = jiff::Timestamp::from_second(SystemClock.now().0 / 1_000)
+        .unwrap()
+        .to_string();
+    let waiting = [
+        waits("gateway-1", "00000001", 7, Some(&now)),
+        waits("gateway-1", "00000002", 5, Some(&now)),
+    ];
+    let journals =
+        json!([{ "log": "00000001", "counters": Counters::default(), "replaced": true }]);
+    ingestor(
+        &cluster,
+        "one",
+        json!({ "waiting": waiting, "journals": journals }),
+    )
+    .await;
+    let out = cluster.run("abandon gateway-1").await.quiet();
+    assert_contains(&out, "gave up 7 accepted events");
+    let again = cluster.run("abandon gateway-1").await;
+    again.complains(1, "it may still come back");
 }

@@ -125,3 +125,25 @@ async fn a_new_core_counts_on_from_a_journal_that_it_never_met() {
     bench.until_status("github", accepted(9)).await;
     bench.close().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_journal_is_missing_at_once_and_stays_abandoned() {
+    let mut bench = Gateways::new(2, paced(0)).await;
+    let with_new_volume = bench.links.pop().unwrap();
+    let engine = bench.sole_engine().await;
+    bench.accept_many(0, "e", 7).await;
+    until_backlog_in_status(&bench, 7).await;
+    engine.detach(bench.links[0].source().log());
+    engine.attach(with_new_volume.source());
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(degraded(&bench).await, "GatewayMissing");
+    assert!(status(&bench).await.journals[0].replaced);
+
+    let stored = bench.rig.ingestors().get("github").await.unwrap();
+    let target = Target::of(&stored.metadata);
+    abandon(&bench.rig.client, &target, &[], 0).await.unwrap();
+    sleep(Duration::from_mins(3)).await;
+    let now = status(&bench).await;
+    assert_eq!((now.waiting.len(), now.lost), (0, Some(7)));
+    bench.close().await;
+}

@@ -2,7 +2,7 @@
 //!
 //! They are only removed from the statuses. If the gateway returns with its volume, its events are still processed.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use jiff::Timestamp;
 use kube::{
@@ -23,7 +23,7 @@ use ops::kube::{FIELD_MANAGER, date, failure::Failure as ApiFailure};
 use resources::status::{self, Target};
 
 /// Time for which a gateway must have been missing. In the first five minutes ([`WRITTEN`]), cores may still write its
-/// waiting events into the statuses, which would undo the command.
+/// waiting events into the statuses, which would undo the command. Cores that mark a journal as `replaced` don't.
 const MIN_MISSING_TIME: Duration = WRITTEN.saturating_mul(2);
 
 /// Maximum number of attempts to change an Ingestor's status that somebody else writes at the same time.
@@ -87,10 +87,10 @@ pub async fn run(
     let client = args.cluster.connect(environment)?;
     let gateway = &args.gateway;
     let ingestors = ingestors_with_waiting_events(&client).await?;
-    require_long_missing(&client, gateway, missing_in(&ingestors)).await?;
+    let journals = lost_journals(&client, gateway, &ingestors).await?;
     let (mut total_events, mut by_ingestor) = (0_i64, serde_json::Map::new());
     for ingestor in ingestors {
-        let Some((ingestor, events)) = give_up(&client, ingestor, gateway).await? else {
+        let Some((ingestor, events)) = give_up(&client, ingestor, &journals).await? else {
             continue;
         };
         total_events = total_events.saturating_add(events);
@@ -145,38 +145,55 @@ fn full_name(ingestor: &Ingestor) -> String {
     format!("{namespace}/{}", ingestor.name_any())
 }
 
-/// Fails unless `gateway` has been missing for [`MIN_MISSING_TIME`].
-async fn require_long_missing(
+/// Returns the ids of the gateway's journals that it has replaced, or that have been missing for [`MIN_MISSING_TIME`].
+/// Fails if there is none.
+async fn lost_journals(
     client: &Client,
     gateway: &str,
-    missing: Vec<Missing>,
-) -> Result<(), Error> {
-    let gateway = gateway.to_owned();
+    ingestors: &[Ingestor],
+) -> Result<BTreeSet<String>, Error> {
+    let (gateway, missing) = (gateway.to_owned(), missing_in(ingestors));
     let Some(entry) = missing.iter().find(|entry| entry.gateway == gateway) else {
         return Err(Error::NotMissing { gateway, missing });
     };
     // The fleet uses the API server's clock, from which this machine's may differ.
     let now = date::ask(client, &SystemClock).await.ok_or(Error::NoTime)?;
-    let since = entry.since.clone();
-    let since_millis = since.parse().map(Timestamp::as_millisecond);
-    let missing_millis = since_millis.map_or(0, |millis| now.server.0.saturating_sub(millis));
-    if u128::try_from(missing_millis).unwrap_or(0) < MIN_MISSING_TIME.as_millis() {
+    let is_long_ago = |since: &str| {
+        let since_millis = since.parse().map(Timestamp::as_millisecond);
+        let missing_millis = since_millis.map_or(0, |millis| now.server.0.saturating_sub(millis));
+        u128::try_from(missing_millis).unwrap_or(0) >= MIN_MISSING_TIME.as_millis()
+    };
+    let mut lost = BTreeSet::new();
+    for status in ingestors.iter().flat_map(|ingestor| &ingestor.status) {
+        for waiting in status.waiting.iter().filter(|it| it.gateway == gateway) {
+            let is_replaced = status
+                .journals
+                .iter()
+                .any(|it| it.log == waiting.log && it.replaced);
+            if is_replaced || waiting.missing_since.as_deref().is_some_and(is_long_ago) {
+                lost.insert(waiting.log.clone());
+            }
+        }
+    }
+    if lost.is_empty() {
+        let since = entry.since.clone();
         return Err(Error::TooSoon { gateway, since });
     }
-    Ok(())
+    Ok(lost)
 }
 
-/// Removes the events that wait in the missing gateway from an Ingestor's status. Returns the Ingestor and their
+/// Removes the events that wait in the lost `journals` from an Ingestor's status. Returns the Ingestor and their
 /// number; `None` if the status has no such events.
 async fn give_up(
     client: &Client,
     mut ingestor: Ingestor,
-    gateway: &str,
+    journals: &BTreeSet<String>,
 ) -> Result<Option<(Ingestor, i64)>, Failure> {
     let mut attempts = 0;
     loop {
         let status = ingestor.status.clone().unwrap_or_default();
-        let is_lost = |entry: &Waiting| entry.gateway == gateway && entry.missing_since.is_some();
+        let is_lost =
+            |entry: &Waiting| journals.contains(&entry.log) && entry.missing_since.is_some();
         let (lost, remaining): (Vec<_>, Vec<_>) = status.waiting.into_iter().partition(is_lost);
         if lost.is_empty() {
             return Ok(None);

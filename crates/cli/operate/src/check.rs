@@ -288,7 +288,7 @@ fn check_missing_gateways(missing: &[Missing]) -> Vec<Finding> {
     let to_finding = |missing: &Missing| {
         let (gateway, since, events) = (&missing.gateway, &missing.since, missing.events);
         Finding::failed(format!(
-            "gateway {gateway} hasn't responded since {since}, and {events} accepted events wait on its volume, dead letters included: bring it back, or give them up (zen-fabric abandon {gateway})"
+            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait on its volume, dead letters included: bring the gateway back with that volume, or give them up (zen-fabric abandon {gateway})"
         ))
     };
     missing.iter().map(to_finding).collect()

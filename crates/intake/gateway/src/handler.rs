@@ -264,6 +264,8 @@ impl Shared {
             Kind::Draining.because("the gateway is shutting down: send no more here")
         } else if !self.intake.routes.load().is_synced() {
             Kind::NotInSync.because("the gateway is starting")
+        } else if self.readiness.why(super::final_marks::GATE).is_some() {
+            Kind::NotInSync.because("the gateway is starting, and waits for the cores")
         } else if self.readiness.why(super::JOURNAL).is_some() {
             Kind::JournalUnavailable.because("events can't be stored now: send them elsewhere")
         } else {

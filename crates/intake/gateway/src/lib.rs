@@ -22,6 +22,7 @@ mod compat;
 mod connection;
 mod control;
 mod facts;
+pub mod final_marks;
 mod forwarding;
 mod frames;
 mod framing;

@@ -43,6 +43,11 @@ pub struct Marks {
     pub by_lane: BTreeMap<u16, Millis>,
 }
 
+impl Marks {
+    /// The floor of a stopping gateway, which gets no more events. Its empty lanes hold nobody up.
+    pub const FINAL_FLOOR: Millis = Millis(i64::MAX);
+}
+
 /// A place in the order of a lane. The journal's id decides between equal times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Turn {

@@ -315,7 +315,9 @@ impl Journals {
     /// Registers a gateway's journal as connected, and forgets that the gateway had left.
     pub(super) fn attach(&self, journal: Arc<GatewayJournal>) {
         let mut known = self.by_state.write();
-        known.detached.remove(&journal.id);
+        if known.detached.remove(&journal.id).is_none() {
+            known.note_replacement_by(&journal);
+        }
         known.attached.insert(journal.id, journal);
     }
 

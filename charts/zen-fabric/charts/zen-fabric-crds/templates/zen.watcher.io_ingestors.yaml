@@ -2701,6 +2701,11 @@ spec:
                     missing:
                       description: Whether `status.waiting` lists the journal with `missingSince`.
                       type: boolean
+                    replaced:
+                      description: >-
+                        Whether the gateway has come back with another journal, as after the loss of
+                        its volume.
+                      type: boolean
                   required:
                   - counters
                   - log

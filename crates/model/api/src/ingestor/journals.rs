@@ -42,6 +42,9 @@ pub struct JournalCounts {
     /// Whether `status.waiting` lists the journal with `missingSince`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub missing: bool,
+    /// Whether the gateway has come back with another journal, as after the loss of its volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replaced: bool,
     /// Whether its events were given up. They count in `status.lost`, unless the journal returns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub abandoned: bool,

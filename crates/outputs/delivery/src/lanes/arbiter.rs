@@ -28,6 +28,13 @@ impl Arbiter {
         with_events.map(|(log, _)| *log)
     }
 
+    /// Returns whether a gateway has stopped without any event, so that its silence holds nothing up.
+    #[must_use]
+    pub fn has_left_empty(&self, gateway: LogId) -> bool {
+        let marks = self.marks.get(&gateway);
+        marks.is_some_and(|it| it.floor == Marks::FINAL_FLOOR && it.by_lane.is_empty())
+    }
+
     /// Returns the least of the other gateways' marks for each lane. `None`: an `awaited` one has reported none yet.
     pub fn bounds(&mut self, gateway: LogId, awaited: &[LogId]) -> Option<Bounds> {
         self.marks.retain(|log, _| awaited.contains(log));

@@ -21,6 +21,8 @@ pub(super) struct DetachedJournal {
     /// Since when the journal can't be reached. Its gateway may have disappeared from the cluster only later.
     unreachable_since: Instant,
     gateway: Arc<str>,
+    /// True if its gateway has come back with another journal, so that nobody needs to wait for a restart.
+    is_replaced: bool,
     /// Last counts of each Ingestor that has had events in the journal.
     counts: HashMap<IngestorUid, ReportedCounts>,
 }
@@ -34,6 +36,7 @@ impl DetachedJournal {
             detached_at: now,
             unreachable_since: now.checked_sub(journal.unreachable_for(now)).unwrap_or(now),
             gateway: journal.gateway_name(),
+            is_replaced: false,
             counts: counts.filter(|(_, it)| !it.is_empty()).collect(),
         }
     }
@@ -43,7 +46,17 @@ impl DetachedJournal {
     }
 
     fn is_missing(&self, now: Instant) -> bool {
-        self.unreachable_for(now) >= MISSING
+        self.is_replaced || self.unreachable_for(now) >= MISSING
+    }
+}
+
+impl KnownJournals {
+    /// Marks the journals as replaced that the gateway of a `new` one had before.
+    pub(super) fn note_replacement_by(&mut self, new: &GatewayJournal) {
+        let name = new.gateway_name();
+        for journal in self.detached.values_mut() {
+            journal.is_replaced |= journal.gateway == name;
+        }
     }
 }
 
@@ -86,6 +99,7 @@ impl Journals {
             counts: journal.counts(uid),
             outage: journal.outage(now),
             is_local: journal.queues.is_local(),
+            is_replaced: false,
         });
         let detached = detached.iter().map(|(id, journal)| JournalReport {
             log: *id,
@@ -93,6 +107,7 @@ impl Journals {
             counts: journal.counts.get(uid).cloned().unwrap_or_default(),
             outage: Some(journal.unreachable_for(now)),
             is_local: false,
+            is_replaced: journal.is_replaced,
         });
         attached.chain(detached).collect()
     }

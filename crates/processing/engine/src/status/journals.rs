@@ -6,7 +6,7 @@ mod arithmetic;
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    forward,
+    forward, to_timestamp,
     waiting::{GatewayBacklog, MISSING, waiting},
 };
 use api::{
@@ -33,6 +33,8 @@ pub(crate) struct JournalReport {
     pub(crate) outage: Option<Duration>,
     /// True if it is in this process, and so can't be missed.
     pub(crate) is_local: bool,
+    /// True if its gateway has come back with another journal.
+    pub(crate) is_replaced: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -107,7 +109,13 @@ impl CountsByJournal {
         let mut listed = stored.waiting.clone();
         listed
             .retain(|it| report_of(reports, &it.log).is_none_or(|report| report.outage.is_some()));
-        let waiting = waiting(&backlogs, &listed, uptime, now);
+        let mut waiting = waiting(&backlogs, &listed, uptime, now);
+        // A replaced journal is missing at once.
+        for listed in waiting.iter_mut().filter(|it| it.missing_since.is_none()) {
+            if entries.iter().any(|it| it.log == listed.log && it.replaced) {
+                listed.missing_since = Some(to_timestamp(now).to_string());
+            }
+        }
         let mut journals = Self { entries, waiting };
         // Before that, a journal may only not have been found yet.
         if uptime >= MISSING {
@@ -217,7 +225,7 @@ fn update_entry(
 ) {
     let has_news = report.is_some_and(|report| take_report(entry, report));
     let Some(outage) = outage else {
-        (entry.missing, entry.abandoned) = (false, false);
+        (entry.missing, entry.replaced, entry.abandoned) = (false, false, false);
         return;
     };
     // Both lists are written together, and `zen-fabric abandon` may only change `status.waiting`.
@@ -229,7 +237,9 @@ fn update_entry(
             queue.backlog = 0;
         }
     }
-    let is_overdue = outage >= MISSING || listed.is_some_and(|it| it.missing_since.is_some());
+    entry.replaced |= report.is_some_and(|report| report.is_replaced);
+    let is_overdue =
+        entry.replaced || outage >= MISSING || listed.is_some_and(|it| it.missing_since.is_some());
     let holds_events = entry.dead_letters > 0 || waiting_events(entry, report, listed) > 0;
     entry.missing = is_overdue && holds_events && !entry.abandoned;
 }

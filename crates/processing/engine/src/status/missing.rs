@@ -74,6 +74,11 @@ pub(super) fn degraded_condition(
             0 => String::new(),
             count => format!(", {count} of them as dead letters"),
         };
+        if journal.is_some_and(|journal| journal.replaced) {
+            return Some(format!(
+                "gateway {gateway} has come back with another volume, and its old journal is missing with {events} accepted events{dead_letters}"
+            ));
+        }
         Some(format!(
             "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it{dead_letters}"
         ))

@@ -355,6 +355,34 @@ mod tests {
     }
 
     #[test]
+    fn a_stopped_gateway_holds_up_only_the_lanes_in_which_it_has_events() {
+        for by_lane in [BTreeMap::new(), [(3, Millis(5))].into()] {
+            let ((mut paced, at), both) = (paced(json!([])), recent(&[OWN, LOST]));
+            let has_events = !by_lane.is_empty();
+            let marks = Marks {
+                floor: Marks::FINAL_FLOOR,
+                by_lane,
+            };
+            let answer = PaceAnswer {
+                usages: Vec::new(),
+                marks: vec![(IngestorUid("i/billing".into()), marks)],
+            };
+            paced.record(LOST, &answer, at(1).instant);
+            report_head(&mut paced, OWN, 80_000, at(90));
+            let subjects = paced.subjects(OWN, Some(&both), at(90));
+            let [Subject::Order(_, Some(bounds))] = &subjects[..] else {
+                panic!("{subjects:?}")
+            };
+            assert!(bounds.of(7).at >= Millis(80_000));
+            assert_eq!(bounds.of(3).log == LOST, has_events);
+            assert_eq!(
+                state(&mut paced, &both, at(90)),
+                (true, usize::from(has_events), 0)
+            );
+        }
+    }
+
+    #[test]
     fn a_backlog_is_busy_only_while_it_moves() {
         let ((mut paced, at), own) = (paced(json!([])), recent(&[OWN]));
         for (second, mark, busy) in [(1, 5, 1), (2, 5, 1), (3, 5, 0), (9, 6, 1)] {

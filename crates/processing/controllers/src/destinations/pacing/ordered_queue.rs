@@ -61,6 +61,10 @@ impl OrderedQueue {
         }
         self.heard_at.retain(|log, _| silences.contains_key(log));
         for (log, (_, silence)) in &mut silences {
+            if self.arbiter.has_left_empty(*log) {
+                *silence = Duration::ZERO;
+                continue;
+            }
             let heard_at = *self.heard_at.entry(*log).or_insert(now.instant);
             *silence = now
                 .instant

@@ -57,6 +57,7 @@ impl Gateway {
             counts: ReportedCounts::new(&self.tally, self.facts.as_ref()),
             outage: self.outage,
             is_local: false,
+            is_replaced: false,
         }
     }
 }
