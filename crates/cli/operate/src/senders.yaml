@@ -1240,6 +1240,7 @@ x:
     - X tests the endpoint at once and then regularly, so the Secret must be in place.
   notes:
     - The URL must have no port. Use this Secret for no other Ingestor.
+    - The handshake signs a short token for anybody, so your service must refuse a body that is no JSON object.
   docs: https://docs.x.com/x-api/webhooks/introduction
   limits: waits 10 s; no port in the URL
   checked: docs

@@ -19,6 +19,9 @@ use base::{
 };
 use decide::forward::{KEY_HEADER, WEBHOOK_ID_HEADER, header};
 
+/// Reason of the Event that a Destination gets when waiting events lose their order.
+pub const ORDER_BROKEN: &str = "OrderBroken";
+
 /// Time by which the clock must have fallen behind the floor to count as set back.
 const CLOCK_SET_BACK: Duration = Duration::from_secs(10);
 

@@ -27,6 +27,17 @@ impl Shop {
         shop
     }
 
+    async fn until_order_is_broken(&self) {
+        let events = self.api::<Event>().await;
+        eventually("the Destination has an Event", async || {
+            let events = events.list(&ListParams::default()).await.unwrap();
+            events
+                .iter()
+                .any(|it| it.reason.as_deref() == Some("OrderBroken"))
+        })
+        .await;
+    }
+
     /// Sends four events each of `ann` and `bob`. The second of `ann` has the text `poison`.
     async fn post_with_poison(&self) {
         for n in 1..=4 {
@@ -101,14 +112,17 @@ async fn removing_ordered_sends_the_waiting_events() {
         .await;
     shop.until_entry("billing", |it| it.sent == 7 && it.backlog == 1)
         .await;
-    let events = shop.api::<Event>().await;
-    eventually("the Destination has an Event", async || {
-        let events = events.list(&ListParams::default()).await.unwrap();
-        events
-            .iter()
-            .any(|it| it.reason.as_deref() == Some("OrderBroken"))
-    })
-    .await;
+    shop.until_order_is_broken().await;
+}
+
+#[tokio::test]
+async fn a_successor_without_ordered_is_reported() {
+    let service = Service::start(Some("")).await;
+    let shop = Shop::ordered_by_customer(1, &service).await;
+    shop.post_with_poison().await;
+    shop.api::<Ingestor>().await.delete_named("hook").await;
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    shop.until_order_is_broken().await;
 }
 
 #[tokio::test]

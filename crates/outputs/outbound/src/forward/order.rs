@@ -106,6 +106,15 @@ impl Orders {
             .retain(|_, (_, last)| now < *last + MAX_WATCH_LAG);
     }
 
+    pub(super) fn has_unordered_successor(&self, order: &OrderId) -> bool {
+        let state = self.state.lock();
+        let mut queues = state.queues_by_order.get(order).into_iter().flatten();
+        queues.any(|(queue, _)| {
+            self.ingestors.entry_policy(queue).order == EntryOrder::Unordered
+                && self.ingestors.entry_state(queue) == EntryState::Present
+        })
+    }
+
     /// Applies a core's bounds, and returns the marks of the order that a queue's id or an [`OrderId`] names.
     /// `None`: it may have events that aren't in lanes yet.
     pub(super) fn marks(&self, asked: &QueueId, bounds: Option<Bounds>) -> Option<Marks> {

@@ -21,7 +21,12 @@ use super::{
 };
 use api::destination::DestinationReason;
 use base::{HISTORY_QUEUE, IngestorUid, Millis, QueueId};
-use journal::{Tally, facts::ForwardState, forward::LetterCounts};
+use delivery::lanes::ORDER_BROKEN;
+use journal::{
+    Tally,
+    facts::{ForwardProblem, ForwardState},
+    forward::LetterCounts,
+};
 
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 
@@ -204,7 +209,16 @@ impl Supervisor {
         let mut state = state.clone();
         let link = self.queues.get(id).map(|queue| &queue.link);
         if let Some(link) = link.filter(|it| it.policy.lock().order == EntryOrder::Ordered) {
-            state.name = order_id(&link.spec).to_string();
+            let order = order_id(&link.spec);
+            state.name = order.to_string();
+            let is_broken = self.shared.pacing.orders.has_unordered_successor(&order);
+            state.recent_problem = is_broken.then(|| ForwardProblem {
+                reason: ORDER_BROKEN.to_owned(),
+                message: format!(
+                    "the Ingestor {} was created again without ordered, so its new events can overtake the waiting ones",
+                    link.spec.ingestor.name
+                ),
+            });
         }
         state
     }

@@ -1,11 +1,7 @@
 //! Writes the status of a Destination that gets forwarded events. Gateways send those by themselves, so the status
 //! only sums up what the Ingestors that name it say, and what gateways say of the queues of deleted Ingestors.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use kube::ResourceExt as _;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +18,7 @@ use api::{
     ingestor::{Followed, ForwardStatus},
     receiver::ReceiverSpec,
 };
-use base::{Bucket, DestinationUid, IngestorUid, Millis, QueueId};
+use base::{Bucket, DestinationUid, IngestorUid, Millis};
 use journal::facts::ForwardState;
 use resources::status::{Target, replace_or_get};
 
@@ -56,14 +52,9 @@ pub(super) async fn run(
             let ingestors = context.ingestors.of_destination(&name[0], &name[1]);
             let orphans = orphaned_queues(&context, &uid);
             let waiting = pacing
-                .update(
-                    &context,
-                    &shared.pacer,
-                    &destination,
-                    &ingestors,
-                    &order_ids(&orphans),
-                )
+                .update(&context, &shared.pacer, &destination, &ingestors, &orphans)
                 .await;
+            let orphans: Vec<_> = orphans.into_iter().map(orphan_status).collect();
             let outdated = outdated_gateway_condition(&context, &uid, &destination, &ingestors);
             let status = compute_status(
                 &destination,
@@ -106,37 +97,24 @@ pub(super) async fn run(
 }
 
 /// Returns the queues in which events of deleted Ingestors wait for a Destination.
-fn orphaned_queues(context: &Context, destination: &DestinationUid) -> Vec<ForwardStatus> {
+fn orphaned_queues(context: &Context, destination: &DestinationUid) -> Vec<ForwardState> {
     let gateways = context.ownership.gateways(Bucket::of(destination));
     let states = gateways
         .iter()
         .filter_map(|gateway| gateway.facts(destination));
-    let to_status = |queue: ForwardState| {
-        let (reason, message) = queue.failure.map(|it| (it.reason, it.message)).unzip();
-        ForwardStatus {
-            name: queue.name,
-            backlog: i64::try_from(queue.backlog).unwrap_or(i64::MAX),
-            to: queue.host,
-            reason,
-            message: message.map(|message| format!("events of a deleted Ingestor wait: {message}")),
-            behind_since: queue.behind_since.map(|at| to_timestamp(at).to_string()),
-            ..ForwardStatus::default()
-        }
-    };
-    states
-        .flat_map(|state| state.destinations)
-        .map(to_status)
-        .collect()
+    states.flat_map(|state| state.destinations).collect()
 }
 
-/// Returns the ids by which gateways are asked for the marks of deleted Ingestors' queues. Unordered ones have none.
-fn order_ids(orphans: &[ForwardStatus]) -> BTreeSet<QueueId> {
-    let names = orphans
-        .iter()
-        .map(|it| IngestorUid(it.name.as_str().into()));
-    names
-        .filter(|name| name.split_forward_queue().is_some())
-        .collect()
+fn orphan_status(queue: ForwardState) -> ForwardStatus {
+    let (reason, message) = queue.failure.map(|it| (it.reason, it.message)).unzip();
+    ForwardStatus {
+        backlog: i64::try_from(queue.backlog).unwrap_or(i64::MAX),
+        to: queue.host,
+        reason,
+        message: message.map(|message| format!("events of a deleted Ingestor wait: {message}")),
+        behind_since: queue.behind_since.map(|at| to_timestamp(at).to_string()),
+        ..ForwardStatus::default()
+    }
 }
 
 /// Returns `Ready=False` if a gateway that serves one of the Destination's Ingestors ignores a field of its spec.

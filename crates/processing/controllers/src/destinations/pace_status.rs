@@ -8,13 +8,15 @@ use super::pacing::{PacedDestination, Pacer, SharedDestination};
 use crate::{Context, conditions::ConditionState, events::Events};
 use api::{Destination, Ingestor, destination::DestinationReason};
 use base::{DestinationUid, IngestorUid, QueueId};
+use delivery::lanes::ORDER_BROKEN;
+use journal::facts::ForwardState;
 
 #[derive(Default)]
 pub(super) struct Pacing {
     /// `None`: the Destination needs no calls.
     paced: Option<SharedDestination>,
-    /// Gateways whose `waitForGateway` has passed.
-    given_up: BTreeSet<String>,
+    /// Notes on broken orders whose cause still holds. Each gets one Event.
+    lasting: BTreeSet<String>,
     /// Notes for which the Destination has no Event `OrderBroken` yet: at most one for each gateway or Ingestor and cause.
     unreported: BTreeSet<String>,
 }
@@ -27,17 +29,19 @@ impl Pacing {
         pacer: &Pacer,
         destination: &Destination,
         ingestors: &[Arc<Ingestor>],
-        orphans: &BTreeSet<QueueId>,
+        orphans: &[ForwardState],
     ) -> Option<ConditionState> {
         let (uid, now) = (IngestorUid(destination.uid()?.into()), context.now());
+        let order_ids = order_ids(orphans);
         self.paced.take_if(|paced| {
             let mut paced = paced.lock();
             self.unreported
-                .extend(paced.update(ingestors, orphans, now.instant));
+                .extend(paced.update(ingestors, &order_ids, now.instant));
             !paced.is_needed()
         });
         if self.paced.is_none() {
-            let paced = PacedDestination::if_needed(destination, ingestors, orphans, now.instant);
+            let paced =
+                PacedDestination::if_needed(destination, ingestors, &order_ids, now.instant);
             self.paced = paced.map(|paced| pacer.add(&uid, paced));
         }
         let silent = self
@@ -45,12 +49,17 @@ impl Pacing {
             .as_ref()
             .map(|it| it.lock().silent_gateways(&pacer.gateways(context), now));
         let silent = silent.unwrap_or_default();
-        for gateway in silent.given_up.difference(&self.given_up) {
-            self.unreported.insert(format!(
-                "waitForGateway has passed, so ordered events no longer wait for {gateway}. If it returns, its events arrive out of order"
-            ));
-        }
-        self.given_up = silent.given_up;
+        let of_gateways = silent.given_up.iter().map(|gateway| {
+            format!("waitForGateway has passed, so ordered events no longer wait for {gateway}. If it returns, its events arrive out of order")
+        });
+        let problems = orphans.iter().filter_map(|it| it.recent_problem.as_ref());
+        let of_orphans = problems
+            .filter(|it| it.reason == ORDER_BROKEN)
+            .map(|it| it.message.clone());
+        let lasting: BTreeSet<_> = of_gateways.chain(of_orphans).collect();
+        self.unreported
+            .extend(lasting.difference(&self.lasting).cloned());
+        self.lasting = lasting;
         self.report_broken_order(context, &uid, destination).await;
         let names = Vec::from_iter(silent.awaited).join(", ");
         (!names.is_empty()).then(|| {
@@ -72,7 +81,7 @@ impl Pacing {
         {
             let events = Events::new(context.client.clone(), owner.holder);
             if !events
-                .warn(destination, "OrderBroken", "Deliver", note)
+                .warn(destination, ORDER_BROKEN, "Deliver", note)
                 .await
             {
                 return;
@@ -80,4 +89,14 @@ impl Pacing {
             self.unreported.pop_first();
         }
     }
+}
+
+/// Returns the ids by which gateways are asked for the marks of deleted Ingestors' queues. Unordered ones have none.
+fn order_ids(orphans: &[ForwardState]) -> BTreeSet<QueueId> {
+    let names = orphans
+        .iter()
+        .map(|it| IngestorUid(it.name.as_str().into()));
+    names
+        .filter(|name| name.split_forward_queue().is_some())
+        .collect()
 }

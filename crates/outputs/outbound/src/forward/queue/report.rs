@@ -16,8 +16,7 @@ const REPORT_DELAY: Duration = Duration::from_millis(500);
 const STARVED: &str = "slow receivers use the namespace's share of the gateway's requests and memory: look for Destinations with a backlog, and lower their concurrency or timeout";
 
 const RATE_LIMITED: &str = "events wait for the Destination's rateLimit";
-const WAITING_FOR_TURN: &str =
-    "ordered events wait for earlier ones in other gateways, or for a core to compare them";
+const WAITING_FOR_TURN: &str = "ordered events wait for earlier ones in other gateways, or for a core to compare them. If the Ingestor was deleted and created again, the Destination's status shows its earlier events";
 
 /// Time for which events must have waited for the rate limit or for their turn until the status says so.
 const PACED_AFTER: Duration = Duration::from_secs(2);
