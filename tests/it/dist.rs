@@ -143,7 +143,7 @@ fn ci_fails_with_any_phase() {
     for failing in [
         "make -j2 tools",
         "make test-programs",
-        "make --keep-going",
+        "make check",
         "make test-all",
     ] {
         let dir = tempfile::tempdir().unwrap();
