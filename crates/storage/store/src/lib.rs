@@ -1,0 +1,1 @@
+//! Keeps the files of journals in object storage.
