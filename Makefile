@@ -97,6 +97,7 @@ test-rest:
 test-fast: test
 
 test-all: export ZEN_FORWARD_SEEDS ?= 200
+test-all: export ZEN_STORE_SEEDS ?= 200
 test-all: ## Also run more seeds, and the tests that need programs or data of others: they are marked with #[ignore = "needs …"]
 	@./tools/phase.sh test $(MAKE) test
 	@./tools/phase.sh test-ignored $(MAKE) test-ignored
@@ -117,8 +118,8 @@ test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare th
 public-api: ## Add new paths of the library to contracts/rust-api.txt; removes none
 	@UPDATE_GOLDEN=1 $(MAKE) test-docs
 
-tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, Kafka and Gitea (from KUBEBUILDER_ASSETS, the user's cache, Go, Maven or conda-forge)
-	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server kafka gitea
+tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, Kafka, Gitea and SeaweedFS (from KUBEBUILDER_ASSETS, the user's cache, Go, Maven or conda-forge)
+	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server kafka gitea seaweedfs
 
 data: ## Provide the test data of other projects, buf, a generator of clients, and the page's browser driver (from the user's cache, or fetched with Go and npm)
 	./tools/provide.sh cel-spec go-playground octokit page receivers buf openapi-client

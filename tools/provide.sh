@@ -7,7 +7,7 @@
 #                                      Prometheus' engine), oasdiff and buf (which find breaking changes in
 #                                      contracts/ and proto/), actionlint (which checks .github/workflows/), zig
 #                                      (which makes programs for other machines), gitea (at which tests register
-#                                      hooks), openapi-client (which generates
+#                                      hooks), seaweedfs (an S3 server), openapi-client (which generates
 #                                      clients), kafka (a folder of jars), nats-server, argo-events and bento (the peers of
 #                                      `make load`), or the data cel-spec, go-playground, octokit, page
 #                                      and receivers (libraries with which services read webhooks)
@@ -55,6 +55,7 @@ look_up() { # name
     argo-events | bento) pin=$1 how=build_own package=. ;;
     kafka) pin=kafka how=install_maven ;;
     gitea) pin=gitea how=install_conda part=gitea ;;
+    seaweedfs) pin=seaweedfs how=install_conda part=weed ;;
     zig) pin=zig how=install_pip ;;
     # `page` drives the page in a browser, judges its accessibility, and formats and checks its scripts.
     buf | openapi-client | page | receivers) pin=$1 how=install_npm ;;
@@ -64,7 +65,7 @@ look_up() { # name
     go-playground) pin=data how=fetch_module package=github.com/go-playground/webhooks/v6 part=testdata ;;
     # GitHub's example payloads, by Gregor Martynus and the contributors of octokit/webhooks (MIT).
     octokit) pin=octokit how=fetch_npm package=@octokit/webhooks-examples part=api.github.com/index.json ;;
-    *) die "knows ${programs[*]} kube-controller-manager kube-scheduler kubelet helm helm4 promql oasdiff actionlint kafka nats-server argo-events bento gitea zig buf openapi-client cel-spec go-playground octokit page receivers, not '$1'" ;;
+    *) die "knows ${programs[*]} kube-controller-manager kube-scheduler kubelet helm helm4 promql oasdiff actionlint kafka nats-server argo-events bento gitea seaweedfs zig buf openapi-client cel-spec go-playground octokit page receivers, not '$1'" ;;
     esac
 }
 
@@ -237,6 +238,7 @@ advice() {
 find_cached() { # name
     local path=$1
     [[ $how != *_conda ]] || path=bin/${1/helm4/helm}
+    [[ $1 != seaweedfs ]] || path=bin/weed
     path=$(folder_of "$pin" "$how")/$path
     [[ -e $path ]] && echo "$path"
 }
