@@ -1,4 +1,5 @@
-# Values of Zen Fabric. The defaults are for a first try; values-ha.yaml is for production.
+# Values of Zen Fabric. The defaults are for a first try; values-ha.yaml is for production, and values-store.yaml adds
+# object storage to it.
 # docs/install.md explains certificates and upgrades, docs/production.md sizing.
 
 image:
@@ -67,9 +68,42 @@ teams:
   subjects: []
 
 gateway:
-  # At least 1. Each gateway keeps accepted events on its own volume. Run `zen-fabric retire` in a Pod before you
-  # scale down (docs/install.md).
+  # At least 1, and with a store at most 8. Without one, each gateway keeps accepted events on its own volume: run
+  # `zen-fabric retire` in a Pod before you scale down (docs/install.md). With autoscaling, it is only the initial number.
   replicas: 1
+  # Object storage for the gateways' journals. If a gateway is lost with its volume, another one sends its events
+  # (docs/store.md).
+  store:
+    # Bucket and prefix, such as s3://acme-webhooks/prod-eu; gs:// and az:// are untested. Each fleet needs a prefix of
+    # its own. Empty: no store.
+    url: ""
+    # URL of an S3-compatible server, such as https://s3.example.com. Empty: the cloud's own.
+    endpoint: ""
+    # Secret whose entry `keys` has the output of `openssl rand -base64 32`, which encrypts the journals; required with
+    # a store. Keep a copy: without it, no stored event can be read.
+    keySecret: ""
+    # Secret whose entries become variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. Empty:
+    # workload identity, by serviceAccount.annotations.
+    credentialsSecret: ""
+    # While the store is down, prefer accepts events on the gateway's volume, and require answers 503. drain always
+    # uses the volume, so that the store empties before you turn it off.
+    mode: prefer
+    # Least time between two writes of a journal to the store, from 1ms to 1s. A longer one costs less, and senders
+    # wait longer.
+    interval: 50ms
+  serviceAccount:
+    # For workload identity, such as {eks.amazonaws.com/role-arn: …}.
+    annotations: {}
+  autoscaling:
+    # Needs a store, and the API metrics.k8s.io, which metrics-server provides.
+    enabled: false
+    minReplicas: 2
+    # At most 8.
+    maxReplicas: 6
+    # In percent of the requested CPU. Raise that request, as values-store.yaml does.
+    targetCPUUtilization: 70
+    # Additional metrics as in autoscaling/v2.
+    extraMetrics: []
   # Overrides `image` for gateways, such as `tag` during a staged upgrade.
   image: {}
   # URL of the gateways for senders, without /hooks. Default: the host of the Ingress or HTTPRoute, or the Service.
@@ -147,7 +181,7 @@ gateway:
   # Seconds for which a terminating gateway keeps accepting events, until load balancers have noticed. Must be longer
   # than the interval of their health checks times the number of failures that they wait for.
   preStopSeconds: 15
-  # Seconds that it may take to finish after that.
+  # Seconds that it may take to finish after that. With a store, the chart adds 10 for handing its journals over.
   gracePeriodSeconds: 40
   # docs/production.md has what fills a gateway's memory. Set no CPU limit: other Pods take a throttled process for dead.
   resources:
@@ -289,8 +323,8 @@ networkPolicy:
   monitoring: []
   # Additional egress rules for all Pods, such as for a trace collector.
   extraEgress: []
-  # Additional egress rules for gateways: to the receivers of Destinations, to URLs from which gateways fetch keys
-  # (docs/schemes.md), and to the APIs at which they register hooks. For all public addresses:
+  # Additional egress rules for gateways: to the receivers of Destinations, to the store, to URLs from which gateways
+  # fetch keys (docs/schemes.md), and to the APIs at which they register hooks. For all public addresses:
   #   [{ to: [{ ipBlock: { cidr: 0.0.0.0/0, except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16] } }],
   #      ports: [{ protocol: TCP, port: 443 }] }]
   gatewayEgress: []

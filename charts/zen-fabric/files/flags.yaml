@@ -114,6 +114,12 @@ gateway:
   - --regions
   - --secrets-by-name
   - --shutdown-delay
+  - --store
+  - --store-endpoint
+  - --store-interval
+  - --store-journal
+  - --store-key-file
+  - --store-mode
   - --teams-bind
   - --teams-port
   - --tenant-burst

@@ -42,6 +42,7 @@ annotations: {{- . | nindent 2 }}
 {{- $role := index . 1 -}}
 {{- $values := index (index . 0).Values $role -}}
 {{- $own := list "data" "peer" "peer-ca" "regions" "tls" "trusted-ca" -}}
+{{- if ($values.store).url }}{{ $own = append $own "store-key" }}{{ end -}}
 {{- $names := list -}}
 {{- range $values.extraVolumes -}}
 {{- if has .name $own }}{{ fail (printf "%s.extraVolumes: the chart uses the name %s itself; choose another" $role .name) }}{{ end -}}

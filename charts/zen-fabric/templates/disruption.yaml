@@ -1,7 +1,7 @@
 {{- $core := .Values.core }}
 {{- $fixed := ternary 2 $core.replicas (kindIs "invalid" $core.replicas) }}
 {{- $cores := ternary $core.autoscaling.minReplicas $fixed $core.autoscaling.enabled | int }}
-{{- $gateways := .Values.gateway.replicas | default 2 | int }}
+{{- $gateways := include "zen-fabric.fewestGateways" . | default 2 | int }}
 {{- range $role, $replicas := dict "core" $cores "gateway" $gateways }}
 {{- if gt $replicas 1 }}
 ---

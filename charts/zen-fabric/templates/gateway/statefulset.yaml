@@ -8,6 +8,10 @@
 {{- if and $caName (contains "--fetch-ca" (join " " $gateway.extraArgs)) }}
 {{- fail "gateway.trustedCa sets --fetch-ca: remove that flag from gateway.extraArgs" }}
 {{- end }}
+{{- include "zen-fabric.checkStore" . }}
+{{- $hasStore := include "zen-fabric.hasStore" . }}
+{{- /* After its last answer, a gateway needs up to 10 s to hand its stored journals over. */}}
+{{- $gracePeriod := add $gateway.preStopSeconds $gateway.gracePeriodSeconds (ternary 10 0 (not (empty $hasStore))) }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -15,7 +19,16 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "zen-fabric.labels" (list . "gateway") | nindent 4 }}
 spec:
+  {{- if ($gateway.autoscaling).enabled }}
+  {{- /* The autoscaler's number stays as it is. The field is never left out: all gateways but one would end. */}}
+  {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" $full) }}
+  replicas: {{ .spec.replicas }}
+  {{- else }}
+  replicas: {{ max (int $gateway.replicas) (int $gateway.autoscaling.minReplicas) }}
+  {{- end }}
+  {{- else }}
   replicas: {{ $gateway.replicas }}
+  {{- end }}
   serviceName: {{ $full }}-journal
   # They don't wait for each other when they start; updates still go one by one.
   podManagementPolicy: Parallel
@@ -41,7 +54,7 @@ spec:
       {{- include "zen-fabric.pod" (list . "gateway") | nindent 6 }}
       # Longer than --grace-period, within which the process ends by itself. There is no preStop hook: the
       # process waits for balancers itself, and tells clients meanwhile to close their connections.
-      terminationGracePeriodSeconds: {{ add $gateway.preStopSeconds $gateway.gracePeriodSeconds 5 }}
+      terminationGracePeriodSeconds: {{ add $gracePeriod 5 }}
       {{- with include "zen-fabric.peerSidecar" (list . "gateway") }}
       {{- . | nindent 6 }}
       {{- end }}
@@ -58,12 +71,15 @@ spec:
             {{- end }}
             # 10 s for the body of the request that comes last, and at least as long as any request.
             - --drain-timeout={{ max 25 (add $gateway.preStopSeconds 10) }}s
-            - --grace-period={{ add $gateway.preStopSeconds $gateway.gracePeriodSeconds }}s
+            - --grace-period={{ $gracePeriod }}s
             - "--gateway-bind={{ .Values.bindAddress }}"
             - "--journal-bind={{ .Values.bindAddress }}"
             - --journal-total-bytes={{ include "zen-fabric.journalMiB" . }}MiB
             {{- with include "zen-fabric.toMiB" ($gateway.historyBytes | default 0) | int64 }}
             - --history-bytes={{ . }}MiB
+            {{- end }}
+            {{- if $hasStore }}
+            {{- include "zen-fabric.storeArgs" . | nindent 12 }}
             {{- end }}
             {{- if $gateway.keepRemovedHistory }}
             - --keep-removed-history
@@ -115,6 +131,10 @@ spec:
           {{- with $gateway.extraEnv }}
           env: {{- toYaml . | nindent 12 }}
           {{- end }}
+          {{- with ($gateway.store).credentialsSecret }}
+          envFrom:
+            - secretRef: { name: {{ quote . }} }
+          {{- end }}
           ports:
             - { name: hooks, containerPort: 8080 }
             - { name: admin, containerPort: 8081 }
@@ -140,6 +160,9 @@ spec:
             {{- if $caName }}
             - { name: trusted-ca, mountPath: /etc/zen-fabric/trusted-ca, readOnly: true }
             {{- end }}
+            {{- if $hasStore }}
+            - { name: store-key, mountPath: /etc/zen-fabric/store-key, readOnly: true }
+            {{- end }}
             {{- with $gateway.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -163,6 +186,12 @@ spec:
             name: {{ quote $caName }}
           {{- end }}
             items: [{ key: {{ $ca.key | default "ca.crt" | quote }}, path: ca.crt }]
+        {{- end }}
+        {{- if $hasStore }}
+        - name: store-key
+          secret:
+            secretName: {{ quote $gateway.store.keySecret }}
+            items: [{ key: keys, path: keys }]
         {{- end }}
         {{- with include "zen-fabric.extraVolumes" (list . "gateway") }}
         {{- . | nindent 8 }}

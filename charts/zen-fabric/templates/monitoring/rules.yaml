@@ -24,7 +24,7 @@ spec:
           # A process is ready when all of its gates are open. Only gateways have the gate of this name.
           expr: |-
             (count(
-              min by (pod) (zen_fabric_ready{ {{- $here -}} }) == 1
+              min by (pod) (zen_fabric_ready{ {{- $here -}} ,journal=""}) == 1
                 and on (pod) zen_fabric_ready{ {{- $here -}} ,gate="gateway"}
             ) or vector(0)) < 1
           for: 2m
@@ -82,7 +82,7 @@ spec:
           for: 8m
           labels: { severity: critical, {{ $about }} }
           annotations:
-            summary: "{{`{{ $labels.gateway }} is gone, and {{ $value }} accepted events wait on its volume.`}}"
+            summary: "{{`{{ $labels.gateway }} is gone, and {{ $value }} accepted events wait in its journal.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricgatewaygone
         - alert: ZenFabricObservationsAtLimit
           # Every core tells of the whole cluster. Expired Observations make room for moments.
@@ -106,38 +106,67 @@ spec:
             summary: Within a day there will be as many Observations as the cluster may have, and then events wait.
             runbook_url: {{ $rules.runbookUrl }}#zenfabricobservationsnearlimit
         - alert: ZenFabricJournalFilling
-          expr: zen_fabric_journal_live_bytes{ {{- $here -}} } / zen_fabric_journal_limit_bytes{ {{- $here -}} } > 0.7
+          # All journals of a gateway share one limit.
+          expr: |-
+            sum without (journal) (zen_fabric_journal_live_bytes{ {{- $here -}} })
+              / max without (journal) (zen_fabric_journal_limit_bytes{ {{- $here -}} }) > 0.7
           for: 5m
           labels: { severity: warning }
           annotations:
             summary: "{{`The journal of {{ $labels.pod }} is more than 70 % full; when it is full, senders get 503.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricjournalfilling
         - alert: ZenFabricJournalUnavailable
-          expr: zen_fabric_journal_available{ {{- $here -}} } == 0
+          expr: min without (journal) (zen_fabric_journal_available{ {{- $here -}} }) == 0
           for: 1m
           labels: { severity: critical }
           annotations:
             summary: "{{`{{ $labels.pod }} can't write to its volume, and answers every event with 503.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricjournalunavailable
-        - alert: ZenFabricEventsDamaged
-          # By the Pod's name, since a Pod that is replaced has new series: damage is mostly found when a gateway
-          # starts, and would be no change in them.
-          expr: >-
-            delta(max by (pod) (zen_fabric_events_ended{ {{- $here -}} ,end="damaged"})[1h:1m]) > 0
-            or delta(max by (pod) (zen_fabric_forward_damaged{ {{- $here -}} })[1h:1m]) > 0
+        - alert: ZenFabricStoreUnavailable
+          expr: zen_fabric_store_available{ {{- $here -}} } == 0
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "{{`{{ $labels.pod }} can't put events into the store, so it keeps new ones only on its volume, or refuses them.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricstoreunavailable
+        - alert: ZenFabricJournalUnserved
+          # For 3 of the last 5 minutes, since each new attempt to take the journal would restart a `for`. A gateway
+          # that can't use the store doesn't know who serves what.
+          expr: |-
+            count_over_time(max(
+              zen_fabric_store_journals{ {{- $here -}} ,state="Unserved"} > 0
+                and on (pod) zen_fabric_store_available{ {{- $here -}} } == 1
+            )[5m:30s]) >= 6
           labels: { severity: critical, {{ $about }} }
           annotations:
-            summary: "{{`{{ $labels.pod }} could not read accepted events back from its volume.`}}"
+            summary: No gateway serves one of the journals in the store, so its events wait.
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricjournalunserved
+        - alert: ZenFabricStoreSlow
+          expr: histogram_quantile(0.5, sum by (pod, le) (rate(zen_fabric_store_commit_seconds_bucket{ {{- $here -}} }[5m]))) > 0.1
+          for: 15m
+          labels: { severity: warning, {{ $about }} }
+          annotations:
+            summary: "{{`Half of the writes of {{ $labels.pod }} to the store take over {{ humanizeDuration $value }}, and senders wait for them.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricstoreslow
+        - alert: ZenFabricEventsDamaged
+          # By the name of the Pod or of the stored journal, since a Pod that is replaced has new series: damage is
+          # mostly found when a gateway starts, and would be no change in them.
+          expr: >-
+            {{ include "zen-fabric.risen" (printf `zen_fabric_events_ended{%s,end="damaged"}` $here) }}
+            or {{ include "zen-fabric.risen" (printf `zen_fabric_forward_damaged{%s}` $here) }}
+          labels: { severity: critical, {{ $about }} }
+          annotations:
+            summary: "{{`Accepted events could not be read back from the journal of {{ or $labels.journal $labels.pod }}.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabriceventsdamaged
         - alert: ZenFabricDeadLetters
           # Of forwarded events ZenFabricDestinationDeadLetters tells, unless the gateway has --hide-names.
           expr: >-
-            delta(max by (pod) (zen_fabric_events_ended{ {{- $here -}} ,end="dead_lettered"})[1h:1m]) > 0
+            {{ include "zen-fabric.risen" (printf `zen_fabric_events_ended{%s,end="dead_lettered"}` $here) }}
             or sum by (pod) (increase(zen_fabric_forward_dead_letters_total{ {{- $here -}} }[1h])) > 0
             unless on (pod) last_over_time(zen_fabric_forward_destination_dead_letters_total{ {{- $here -}} }[1h])
           labels: { severity: warning, {{ $about }} }
           annotations:
-            summary: "{{`{{ $labels.pod }} has new dead letters: events that could not be processed or forwarded.`}}"
+            summary: "{{`{{ or $labels.journal $labels.pod }} has new dead letters: events that could not be processed or forwarded.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdeadletters
         - alert: ZenFabricCertificateExpires
           # Certificates between Pods last 7 days and are renewed 56 hours before their end. Without TLS for
@@ -342,6 +371,12 @@ so that the alert ends soon after its cause, over a short one. Five bad ones say
 {{ replace "WINDOW" $window.long (index . 2) }} > 5
   and {{ replace "WINDOW" $window.long $share }}
   and {{ replace "WINDOW" $window.short $share }}
+{{- end }}
+
+{{- /* The journals in which a count, given as a selector, has risen within an hour. A stored journal takes its counts
+along to another Pod, so it goes by its own name alone, and a local one by that of its Pod. */}}
+{{- define "zen-fabric.risen" -}}
+delta(max by (pod, journal) (label_replace({{ . }}, "pod", "", "journal", ".+"))[1h:1m]) > 0
 {{- end }}
 
 {{- /* The Destinations whose waiting events were blocked for 3 of the last 5 minutes, for a reason that the matcher

@@ -2,13 +2,18 @@
 {{- $full := include "zen-fabric.fullname" . }}
 {{- $labels := include "zen-fabric.labels" (list . "teams") }}
 {{- $pods := list }}
-{{- $replicas := int (.Values.gateway.replicas | default 1) }}
+{{- $replicas := include "zen-fabric.fewestGateways" . | default 1 | int }}
 {{- range until $replicas }}
 {{- $pods = append $pods (printf "%s-gateway-%d" $full .) }}
 {{- end }}
 {{- /* Pods that `kubectl scale` or an autoscaler may add. Each costs a command one request to the API server. */}}
+{{- $further := 8 }}
+{{- if (.Values.gateway.autoscaling).enabled }}
+{{- /* One beyond the maximum: its absence tells a command that it has found all. */}}
+{{- $further = sub (add1 .Values.gateway.autoscaling.maxReplicas) $replicas | int }}
+{{- end }}
 {{- $furtherPods := list }}
-{{- range until 8 }}
+{{- range until $further }}
 {{- $furtherPods = append $furtherPods (printf "%s-gateway-%d" $full (add $replicas .)) }}
 {{- end }}
 # The three levels, for RoleBindings in a team's namespace. Commands name them in their errors, so their names don't

@@ -1,0 +1,87 @@
+{{/* "true" if gateways have a store. Values that an earlier release has stored have no `gateway.store`. */}}
+{{- define "zen-fabric.hasStore" -}}
+{{- if (.Values.gateway.store).url }}true{{ end -}}
+{{- end }}
+
+{{/* The least number of gateways that the values ask for. Empty if they leave it to somebody else. */}}
+{{- define "zen-fabric.fewestGateways" -}}
+{{- $gateway := .Values.gateway -}}
+{{- if ($gateway.autoscaling).enabled -}}
+{{ $gateway.autoscaling.minReplicas }}
+{{- else if $gateway.replicas -}}
+{{ $gateway.replicas }}
+{{- end -}}
+{{- end }}
+
+{{/* The flags for the store. They aren't variables, so that an older image fails instead of ignoring the store. */}}
+{{- define "zen-fabric.storeArgs" -}}
+{{- $store := .Values.gateway.store -}}
+- {{ printf "--store=%s" $store.url | quote }}
+- --store-key-file=/etc/zen-fabric/store-key/keys
+{{- with $store.endpoint }}
+- {{ printf "--store-endpoint=%s" . | quote }}
+{{- end }}
+{{- with $store.mode }}
+- --store-mode={{ . }}
+{{- end }}
+{{- with $store.interval }}
+- --store-interval={{ . }}
+{{- end }}
+{{- end }}
+
+{{/* Fails if gateways couldn't work with the values of the store, or wouldn't use them. */}}
+{{- define "zen-fabric.checkStore" -}}
+{{- $gateway := .Values.gateway -}}
+{{- $store := $gateway.store | default dict -}}
+{{- $network := .Values.networkPolicy -}}
+{{- range $gateway.extraArgs -}}
+{{- with regexFind "^--store[^=]*" . -}}
+{{- fail (printf "gateway.extraArgs has %s: remove it, and set up the store with gateway.store" .) -}}
+{{- end -}}
+{{- end -}}
+{{- if $store.url -}}
+{{- if not $store.keySecret -}}
+{{- fail "gateway.store.keySecret is needed with gateway.store.url: a Secret whose entry `keys` has the output of `openssl rand -base64 32`" -}}
+{{- end -}}
+{{- if and $store.endpoint (not (hasPrefix "s3://" $store.url)) -}}
+{{- fail "gateway.store.endpoint names an S3-compatible server: remove it, or let gateway.store.url begin with s3://" -}}
+{{- end -}}
+{{- if gt (int $gateway.replicas) 8 -}}
+{{- fail (printf "gateway.replicas is %v, but a store has journals for at most 8 gateways: lower it" $gateway.replicas) -}}
+{{- end -}}
+{{- if and $network.enabled (not (or $network.gatewayEgress $network.extraEgress)) -}}
+{{- fail "networkPolicy.gatewayEgress is needed with a store and network policies: a rule that lets gateways reach the store. docs/store.md has examples" -}}
+{{- end -}}
+{{- else -}}
+{{- range list "keySecret" "credentialsSecret" "endpoint" -}}
+{{- if get $store . -}}
+{{- fail (printf "gateway.store.url is needed with gateway.store.%s: the bucket and a prefix, such as s3://acme-webhooks/prod-eu. To run without a store, remove both" .) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Fails if the autoscaler could remove a gateway whose events nobody takes over, or add one that can't start. */}}
+{{- define "zen-fabric.checkGatewayAutoscaling" -}}
+{{- $gateway := .Values.gateway -}}
+{{- $scale := $gateway.autoscaling -}}
+{{- if not (include "zen-fabric.hasStore" .) -}}
+{{- fail "gateway.autoscaling.enabled needs gateway.store.url: without a store, the events of a removed gateway stay on its volume. See docs/store.md" -}}
+{{- end -}}
+{{- if eq (toString $gateway.store.mode) "drain" -}}
+{{- fail "gateway.autoscaling.enabled doesn't work with gateway.store.mode drain, in which new events stay on the gateways' volumes: turn autoscaling off, and set gateway.replicas to the present number of gateways" -}}
+{{- end -}}
+{{- /* `helm upgrade --reuse-values` may have no such keys. */ -}}
+{{- range list "minReplicas" "maxReplicas" "targetCPUUtilization" -}}
+{{- if not (get $scale .) }}{{ fail (printf "gateway.autoscaling.%s is needed with gateway.autoscaling.enabled" .) }}{{ end -}}
+{{- end -}}
+{{- if gt (int $scale.maxReplicas) 8 -}}
+{{- fail (printf "gateway.autoscaling.maxReplicas is %v, but a store has journals for at most 8 gateways: lower it" $scale.maxReplicas) -}}
+{{- end -}}
+{{- if gt (int $scale.minReplicas) (int $scale.maxReplicas) -}}
+{{- fail "gateway.autoscaling.minReplicas is above gateway.autoscaling.maxReplicas" -}}
+{{- end -}}
+{{- if gt (int $gateway.replicas) (int $scale.maxReplicas) -}}
+{{- fail "gateway.replicas is above gateway.autoscaling.maxReplicas, so the autoscaler would remove gateways at once: raise maxReplicas, or remove these gateways first" -}}
+{{- end -}}
+{{- end }}
