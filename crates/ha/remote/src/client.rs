@@ -3,6 +3,7 @@
 mod answers;
 mod backoff;
 mod link;
+pub(crate) mod listed;
 mod queue;
 mod table;
 
@@ -15,10 +16,15 @@ use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tonic::{Code, Status, transport::Channel};
+use tonic::{Code, Status, service::interceptor::InterceptedService, transport::Channel};
 use tracing::{info, warn};
 
-use self::{backoff::Backoff, link::RemoteSubscription, table::StateTable};
+use self::{
+    backoff::Backoff,
+    link::RemoteSubscription,
+    listed::{Activity, JournalKey, Listed, Selector},
+    table::StateTable,
+};
 use super::{MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, codec, pb};
 use base::{Epoch, Holder, IngestorUid, LogId, SpecDigest, tasks::Tasks};
 use journal::{
@@ -30,7 +36,7 @@ use journal::{
     port::{IngestorStates, Intake, Queues},
 };
 
-type Client = pb::journal_client::JournalClient<Channel>;
+type Client = pb::journal_client::JournalClient<InterceptedService<Channel, Selector>>;
 
 /// Time limit for a gateway's first message or answer. A slow disk needs far less, and a dead gateway is noticed soon.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -54,6 +60,7 @@ pub struct Remote {
 struct Shared {
     client: Client,
     journal_id: LogId,
+    listed: Listed,
     /// Name of the gateway's Pod; `None` if the gateway runs an earlier release, which does not send it.
     gateway: Option<Arc<str>>,
     states: Mutex<StateTable>,
@@ -66,13 +73,27 @@ struct Shared {
     tasks: Tasks,
 }
 
-/// Connects to the gateway behind `channel`, and returns a client for its journal. Waits until the gateway has sent
-/// the event counts and states of all its Ingestors. If the connection breaks later, it is restored automatically.
+/// Connects to the gateway behind `channel`, and returns a client for its local journal. Waits until the gateway has
+/// sent the event counts and states of all its Ingestors. If the connection breaks later, it is restored automatically.
 ///
 /// # Errors
 /// The gateway can't be reached now, or refuses the call.
 pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, ConnectError> {
-    let client = Client::new(channel)
+    let listed = Listed {
+        key: JournalKey::default(),
+        activity: watch::channel(Activity::default()).1,
+    };
+    connect_to(channel, listed, tasks).await
+}
+
+/// Does what [`connect`] does, for any journal that the gateway has `listed`.
+pub(crate) async fn connect_to(
+    channel: Channel,
+    listed: Listed,
+    tasks: &Tasks,
+) -> Result<Arc<Remote>, ConnectError> {
+    let selector = Selector::of(&listed.key).map_err(ConnectError::Refused)?;
+    let client = Client::new(InterceptedService::new(channel, selector))
         .max_decoding_message_size(MAX_RESPONSE_BYTES)
         .max_encoding_message_size(MAX_REQUEST_BYTES);
     let mut watch_client = client.clone();
@@ -100,6 +121,7 @@ pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, Con
     let shared = Arc::new(Shared {
         client,
         journal_id,
+        listed,
         gateway,
         states: Mutex::new(states),
         state_changes: watch::Sender::new(0),
@@ -248,6 +270,12 @@ impl Remote {
         self.shared.is_reachable.subscribe()
     }
 
+    /// Ends the connection, and the appends that wait for an answer.
+    pub(crate) fn close(&self) {
+        self.shared.is_reachable.send_replace(false);
+        self.shared.stop.cancel();
+    }
+
     /// Waits until the gateway has another journal, for example after a restart with a new disk, and returns the id
     /// of that journal. From then on all calls to the old one fail.
     pub async fn wait_for_new_journal(&self) -> LogId {
@@ -381,7 +409,9 @@ impl Intake for Remote {
             let running = self.shared.ensure_running();
             running.map_err(|error| BatchError::Unreachable(error.to_string()))?;
             let messages = futures::stream::iter(codec::from_batch(batch));
-            let answer = with_timeout(client.append(messages)).await;
+            let appending = with_timeout(client.append(messages));
+            let answer = self.shared.stop.run_until_cancelled(appending).await;
+            let answer = answer.unwrap_or_else(|| Err(stopped_error().to_string()));
             let mut counts = match answer.map_err(BatchError::Unreachable)? {
                 Ok(response) => codec::parse_append_response(response.into_inner()),
                 Err(status) if status.code() == Code::Unimplemented => Err(BatchError::Unsupported),

@@ -10,9 +10,10 @@
 //! - `codec` converts between messages and the journal's types, and refuses what is malformed. It
 //!   does no I/O.
 //! - `server` serves a source. Everything that a core can make it hold is bounded, per session.
+//!   `server::journals` serves the several journals of a gateway with a store, and lists them.
 //! - `client` is a source that connects again by itself. It claims again under the same epochs, so
 //!   callers notice a break only by calls that fail as unreachable.
-//! - `resolve` follows the addresses of gateways, which appear and leave.
+//! - `resolve` follows the addresses of gateways, which appear and leave, and the journals that each lists.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -37,6 +38,9 @@ pub const MAX_REQUEST_BYTES: usize = 1024 * 1024;
 
 /// Maximum size of a message from a gateway to a core, in bytes. The largest content is a decision spec.
 pub const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
+
+/// Key of the metadata by which a call names a stored journal.
+const JOURNAL_METADATA: &str = "zen-journal";
 
 /// Maximum size of a decision spec that a gateway sends, in bytes: above the 1.5 MiB that the API server stores.
 const MAX_SPEC: usize = 1792 * 1024;

@@ -1,6 +1,7 @@
 //! Finds the gateways whose journals a core reads. The flag `--gateways` has their addresses, or a DNS name whose
 //! every answer is a gateway, and names are looked up again and again.
 
+mod gateway;
 mod roster;
 
 use std::{
@@ -12,17 +13,19 @@ use std::{
 };
 
 use futures::{
-    FutureExt as _, StreamExt as _,
+    FutureExt as _,
     future::{BoxFuture, join_all},
-    stream::FuturesUnordered,
 };
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::DropGuard;
 use tonic::transport::Channel;
 use tracing::{info, warn};
 
-use self::roster::{JournalRoutes, ResolvedAddresses, RouteChange};
-use super::client::{self, Remote};
+use self::{
+    gateway::{Clients, Gateway},
+    roster::{JournalRoutes, ResolvedAddresses, Route, RouteChange},
+};
+use super::client::Remote;
 use base::{LogId, tasks::Tasks};
 use journal::Source;
 use peer::{Credentials, ExpectedPeer, Role};
@@ -32,9 +35,6 @@ pub const LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long the lookup of a gateway's name may take before it counts as failed.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(1_500);
-
-/// Wait before trying a gateway again. It is short because the gRPC channel has its own backoff, of up to a second.
-const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// Maximum number of reports about reachable or lost journals that wait until the core handles them.
 const CHANGE_QUEUE_LENGTH: usize = 64;
@@ -46,6 +46,22 @@ pub enum JournalChange {
     Attached(Arc<dyn Source>),
     /// The journal is gone: its gateway was removed, or restarted with another journal.
     Detached(LogId),
+}
+
+/// A [`JournalChange`] with a client that also tells what the gateway's list says of the journal.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RemoteChange {
+    pub log: LogId,
+    /// The client that reads the journal from now on. `None`: the journal is gone.
+    pub client: Option<Arc<Remote>>,
+}
+
+impl From<RemoteChange> for JournalChange {
+    fn from(change: RemoteChange) -> Self {
+        let gone = Self::Detached(change.log);
+        change.client.map_or(gone, |client| Self::Attached(client))
+    }
 }
 
 /// Looks up gateways and creates the connections to them. Tests replace this by a simulated network.
@@ -89,6 +105,24 @@ pub fn follow(
     network: Arc<dyn Network>,
     tasks: &Tasks,
 ) -> mpsc::Receiver<JournalChange> {
+    start(entries, network, tasks)
+}
+
+/// Does what [`follow`] does, for a core that tells stored journals from local ones.
+#[must_use]
+pub fn follow_remotes(
+    entries: Vec<String>,
+    network: Arc<dyn Network>,
+    tasks: &Tasks,
+) -> mpsc::Receiver<RemoteChange> {
+    start(entries, network, tasks)
+}
+
+fn start<C: From<RemoteChange> + Send + 'static>(
+    entries: Vec<String>,
+    network: Arc<dyn Network>,
+    tasks: &Tasks,
+) -> mpsc::Receiver<C> {
     let (changes, receiver) = mpsc::channel(CHANGE_QUEUE_LENGTH);
     let stop = tasks.token();
     let resolver = Resolver {
@@ -100,7 +134,7 @@ pub fn follow(
         journals: JournalRoutes::default(),
         failing_entries: BTreeSet::new(),
         gateways: BTreeMap::new(),
-        connection_events: FuturesUnordered::new(),
+        clients: Arc::default(),
     };
     tasks.spawn("gateways", async move {
         stop.run_until_cancelled(resolver.run()).await;
@@ -108,50 +142,36 @@ pub fn follow(
     receiver
 }
 
-/// Connection to a gateway, if any. Cancelling `removed` ends the attempts to connect to an address that is gone.
-struct Gateway {
-    removed: CancellationToken,
-    client: Option<Arc<Remote>>,
-}
-
-enum ConnectionEvent {
-    Connected(Arc<Remote>),
-    /// The gateway has restarted with another journal, the successor of the one that this client reads.
-    JournalReplaced,
-    AddressRemoved,
-}
-
-struct Resolver {
+struct Resolver<C> {
     entries: Vec<String>,
     network: Arc<dyn Network>,
     tasks: Tasks,
-    changes: mpsc::Sender<JournalChange>,
+    changes: mpsc::Sender<C>,
     addresses: ResolvedAddresses,
     journals: JournalRoutes,
     /// Entries of `--gateways` whose last lookup failed. Only the first of several failures in a row is logged.
     failing_entries: BTreeSet<String>,
-    gateways: BTreeMap<SocketAddr, Gateway>,
-    connection_events: FuturesUnordered<BoxFuture<'static, (SocketAddr, ConnectionEvent)>>,
+    /// Dropping an entry ends the tasks of its address, which take their clients away.
+    gateways: BTreeMap<SocketAddr, DropGuard>,
+    clients: Arc<Clients>,
 }
 
-impl Resolver {
+impl<C: From<RemoteChange> + Send> Resolver<C> {
     async fn run(mut self) {
         let mut ticks = tokio::time::interval(LOOKUP_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let changes = self.changes.clone();
+        let (changes, clients) = (self.changes.clone(), Arc::clone(&self.clients));
         loop {
             tokio::select! {
                 () = changes.closed() => return,
                 _ = ticks.tick() => self.resolve_addresses().await,
-                Some((address, event)) = self.connection_events.next() => {
-                    self.handle_event(address, event).await;
-                }
+                () = clients.changed.notified() => {}
             }
+            self.publish_routes().await;
         }
     }
 
-    /// Resolves all entries of `--gateways` and connects to new addresses. Tells the core to stop reading journals at
-    /// addresses that are gone, and to switch from an unreachable address of a journal to a reachable one.
+    /// Resolves all entries of `--gateways`, connects to new addresses, and leaves those that are gone.
     async fn resolve_addresses(&mut self) {
         let network = &self.network;
         let lookups = self.entries.iter().map(|entry| async move {
@@ -177,110 +197,43 @@ impl Resolver {
         let diff = self.addresses.update(answers);
         for address in diff.removed {
             info!(%address, "a gateway's address is gone");
-            if let Some(gateway) = self.gateways.remove(&address) {
-                gateway.removed.cancel();
-            }
-            let route_changes = self.journals.remove_address(address);
-            self.publish(route_changes).await;
+            self.gateways.remove(&address);
         }
         for address in diff.added {
             info!(%address, "a gateway's address appeared");
-            let removed = CancellationToken::new();
-            let client = None;
-            self.gateways.insert(address, Gateway { removed, client });
-            self.start_connecting(address);
+            let gateway = Gateway {
+                address,
+                channel: self.network.channel(address),
+                clients: Arc::clone(&self.clients),
+                tasks: self.tasks.clone(),
+            };
+            self.gateways.insert(address, gateway.start());
         }
-        let gateways = &self.gateways;
-        let route_changes = self.journals.prefer_reachable(|address| {
-            let gateway = gateways.get(&address);
-            let client = gateway.and_then(|gateway| gateway.client.as_ref());
-            client.is_some_and(|client| *client.reachability().borrow())
+    }
+
+    /// Tells the core which journals to begin and to stop reading, and through which clients.
+    async fn publish_routes(&mut self) {
+        let clients = self.clients.all();
+        let routes = clients.iter().map(|(id, client)| Route {
+            log: client.log(),
+            client: *id,
+            epoch: client.epoch(),
+            is_reachable: client.is_connected(),
         });
-        self.publish(route_changes).await;
-    }
-
-    /// Tries to connect to an address until a gateway answers there, or the lookups don't return it any more.
-    fn start_connecting(&mut self, address: SocketAddr) {
-        let Some(gateway) = self.gateways.get(&address) else {
-            return;
-        };
-        let removed = gateway.removed.clone();
-        let channel = self.network.channel(address);
-        let tasks = self.tasks.clone();
-        let connecting = async move {
-            let mut is_logged = false;
-            loop {
-                match client::connect(channel.clone(), &tasks).await {
-                    Ok(source) => return source,
-                    Err(error) if !is_logged => {
-                        is_logged = true;
-                        warn!(%address, %error, "a gateway can't be reached; it is tried again");
-                    }
-                    Err(_again) => {}
-                }
-                tokio::time::sleep(RECONNECT_DELAY).await;
-            }
-        };
-        let next_event = async move {
-            tokio::select! {
-                () = removed.cancelled() => (address, ConnectionEvent::AddressRemoved),
-                source = connecting => (address, ConnectionEvent::Connected(source)),
-            }
-        };
-        self.connection_events.push(next_event.boxed());
-    }
-
-    /// Reacts to a connection event at a gateway's address. Tells the core to read a newly connected journal (`log` is
-    /// its id), or connects again if the gateway has restarted with another journal.
-    async fn handle_event(&mut self, address: SocketAddr, event: ConnectionEvent) {
-        let Some(gateway) = self.gateways.get_mut(&address) else {
-            return;
-        };
-        match event {
-            // The address was removed and added again, and a newer attempt is running.
-            ConnectionEvent::AddressRemoved => {}
-            ConnectionEvent::Connected(client) => {
-                let log = client.log();
-                info!(%address, %log, "a gateway is reached");
-                gateway.client = Some(Arc::clone(&client));
-                let removed = gateway.removed.clone();
-                let watching = async move {
-                    tokio::select! {
-                        () = removed.cancelled() => (address, ConnectionEvent::AddressRemoved),
-                        _ = client.wait_for_new_journal() => (address, ConnectionEvent::JournalReplaced),
-                    }
-                };
-                self.connection_events.push(watching.boxed());
-                let route_change = self.journals.add_address(address, log);
-                self.publish(route_change.into_iter().collect()).await;
-            }
-            ConnectionEvent::JournalReplaced => {
-                gateway.client = None;
-                let route_changes = self.journals.remove_address(address);
-                self.publish(route_changes).await;
-                self.start_connecting(address);
-            }
-        }
-    }
-
-    /// Tells the core which journals to begin and to stop reading.
-    async fn publish(&mut self, route_changes: Vec<RouteChange>) {
-        for route_change in route_changes {
-            let change = match route_change {
-                RouteChange::Detach(log) => JournalChange::Detached(log),
-                RouteChange::Attach(_, address) => {
-                    let gateway = self.gateways.get(&address);
-                    let Some(source) = gateway.and_then(|gateway| gateway.client.clone()) else {
-                        continue;
-                    };
-                    JournalChange::Attached(source)
-                }
+        let routes: Vec<_> = routes.collect();
+        for route_change in self.journals.update(&routes) {
+            let (log, client) = match route_change {
+                RouteChange::Detach(log) => (log, None),
+                RouteChange::Attach(log, id) => (log, clients.get(&id).cloned()),
             };
             // The receiver may have been dropped; then `run` ends too.
-            drop(self.changes.send(change).await);
+            drop(self.changes.send(RemoteChange { log, client }.into()).await);
         }
     }
 }
 
 #[doc(hidden)]
 pub use crate::compat::resolve::*;
+
+#[cfg(test)]
+mod tests;

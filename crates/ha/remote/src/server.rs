@@ -4,6 +4,7 @@
 //! fetches, and a few unsent messages. A core that takes nothing for half a minute is disconnected.
 
 mod append;
+pub mod journals;
 mod outbox;
 mod session;
 mod sessions;
@@ -84,9 +85,28 @@ pub fn service_within(
     registry: &Registry,
     tasks: &Tasks,
 ) -> Result<Service, prometheus::Error> {
-    let metrics = Metrics::register(registry)?;
-    let served = Served {
-        shared: Arc::new(Shared {
+    Served::new(source_limit, journal, shard_map, registry, tasks).map(limited_service)
+}
+
+fn limited_service<T>(journal: T) -> pb::journal_server::JournalServer<T> {
+    pb::journal_server::JournalServer::new(journal)
+        .max_decoding_message_size(MAX_REQUEST_BYTES)
+        .max_encoding_message_size(MAX_RESPONSE_BYTES)
+}
+
+impl Served {
+    /// Serves one of a gateway's [`journals::Journals`], as [`service_within`] serves its only one.
+    ///
+    /// # Errors
+    /// The metrics are registered already.
+    pub fn new(
+        source_limit: Arc<dyn SourceLimit>,
+        journal: Arc<dyn Source>,
+        shard_map: Arc<dyn MapView>,
+        registry: &Registry,
+        tasks: &Tasks,
+    ) -> Result<Self, prometheus::Error> {
+        let shared = Arc::new(Shared {
             state_feed: StateFeed::new(Arc::clone(&journal)),
             journal,
             shard_map,
@@ -94,13 +114,11 @@ pub fn service_within(
             sessions: Sessions::default(),
             watcher_permits: Arc::new(Semaphore::new(MAX_WATCHERS)),
             batch_permits: Semaphore::new(append::MAX_BATCHES),
-            metrics,
+            metrics: Metrics::register(registry)?,
             tasks: tasks.clone(),
-        }),
-    };
-    Ok(pb::journal_server::JournalServer::new(served)
-        .max_decoding_message_size(MAX_REQUEST_BYTES)
-        .max_encoding_message_size(MAX_RESPONSE_BYTES))
+        });
+        Ok(Self { shared })
+    }
 }
 
 /// Returns the identity that a core's certificate proved.

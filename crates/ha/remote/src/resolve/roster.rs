@@ -1,7 +1,8 @@
 //! Decides which addresses the gateways have, and through which of them each journal is read. Does no I/O.
 //!
 //! Two addresses may lead to one gateway, and a gateway may come back with its log at another
-//! address. So each log is attached once, through an address that answers.
+//! address. A stored journal moves between gateways. So each log is attached once: where its
+//! epoch is highest, and through an address that answers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -48,85 +49,49 @@ impl ResolvedAddresses {
 /// Instruction to begin or to stop reading a gateway's journal, because it can be reached now or not any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RouteChange {
-    /// Begin to read the journal through this address.
-    Attach(LogId, SocketAddr),
+    /// Begin to read the journal through the client with this number.
+    Attach(LogId, u64),
     /// Stop reading the journal.
     Detach(LogId),
 }
 
-/// For each gateway's journal: the address through which the core reads it, and others that lead to it, too.
-#[derive(Debug, Default)]
-pub(super) struct JournalRoutes {
-    logs: BTreeMap<LogId, JournalAddresses>,
+/// One way to a journal: a client that has reached it at some address.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Route {
+    pub(super) log: LogId,
+    pub(super) client: u64,
+    /// Rises with each move of a stored journal.
+    pub(super) epoch: u64,
+    pub(super) is_reachable: bool,
 }
 
-#[derive(Debug)]
-struct JournalAddresses {
-    attached: SocketAddr,
-    spare: BTreeSet<SocketAddr>,
+/// For each journal: the number of the client through which the core reads it.
+#[derive(Debug, Default)]
+pub(super) struct JournalRoutes {
+    attached: BTreeMap<LogId, u64>,
 }
 
 impl JournalRoutes {
-    /// Records that the journal `log` can be reached at `address`. Returns the instruction to read it there, or
-    /// `None` if the core already reads it through another address.
-    pub(super) fn add_address(&mut self, address: SocketAddr, log: LogId) -> Option<RouteChange> {
-        if let Some(addresses) = self.logs.get_mut(&log) {
-            if addresses.attached != address {
-                addresses.spare.insert(address);
-            }
-            return None;
+    /// Chooses among all `routes` that there are now. A lower epoch loses even if only it answers, since its gateway
+    /// was replaced. Among equals the core stays where it is.
+    ///
+    /// All detachments come first, so that the core sees a gateway's new journal as the successor of its old one.
+    pub(super) fn update(&mut self, routes: &[Route]) -> Vec<RouteChange> {
+        let is_attached = |route: &Route| self.attached.get(&route.log) == Some(&route.client);
+        let mut worst_first = routes.to_vec();
+        worst_first.sort_by_key(|route| (route.epoch, route.is_reachable, is_attached(route)));
+        let mut chosen = BTreeMap::new();
+        for route in worst_first {
+            chosen.insert(route.log, route.client);
         }
-        let addresses = JournalAddresses {
-            attached: address,
-            spare: BTreeSet::new(),
-        };
-        self.logs.insert(log, addresses);
-        Some(RouteChange::Attach(log, address))
-    }
-
-    /// Records that an address does not lead to its journal any more. Returns the instructions to stop reading
-    /// there, and to continue at another address of the journal if it has one.
-    pub(super) fn remove_address(&mut self, address: SocketAddr) -> Vec<RouteChange> {
-        let mut steps = Vec::new();
-        self.logs.retain(|log, addresses| {
-            addresses.spare.remove(&address);
-            if addresses.attached != address {
-                return true;
-            }
-            steps.push(RouteChange::Detach(*log));
-            let Some(next) = addresses.spare.pop_first() else {
-                return false;
-            };
-            addresses.attached = next;
-            steps.push(RouteChange::Attach(*log, next));
-            true
-        });
-        steps
-    }
-
-    /// Returns the instructions to switch each journal from an unreachable address to a reachable one, if it has one.
-    pub(super) fn prefer_reachable(
-        &mut self,
-        is_reachable: impl Fn(SocketAddr) -> bool,
-    ) -> Vec<RouteChange> {
-        let mut steps = Vec::new();
-        for (log, addresses) in &mut self.logs {
-            if is_reachable(addresses.attached) {
-                continue;
-            }
-            let mut spare = addresses.spare.iter().copied();
-            let Some(reachable) = spare.find(|spare| is_reachable(*spare)) else {
-                continue;
-            };
-            addresses.spare.remove(&reachable);
-            addresses.spare.insert(addresses.attached);
-            addresses.attached = reachable;
-            steps.extend([
-                RouteChange::Detach(*log),
-                RouteChange::Attach(*log, reachable),
-            ]);
-        }
-        steps
+        let ended = self.attached.iter();
+        let ended = ended.filter(|(log, client)| chosen.get(log) != Some(client));
+        let mut changes: Vec<_> = ended.map(|(log, _)| RouteChange::Detach(*log)).collect();
+        let begun = chosen.iter();
+        let begun = begun.filter(|(log, client)| self.attached.get(log) != Some(client));
+        changes.extend(begun.map(|(log, client)| RouteChange::Attach(*log, *client)));
+        self.attached = chosen;
+        changes
     }
 }
 
@@ -152,35 +117,54 @@ mod tests {
         assert_eq!((diff.added, diff.removed), (vec![], vec![at(2), at(3)]));
     }
 
+    const LOG: LogId = LogId(1);
+
+    fn route(client: u64, epoch: u64, is_reachable: bool) -> Route {
+        Route {
+            log: LOG,
+            client,
+            epoch,
+            is_reachable,
+        }
+    }
+
+    fn switch_to(client: u64) -> [RouteChange; 2] {
+        [RouteChange::Detach(LOG), RouteChange::Attach(LOG, client)]
+    }
+
     #[test]
     fn journal_is_attached_once() {
         let mut roster = JournalRoutes::default();
-        let (one, two) = (LogId(1), LogId(2));
-        let attach = |log, n| Some(RouteChange::Attach(log, at(n)));
-        assert_eq!(roster.add_address(at(1), one), attach(one, 1));
-        assert_eq!(roster.add_address(at(1), one), None, "again");
-        assert_eq!(roster.add_address(at(2), one), None, "an alias");
-        assert_eq!(roster.add_address(at(3), two), attach(two, 3));
-        let over = [RouteChange::Detach(one), RouteChange::Attach(one, at(2))];
-        assert_eq!(roster.remove_address(at(1)), over);
-        assert_eq!(roster.remove_address(at(1)), []);
-        assert_eq!(roster.remove_address(at(2)), [RouteChange::Detach(one)]);
-        assert_eq!(roster.add_address(at(2), one), attach(one, 2));
+        let (one, alias) = (route(1, 0, true), route(2, 0, true));
+        assert_eq!(roster.update(&[one]), [RouteChange::Attach(LOG, 1)]);
+        assert_eq!(roster.update(&[one]), [], "again");
+        assert_eq!(roster.update(&[one, alias]), []);
+        assert_eq!(roster.update(&[alias]), switch_to(2));
+        let successor = Route {
+            log: LogId(0),
+            ..route(3, 0, true)
+        };
+        let replaced = [RouteChange::Detach(LOG), RouteChange::Attach(LogId(0), 3)];
+        assert_eq!(roster.update(&[successor]), replaced);
     }
 
     #[test]
     fn reachable_address_is_preferred() {
         let mut roster = JournalRoutes::default();
-        let log = LogId(1);
-        roster.add_address(at(1), log);
-        assert_eq!(roster.prefer_reachable(|_| false), []);
-        roster.add_address(at(2), log);
-        assert_eq!(roster.prefer_reachable(|_| false), [], "none is better");
-        assert_eq!(roster.prefer_reachable(|_| true), [], "it answers");
-        let over = [RouteChange::Detach(log), RouteChange::Attach(log, at(2))];
-        assert_eq!(roster.prefer_reachable(|address| address == at(2)), over);
-        assert_eq!(roster.prefer_reachable(|address| address == at(2)), []);
-        let back = [RouteChange::Detach(log), RouteChange::Attach(log, at(1))];
-        assert_eq!(roster.remove_address(at(2)), back);
+        roster.update(&[route(1, 0, true)]);
+        let mut update = |one, two| roster.update(&[route(1, 0, one), route(2, 0, two)]);
+        assert_eq!(update(false, false), [], "none is better");
+        assert_eq!(update(true, true), [], "it answers");
+        assert_eq!(update(false, true), switch_to(2));
+        assert_eq!(update(true, true), []);
+    }
+
+    #[test]
+    fn highest_epoch_is_preferred_even_if_only_another_answers() {
+        let mut roster = JournalRoutes::default();
+        let earlier = route(2, 4, true);
+        roster.update(&[earlier]);
+        assert_eq!(roster.update(&[route(1, 5, true), earlier]), switch_to(1));
+        assert_eq!(roster.update(&[route(1, 5, false), earlier]), []);
     }
 }
