@@ -9,12 +9,13 @@
 
 mod address;
 mod joining;
+mod journals;
+mod work;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use ::kube::Client;
 use axum::Router;
-use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::mpsc;
 use tracing::{debug, error, warn};
 
@@ -26,9 +27,9 @@ use super::{
 };
 use ::{
     engine::start::{self as engine, Engine, Notice, Ports},
-    fleet::{self as edge, Work, snapshot},
+    fleet::{self as edge, snapshot},
 };
-use base::{BUCKETS, Bucket, Epoch, tasks::Tasks};
+use base::{BUCKETS, tasks::Tasks};
 use config::Config;
 use coordination::{
     assign::assign,
@@ -48,7 +49,6 @@ use ops::{
     threads::Threads,
 };
 use peer::Credentials;
-use remote::resolve::{self, JournalChange};
 use resources::observation_limit::DecisionLease;
 use wire::FleetNames;
 
@@ -80,6 +80,15 @@ struct Clients {
     /// For Leases and the `ShardMap`.
     coordination: Client,
     engine: Client,
+}
+
+impl Clients {
+    fn sharing(client: Client) -> Self {
+        Self {
+            coordination: client.clone(),
+            engine: client,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -125,10 +134,7 @@ impl Replica {
         }
         let gateways = fleet.gateways.iter().flat_map(|text| text.split(','));
         let gateways = gateways.map(|entry| entry.trim().to_owned()).collect();
-        let network = Arc::new(resolve::Peers::new(credentials));
-        let journal_changes = resolve::follow(gateways, network, &replica.tasks);
-        let attaching = attach_journals(journal_changes, replica.engine.clone());
-        replica.tasks.spawn("replica: logs", attaching);
+        replica.follow_gateways(gateways, credentials);
         Ok(replica)
     }
 
@@ -142,13 +148,26 @@ impl Replica {
         files: peer::Files,
         ingress: &GatewayStack,
     ) -> Result<Self, Error> {
-        let clients = Clients {
-            coordination: client.clone(),
-            engine: client,
-        };
-        let engine_threads = None;
+        let (clients, engine_threads) = (Clients::sharing(client), None);
         let (replica, _) = Self::start(config, base, clients, engine_threads, pod, files).await?;
         replica.engine.attach(Arc::new(ingress.local_source()));
+        Ok(replica)
+    }
+
+    /// Does what [`Self::start_in_process`] does, for a gateway with a store. Its journals come and go, so the replica
+    /// reads them by way of its port, as a core in another process does.
+    pub(super) async fn start_beside_port(
+        config: &Config,
+        base: &ProcessContext,
+        client: Client,
+        pod: (&str, &str),
+        files: peer::Files,
+        journal_address: String,
+    ) -> Result<Self, Error> {
+        let (clients, engine_threads) = (Clients::sharing(client), None);
+        let (replica, credentials) =
+            Self::start(config, base, clients, engine_threads, pod, files).await?;
+        replica.follow_gateways(vec![journal_address], credentials);
         Ok(replica)
     }
 
@@ -192,7 +211,7 @@ impl Replica {
             client: clients.coordination,
             credentials: Arc::clone(&credentials),
             listener,
-            work: Arc::new(EngineWork(engine.clone())),
+            work: Arc::new(work::EngineWork(engine.clone())),
             clock: Arc::clone(&base.clock),
         };
         let options = fleet_options(config, base, (pod, uid), &peer_address);
@@ -304,16 +323,6 @@ async fn warn_without_admission_policy(client: Client) {
                 debug!(%failure, "asks again for the admission policy");
                 tokio::time::sleep(POLICY_RETRY_INTERVAL).await;
             }
-        }
-    }
-}
-
-/// Tells the engine to read the journals of gateways that appear, and to stop reading those of gateways that leave.
-async fn attach_journals(mut changes: mpsc::Receiver<JournalChange>, engine: engine::Handle) {
-    while let Some(change) = changes.recv().await {
-        match change {
-            JournalChange::Attached(source) => engine.attach(source),
-            JournalChange::Detached(log) => engine.detach(log),
         }
     }
 }
@@ -451,43 +460,5 @@ fn member_state(member: &snapshot::Member) -> String {
         (None, Some(lease_state)) if lease_state == "Live" => "Joining".to_owned(),
         (None, Some(lease_state)) => lease_state.clone(),
         (None, None) => "Unknown".to_owned(),
-    }
-}
-
-/// Passes the decisions of the coordination on to this replica's engine.
-#[derive(Debug)]
-struct EngineWork(engine::Handle);
-
-impl Work for EngineWork {
-    /// Tells the engine the identity, `pod#incarnation`, under which it claims buckets from now on.
-    fn became(&self, holder: Holder) {
-        self.0.set_holder(Some(base::Holder::from(&holder)));
-    }
-
-    fn own(&self, buckets: &[(Bucket, Epoch)]) {
-        self.0.own(buckets);
-    }
-
-    fn release(&self, buckets: &[(Bucket, Epoch)]) {
-        self.0.release(buckets);
-    }
-
-    fn drop_buckets(&self, buckets: &[Bucket]) {
-        self.0.drop_buckets(buckets);
-    }
-
-    /// Allows or forbids the engine to start writes.
-    fn gate(&self, open: bool) {
-        self.0.gate(open);
-    }
-
-    /// Tells the engine which buckets it would take over if their owners died, so that it keeps their caches filled.
-    fn standby(&self, buckets: Vec<Bucket>) {
-        self.0.standby(buckets);
-    }
-
-    /// Returns the highest epochs that the journals and the Ingestors' statuses have stored.
-    fn survey(&self) -> BoxFuture<'_, Vec<Epoch>> {
-        self.0.survey().boxed()
     }
 }

@@ -9,7 +9,10 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::ingestors::{Ingestors, Namespaces};
+use crate::{
+    JournalRole,
+    ingestors::{Ingestors, Namespaces},
+};
 use api::Owner;
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use journal::{
@@ -39,7 +42,7 @@ pub trait Ownership: Send + Sync {
     /// Returns the gateways that can be reached, and have accepted this core as the owner of a bucket.
     fn gateways(&self, bucket: Bucket) -> Vec<Arc<dyn Gateway>>;
 
-    /// Returns the gateways that this core has reached in the last two minutes.
+    /// Returns the gateways that this core has reached in the last two minutes, except idle ones that have left.
     fn recent_gateways(&self) -> Vec<RecentGateway>;
 }
 
@@ -47,6 +50,7 @@ pub trait Ownership: Send + Sync {
 pub struct RecentGateway {
     pub log: LogId,
     pub name: Arc<str>,
+    pub role: JournalRole,
     /// `None`: it has left.
     pub gateway: Option<Arc<dyn Gateway>>,
 }
@@ -57,10 +61,13 @@ impl fmt::Debug for RecentGateway {
     }
 }
 
-/// A gateway, which stores the events of sources and sends to the receivers of Destinations.
+/// A gateway, which stores the events of sources and sends to the receivers of Destinations. One with several journals
+/// counts once for each.
 pub trait Gateway: Send + Sync {
     /// Returns the id of its journal.
     fn log(&self) -> LogId;
+
+    fn role(&self) -> JournalRole;
 
     /// Returns what it has last reported about an Ingestor.
     fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState>;

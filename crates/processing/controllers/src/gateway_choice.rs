@@ -10,7 +10,7 @@ use bytes::Bytes;
 use decide::names;
 use feed::{Object, SourceError, tails::Line};
 
-use crate::{Context, Gateway, gateway_ring, sources::cursor};
+use crate::{Context, Gateway, JournalRole, gateway_ring, sources::cursor};
 use api::Ingestor;
 use base::{Bucket, IngestorUid, Key, KeyHash, LogId};
 use journal::{
@@ -24,6 +24,9 @@ const FAILOVER_AFTER: Duration = Duration::from_secs(10);
 /// How long to send nothing to a gateway that is stopping, or whose release is too old.
 const AVOID_FOR: Duration = Duration::from_secs(30);
 
+/// The same for a gateway with a store. Its list says by then whether the journal accepts, which may soon change again.
+const AVOID_LISTED_FOR: Duration = Duration::from_secs(1);
+
 /// How long a journal recognises a repeated version of an object. A core may resume after a weekend.
 const OBJECT_DEDUP_WINDOW: Duration = Duration::from_hours(7 * 24);
 
@@ -33,27 +36,47 @@ const LINE_DEDUP_WINDOW: Duration = Duration::from_mins(10);
 /// Name of the header that marks the event of a deleted Kubernetes object.
 const CHANGE_HEADER: &str = "change";
 
+/// What a gateway is chosen for.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Purpose {
+    /// A source's events, which need a journal that accepts.
+    Append,
+    /// A Destination's messages. They go by way of a local journal, which neither moves nor needs the store.
+    Send,
+}
+
+impl Purpose {
+    const fn suits(self, role: JournalRole) -> bool {
+        match self {
+            Self::Append => !role.refuses_events(),
+            Self::Send => !role.is_stored(),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct GatewaySelector {
     uid: IngestorUid,
+    purpose: Purpose,
     /// Id of the journal that has the events so far; `None`: no journal has any.
     chosen_journal: Option<LogId>,
     /// Since when the chosen journal can't be reached.
     unreachable_since: Option<Instant>,
-    /// Gateways that accept no events at present, and until when not to ask them.
-    avoided_until: HashMap<LogId, Instant>,
+    /// Gateways that accept no events at present, and when they have said so.
+    refused_at: HashMap<LogId, Instant>,
     /// True if the last gateway that refused events is of a release that is too old for them.
     saw_outdated_gateway: bool,
 }
 
 impl GatewaySelector {
     /// Creates the gateway selector of a source or Destination. `chosen_journal` identifies the last gateway it used.
-    pub(crate) fn new(uid: IngestorUid, chosen_journal: Option<LogId>) -> Self {
+    pub(crate) fn new(uid: IngestorUid, purpose: Purpose, chosen_journal: Option<LogId>) -> Self {
         Self {
             uid,
+            purpose,
             chosen_journal,
             unreachable_since: None,
-            avoided_until: HashMap::new(),
+            refused_at: HashMap::new(),
             saw_outdated_gateway: false,
         }
     }
@@ -70,10 +93,22 @@ impl GatewaySelector {
         context: &Context,
         may_fail_over: impl FnOnce() -> bool,
     ) -> Result<Arc<dyn Gateway>, SourceError> {
-        let now = context.clock.instant();
-        self.avoided_until.retain(|_, until| *until > now);
-        let mut candidates = context.ownership.gateways(Bucket::of(&self.uid));
-        candidates.retain(|gateway| !self.avoided_until.contains_key(&gateway.log()));
+        let reachable = context.ownership.gateways(Bucket::of(&self.uid));
+        self.choose_among(reachable, context.clock.instant(), may_fail_over)
+    }
+
+    fn choose_among(
+        &mut self,
+        mut candidates: Vec<Arc<dyn Gateway>>,
+        now: Instant,
+        may_fail_over: impl FnOnce() -> bool,
+    ) -> Result<Arc<dyn Gateway>, SourceError> {
+        self.refused_at.retain(|_, at| now < *at + AVOID_FOR);
+        // A journal that answers, and says that events go elsewhere, isn't worth a wait.
+        let has_handed_over = candidates
+            .iter()
+            .any(|it| Some(it.log()) == self.chosen_journal && !self.purpose.suits(it.role()));
+        candidates.retain(|it| self.purpose.suits(it.role()) && !self.is_avoided(&**it, now));
         if let Some(current) = candidates
             .iter()
             .find(|it| Some(it.log()) == self.chosen_journal)
@@ -92,7 +127,7 @@ impl GatewaySelector {
         if self.chosen_journal.is_some() {
             let since = *self.unreachable_since.get_or_insert(now);
             let is_too_early = now.saturating_duration_since(since) < FAILOVER_AFTER;
-            if is_too_early || !may_fail_over() {
+            if (is_too_early && !has_handed_over) || !may_fail_over() {
                 let why = "the gateway that has the source's events can't be reached";
                 return Err(SourceError::NoGateway(why.to_owned()));
             }
@@ -101,19 +136,24 @@ impl GatewaySelector {
         Ok(other)
     }
 
+    fn is_avoided(&self, gateway: &dyn Gateway, now: Instant) -> bool {
+        let is_listed = matches!(self.purpose, Purpose::Append) && gateway.role().has_store();
+        let refused_at = self.refused_at.get(&gateway.log());
+        refused_at.is_some_and(|at| !is_listed || now < *at + AVOID_LISTED_FOR)
+    }
+
     /// Converts the error of an append into the source's error. A closing or outdated gateway is avoided
     /// for a while. `NoSpec` means that the gateway hasn't loaded the Ingestor's mapping yet.
     pub(crate) fn on_rejection(
         &mut self,
-        context: &Context,
+        now: Instant,
         journal_id: LogId,
         error: &BatchError,
     ) -> SourceError {
-        let avoid_until = context.clock.instant() + AVOID_FOR;
         self.saw_outdated_gateway = matches!(error, BatchError::Unsupported);
         match error {
             BatchError::Unsupported | BatchError::Closing => {
-                self.avoided_until.insert(journal_id, avoid_until);
+                self.refused_at.insert(journal_id, now);
                 if self.saw_outdated_gateway {
                     // A gateway that is too old has stored no events, so another one may be chosen at once.
                     self.chosen_journal = None;
@@ -220,3 +260,6 @@ fn idempotent_event(
         body,
     }
 }
+
+#[cfg(test)]
+mod tests;

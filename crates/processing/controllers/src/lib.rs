@@ -12,6 +12,7 @@ pub mod events;
 mod gateway_choice;
 pub mod gateway_ring;
 pub mod ingestors;
+mod journal_role;
 mod loops;
 pub mod notification;
 mod observations;
@@ -21,3 +22,4 @@ pub mod sessions;
 pub mod sources;
 
 pub use context::{Context, Gateway, ObservationRoom, Ownership, RecentGateway};
+pub use journal_role::JournalRole;

@@ -10,7 +10,8 @@ use tokio::sync::OnceCell;
 use crate::{log::GatewayJournal, shared::Shared};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use controllers::{
-    Context, Gateway, Ownership, RecentGateway, destinations, remediation, sessions, sources,
+    Context, Gateway, JournalRole, Ownership, RecentGateway, destinations, remediation, sessions,
+    sources,
 };
 use journal::{
     batch::{Batch, BatchCounts, BatchError},
@@ -87,6 +88,10 @@ impl Ownership for Shared {
 impl Gateway for GatewayJournal {
     fn log(&self) -> LogId {
         self.id
+    }
+
+    fn role(&self) -> JournalRole {
+        (self.role.0)()
     }
 
     fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {

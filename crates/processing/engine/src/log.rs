@@ -1,10 +1,12 @@
 //! Keeps the state of each gateway's journal on this core, with the buckets that the core has claimed in it.
 
+mod budget;
 mod missing;
 mod reachability;
 
 use std::{
     collections::{BTreeMap, HashMap},
+    fmt,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
@@ -13,30 +15,37 @@ use std::{
 };
 
 use parking_lot::{Mutex, RwLock};
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use base::{Bucket, LogId, locks::FairLock, time::Clock};
+use base::{Bucket, LogId, time::Clock};
+use controllers::JournalRole;
 use journal::{
     Parts, Source, Subscription,
     port::{IngestorStates, Intake, Queues},
 };
 
-use self::{missing::DetachedJournal, reachability::Reachability};
+use self::{
+    budget::{ReadBudget, SharedBudgets},
+    missing::DetachedJournal,
+    reachability::Reachability,
+};
 use super::shared::Shared;
-
-/// Memory for one journal's events in processing and their Observations, in KiB, for all Ingestors together. Further
-/// events wait in the journal. Each journal has its own budget, so that a slow one takes no room from others.
-const BUDGET_KIB: usize = 32 * 1_024;
-
-/// Number of queues that may keep events beyond the budget while writes fail: 384 KiB each, 24 MiB in all.
-const MAX_OVER_BUDGET_QUEUES: usize = 64;
 
 /// Time after which a journal counts as gone for good if its gateway has left. Until then the Observations of its
 /// events outlive their TTL: the journal may still have an event that would create its Observation again.
 const GONE_AFTER: Duration = Duration::from_hours(1);
 
-/// This core's connection to the journal of one gateway.
+/// Tells what a journal's gateway has last said about it.
+pub(super) struct RoleSource(pub(super) Box<dyn Fn() -> JournalRole + Send + Sync>);
+
+impl fmt::Debug for RoleSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (self.0)().fmt(f)
+    }
+}
+
+/// This core's connection to one journal of a gateway.
 #[derive(Debug)]
 pub(super) struct GatewayJournal {
     pub(super) id: LogId,
@@ -44,11 +53,8 @@ pub(super) struct GatewayJournal {
     /// State of the gateway's endpoints, and the counts of its events.
     pub(super) states: Arc<dyn IngestorStates>,
     pub(super) intake: Arc<dyn Intake>,
-    pub(super) memory_budget: Arc<Semaphore>,
-    /// See [`MAX_OVER_BUDGET_QUEUES`].
-    pub(super) over_budget_permits: Arc<Semaphore>,
-    /// Lets one queue at a time keep a large body while it waits for a spec or a namespace.
-    pub(super) large_body_lock: FairLock,
+    pub(super) role: RoleSource,
+    pub(super) budget: Arc<ReadBudget>,
     /// Cancelled when this core stops using the journal, or stops itself.
     pub(super) detached: CancellationToken,
     /// Wakes the task that claims buckets in the journal, when the owned buckets or this core's name change.
@@ -92,8 +98,14 @@ pub(super) struct QueuePermit {
 
 impl GatewayJournal {
     /// Wraps the connection to a gateway's journal, in which this core owns no bucket yet. `stop` ends all work on it.
-    pub(super) fn new(source: Arc<dyn Source>, stop: &CancellationToken) -> Self {
+    pub(super) fn new(
+        source: Arc<dyn Source>,
+        role: RoleSource,
+        journals: &Journals,
+        stop: &CancellationToken,
+    ) -> Self {
         let id = source.log();
+        let budget = journals.budgets.for_journal((role.0)());
         // `Parts` is an adapter that implements three traits (`queues`, `states`, `intake`) on the one connection.
         let parts = Arc::new(Parts(source));
         Self {
@@ -101,9 +113,8 @@ impl GatewayJournal {
             queues: Arc::<Parts<_>>::clone(&parts),
             states: Arc::<Parts<_>>::clone(&parts),
             intake: parts,
-            memory_budget: Arc::new(Semaphore::new(BUDGET_KIB)),
-            over_budget_permits: Arc::new(Semaphore::new(MAX_OVER_BUDGET_QUEUES)),
-            large_body_lock: FairLock::default(),
+            role,
+            budget,
             detached: stop.child_token(),
             claims_changed: Notify::new(),
             session: Mutex::new(None),
@@ -268,6 +279,7 @@ impl Drop for QueuePermit {
 #[derive(Debug)]
 pub(super) struct Journals {
     by_state: RwLock<KnownJournals>,
+    budgets: SharedBudgets,
     started_at: Instant,
 }
 
@@ -284,6 +296,7 @@ impl Journals {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             by_state: RwLock::default(),
+            budgets: SharedBudgets::default(),
             started_at: now,
         }
     }
@@ -333,19 +346,4 @@ impl Journals {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use base::{Millis, testing::clock::ManualClock};
-
-    #[test]
-    fn detached_log_is_awaited_for_an_hour() {
-        let began = ManualClock::at(Millis(0)).instant();
-        let logs = Journals::new(began);
-        let all = |now| logs.attached_unless_awaiting(&[LogId(7)], now).is_some();
-        assert!(!all(began));
-        assert!(!all(began + GONE_AFTER - Duration::from_secs(1)));
-        assert!(all(began + GONE_AFTER));
-        let none_needed = logs.attached_unless_awaiting(&[], began);
-        assert!(none_needed.is_some(), "another is away");
-    }
-}
+mod tests;

@@ -338,7 +338,7 @@ impl StatusReporter {
         now: Instant,
     ) -> (IngestorStatus, Option<Instant>) {
         let journals = self.view.journals();
-        let facts = journals.filter_map(|it| Some((it.states.facts(uid)?, it.outage(now))));
+        let facts = journals.filter_map(|it| Some((it.current_facts(uid)?, it.outage(now))));
         let gateway_report = merge_current_facts(facts);
         let wall_time = self.shared.clock.now();
         let (tally, by_journal) = self.count_events(uid, ingestor, now, wall_time);

@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 pub use super::owned::Notice;
+pub use controllers::JournalRole;
 
 use crate::retention;
 use api::ingestor::{Followers, Missing, followers};
@@ -36,8 +37,13 @@ use ops::{
 use resources::observation_limit::DecisionLease;
 
 use super::{
-    closed_endpoints::ClosedEndpoints, context, follow, load, log::GatewayJournal,
-    owned::OwnedBuckets, ownership, report, shared::Shared, standby, storage, watch,
+    closed_endpoints::ClosedEndpoints,
+    context, follow, load,
+    log::{GatewayJournal, RoleSource},
+    owned::OwnedBuckets,
+    ownership, report,
+    shared::Shared,
+    standby, storage, watch,
 };
 
 /// Names of the readiness gates: the first list of Ingestors is complete, and events can be processed.
@@ -255,7 +261,18 @@ impl Handle {
 
     /// Begins to use a gateway's journal, and claims all owned buckets in it. Replaces a journal with the same id.
     pub fn attach(&self, source: Arc<dyn Source>) {
-        let journal = Arc::new(GatewayJournal::new(source, &self.shared.stop));
+        self.attach_as(source, JournalRole::default);
+    }
+
+    /// Does what [`Handle::attach`] does, for a journal whose gateway may have several. Only the flags of its `role`
+    /// may change.
+    pub fn attach_as(
+        &self,
+        source: Arc<dyn Source>,
+        role: impl Fn() -> JournalRole + Send + Sync + 'static,
+    ) {
+        let (role, Shared { journals, stop, .. }) = (RoleSource(Box::new(role)), &*self.shared);
+        let journal = Arc::new(GatewayJournal::new(source, role, journals, stop));
         self.detach(journal.id);
         self.shared.journals.attach(Arc::clone(&journal));
         let following = follow::run(Arc::clone(&self.shared), journal, self.tasks.clone());

@@ -4,7 +4,7 @@ mod forward;
 mod history;
 mod journal_usage;
 pub(crate) mod journals;
-mod missing;
+pub(crate) mod missing;
 mod refused;
 pub(crate) mod registration;
 mod silence;

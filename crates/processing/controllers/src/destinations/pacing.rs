@@ -92,9 +92,11 @@ impl Pacer {
 
     pub(super) fn gateways(&self, context: &Context) -> Gateways {
         let outdated = self.outdated.lock().clone();
-        let recent = context.ownership.recent_gateways().into_iter();
-        let current = recent.filter(|it| !outdated.contains(&it.log));
+        let recent = context.ownership.recent_gateways();
+        let current = recent.iter().filter(|it| !outdated.contains(&it.log));
+        let quiet = recent.iter().filter(|it| it.role.forwards_nothing());
         Gateways {
+            quiet: quiet.map(|it| it.log).collect(),
             recent: current.map(|it| (it.log, it.name.to_string())).collect(),
             outdated,
         }

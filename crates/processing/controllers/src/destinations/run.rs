@@ -25,7 +25,12 @@ use super::{
     status::{MAX_VISIBILITY_DELAY_MS, SendingState, SentUpTo},
     watch::new_informer,
 };
-use crate::{Context, conditions::ConditionState, gateway_choice::GatewaySelector, observations};
+use crate::{
+    Context,
+    conditions::ConditionState,
+    gateway_choice::{GatewaySelector, Purpose},
+    observations,
+};
 use api::Destination;
 use api::destination::DestinationReason;
 use base::{
@@ -142,7 +147,7 @@ impl DestinationLoop {
             outbox: Outbox::new(&destination.spec),
             event_quota: EventQuota::new(now),
             memory_share: QueueShare::new(Arc::clone(&shared.queued_bytes)),
-            gateways: GatewaySelector::new(uid.clone(), state.journal_id),
+            gateways: GatewaySelector::new(uid.clone(), Purpose::Send, state.journal_id),
             created_watermark: state.sent_up_to.newest_created_at,
             watermark_before_list: None,
             next_probe_at: Some(now),
@@ -374,7 +379,7 @@ impl DestinationLoop {
                 };
                 // A closing or outdated gateway is avoided for a while. The returned error is of use only to sources.
                 let selector = &mut self.gateways;
-                drop(selector.on_rejection(&self.context, journal_id, &rejection));
+                drop(selector.on_rejection(now, journal_id, &rejection));
                 let condition = ConditionState::not_ok(
                     DestinationReason::GatewayUnavailable,
                     error.to_string(),

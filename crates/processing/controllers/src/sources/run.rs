@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     Context, Gateway,
-    gateway_choice::{self, GatewaySelector, line_event, object_event},
+    gateway_choice::{self, GatewaySelector, Purpose, line_event, object_event},
 };
 use api::{Ingestor, ingestor::ClusterSource};
 use base::{
@@ -121,7 +121,11 @@ impl Source {
                 ObjectReader::new(client, selection, users_to_impersonate),
             ),
             pod_logs: logs,
-            gateways: GatewaySelector::new(uid.clone(), cursor::stored_journal_id(stored)),
+            gateways: GatewaySelector::new(
+                uid.clone(),
+                Purpose::Append,
+                cursor::stored_journal_id(stored),
+            ),
             appending: None,
             waiting_batch: None,
             buffered_since: None,
@@ -281,7 +285,7 @@ impl Source {
             }
             Err(error) => {
                 debug!(ingestor = %self.uid, %log, %error, "a journal accepts no events of a source");
-                let source_error = self.gateways.on_rejection(&self.context, log, &error);
+                let source_error = self.gateways.on_rejection(now.instant, log, &error);
                 self.on_append_failed(source_error);
             }
         }

@@ -9,10 +9,12 @@ use std::{
 use super::{GatewayJournal, Journals, KnownJournals};
 use crate::status::{
     journals::{JournalReport, ReportedCounts},
+    missing::LOCAL_SUFFIX,
     waiting::{MISSING, UNSERVED, step},
 };
 use base::{IngestorUid, LogId};
-use controllers::RecentGateway;
+use controllers::{Gateway as _, JournalRole, RecentGateway};
+use journal::facts::IngestorState;
 
 /// Last known state of a journal whose gateway has left, such as the number of its unfinished events.
 #[derive(Debug)]
@@ -21,6 +23,7 @@ pub(super) struct DetachedJournal {
     /// Since when the journal can't be reached. Its gateway may have disappeared from the cluster only later.
     unreachable_since: Instant,
     gateway: Arc<str>,
+    role: JournalRole,
     /// True if its gateway has come back with another journal, so that nobody needs to wait for a restart.
     is_replaced: bool,
     /// Last counts of each Ingestor that has had events in the journal.
@@ -36,6 +39,7 @@ impl DetachedJournal {
             detached_at: now,
             unreachable_since: now.checked_sub(journal.unreachable_for(now)).unwrap_or(now),
             gateway: journal.gateway_name(),
+            role: journal.role(),
             is_replaced: false,
             counts: counts.filter(|(_, it)| !it.is_empty()).collect(),
         }
@@ -51,13 +55,25 @@ impl DetachedJournal {
 }
 
 impl KnownJournals {
-    /// Marks the journals as replaced that the gateway of a `new` one had before.
+    /// Marks the journals as replaced that were on the volume of a `new` one's gateway before.
     pub(super) fn note_replacement_by(&mut self, new: &GatewayJournal) {
         let name = new.gateway_name();
+        let Some(pod) = pod_with_volume(&name, new.role()) else {
+            return;
+        };
         for journal in self.detached.values_mut() {
-            journal.is_replaced |= journal.gateway == name;
+            journal.is_replaced |= pod_with_volume(&journal.gateway, journal.role) == Some(pod);
         }
     }
+}
+
+/// Returns the Pod on whose volume the journal of this name is. `None`: it is in the store.
+fn pod_with_volume(name: &str, role: JournalRole) -> Option<&str> {
+    if role.is_stored() {
+        return None;
+    }
+    let pod = name.strip_suffix(LOCAL_SUFFIX).filter(|_| role.has_store());
+    Some(pod.unwrap_or(name))
 }
 
 impl GatewayJournal {
@@ -82,6 +98,15 @@ impl GatewayJournal {
         is_away.then(|| self.unreachable_for(now))
     }
 
+    /// Returns an Ingestor's state, without what concerns only new events if those go to another journal.
+    pub(crate) fn current_facts(&self, uid: &IngestorUid) -> Option<IngestorState> {
+        let mut facts = self.states.facts(uid)?;
+        if self.role().refuses_events() {
+            (facts.share_full, facts.single) = (false, false);
+        }
+        Some(facts)
+    }
+
     fn gateway_name(&self) -> Arc<str> {
         // A gateway of an earlier release doesn't tell its name.
         let name = self.states.gateway();
@@ -99,6 +124,7 @@ impl Journals {
             counts: journal.counts(uid),
             outage: journal.outage(now),
             is_local: journal.queues.is_local(),
+            has_store: journal.role().has_store(),
             is_replaced: false,
         });
         let detached = detached.iter().map(|(id, journal)| JournalReport {
@@ -107,6 +133,7 @@ impl Journals {
             counts: journal.counts.get(uid).cloned().unwrap_or_default(),
             outage: Some(journal.unreachable_for(now)),
             is_local: false,
+            has_store: journal.role.has_store(),
             is_replaced: journal.is_replaced,
         });
         attached.chain(detached).collect()
@@ -158,21 +185,24 @@ impl Journals {
         attached.chain(detached).collect()
     }
 
-    /// Returns the gateways that aren't missing: they can be reached, or could within [`MISSING`].
+    /// Returns the gateways that aren't missing: they can be reached, or could within [`MISSING`]. Nobody waits for
+    /// a journal that was idle when it left.
     pub(crate) fn recent_gateways(&self, now: Instant) -> Vec<RecentGateway> {
         let KnownJournals { attached, detached } = &*self.by_state.read();
         let attached = attached.values().filter(|journal| !journal.is_missing(now));
         let attached = attached.map(|journal| RecentGateway {
             log: journal.id,
             name: journal.gateway_name(),
+            role: journal.role(),
             gateway: Some(Arc::clone(journal) as _),
         });
         let detached = detached
             .iter()
-            .filter(|(_, journal)| !journal.is_missing(now));
+            .filter(|(_, journal)| !journal.is_missing(now) && !journal.role.is_idle());
         let detached = detached.map(|(id, journal)| RecentGateway {
             log: *id,
             name: Arc::clone(&journal.gateway),
+            role: journal.role,
             gateway: None,
         });
         attached.chain(detached).collect()
@@ -186,8 +216,11 @@ impl Journals {
 
     /// Returns whether a gateway became unreachable less than [`MISSING`] ago. It may have events unknown to this core.
     pub(crate) fn has_recent_outage(&self, now: Instant) -> bool {
-        let mut outages = self.outage_durations(now).into_iter();
-        outages.any(|(_, lost_for)| !lost_for.is_zero() && lost_for < MISSING)
+        let KnownJournals { attached, detached } = &*self.by_state.read();
+        let attached = attached.values().map(|it| it.unreachable_for(now));
+        let detached = detached.values().filter(|it| !it.role.is_idle());
+        let mut outages = attached.chain(detached.map(|it| it.unreachable_for(now)));
+        outages.any(|lost_for| !lost_for.is_zero() && lost_for < MISSING)
     }
 
     /// Returns how long ago this core was started, and so began to look for gateways.

@@ -33,6 +33,8 @@ pub(crate) struct JournalReport {
     pub(crate) outage: Option<Duration>,
     /// True if it is in this process, and so can't be missed.
     pub(crate) is_local: bool,
+    /// True if its gateway has a store.
+    pub(crate) has_store: bool,
     /// True if its gateway has come back with another journal.
     pub(crate) is_replaced: bool,
 }
@@ -68,6 +70,8 @@ pub(crate) struct CountsByJournal {
     /// In the order in which they got their first event.
     pub(super) entries: Vec<JournalCounts>,
     pub(crate) waiting: Vec<Waiting>,
+    /// True if a gateway has a store. The status doesn't say which journals are in it.
+    pub(super) has_store: bool,
 }
 
 impl CountsByJournal {
@@ -116,7 +120,11 @@ impl CountsByJournal {
                 listed.missing_since = Some(to_timestamp(now).to_string());
             }
         }
-        let mut journals = Self { entries, waiting };
+        let mut journals = Self {
+            entries,
+            waiting,
+            has_store: reports.iter().any(|report| report.has_store),
+        };
         // Before that, a journal may only not have been found yet.
         if uptime >= MISSING {
             journals.sum_up_earlier(stored, reports);

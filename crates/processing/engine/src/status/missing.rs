@@ -12,6 +12,9 @@ use base::pace::is_pacing_reason;
 use controllers::conditions::ConditionState;
 use journal::{facts::IngestorState, totals};
 
+/// A gateway with a store appends this to its Pod's name to name its local journal.
+pub(crate) const LOCAL_SUFFIX: &str = "-local";
+
 /// Merges the gateways' facts, each given with the length of its gateway's outage. After [`UNSERVED`], what a gateway
 /// has last said about receivers, Secrets and the spec is outdated.
 pub(crate) fn merge_current_facts(
@@ -79,8 +82,9 @@ pub(super) fn degraded_condition(
                 "gateway {gateway} has come back with another volume, and its old journal is missing with {events} accepted events{dead_letters}"
             ));
         }
+        let hint = hint(gateway, journals.is_some_and(|all| all.has_store));
         Some(format!(
-            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it{dead_letters}"
+            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it{dead_letters}{hint}"
         ))
     });
     let messages: Vec<_> = messages.collect();
@@ -91,4 +95,22 @@ pub(super) fn degraded_condition(
         "bring the gateway back with its volume, or give up the events with `zen-fabric abandon`";
     let message = format!("{}; {advice}", messages.join("; "));
     Some(condition_true(Reason::GatewayMissing, message))
+}
+
+/// Returns how the missing journal of this name may come back if there is a store: an autoscaler may have removed the
+/// Pod of a local one, and a stored one needs no particular Pod.
+fn hint(journal: &str, has_store: bool) -> String {
+    match journal.strip_suffix(LOCAL_SUFFIX) {
+        _ if !has_store => String::new(),
+        Some(pod) => replicas_including(pod).map_or_else(String::new, |replicas| {
+            format!(" (after a scale-down, gateway.autoscaling.minReplicas: {replicas} brings it back)")
+        }),
+        None => " (if it is in the store, they are safe there, and `zen-fabric check` says why no gateway serves it)".to_owned(),
+    }
+}
+
+/// Returns the least number of replicas at which a `StatefulSet` has this Pod. `None`: its name has no ordinal.
+fn replicas_including(pod: &str) -> Option<u32> {
+    let (_, ordinal) = pod.rsplit_once('-')?;
+    ordinal.parse::<u32>().ok()?.checked_add(1)
 }

@@ -89,7 +89,7 @@ pub(super) fn try_reserve_memory(
     bucket: &ClaimedBucket,
     limit: FetchLimit,
 ) -> Option<OwnedSemaphorePermit> {
-    let budget = Arc::clone(&bucket.journal.memory_budget);
+    let budget = Arc::clone(&bucket.journal.budget.memory);
     budget.try_acquire_many_owned(limit_in_kib(limit)).ok()
 }
 
@@ -111,7 +111,7 @@ pub(super) async fn fetch(
     let memory = if reserved.of_journal.is_some() {
         reserved.of_journal
     } else {
-        let budget = Arc::clone(&bucket.journal.memory_budget);
+        let budget = Arc::clone(&bucket.journal.budget.memory);
         budget.acquire_many_owned(limit_in_kib(limit)).await.ok()
     };
     let (Fetched { records, end }, _permit) = read(&shared, &bucket, &uid, after, limit).await?;
@@ -210,11 +210,11 @@ async fn read(
     let namespace = ingestor
         .and_then(|it| it.metadata.namespace.clone())
         .unwrap_or_default();
-    if let Some(permit) = bucket.journal.large_body_lock.try_lock(&namespace) {
+    if let Some(permit) = bucket.journal.budget.large_body_lock.try_lock(&namespace) {
         return Ok((fetched, Some(permit)));
     }
     drop(fetched);
-    let permit = bucket.journal.large_body_lock.lock(&namespace).await;
+    let permit = bucket.journal.budget.large_body_lock.lock(&namespace).await;
     Ok((call().await?, Some(permit)))
 }
 
@@ -276,7 +276,7 @@ fn grow_reservation(
     let Ok(missing_kib) = u32::try_from(missing_kib) else {
         return false;
     };
-    let reserved = Arc::clone(&bucket.journal.memory_budget).try_acquire_many_owned(missing_kib);
+    let reserved = Arc::clone(&bucket.journal.budget.memory).try_acquire_many_owned(missing_kib);
     reserved.map(|more| memory.merge(more)).is_ok()
 }
 

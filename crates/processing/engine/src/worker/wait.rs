@@ -122,7 +122,7 @@ impl IngestorQueue {
             return false;
         }
         if self.over_budget_permit.is_none() {
-            let permits = Arc::clone(&self.claimed_bucket.journal.over_budget_permits);
+            let permits = Arc::clone(&self.claimed_bucket.journal.budget.over_budget_permits);
             self.over_budget_permit = permits.try_acquire_owned().ok();
         }
         if self.over_budget_permit.is_some() {
@@ -150,12 +150,8 @@ impl IngestorQueue {
         let wake_at = self.next_wake();
         let is_long_wait = wake_at.is_some_and(|at| at > now + long_wait);
         // Events of failing Observations were skipped. Keeping a small buffer avoids reading them all again.
-        let is_memory_short = self
-            .claimed_bucket
-            .journal
-            .memory_budget
-            .available_permits()
-            == 0;
+        let budget = &self.claimed_bucket.journal.budget;
+        let is_memory_short = budget.memory.available_permits() == 0;
         let is_small = self.buffer.bytes() <= MAX_KEPT_BYTES;
         let keeps_events = self.buffer.skipped_count() > 0 && is_small && !is_memory_short;
         if is_paused || (!can_write && is_long_wait && !keeps_events) {

@@ -16,7 +16,7 @@ use api::{
     Destination, Ingestor, duration,
     ingestor::{Forward, Waiting},
 };
-use base::{DestinationUid, IngestorUid, LogId, Millis, QueueId};
+use base::{DestinationUid, IngestorUid, LogId, Millis, QueueId, pace::Share};
 use journal::pace::{PaceAnswer, Subject};
 
 /// Default of `waitForGateway`. Kubernetes can take 11 minutes to evict a Pod from a dead node and detach its volume.
@@ -129,10 +129,8 @@ impl PacedDestination {
         let mut subjects = Vec::new();
         if let Some(dealer) = &mut self.dealer {
             let elapsed = now.instant.saturating_duration_since(self.started_at);
-            let awaited = gateways.map(|it| it.recent.keys().copied().collect::<Vec<_>>());
-            subjects.push(Subject::Limit(
-                awaited.and_then(|it| dealer.offer(gateway, &it, elapsed)),
-            ));
+            let share = gateways.and_then(|it| offer(dealer, gateway, it, elapsed));
+            subjects.push(Subject::Limit(share));
         }
         for (id, queue) in &mut self.queues {
             let bounds = gateways.and_then(|it| queue.bounds(gateway, it, now));
@@ -193,6 +191,20 @@ impl PacedDestination {
     }
 }
 
+/// Divides the limit among the gateways that may forward. A quiet one has to give up what it had, since it would send
+/// at that rate with its next event. It raises an empty share to the minimum by itself.
+fn offer(dealer: &mut Dealer, gateway: LogId, gateways: &Gateways, now: Duration) -> Option<Share> {
+    if gateways.quiet.contains(&gateway) {
+        return Some(Share {
+            requests_per_second: 0.0,
+            open_requests: 0,
+        });
+    }
+    let recent = gateways.recent.keys().copied();
+    let awaited: Vec<_> = recent.filter(|log| !gateways.quiet.contains(log)).collect();
+    dealer.offer(gateway, &awaited, now)
+}
+
 /// Returns the gateways in `status.waiting` that may have events for the Destination of this name.
 fn listed_gateways(
     ingestor: &Ingestor,
@@ -224,7 +236,7 @@ mod tests {
 
     use super::*;
     use base::{
-        pace::Marks,
+        pace::{Marks, Usage},
         time::{Clock as _, SystemClock},
     };
 
@@ -428,5 +440,38 @@ mod tests {
         assert_eq!(state(&mut paced, &gateways, at(0)), (false, 0, 0));
         gateways.outdated.insert(LOST);
         assert_eq!(state(&mut paced, &gateways, at(1)), (true, 0, 0));
+    }
+
+    #[test]
+    fn a_quiet_journal_gives_its_share_up_and_is_still_awaited_for_order() {
+        let (mut paced, at) = paced(json!([]));
+        paced.dealer = Some(Dealer::new(Limit {
+            rate: Some(100),
+            period: Duration::from_secs(1),
+            concurrency: Some(4),
+        }));
+        for (gateway, requests_per_second, open_requests) in [(OWN, 2.0, 1), (LOST, 98.0, 3)] {
+            let share = Share {
+                requests_per_second,
+                open_requests,
+            };
+            let answer = PaceAnswer {
+                usages: vec![(paced.uid.clone(), Usage { share, demand: 50 })],
+                marks: Vec::new(),
+            };
+            paced.record(gateway, &answer, at(0).instant);
+        }
+        let mut share_of = |gateway, gateways: &Gateways| {
+            let subjects = paced.subjects(gateway, Some(gateways), at(1));
+            let [Subject::Limit(Some(share)), Subject::Order(_, None)] = subjects[..] else {
+                panic!("{subjects:?}")
+            };
+            (share.requests_per_second.round(), share.open_requests)
+        };
+        let mut both = recent(&[OWN, LOST]);
+        assert_eq!(share_of(OWN, &both), (2.0, 1));
+        both.quiet.insert(LOST);
+        assert_eq!(share_of(OWN, &both), (100.0, 4));
+        assert_eq!(share_of(LOST, &both), (0.0, 0));
     }
 }

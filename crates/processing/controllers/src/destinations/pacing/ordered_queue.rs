@@ -23,6 +23,8 @@ pub(in crate::destinations) struct Gateways {
     pub(super) recent: BTreeMap<LogId, String>,
     /// Those of a release without the call. They ignore the fields, so nobody waits for them.
     pub(super) outdated: BTreeSet<LogId>,
+    /// Recent ones that forward nothing now. They get no part of a rate, but may have or get earlier ordered events.
+    pub(super) quiet: BTreeSet<LogId>,
 }
 
 #[derive(Default)]

@@ -11,6 +11,8 @@ use journal::facts::{ForwardProblem, ForwardState};
 #[derive(Clone)]
 struct Gateway {
     log: u32,
+    name: String,
+    has_store: bool,
     tally: Tally,
     facts: Option<IngestorState>,
     outage: Option<Duration>,
@@ -27,6 +29,8 @@ fn gateway(log: u32, sent: u64, backlog: u64) -> Gateway {
     };
     Gateway {
         log,
+        name: format!("gateway-{log}"),
+        has_store: false,
         tally: Tally {
             requests: queued,
             filtered: queued,
@@ -50,10 +54,19 @@ impl Gateway {
         }
     }
 
+    fn with_store(self, name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            has_store: true,
+            ..self
+        }
+    }
+
     fn report(&self) -> JournalReport {
         JournalReport {
             log: LogId(self.log),
-            gateway: format!("gateway-{}", self.log).into(),
+            gateway: self.name.as_str().into(),
+            has_store: self.has_store,
             counts: ReportedCounts::new(&self.tally, self.facts.as_ref()),
             outage: self.outage,
             is_local: false,
@@ -252,4 +265,28 @@ fn dead_letters_are_missed_with_their_journal_also_by_a_new_core() {
         let abandoned = next(&status, &known);
         assert_eq!((abandoned.waiting.len(), abandoned.lost), (0, Some(3)));
     }
+}
+
+#[test]
+fn a_missing_journal_is_told_how_to_come_back_if_there_is_a_store() {
+    let message_for = |missing: Gateway, present: Gateway| {
+        let stored = first(&[missing.away(MISSING)]);
+        next(&stored, &[present]).conditions.remove(2).message
+    };
+    let with_store = |name| {
+        let present = gateway(1, 0, 0).with_store("zen-gateway-0");
+        message_for(gateway(2, 0, 4).with_store(name), present)
+    };
+    assert!(with_store("zen-gateway-3-local").contains("minReplicas: 4 brings it back"));
+    assert!(with_store("zen-gateway-3").contains("they are safe there"));
+    assert!(!with_store("laptop-local").contains('('));
+    assert!(!message_for(gateway(2, 0, 4), gateway(1, 0, 0)).contains('('));
+}
+
+#[test]
+fn an_emptied_journal_that_is_left_behind_keeps_its_entry_and_is_not_missed() {
+    let both = first(&[gateway(1, 3, 0), gateway(2, 5, 0).with_store("gateway-1")]);
+    let status = next(&both, &[gateway(1, 4, 0)]);
+    assert_eq!((counts(&status), status.waiting.len()), ([9, 9, 0, 0], 0));
+    assert_eq!(status.journals.len(), 2);
 }
