@@ -13,6 +13,7 @@ pub mod events;
 pub mod fleet;
 pub mod gateway;
 pub mod history;
+pub mod journals;
 pub mod regions;
 pub mod retire;
 pub mod teams;

@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc};
 use axum::{Json, Router, extract::State, middleware, routing::get};
 use serde::{Deserialize, Serialize};
 
-use super::token;
+use super::{journals::StoreStatus, token};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -31,6 +31,10 @@ pub struct Status {
     /// Size of the gateway's history in bytes.
     #[serde(default)]
     pub history_bytes: u64,
+    /// The store and its journals. `None`: the gateway has no store. With one, the numbers above are sums over all
+    /// journals that the gateway serves.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub store: Option<StoreStatus>,
 }
 
 /// A gateway whose status the admin server shows.
