@@ -7,6 +7,7 @@ use std::{
 
 use base::{Bucket, Millis};
 use coordination::records::ShardMapSpec;
+use ops::admin::journals::StoreStatus;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -52,12 +53,12 @@ impl Fleet {
     /// that have recently moved (`taken`), and the last takeovers. The `ShardMap` is the object that assigns buckets to
     /// cores. Until the first one arrives, there are no cores.
     #[must_use]
-    pub fn to_json(&self, now: Millis) -> Value {
+    pub fn to_json(&self, now: Millis, store: Option<&StoreStatus>) -> Value {
         let mut history = self.0.lock();
         history.moved_at.retain(|_, at| now.0 - at.0 < HIGHLIGHT_MS);
         let takeovers = &history.takeovers;
         let Some(map) = &history.shard_map else {
-            return json!({ "buckets": 0, "cores": [], "taken": [], "takeovers": takeovers });
+            return json!({ "buckets": 0, "cores": [], "taken": [], "takeovers": takeovers, "store": store });
         };
         let cores = map.members.iter().map(|(pod, member)| {
             let grants = map.grants.iter();
@@ -75,6 +76,7 @@ impl Fleet {
             "cores": cores.collect::<Vec<_>>(),
             "taken": history.moved_at.keys().map(|bucket| bucket.0).collect::<Vec<_>>(),
             "takeovers": takeovers,
+            "store": store,
         })
     }
 }

@@ -26,7 +26,7 @@ pub mod ui;
 pub use fleet::Fleet;
 pub use health::HealthReader;
 pub use server::{PageServer, ServerState, add_security_headers, routes, static_files};
-pub use team::{GatewayParts, TeamServer};
+pub use team::{GatewayParts, TeamServer, journal_routes_for_teams};
 
 #[cfg(test)]
 mod tests;

@@ -26,7 +26,10 @@ use base::{IngestorUid, Millis, SpecDigest, time::Clock};
 use decide::pipeline::Compiled;
 use journal::{Journal, LetterSummary, Tally, facts::FactSource, outgoing::StoredObservations};
 use ops::{
-    admin::wire::LetterName,
+    admin::{
+        journals::{StoreSource, StoreStatus},
+        wire::LetterName,
+    },
     recent::{Entry, Kind, Recent, Row},
 };
 use parking_lot::Mutex;
@@ -41,7 +44,7 @@ use crate::{
     health::HealthReader,
     letters::{self, DeadLetterScan, DeadLetters},
     needs::{self, IngestorHealth},
-    ui::Context,
+    ui::{self, Context},
 };
 
 /// Maximum number of events in one response, and of dead letters.
@@ -70,7 +73,6 @@ const SCRIPTS: &[(&str, &str)] = scripts![
 ];
 
 /// Everything that the page shows about one gateway.
-#[derive(Debug)]
 pub struct PageServer {
     pub journal: Arc<dyn Journal>,
     pub fact_source: Arc<dyn FactSource>,
@@ -86,6 +88,14 @@ pub struct PageServer {
     pub dead_letter_ttl: Duration,
     pub started_at: Millis,
     pub state: ServerState,
+    /// Lists the stored journals, whose events the page shows too. `None`: there is no store, or this is one of them.
+    pub store: Option<StoreSource>,
+}
+
+impl std::fmt::Debug for PageServer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("PageServer").finish_non_exhaustive()
+    }
 }
 
 /// Data that the page's server keeps from one request to the next.
@@ -176,9 +186,10 @@ pub async fn add_security_headers(mut response: Response) -> Response {
     response
 }
 
-/// Answers `GET /page/fleet` with the cores, their shards and the last takeovers.
+/// Answers `GET /page/fleet` with the cores, their shards, the last takeovers and the store.
 async fn fleet(State(page): State<Arc<PageServer>>) -> Json<Value> {
-    Json(page.fleet.to_json(page.clock.now()))
+    let store = page.store.as_ref().map(|status| status());
+    Json(page.fleet.to_json(page.clock.now(), store.as_ref()))
 }
 
 #[derive(Deserialize)]
@@ -223,11 +234,22 @@ impl PageServer {
         let ingestors = self.journal.tallies().into_iter();
         let names = ingestors.map(|(uid, _)| self.ingestor_name(&uid));
         let namespaces = names.filter_map(|name| Some(name.split_once('/')?.0.to_owned()));
+        let store = self.store.as_ref().map(|status| status());
+        let StoreStatus {
+            problem, journals, ..
+        } = store.unwrap_or_default();
+        let stored_journals = ui::journals_to_ask(journals);
         Context {
             user: "Administrator".to_owned(),
             namespaces: namespaces.collect::<BTreeSet<_>>().into_iter().collect(),
             level: Level::Resend,
-            gateways: vec![self.gateway_name.clone()],
+            gateways: [
+                &stored_journals[..],
+                std::slice::from_ref(&self.gateway_name),
+            ]
+            .concat(),
+            stored_journals,
+            store_problem: problem,
             is_admin_port: true,
         }
     }

@@ -6,6 +6,7 @@
 //! ```
 
 mod audit;
+mod journals;
 mod letters;
 mod limits;
 mod live;
@@ -28,6 +29,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+pub use self::journals::journal_routes_for_teams;
 use self::{
     audit::Audit,
     limits::Limits,
@@ -71,11 +73,20 @@ pub struct GatewayParts {
 pub struct TeamServer {
     parts: GatewayParts,
     traffic: Mutex<Traffic>,
+    shared: Arc<Shared>,
+}
+
+/// The limits of all journals of a gateway together. Each port has its own, so that teams can't keep administrators
+/// out.
+#[derive(Debug, Default)]
+struct Shared {
+    teams_port: Arc<Limits>,
+    admin_port: Arc<Limits>,
     /// Held while dead letters are read, each of which may have 25 MiB.
     letter_turn: tokio::sync::Mutex<()>,
 }
 
-/// One of the two ports. Each has limits of its own, so that teams can't keep administrators out.
+/// One of the two ports.
 struct Port {
     server: Arc<TeamServer>,
     callers: Callers,
@@ -97,10 +108,20 @@ impl TeamServer {
     /// Starts to count the traffic, until the gateway's tasks are stopped.
     #[must_use]
     pub fn start(parts: GatewayParts) -> Arc<Self> {
+        Self::start_with(parts, Arc::default())
+    }
+
+    /// Starts the server of a further journal of the same gateway, which shares this one's limits.
+    #[must_use]
+    pub fn start_beside(&self, parts: GatewayParts) -> Arc<Self> {
+        Self::start_with(parts, Arc::clone(&self.shared))
+    }
+
+    fn start_with(parts: GatewayParts, shared: Arc<Shared>) -> Arc<Self> {
         let server = Arc::new(Self {
             traffic: Mutex::new(Traffic::new(parts.clock.now())),
             parts,
-            letter_turn: tokio::sync::Mutex::default(),
+            shared,
         });
         server.sample();
         let (sampler, stop) = (Arc::clone(&server), server.parts.tasks.token());
@@ -140,10 +161,15 @@ impl TeamServer {
             let handler = move |port, path, request| answer(route, port, path, request);
             router = router.route(&route.path(), on(route.method(), handler));
         }
+        let limits = if callers.use_tokens() {
+            &self.shared.admin_port
+        } else {
+            &self.shared.teams_port
+        };
         router.with_state(Arc::new(Port {
             server: Arc::clone(self),
             callers,
-            limits: Arc::default(),
+            limits: Arc::clone(limits),
             audit: Audit::default(),
         }))
     }

@@ -15,7 +15,10 @@ use std::sync::Arc;
 use api::{Destination, Ingestor, names::is_subdomain, session::Level};
 use base::{Millis, time::Clock};
 use ops::{
-    admin::events::ErrorResponse,
+    admin::{
+        events::ErrorResponse,
+        journals::{JournalState, JournalStatus},
+    },
     kube::{
         call::{self, Call},
         failure::Verb,
@@ -33,9 +36,22 @@ pub struct Context {
     pub user: String,
     pub namespaces: Vec<String>,
     pub level: Level,
+    /// What the page asks for events: gateways, or with a store their journals.
     pub gateways: Vec<String>,
+    /// Those of `gateways` that are stored journals.
+    pub stored_journals: Vec<String>,
+    /// Why the gateway that serves the page can't use the store, so that `stored_journals` may lack some.
+    pub store_problem: Option<String>,
     /// True if the one gateway itself serves the page, with the views Mapping, Objects and Fleet.
     pub is_admin_port: bool,
+}
+
+/// Returns the names of the stored journals that no other gateway holds, the gateway's own first. Those that aren't
+/// served are among them, so that the page says that their events are missing.
+pub(crate) fn journals_to_ask(mut journals: Vec<JournalStatus>) -> Vec<String> {
+    journals.retain(|journal| journal.state != JournalState::Elsewhere);
+    journals.sort_by_key(|journal| journal.state != JournalState::Own);
+    journals.into_iter().map(|journal| journal.name).collect()
 }
 
 /// Tells the page what its user may see.

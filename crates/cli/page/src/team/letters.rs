@@ -16,7 +16,7 @@ impl Call {
     pub(super) async fn list_letters(&self, server: &TeamServer) -> Result<Done, ErrorResponse> {
         let query = Query::try_from_uri(&self.uri);
         let Query(query) = query.map_err(|error| bad_request(error.body_text()))?;
-        let _turn = server.letter_turn.lock().await;
+        let _turn = server.shared.letter_turn.lock().await;
         let page = server
             .parts
             .dead_letters
@@ -38,7 +38,10 @@ impl Call {
         server: &TeamServer,
         name: LetterName,
     ) -> Result<Done, ErrorResponse> {
-        let (_turn, events) = (server.letter_turn.lock().await, &server.parts.dead_letters);
+        let (_turn, events) = (
+            server.shared.letter_turn.lock().await,
+            &server.parts.dead_letters,
+        );
         let letter = events.find_within(&self.scope, name).await?;
         let mut done = if self.route == Route::Replay {
             // Its `ids` are ignored: only the path selects.

@@ -4,7 +4,7 @@ import { changed, link, namespace, parameters } from './address.js';
 import { badge, button, code, facts, fill, icon, make, remark, styled, the } from './dom.js';
 import { clock, day, duration, fullTime } from './format.js';
 import { drawPayload } from './payload.js';
-import { call, context, describe, hasLevel, readAll } from './server.js';
+import { call, context, describe, hasLevel, readAll, journalParameter } from './server.js';
 
 /** @import { Attempt, Delivery, KeptEvent, Outcome } from './types.js' */
 
@@ -46,7 +46,7 @@ const dialog = the('confirm', HTMLDialogElement);
 
 /**
  * The open event. Its payload is drawn once, so that a refresh closes nothing. `resends` has a sentence by Destination.
- * @type {{ key: string, event: KeptEvent, payload: Node[], isKept: boolean, resentAt: number, resends: Record<string, string> } | null}
+ * @type {{ key: string, gateway: string, event: KeptEvent, payload: Node[], isKept: boolean, resentAt: number, resends: Record<string, string> } | null}
  */
 let open = null;
 
@@ -105,12 +105,11 @@ const drawAttempt = ({ number, at, status, millis, answer, error, resent, gaveUp
 
 /**
  * Queues an event again, and returns a sentence about the result. It never repeats a request whose answer was lost.
- * @param {KeptEvent} event
+ * @param {NonNullable<typeof open>} own
  * @param {string} to
  * @param {boolean} keepsId
  */
-const resend = async (event, to, keepsId) => {
-  const gateway = context.gateways.includes(event.gateway) ? event.gateway : context.gateways[0];
+const resend = async ({ gateway, event }, to, keepsId) => {
   const request = { selection: { ids: [event.id] }, to, run: keepsId ? null : crypto.randomUUID().slice(0, 8) };
   /** @type {number | null} */
   let cursor = null;
@@ -135,7 +134,7 @@ const resend = async (event, to, keepsId) => {
 const confirmResend = (own, to) => {
   const keepsId = /** @type {HTMLInputElement} */ (make('input', { type: 'checkbox' }));
   const confirm = async () => {
-    own.resends[to] = await resend(own.event, to, keepsId.checked).catch(
+    own.resends[to] = await resend(own, to, keepsId.checked).catch(
       error => `The resend has failed: ${describe(error)}`,
     );
     own.resentAt = Date.now();
@@ -226,11 +225,20 @@ export const showEvent = async ({ name, hasMapping }, id, isCurrent) => {
     const body = { selection: { ids: [id] }, payloads: hasLevel('payloads') && !open };
     const answers = await readAll(hasLevel('payloads') ? 'payloads' : 'search', { ingestor: name, body });
     if (!isCurrent()) return;
-    const found = answers.find(({ answer }) => answer.events.length)?.answer;
-    const event = found?.events[0];
-    if (event) {
+    const found = answers.find(({ answer }) => answer.events.length);
+    if (found) {
+      const { gateway, answer } = found;
+      const [event] = answer.events;
       const payload = () => drawPayload(event, event.bytes, parameters().text);
-      open ??= { key, event, payload: payload(), isKept: !found.progress.incomplete, resentAt: 0, resends: {} };
+      open ??= {
+        key,
+        gateway,
+        event,
+        payload: payload(),
+        isKept: !answer.progress.incomplete,
+        resentAt: 0,
+        resends: {},
+      };
       open.event.deliveries = event.deliveries;
     }
   }
@@ -239,7 +247,10 @@ export const showEvent = async ({ name, hasMapping }, id, isCurrent) => {
     const why = remark('Its time may be over, or its gateway doesn’t answer.');
     return void fillDetail(id, null, () => [drawDetailHead('This event isn’t in the history', why)]);
   }
-  const mappingLink = context.isAdminPort && hasMapping && link('mapping', { ingestor: name, event: id });
+  const mappingLink =
+    context.isAdminPort &&
+    hasMapping &&
+    link('mapping', { ingestor: name, event: id, journal: journalParameter(own.gateway) });
   fillDetail(id, [own.event.deliveries, own.resends], () => drawEvent(own, mappingLink));
   return own.event;
 };

@@ -5,7 +5,7 @@ import { badge, button, fill, listHead, make, notice, offer, quietBadge, remark,
 import { OUTCOMES, closeDetail, showEvent } from './event.js';
 import { clock, count, day, dayAndMinute } from './format.js';
 import { Search } from './search.js';
-import { Refusal, context, describe, hasLevel, readObjects } from './server.js';
+import { Refusal, context, describe, hasLevel, readObjects, sourceNoun } from './server.js';
 import { keepForCommand } from './start.js';
 
 /** @import { Delivery, Ingestor, KeptEvent, Selection } from './types.js' */
@@ -75,8 +75,8 @@ const drawRow = ({ id, acceptedAt, type, eventId, deliveries }) =>
  */
 const coverage = ({ progress, ingestor }) => {
   const searched = context.isAdminPort
-    ? `Searched only ${context.gateways[0]}.`
-    : `Searched ${progress.length} of ${count(context.gateways.length, 'gateway')}.`;
+    ? `Searched only ${context.gateways.join(', ')}.`
+    : `Searched ${progress.length} of ${count(context.gateways.length, sourceNoun())}.`;
   if (progress.some(it => it.incomplete))
     return `${searched} ${ingestor} has no history, so these are only recent events.`;
   const since = Math.max(...progress.map(it => Date.parse(it.completeSince)));
@@ -176,9 +176,9 @@ const reload = async (/** @type {() => boolean} */ isCurrent) => {
   if (isCurrent() && shown === old && old.search.pages === 1) shown = { ...old, search, error };
 };
 
-/** Returns the ids of the events that the list shows for an Ingestor. */
-export const listedIds = (/** @type {string} */ ingestor) =>
-  shown?.search.ingestor === ingestor ? shown.search.events.map(event => event.id) : [];
+/** Returns the events that the list shows for an Ingestor. */
+export const listedEvents = (/** @type {string} */ ingestor) =>
+  shown?.search.ingestor === ingestor ? shown.search.events : [];
 
 /** @type {import('./page.js').Show} */
 export const showEvents = async ({ isEntry, isRefresh, isCurrent }) => {

@@ -1,13 +1,16 @@
-// The view Fleet, on admin ports: which core owns which buckets of the work, and the last takeovers.
+// The view Fleet, on admin ports: which core owns which buckets, the last takeovers, and who serves which journal.
 
-import { fill, listHead, make, notice, remark, styled, the } from './dom.js';
+import { badge, fill, listHead, make, notice, remark, styled, the } from './dom.js';
 import { drawTime } from './events.js';
 import { count, sum } from './format.js';
 import { ask, context } from './server.js';
 
-/** @import { Core, Fleet } from './types.js' */
+/** @import { Core, Fleet, Store, StoredJournal } from './types.js' */
 
 const LINES = 4;
+
+/** The last of the page's journals is the local one, which has the gateway's name. */
+const gatewayName = () => context.gateways.at(-1)?.replace(/-local$/, '');
 
 /**
  * Draws a cell for each bucket.
@@ -46,10 +49,44 @@ const drawCore = (core, fleet) => {
 /** @param {Fleet} fleet */
 const drawVerdict = ({ buckets, cores }) => {
   const free = buckets - sum(cores.map(core => core.owned.length));
-  const about = remark(`Each core works on the Ingestors of its buckets. This is what ${context.gateways[0]} sees.`);
+  const about = remark(`Each core works on the Ingestors of its buckets. This is what ${gatewayName()} sees.`);
   if (free) return notice({ title: `${count(free, 'bucket')} without an owner` }, about);
   const title = cores.length ? 'Every bucket has an owner' : 'This process does all the work';
   return notice({ symbol: 'ok', colour: 'green', title }, about);
+};
+
+/** @param {StoredJournal} journal */
+const drawService = ({ name, holder, state }) => {
+  if (state === 'Unserved') return badge('red', 'bad', 'Not served');
+  if (state === 'Restoring') return badge('amber', 'wait', 'Restoring');
+  const isAdopted = state === 'Adopted' || (state === 'Elsewhere' && holder !== name);
+  return badge('green', 'ok', isAdopted ? 'Adopted' : 'Served');
+};
+
+/** @param {StoredJournal} journal */
+const drawJournal = journal => {
+  const { name, holder, epoch, waiting, state, problem } = journal;
+  const about = make('small', {}, `epoch ${epoch} · ${count(waiting, 'waiting event')}`);
+  const gateway = make(
+    'span',
+    {},
+    state === 'Unserved' ? `last held by ${holder}` : holder,
+    problem && make('p', {}, problem),
+  );
+  return styled(
+    'div',
+    'line wide',
+    styled('span', 'row', drawService(journal)),
+    make('span', {}, make('b', {}, name), about),
+    gateway,
+  );
+};
+
+/** @param {Store} store */
+const drawStore = ({ journals, localWaiting }) => {
+  const local = `The local journal of this gateway, which is only on its disk, has ${count(localWaiting, 'waiting event')}.`;
+  const head = listHead(['State', 'Stored journal', 'Gateway'], 'wide');
+  return styled('div', 'card', head, ...journals.map(drawJournal), styled('p', 'foot', local));
 };
 
 /** @param {Fleet} fleet */
@@ -67,6 +104,7 @@ const drawFleet = fleet => {
     drawVerdict(fleet),
     cores.length > 0 &&
       styled('div', 'card', listHead(['Core', 'Buckets'], 'core'), ...cores, styled('p', 'foot', ...keys)),
+    fleet.store && drawStore(fleet.store),
     takeovers.length > 0 && styled('div', 'card', listHead(['Time', 'Takeover'], 'core'), ...takeovers),
   ];
 };

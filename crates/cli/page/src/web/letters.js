@@ -6,7 +6,7 @@ import { closeDetail, drawDetailHead, fillDetail } from './event.js';
 import { drawTime } from './events.js';
 import { count, fullTime, sum } from './format.js';
 import { drawPayload } from './payload.js';
-import { call, context, describe, hasLevel, read, readAll } from './server.js';
+import { call, context, describe, hasLevel, read, readAll, journalParameter } from './server.js';
 
 /**
  * @import { Letter } from './types.js'
@@ -88,7 +88,7 @@ const drawList = () => {
  */
 const drawLetter = ({ gateway }, letter) => {
   const { id, eventId, acceptedAt, at, destination, reason, message } = letter;
-  const mapping = link('mapping', { ingestor: ingestorOf(letter), letter: id });
+  const mapping = link('mapping', { ingestor: ingestorOf(letter), letter: id, journal: journalParameter(gateway) });
   const fix =
     context.isAdminPort && !destination && make('a', { class: 'button small end', href: mapping }, 'Try a mapping');
   const ids = facts([

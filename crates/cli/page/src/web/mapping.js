@@ -2,9 +2,9 @@
 
 import { link, namespace, parameters, settle } from './address.js';
 import { button, code, fill, make, notice, offer, remark, styled, the } from './dom.js';
-import { listedIds } from './events.js';
+import { listedEvents } from './events.js';
 import { count } from './format.js';
-import { ask, call, context, describe, readObjects } from './server.js';
+import { call, context, describe, readObjects, tryMapping } from './server.js';
 
 /** @import { Tried } from './types.js' */
 
@@ -17,6 +17,8 @@ const replayButton = the('replay', HTMLButtonElement);
 
 /** The `namespace/name` of the Ingestor whose mapping is in the editor. */
 let loaded = '';
+/** The journal whose events are tried. */
+let journal = '';
 /** Id of the event whose values are shown. */
 let chosen = '';
 /** Ids of the history's events to try. Empty: the newest events and dead letters. @type {string[]} */
@@ -50,6 +52,7 @@ const drawTried = tried => {
     'Nothing in the cluster changes. Copy the YAML into your file, below ',
     code('spec:'),
     ', and apply it.',
+    context.gateways.length > 1 && ` The events are those of the journal ${journal}.`,
   );
   if (hasMistakes) tell({ title: 'This mapping can’t be used yet.' }, advice);
   else if (tried.losesEvents) tell({ colour: 'red', title: tried.heading }, advice);
@@ -75,7 +78,7 @@ const drawTried = tried => {
 const tryText = async () => {
   const ingestor = `${namespace()}/${ingestors.value}`;
   const text = ingestor === loaded ? editor.value : null;
-  const tried = await ask('/page/try', { body: { ingestor, text, chosen: chosen || null, kept } });
+  const tried = await tryMapping(journal, { ingestor, text, chosen: chosen || null, kept });
   if (text === null) [editor.value, loaded] = [tried.inForce, ingestor];
   editor.rows = editor.value.split('\n').length;
   drawTried(tried);
@@ -94,7 +97,7 @@ const replay = async () => {
   replayButton.hidden = true;
   for (const [index, letter] of curable.entries()) {
     try {
-      await call(context.gateways[0], 'replay', { letter, body: {} });
+      await call(journal, 'replay', { letter, body: {} });
     } catch (error) {
       return tell({ title: `The replay has stopped after ${count(index, 'dead letter')}` }, remark(describe(error)));
     }
@@ -104,13 +107,13 @@ const replay = async () => {
 };
 
 /**
- * Returns the events that Events has listed, or else the newest of the history.
+ * Returns the journal's events that Events has listed, or else the newest of its history.
  * @param {string} ingestor
  */
 const sampleOfHistory = async ingestor => {
-  const listed = listedIds(ingestor).slice(0, SAMPLE_SIZE);
-  if (listed.length) return listed;
-  const found = await call(context.gateways[0], 'search', { ingestor, body: { limit: SAMPLE_SIZE } });
+  const listed = listedEvents(ingestor).filter(event => event.gateway === journal);
+  if (listed.length) return listed.slice(0, SAMPLE_SIZE).map(event => event.id);
+  const found = await call(journal, 'search', { ingestor, body: { limit: SAMPLE_SIZE } });
   return found.events.map(event => event.id);
 };
 
@@ -124,6 +127,7 @@ export const showMapping = async ({ isEntry, isRefresh, isCurrent }) => {
   const mapped = (await readObjects()).ingestors.filter(ingestor => ingestor.hasMapping);
   const { ingestor: wanted, event, letter } = parameters();
   const ingestor = mapped.find(({ name }) => name === wanted) ?? mapped[0];
+  journal = context.gateways.find(name => name === parameters().journal) ?? context.gateways[0];
   const usesHistory = ingestor?.keepFor && (event || !letter);
   const sample = usesHistory ? await sampleOfHistory(ingestor.name).catch(() => []) : [];
   if (!isCurrent()) return 0;

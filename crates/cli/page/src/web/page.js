@@ -11,7 +11,7 @@ import { showMapping } from './mapping.js';
 import { showObjects } from './objects.js';
 import { showOverview } from './overview.js';
 import { showRefused } from './refused.js';
-import { Refusal, context, describe, readContext, silentGateways } from './server.js';
+import { Refusal, context, describe, readContext, silentGateways, sourceNoun } from './server.js';
 
 /**
  * Draws a view, and returns the milliseconds after which it wants a refresh. `isEntry`: the user comes from another
@@ -81,7 +81,9 @@ const drawSession = () => {
   const [all, silent] = [context.gateways.length, silentGateways.size];
   const item = (/** @type {Node} */ symbol, /** @type {string} */ text) =>
     styled('li', 'row', symbol, styled('span', 'cut', text));
-  const gateways = context.isAdminPort ? `Only ${context.gateways[0]}` : `${all - silent} of ${count(all, 'gateway')}`;
+  const answering = `${all - silent} of ${count(all, sourceNoun())}`;
+  const ofAdminPort = all > 1 ? `${answering} here` : `Only ${context.gateways[0]}`;
+  const gateways = context.isAdminPort ? ofAdminPort : answering;
   fill(the('session', HTMLElement), [context, silent], () => [
     item(silent ? icon('alert', 'amber') : icon('ok', 'green'), gateways),
     item(icon('user'), context.user),
@@ -102,8 +104,13 @@ const explain = error => {
 
 /** @param {{ title: string, text: string } | null} failure */
 const drawNotices = failure =>
-  fill(notices, [failure, [...silentGateways]], () => [
+  fill(notices, [failure, context.storeProblem, [...silentGateways]], () => [
     failure && notice({ colour: 'red', title: failure.title }, make('p', {}, failure.text)),
+    context.storeProblem &&
+      notice(
+        { title: 'This gateway can’t use the store' },
+        remark(`Events of stored journals may be missing: ${context.storeProblem}.`),
+      ),
     ...[...silentGateways].map(([gateway, why]) =>
       notice(
         { title: `${gateway} doesn’t answer` },

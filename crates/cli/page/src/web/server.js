@@ -2,16 +2,27 @@
 
 import { namespace } from './address.js';
 
-/** @import { Context, GatewayRoutes, Level, LocalRoutes } from './types.js' */
+/** @import { Context, GatewayRoutes, Level, LocalRoutes, Tried } from './types.js' */
 
 /** Longest wait for an answer, in milliseconds. Gateways end a request after 10 s. */
 const TIMEOUT = 20_000;
+
+/** Statuses that say nothing against the request: the journal isn't served there, or the gateway is busy. */
+const TRY_LATER = [421, 429];
 
 /** @type {Level[]} */
 const LEVELS = ['events', 'payloads', 'resend'];
 
 /** @type {Context} */
-export let context = { user: '', namespaces: [], level: 'events', gateways: [], isAdminPort: false };
+export let context = {
+  user: '',
+  namespaces: [],
+  level: 'events',
+  gateways: [],
+  storedJournals: [],
+  storeProblem: null,
+  isAdminPort: false,
+};
 
 /**
  * The reason for each gateway whose last request has failed.
@@ -62,9 +73,34 @@ const send = async (path, { query, body }) => {
  */
 export const ask = (path, request = {}) => /** @type {Promise<LocalRoutes[Path]>} */ (send(path, request));
 
+/**
+ * Returns the beginning of the paths of one of `context.gateways`.
+ * @param {string} gateway
+ */
+const prefixOf = gateway => {
+  if (!context.isAdminPort) return `/gateways/${encodeURIComponent(gateway)}`;
+  return context.storedJournals.includes(gateway) ? `/journals/${encodeURIComponent(gateway)}` : '';
+};
+
+/**
+ * Tries a mapping on the events of one journal of an admin port.
+ * @param {string} journal
+ * @param {object} body
+ */
+export const tryMapping = (journal, body) =>
+  /** @type {Promise<Tried>} */ (send(`${prefixOf(journal)}/page/try`, { body }));
+
 export const readContext = async () => {
   context = await ask('/ui/context');
+  // A stored journal may have moved to another gateway.
+  for (const name of silentGateways.keys()) if (!context.gateways.includes(name)) silentGateways.delete(name);
 };
+
+/** Returns the parameter `journal` of a link. Without a store there is only one, which needs no name. */
+export const journalParameter = (/** @type {string} */ journal) => (context.gateways.length > 1 ? journal : undefined);
+
+/** Says what `context.gateways` are. */
+export const sourceNoun = () => (context.storedJournals.length ? 'journal' : 'gateway');
 
 export const readObjects = () => ask('/ui/objects', { query: { namespace: namespace() } });
 
@@ -82,13 +118,13 @@ export const hasLevel = level => LEVELS.indexOf(context.level) >= LEVELS.indexOf
  */
 export const call = (gateway, route, { ingestor, letter, ...request }) => {
   const parts = [
-    ...(context.isAdminPort ? [] : ['gateways', gateway]),
     ...['v1', 'namespaces', namespace()],
     ...(ingestor ? ['ingestors', ingestor] : []),
     ...(letter ? ['letters', ...letter.split('/')] : []),
     route,
   ];
-  return /** @type {Promise<GatewayRoutes[Route]>} */ (send(`/${parts.map(encodeURIComponent).join('/')}`, request));
+  const path = `${prefixOf(gateway)}/${parts.map(encodeURIComponent).join('/')}`;
+  return /** @type {Promise<GatewayRoutes[Route]>} */ (send(path, request));
 };
 
 /**
@@ -105,7 +141,7 @@ export const read = async (gateway, route, request) => {
     silentGateways.delete(gateway);
     return answer;
   } catch (error) {
-    const isWrongRequest = error instanceof Refusal && error.status < 500 && error.status !== 429;
+    const isWrongRequest = error instanceof Refusal && error.status < 500 && !TRY_LATER.includes(error.status);
     if (isWrongRequest || error instanceof TypeError) throw error;
     silentGateways.set(gateway, describe(error));
     return null;

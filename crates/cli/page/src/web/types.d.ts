@@ -6,7 +6,11 @@ export interface Context {
   user: string;
   namespaces: string[];
   level: Level;
+  /** What the page asks for events: gateways, or with a store their journals. */
   gateways: string[];
+  /** Those of `gateways` that are stored journals. */
+  storedJournals: string[];
+  storeProblem: string | null;
   isAdminPort: boolean;
 }
 
@@ -228,12 +232,29 @@ export interface Core {
   owned: number[];
 }
 
+export interface StoredJournal {
+  name: string;
+  holder: string;
+  epoch: number;
+  waiting: number;
+  state: 'Own' | 'Adopted' | 'Restoring' | 'Elsewhere' | 'Unserved';
+  problem?: string;
+}
+
+export interface Store {
+  available: boolean;
+  problem?: string;
+  localWaiting: number;
+  journals: StoredJournal[];
+}
+
 export interface Fleet {
   buckets: number;
   cores: Core[];
   taken: number[];
   /** Unix time in milliseconds, and what happened. */
   takeovers: [number, string][];
+  store: Store | null;
 }
 
 // === routes ===
