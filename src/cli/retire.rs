@@ -12,7 +12,7 @@ use operate::{
     process::{self, Client},
     replicas,
 };
-use ops::admin::retire::Retirement;
+use ops::admin::{gateway::Status, retire::Retirement};
 
 /// Interval at which the gateway is asked how many events are left in its journal.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -167,31 +167,43 @@ pub(super) async fn run(
             .into());
         }
     }
-    let history_bytes = client
-        .gateway_status()
-        .await
-        .ok()
-        .map(|status| status.history_bytes);
-    let dead_letter_count = retirement.letters;
-    if dead_letter_count > 0 {
-        writeln!(
-            streams.out,
-            "it has {dead_letter_count} dead letters, which are lost with its volume: zen-fabric events shows, replays and discards them. If any are left, the removed gateway counts as missing until zen-fabric abandon"
-        )?;
+    let status = client.gateway_status().await.unwrap_or_default();
+    for line in closing_lines(retirement.letters, &status) {
+        writeln!(streams.out, "{line}")?;
     }
-    if let Some(bytes @ 1..) = history_bytes {
-        writeln!(
-            streams.out,
-            "its history has {bytes} bytes, which are lost with its volume: save the events of each Ingestor with zen-fabric history list --ingestor NAMESPACE/NAME --limit 0 --payloads"
-        )?;
-    }
-    writeln!(
-        streams.out,
-        "a retired gateway is unready, so it blocks node drains and rolling updates while it stays"
-    )?;
-    writeln!(
-        streams.out,
-        "no event waits in its journal: the gateway can be removed"
-    )?;
     Ok(Exit::Success)
+}
+
+/// Returns what the user must know before they remove the emptied gateway. `dead_letter_count` is of its local journal.
+fn closing_lines(dead_letter_count: u64, status: &Status) -> Vec<String> {
+    let (journal, subject, history) = match status.store {
+        Some(_) => ("local journal", "its local journal", "its local history"),
+        None => ("journal", "it", "its history"),
+    };
+    let mut lines = Vec::new();
+    if dead_letter_count > 0 {
+        lines.push(format!(
+            "{subject} has {dead_letter_count} dead letters, which are lost with its volume: zen-fabric events shows, replays and discards them. If any are left, the removed gateway counts as missing until zen-fabric abandon"
+        ));
+    }
+    if let bytes @ 1.. = status.history_bytes {
+        // The number includes the histories of the stored journals that it hasn't released yet.
+        let mut stored = status.store.iter().flat_map(|store| &store.journals);
+        let serves_stored = stored.any(|journal| journal.state.is_served_here());
+        let at_most = if serves_stored { "at most " } else { "" };
+        lines.push(format!(
+            "{history} has {at_most}{bytes} bytes, which are lost with its volume: save the events of each Ingestor with zen-fabric history list --ingestor NAMESPACE/NAME --limit 0 --payloads"
+        ));
+    }
+    if status.store.is_some() {
+        lines.push("its stored journals stay in the store, for other gateways to take over: zen-fabric check says whether they have".to_owned());
+    }
+    lines.push(
+        "a retired gateway is unready, so it blocks node drains and rolling updates while it stays"
+            .to_owned(),
+    );
+    lines.push(format!(
+        "no event waits in its {journal}: the gateway can be removed"
+    ));
+    lines
 }

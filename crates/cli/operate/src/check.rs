@@ -9,6 +9,7 @@ mod metrics;
 mod objects;
 mod observation_limit;
 mod release;
+mod store;
 mod team;
 
 use std::{collections::BTreeSet, io, time::Duration};
@@ -21,7 +22,9 @@ use serde::Serialize;
 use super::{
     abandon, admin_pods,
     fleet::{Fleet, FleetClient},
-    http as client, replicas,
+    http as client,
+    journals::Asked,
+    replicas,
 };
 use api::{ingestor::Missing, tenant};
 use base::time::{Clock as _, SystemClock};
@@ -31,7 +34,10 @@ use command::{
     output::Format,
 };
 use coordination::records::{Grant, Life, MemberRecord, MemberState, ShardMapSpec};
-use ops::kube::fence::{self, POLICY};
+use ops::{
+    admin::journals,
+    kube::fence::{self, POLICY},
+};
 use resources::health::HealthReport;
 
 /// Interval at which `zen-fabric check` reads the leader's Lease until it is renewed.
@@ -181,7 +187,7 @@ async fn run_checks(
     Ok(findings)
 }
 
-/// Checks gateways and cores by their metrics: certificates, journals and clocks.
+/// Checks gateways and cores by their metrics: certificates, journals and clocks. Checks the store, if there is one.
 async fn check_processes(
     args: &Args,
     environment: &Environment,
@@ -189,27 +195,32 @@ async fn check_processes(
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
     let http = client::Client::for_admin_ports()?;
-    let mut findings = Vec::new();
+    let (mut findings, mut journal_lists) = (Vec::new(), Vec::new());
     for url in &args.metrics_url {
         let answer = admin_pods::get(&http, url, METRICS_PATH).await;
+        if metrics::has_store(&answer) {
+            let list = admin_pods::get(&http, url, journals::PATH).await;
+            journal_lists.push((url.as_str(), list));
+        }
         findings.extend(metrics::check(url, answer, args.certificates));
     }
     if !args.metrics_url.is_empty() {
+        findings.extend(store::check(journal_lists, Asked::Some));
         return Ok(findings);
     }
     let runs_in_cluster = args.cluster.access(environment) == Some(ClusterAccess::Pod);
     // The Pods are found by the chart's labels, so a fleet that was installed without the chart has none.
     let pods = admin_pods::list_running(fleet_client, "core,gateway").await;
     let pods = pods.unwrap_or_default();
-    let requests = pods.iter().map(|pod| async {
+    let get = async |pod: &admin_pods::AdminPod, path: &str| {
         if runs_in_cluster {
-            admin_pods::get(&http, &pod.url(), METRICS_PATH).await
+            admin_pods::get(&http, &pod.url(), path).await
         } else {
-            let answer = pod.get_via_proxy(&fleet_client.client, METRICS_PATH).await;
+            let answer = pod.get_via_proxy(&fleet_client.client, path).await;
             answer.map_err(|failure| failure.to_string())
         }
-    });
-    let answers = join_all(requests).await;
+    };
+    let answers = join_all(pods.iter().map(|pod| get(pod, METRICS_PATH))).await;
     // If all proxied requests fail, Pods are unreachable or the user lacks `pods/proxy`. The fleet isn't at fault.
     if !runs_in_cluster
         && let Some(Err(why)) = answers.first()
@@ -222,8 +233,12 @@ async fn check_processes(
         return Ok(findings);
     }
     for (pod, answer) in pods.iter().zip(answers) {
+        if metrics::has_store(&answer) {
+            journal_lists.push((pod.name.as_str(), get(pod, journals::PATH).await));
+        }
         findings.extend(metrics::check(&pod.name, answer, args.certificates));
     }
+    findings.extend(store::check(journal_lists, Asked::All));
     Ok(findings)
 }
 

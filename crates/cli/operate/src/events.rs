@@ -96,7 +96,7 @@ pub async fn run(
     let destination = destination.map(|text| gateways.qualified("--destination", text));
     let destination = destination.transpose()?;
     let format = if args.json { Format::Json } else { args.output };
-    let clients = gateways.connect(levels, environment).await?;
+    let clients = gateways.connect(levels, environment).await?.clients;
     let mut exit = Exit::Success;
     match &args.command {
         Command::List {

@@ -1,14 +1,18 @@
 //! Finds the gateways that `events` and `history` ask: the one of a data directory, or all Pods of a cluster, as an
 //! administrator or as a team.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use http::StatusCode;
 
 use crate::{
     admin_pods,
     fleet::FleetClient,
-    process::{self, Client},
+    journals::{Gateways, Journals, Silent},
+    process::{self, Client, Transport},
     relay::PodRelay,
     replicas,
     session::Levels,
@@ -82,12 +86,28 @@ impl GatewayFlags {
         })
     }
 
-    /// Returns a client for each gateway: at least one. `levels` say which session a team needs.
+    /// Returns the journals that the flags mean: at least one. `levels` say which session a team needs.
     pub(crate) async fn connect(
         &self,
         levels: Levels,
         environment: &Environment,
-    ) -> Result<Vec<Client>, Failure> {
+    ) -> Result<Journals, Failure> {
+        let gateways = self.find(levels, environment).await?;
+        let mut survey = gateways.survey().await;
+        if gateways.api.is_none()
+            && let Some(error) = survey.failures.iter_mut().find_map(Option::take)
+        {
+            return Err(failure_of_only_gateway(error, self.team()));
+        }
+        Ok(gateways.journals(survey, Silent::Fails).await)
+    }
+
+    /// Returns the gateways that the flags mean.
+    pub(crate) async fn find(
+        &self,
+        levels: Levels,
+        environment: &Environment,
+    ) -> Result<Gateways, Failure> {
         if self.all_namespaces {
             return Err(Failure::usage(
                 "there is no --all-namespaces: administrators reach all namespaces with --all-gateways, and a team its own with --namespace",
@@ -111,7 +131,7 @@ impl GatewayFlags {
                 ));
             }
             let data_dir = replicas::data_dir(self.data_dir.as_deref(), environment)?;
-            return Ok(vec![self.connect_to_local(&data_dir)?]);
+            return self.connect_to_local(&data_dir);
         };
         if !is_subdomain(namespace) {
             let why = format!("--namespace: {namespace:?} is not the name of a namespace");
@@ -123,12 +143,12 @@ impl GatewayFlags {
             ));
         }
         if let Some(data_dir) = self.local_data_dir(environment)? {
-            return Ok(vec![self.connect_to_local(&data_dir)?.within(namespace)]);
+            return self.connect_to_local(&data_dir);
         }
         let fleet_namespace = self.fleet_namespace.as_deref();
         let fleet = FleetClient::connect(&self.cluster, fleet_namespace, None, environment)?;
         let ports = teams_port::connect(&fleet, namespace, levels).await?;
-        Ok(ports.into_iter().map(Client::for_team).collect())
+        Ok(self.gateways(ports.into_iter().map(Transport::Teams), Some(fleet.client)))
     }
 
     /// Returns the data directory of the process that a team means, such as `zen-fabric dev`. `None`: it means a
@@ -156,14 +176,26 @@ impl GatewayFlags {
         Ok(is_meant.then_some(data_dir))
     }
 
-    fn connect_to_local(&self, data_dir: &Path) -> Result<Client, Failure> {
-        match Client::new(data_dir, self.admin_url.as_deref()) {
-            Err(source) if !data_dir.exists() => Err(NoDataDir { source }.into()),
-            client => Ok(client?),
+    fn gateways(
+        &self,
+        transports: impl IntoIterator<Item = Transport>,
+        api: Option<kube::Client>,
+    ) -> Gateways {
+        Gateways {
+            transports: transports.into_iter().map(Arc::new).collect(),
+            namespace: self.team().map(str::to_owned),
+            api,
         }
     }
 
-    async fn connect_to_all(&self, environment: &Environment) -> Result<Vec<Client>, Failure> {
+    fn connect_to_local(&self, data_dir: &Path) -> Result<Gateways, Failure> {
+        match Transport::of_data_dir(data_dir, self.admin_url.as_deref()) {
+            Err(source) if !data_dir.exists() => Err(NoDataDir { source }.into()),
+            transport => Ok(self.gateways([transport?], None)),
+        }
+    }
+
+    async fn connect_to_all(&self, environment: &Environment) -> Result<Gateways, Failure> {
         let fleet_namespace = match (&self.fleet_namespace, &self.namespace) {
             (Some(one), Some(other)) if one != other => {
                 return Err(Failure::usage(
@@ -190,9 +222,10 @@ impl GatewayFlags {
             let relay = PodRelay::start(pod, namespace, cluster.as_ref(), environment);
             let relay =
                 relay.map_err(|error| format!("--all-gateways needs kubectl on the PATH: {error}"));
-            Ok(Client::in_pod(relay?))
+            relay.map(|relay| Transport::Pod(Box::new(relay)))
         };
-        pods.into_iter().map(start).collect()
+        let relays: Result<Vec<_>, _> = pods.into_iter().map(start).collect();
+        Ok(self.gateways(relays?, Some(fleet.client.clone())))
     }
 }
 
@@ -212,14 +245,21 @@ struct NoLocalGateway {
     source: process::Error,
 }
 
-/// Returns a gateway's answer. The error of one among several is printed and sets `exit`, and the others go on.
+fn failure_of_only_gateway(error: process::Error, namespace: Option<&str>) -> Failure {
+    if namespace.is_some() && matches!(error, process::Error::Http(_)) {
+        return NoLocalGateway { source: error }.into();
+    }
+    error.into()
+}
+
+/// Returns the answer about a journal. The error of one among several is printed and sets `exit`, and the others go on.
 pub(crate) fn answer_of<T>(
     client: &Client,
     result: Result<T, process::Error>,
     exit: &mut Exit,
     streams: &mut Streams<'_>,
 ) -> Result<Option<T>, Failure> {
-    match (result, client.pod()) {
+    match (result, client.name()) {
         (Ok(answer), _) => Ok(Some(answer)),
         // Only `history` leaves a check to the gateways, and all would say the same.
         (
@@ -229,13 +269,11 @@ pub(crate) fn answer_of<T>(
             }),
             _,
         ) => Err(Failure::usage(detail)),
-        (Err(source @ process::Error::Http(_)), None) if client.namespace().is_some() => {
-            Err(NoLocalGateway { source }.into())
-        }
-        (Err(error), None) => Err(error.into()),
-        (Err(error), Some(pod)) => {
+        (Err(error), None) => Err(failure_of_only_gateway(error, client.namespace())),
+        (Err(error), Some(name)) => {
+            let noun = client.noun();
             let why = Failure::from(error).in_one_line();
-            writeln!(streams.err, "error: gateway {pod} is left out: {why}")?;
+            writeln!(streams.err, "error: {noun} {name} is left out: {why}")?;
             *exit = Exit::Failure;
             Ok(None)
         }

@@ -14,6 +14,7 @@ use jiff::Timestamp;
 use self::time::{Time, parse_time};
 use crate::{
     gateways::{GatewayFlags, answer_of},
+    journals::Journals,
     process::Client,
     session::Levels,
 };
@@ -219,11 +220,13 @@ pub async fn run(
     match &args.command {
         Command::List(list) => {
             let selection = list.filter.selection(gateways, now, streams)?;
-            list::list(&connecting.await?, selection, list, streams).await
+            let clients = clients_for(&selection.ingestor, connecting.await?, streams)?;
+            list::list(&clients, selection, list, streams).await
         }
         Command::Show(show) => {
             let ingestor = gateways.qualified("--ingestor", &show.ingestor)?;
-            list::show(&connecting.await?, &ingestor, show, streams).await
+            let clients = clients_for(&ingestor, connecting.await?, streams)?;
+            list::show(&clients, &ingestor, show, streams).await
         }
         Command::Resend(resend) => {
             if resend.ids.is_empty() && resend.filter.since.is_none() {
@@ -236,13 +239,31 @@ pub async fn run(
             // Without an end, the run would send again what comes while it runs.
             let end = selection.since.map(|_| now + Duration::from_millis(1));
             selection.until = selection.until.or(end).min(end);
-            resend::resend(&connecting.await?, selection, resend, streams).await
+            let clients = clients_for(&selection.ingestor, connecting.await?, streams)?;
+            resend::resend(&clients, selection, resend, streams).await
         }
         Command::Erase { .. } if gateways.team().is_some() => Err(Failure::usage(
             "only administrators may erase histories, of all namespaces at once: ask one to run this with --all-gateways",
         )),
-        Command::Erase { output } => erase(&connecting.await?, *output, streams).await,
+        Command::Erase { output } => erase(&connecting.await?.clients, *output, streams).await,
     }
+}
+
+/// Returns the clients of the journals, and names the skipped ones that may have events of `ingestor`.
+fn clients_for(
+    ingestor: &str,
+    journals: Journals,
+    streams: &mut Streams<'_>,
+) -> Result<Vec<Client>, Failure> {
+    let skipped = journals.skipped_histories.iter();
+    for history in skipped.filter(|history| history.ingestor == ingestor) {
+        writeln!(
+            streams.err,
+            "note: journal {} is left out, since its gateway is absent. It has accepted events of {ingestor}, which its volume has until their keepFor is over",
+            history.journal
+        )?;
+    }
+    Ok(journals.clients)
 }
 
 async fn erase(

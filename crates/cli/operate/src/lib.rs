@@ -18,6 +18,7 @@ mod gateways;
 pub mod history;
 pub mod http;
 pub mod init;
+mod journals;
 pub mod listen;
 pub mod page;
 pub mod process;

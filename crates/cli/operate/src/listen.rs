@@ -1,7 +1,7 @@
 //! `zen-fabric listen`: copies the events that an Ingestor accepts to a URL on this machine.
 //!
 //! ```text
-//!  a long poll for each gateway ─▶ buffer ─▶ --where ─▶ sign ─▶ send, one at a time and once
+//!  a long poll for each journal ─▶ buffer ─▶ --where ─▶ sign ─▶ send, one at a time and once
 //! ```
 
 mod poll;
@@ -87,8 +87,8 @@ pub async fn run(
     };
 
     let (buffer, mut items) = Buffer::new();
-    let new_poller = |gateway| Poller::new(gateway, &name, &buffer);
-    let mut pollers: Vec<_> = team.gateways.iter().map(new_poller).collect();
+    let new_poller = |journal| Poller::new(journal, &name, &buffer);
+    let mut pollers: Vec<_> = team.journals.iter().map(new_poller).collect();
     let first_polls = join_all(pollers.iter_mut().map(Poller::poll)).await;
     let (all, answering) = (pollers.len(), first_polls.iter().flatten().count());
     if answering == 0 {
@@ -96,10 +96,11 @@ pub async fn run(
         let why = errors.collect::<Vec<_>>().join("; ");
         return Err(format!("cannot listen to {}/{name}: {why}", team.namespace).into());
     }
-    let gateways = if all == 1 { "gateway" } else { "gateways" };
+    let noun = team.journals.first().map_or("gateway", |it| it.noun());
+    let plural = if all == 1 { "" } else { "s" };
     writeln!(
         streams.for_people(args.output),
-        "Listening to {}/{name} at {answering} of {all} {gateways}. {how_signed}",
+        "Listening to {}/{name} at {answering} of {all} {noun}{plural}. {how_signed}",
         team.namespace
     )?;
 

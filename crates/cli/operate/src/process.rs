@@ -1,19 +1,20 @@
 //! Client for the admin port of a running process, which is found by its data directory or by its Pod, and for
 //! a gateway's port for teams.
 
-use std::path::{Path, PathBuf};
+mod transport;
+
+use std::{path::Path, sync::Arc};
 
 use bytes::Bytes;
-use http::{Method, Request, StatusCode, header};
-use http_body_util::Full;
+use http::{Method, StatusCode};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 
+pub(crate) use self::transport::Transport;
 use crate::{
     http::{self as client, TrustError},
-    relay::PodRelay,
+    journals::StoredJournal,
     session::missing_right,
-    teams_port::TeamsPort,
 };
 use api::session::Level;
 use command::cluster::escape_query;
@@ -23,7 +24,7 @@ use ops::admin::{
         Selection,
     },
     retire::Retirement,
-    token::{FileError, Token},
+    token::FileError,
     wire::{
         BatchReplay, BatchReplayed, Detail, Discard, Discarded, Page, Problem, Replay, Replayed,
         ReplayedOne, Skip, Skipped, Tallies,
@@ -61,6 +62,9 @@ pub enum Error {
     /// A gateway's port for teams has given no answer.
     #[error("{0}")]
     Silent(String),
+    /// A journal can't be reached. No gateway has acted on the request.
+    #[error("{0}")]
+    Missing(String),
 }
 
 impl Error {
@@ -76,106 +80,81 @@ impl Error {
     }
 }
 
+/// Asks about one journal.
 #[derive(Debug)]
 pub struct Client {
-    transport: Transport,
+    /// The way to the gateway of a local journal. For another journal, it only tells how gateways are reached.
+    transport: Arc<Transport>,
     /// The only namespace whose events are asked for. `None`: those of all.
     namespace: Option<String>,
+    /// `None`: there is no store, so the gateway has only one journal.
+    journal_name: Option<String>,
+    journal: Journal,
 }
 
-/// The token and the URL of an admin port.
-type Access = (Token, String);
-
+/// Where a client's requests go.
 #[derive(Debug)]
-enum Transport {
-    Http {
-        http: Box<client::Client>,
-        access: parking_lot::Mutex<Access>,
-        /// The data directory, if it has named the URL.
-        data_dir: Option<PathBuf>,
-    },
-    Pod(Box<PodRelay>),
-    Teams(TeamsPort),
+pub(crate) enum Journal {
+    Local,
+    Stored(StoredJournal),
+    /// Nowhere, for this reason.
+    Missing(String),
 }
 
 impl Client {
     /// Creates a client with the admin token in `data_dir`. `url` must lead to the admin port that is named there.
     pub fn new(data_dir: &Path, url: Option<&str>) -> Result<Self, Error> {
-        let access = match url {
-            Some(url) => (Token::read_for(data_dir, url)?, url.to_owned()),
-            None => Token::read(data_dir)?,
-        };
-        let transport = Transport::Http {
-            http: Box::new(client::Client::for_admin_ports()?),
-            access: access.into(),
-            data_dir: url.is_none().then(|| data_dir.to_owned()),
-        };
-        Ok(Self {
+        let transport = Arc::new(Transport::of_data_dir(data_dir, url)?);
+        Ok(Self::of_journal(transport, None, None, Journal::Local))
+    }
+
+    pub(crate) const fn of_journal(
+        transport: Arc<Transport>,
+        namespace: Option<String>,
+        journal_name: Option<String>,
+        journal: Journal,
+    ) -> Self {
+        Self {
             transport,
-            namespace: None,
-        })
-    }
-
-    pub(crate) fn in_pod(relay: PodRelay) -> Self {
-        Self {
-            transport: Transport::Pod(Box::new(relay)),
-            namespace: None,
+            namespace,
+            journal_name,
+            journal,
         }
-    }
-
-    pub(crate) fn for_team(port: TeamsPort) -> Self {
-        Self {
-            namespace: Some(port.session.namespace.clone()),
-            transport: Transport::Teams(port),
-        }
-    }
-
-    /// Returns a client that asks only for the events of `namespace`.
-    pub(crate) fn within(self, namespace: &str) -> Self {
-        let namespace = Some(namespace.to_owned());
-        Self { namespace, ..self }
     }
 
     pub(crate) fn namespace(&self) -> Option<&str> {
         self.namespace.as_deref()
     }
 
-    /// Keeps the client usable for a long command: it notices if its gateway is silent, or back with a new token.
-    pub(crate) async fn refresh(&self) {
-        match &self.transport {
-            Transport::Teams(port) => port.check().await,
-            Transport::Http {
-                access, data_dir, ..
-            } => {
-                if let Some(Ok(current)) = data_dir.as_deref().map(Token::read) {
-                    *access.lock() = current;
-                }
-            }
-            Transport::Pod(_) => {}
-        }
-    }
-
-    pub(crate) const fn teams_port(&self) -> Option<&TeamsPort> {
-        match &self.transport {
-            Transport::Teams(port) => Some(port),
-            Transport::Http { .. } | Transport::Pod(_) => None,
-        }
-    }
-
     /// Says which right the user lacks to see payloads. `None`: they may.
     pub(crate) fn why_no_payloads(&self) -> Option<String> {
-        let session = &self.teams_port()?.session;
+        let session = &self.transport.teams_port()?.session;
         let why = || missing_right(&session.spec.user, &session.namespace, Level::Payloads);
         (session.spec.level < Level::Payloads).then(why)
     }
 
-    /// Returns the name of the process's Pod. `None`: it is reached directly.
-    pub(crate) fn pod(&self) -> Option<&str> {
-        match &self.transport {
-            Transport::Http { .. } => None,
-            Transport::Pod(relay) => Some(&relay.pod),
-            Transport::Teams(port) => Some(&port.pod),
+    /// Returns the name of the journal, or without a store that of the gateway's Pod. `None`: the command asks only
+    /// the one journal of a data directory.
+    pub(crate) fn name(&self) -> Option<&str> {
+        let journal_name = self.journal_name.as_deref();
+        journal_name.or_else(|| self.transport.pod())
+    }
+
+    /// Returns what [`Self::name`] names, for messages.
+    pub(crate) const fn noun(&self) -> &'static str {
+        match self.journal_name {
+            Some(_) => "journal",
+            None => "gateway",
         }
+    }
+
+    pub(crate) const fn is_stored(&self) -> bool {
+        matches!(self.journal, Journal::Stored(_))
+    }
+
+    /// Returns whether the command asks all gateways of a cluster.
+    pub(crate) fn is_in_cluster(&self) -> bool {
+        self.transport.pod().is_some()
     }
 
     /// Asks how many events each Ingestor has had, and what became of them.
@@ -337,29 +316,11 @@ impl Client {
         path: &str,
         json: String,
     ) -> Result<(StatusCode, Bytes), Error> {
-        let (http, (token, base)) = match &self.transport {
-            Transport::Http { http, access, .. } => (http, access.lock().clone()),
-            Transport::Pod(relay) => {
-                return relay
-                    .exchange(&method, path, &json)
-                    .await
-                    .map_err(Error::Relay);
-            }
-            Transport::Teams(port) => {
-                let answer = port.exchange(&method, path, &json).await;
-                return answer.map_err(Error::Silent);
-            }
-        };
-        let url = format!("{}{path}", base.trim_end_matches('/'));
-        let request = Request::builder()
-            .method(method)
-            .uri(&url)
-            .header(header::AUTHORIZATION, token.bearer())
-            .header(header::CONTENT_TYPE, "application/json")
-            .body(Full::from(json))
-            .map_err(|source| Error::Request { url, source })?;
-        let answer = http.send(request).await?;
-        Ok((answer.status(), answer.into_body()))
+        match &self.journal {
+            Journal::Local => self.transport.exchange(method, path, json).await,
+            Journal::Stored(journal) => journal.exchange(method, path, json).await,
+            Journal::Missing(why) => Err(Error::Missing(why.clone())),
+        }
     }
 
     /// Sends a request, and parses the JSON response.
@@ -372,15 +333,19 @@ impl Client {
         let (status, body) = self
             .exchange(method, path, json.unwrap_or_default())
             .await?;
-        if status.is_success()
-            && let Ok(value) = serde_json::from_slice(&body)
-        {
-            return Ok(value);
-        }
-        if let Ok(Problem { detail, .. }) = serde_json::from_slice(&body) {
-            return Err(Error::Refused { status, detail });
-        }
-        let text = client::excerpt(&body);
-        Err(Error::Unexpected { status, text })
+        parse_answer(status, &body)
     }
+}
+
+fn parse_answer<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<T, Error> {
+    if status.is_success()
+        && let Ok(value) = serde_json::from_slice(body)
+    {
+        return Ok(value);
+    }
+    if let Ok(Problem { detail, .. }) = serde_json::from_slice(body) {
+        return Err(Error::Refused { status, detail });
+    }
+    let text = client::excerpt(body);
+    Err(Error::Unexpected { status, text })
 }

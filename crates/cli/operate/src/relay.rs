@@ -7,6 +7,7 @@ use std::{
     io::{BufRead as _, BufReader},
     path::Path,
     process::Stdio,
+    sync::OnceLock,
 };
 
 use bytes::Bytes;
@@ -55,6 +56,8 @@ pub async fn run(environment: &Environment, streams: &mut Streams<'_>) -> Result
 pub(crate) struct PodRelay {
     pub(crate) pod: String,
     kubectl: Mutex<(Child, ChildStdin, io::BufReader<ChildStdout>)>,
+    /// Why a request has failed. No other follows it, since a late answer would be taken for that one's.
+    failure: OnceLock<String>,
 }
 
 impl PodRelay {
@@ -84,7 +87,11 @@ impl PodRelay {
         let pipes = child.stdin.take().zip(child.stdout.take());
         let (input, output) = pipes.ok_or(io::ErrorKind::BrokenPipe)?;
         let kubectl = Mutex::new((child, input, io::BufReader::new(output)));
-        Ok(Self { pod, kubectl })
+        Ok(Self {
+            pod,
+            kubectl,
+            failure: OnceLock::new(),
+        })
     }
 
     /// Returns the status and the body of the answer to a request, or what kubectl says instead.
@@ -95,6 +102,9 @@ impl PodRelay {
         json: &str,
     ) -> Result<(StatusCode, Bytes), String> {
         let (child, input, output) = &mut *self.kubectl.lock().await;
+        if let Some(why) = self.failure.get() {
+            return Err(why.clone());
+        }
         let exchanging = async {
             let mut line = Vec::new();
             let request = format!("{method} {path} {json}\n");
@@ -112,6 +122,7 @@ impl PodRelay {
             Err(excerpt(&line).replace('\n', " "))
         };
         let answer = timeout(TIMEOUT, exchanging).await;
-        answer.unwrap_or_else(|_elapsed| Err(format!("no answer within {TIMEOUT:?}")))
+        let answer = answer.unwrap_or_else(|_| Err(format!("no answer within {TIMEOUT:?}")));
+        answer.map_err(|why| self.failure.get_or_init(|| why).clone())
     }
 }

@@ -11,6 +11,7 @@ use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::admin::{
     fleet::{Member, Status, StoredObservations},
     gateway,
+    journals::StoreStatus,
 };
 
 /// The arguments of `zen-fabric status`.
@@ -68,10 +69,38 @@ fn print_gateway(gateway: &gateway::Status, out: &mut dyn io::Write) -> io::Resu
         mib(gateway.used_bytes),
         mib(gateway.limit_bytes)
     )?;
+    if let Some(store) = &gateway.store {
+        print_store(store, out)?;
+    }
     writeln!(
         out,
         "\nThis gateway doesn't know the fleet: run this in a core's Pod, or use `zen-fabric ring show`."
     )
+}
+
+fn print_store(store: &StoreStatus, out: &mut dyn io::Write) -> io::Result<()> {
+    match &store.problem {
+        Some(problem) => writeln!(out, "store     can't be used: {problem}")?,
+        None if store.available => writeln!(out, "store     is available")?,
+        None => writeln!(out, "store     takes no new events from this gateway")?,
+    }
+    writeln!(
+        out,
+        "local     {} of the waiting events are only on this gateway's disk",
+        store.local_waiting
+    )?;
+    let rows = store.journals.iter().map(|journal| {
+        [
+            journal.name.clone(),
+            format!("{:?}", journal.state),
+            journal.holder.clone(),
+            journal.epoch.to_string(),
+            journal.waiting.to_string(),
+            journal.problem.clone().unwrap_or_default(),
+        ]
+    });
+    let head = ["JOURNAL", "STATE", "HOLDER", "EPOCH", "WAITING", ""];
+    write!(out, "\n{}", table(head, rows))
 }
 
 /// Prints a summary of the fleet, a table of its cores, and a table of sources (Ingestors that watch objects or logs).
@@ -190,6 +219,30 @@ not ready journal: it is full
 journal   1271 events wait, 2 dead letters, 7 of 8 MiB used
 ";
         assert!(text.starts_with(head), "{text}");
+    }
+
+    #[test]
+    fn prints_the_store() {
+        let store = json!({
+            "available": false, "problem": "no answer", "localWaiting": 7,
+            "journals": [
+                { "name": "gw-0", "holder": "gw-0", "epoch": 2, "waiting": 10, "state": "Own" },
+                { "name": "gw-1", "holder": "gw-2", "epoch": 5, "waiting": 0, "state": "Unserved", "problem": "no room" },
+            ],
+        });
+        let mut out = Vec::new();
+        print_store(&serde_json::from_value(store).unwrap(), &mut out).unwrap();
+        assert_eq!(
+            String::from_utf8(out).unwrap(),
+            "\
+store     can't be used: no answer
+local     7 of the waiting events are only on this gateway's disk
+
+JOURNAL  STATE     HOLDER  EPOCH  WAITING
+gw-0     Own       gw-0    2      10
+gw-1     Unserved  gw-2    5      0        no room
+"
+        );
     }
 
     #[test]

@@ -4,15 +4,18 @@ use std::{path::PathBuf, time::Duration};
 
 use futures::future::join_all;
 
-use crate::{gateways::GatewayFlags, process::Client, session::Levels, teams_port::TeamsPort};
+use crate::{
+    gateways::GatewayFlags,
+    journals::{self, Gateways, Silent},
+    process::Client,
+    session::Levels,
+    teams_port::TeamsPort,
+};
 use api::session::Level;
 use command::{Environment, Failure, connection::ClusterFlags};
 
 /// Interval at which each gateway is asked whether it is there.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-
-/// Name under which a gateway is shown that is found by its data directory.
-const LOCAL_GATEWAY: &str = "local";
 
 /// Namespace in which `zen-fabric dev` has its sample Ingestor.
 const SAMPLE_NAMESPACE: &str = "demo";
@@ -38,7 +41,9 @@ pub(crate) struct TeamFlags {
 pub(crate) struct Team {
     pub(crate) namespace: String,
     pub(crate) api: kube::Client,
-    pub(crate) gateways: Vec<Client>,
+    /// A client for each journal. Without a store, each gateway has one.
+    pub(crate) journals: Vec<Client>,
+    gateways: Gateways,
 }
 
 impl Team {
@@ -67,9 +72,15 @@ impl Team {
             of_context => of_context,
         });
         let gateways = GatewayFlags::of_team(flags, Some(namespace));
+        let gateways = gateways.find(levels, environment).await?;
+        let survey = gateways.survey().await;
         Ok(Self {
             namespace: namespace.to_owned(),
-            gateways: gateways.connect(levels, environment).await?,
+            journals: gateways
+                .journals(survey, Silent::IsAskedAgain)
+                .await
+                .clients,
+            gateways,
             api,
         })
     }
@@ -82,15 +93,17 @@ impl Team {
     }
 
     fn ports(&self) -> impl Iterator<Item = &TeamsPort> {
-        self.gateways.iter().filter_map(Client::teams_port)
+        let transports = self.gateways.transports.iter();
+        transports.filter_map(|gateway| gateway.teams_port())
     }
 
-    /// Keeps track of which gateways answer. Ends if the fleet gets other gateways, whose events would be missing.
+    /// Keeps track of which gateways answer. Ends if the fleet gets other gateways or a further journal, whose events
+    /// would be missing.
     pub(crate) async fn watch_gateways(&self) -> Failure {
-        let known: Vec<_> = self.gateways.iter().map(gateway_name).collect();
+        let known: Vec<_> = self.ports().map(|port| port.pod.as_str()).collect();
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
-            join_all(self.gateways.iter().map(Client::refresh)).await;
+            join_all(self.gateways.transports.iter().map(|it| it.refresh())).await;
             if let Some(port) = self.ports().next()
                 && let Ok(pods) = port.read_pod_names().await
                 && pods != known
@@ -98,10 +111,17 @@ impl Team {
                 let pods = pods.join(", ");
                 return format!("the gateways are now {pods}: start this command again").into();
             }
+            let names = self.gateways.journal_names(&self.gateways.survey().await);
+            let is_known = |name: &String| self.journals.iter().any(|it| journal_name(it) == name);
+            if !names.iter().all(is_known) {
+                let names = names.join(", ");
+                return format!("the journals are now {names}: start this command again").into();
+            }
         }
     }
 }
 
-pub(crate) fn gateway_name(gateway: &Client) -> &str {
-    gateway.pod().unwrap_or(LOCAL_GATEWAY)
+/// Returns the name under which a journal is shown. Without a store, it is that of its gateway.
+pub(crate) fn journal_name(client: &Client) -> &str {
+    client.name().unwrap_or(journals::LOCAL)
 }

@@ -139,6 +139,12 @@ impl TeamsPort {
         *self.silence.lock() = answer.err();
     }
 
+    /// Returns whether the API server says that the gateway's Pod doesn't exist.
+    pub(crate) async fn has_no_pod(&self) -> bool {
+        let (client, namespace) = (&self.session.client, &self.fleet.namespace);
+        added::exists(client, namespace, &self.pod, self.port).await == Ok(false)
+    }
+
     /// Returns the names that the gateways of this one's fleet have now.
     pub(crate) async fn read_pod_names(&self) -> Result<Vec<String>, Failure> {
         Ok(read_gateways(&self.session.client, &self.fleet).await?.0)

@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 
 use crate::{
     session::Levels,
-    team::{Team, TeamFlags, gateway_name},
+    team::{Team, TeamFlags, journal_name},
 };
 use ::page::{
     proxy::{self, Gateways},
@@ -51,12 +51,15 @@ pub async fn run(
     let namespace = args.team.namespace.as_deref();
     let team = Arc::new(Team::connect(&args.team, namespace, levels, environment).await?);
     let (user, level) = team.user();
-    let names = team.gateways.iter().map(gateway_name);
+    let names = team.journals.iter().map(journal_name);
+    let stored = team.journals.iter().filter(|journal| journal.is_stored());
     let context = Context {
         user,
         namespaces: vec![team.namespace.clone()],
         level,
         gateways: names.map(str::to_owned).collect(),
+        stored_journals: stored.map(journal_name).map(str::to_owned).collect(),
+        store_problem: None,
         is_admin_port: false,
     };
     let token = Token::random()?;
@@ -91,10 +94,10 @@ impl Gateways for Team {
         path: String,
         json: String,
     ) -> Option<BoxFuture<'_, Result<(StatusCode, Bytes), String>>> {
-        let mut gateways = self.gateways.iter();
-        let gateway = gateways.find(|it| gateway_name(it) == gateway)?;
+        let mut journals = self.journals.iter();
+        let journal = journals.find(|it| journal_name(it) == gateway)?;
         let exchanging = async move {
-            let answer = gateway.exchange(method, &path, json).await;
+            let answer = journal.exchange(method, &path, json).await;
             answer.map_err(|error| Failure::from(error).in_one_line())
         };
         Some(exchanging.boxed())

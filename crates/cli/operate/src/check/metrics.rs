@@ -26,6 +26,22 @@ pub(super) fn check(
     }
 }
 
+/// Returns whether these are the metrics of a gateway with a store.
+pub(super) fn has_store(answer: &Result<Bytes, String>) -> bool {
+    let text = answer.as_deref().map(String::from_utf8_lossy);
+    text.is_ok_and(|text| metric_value(&text, "store_available").is_some())
+}
+
+/// Returns the sum of a metric over the stored journals, which have it with a label.
+fn sum_of_stored(text: &str, name: &str) -> f64 {
+    let values = text.lines().filter_map(|line| {
+        let rest = line.strip_prefix("zen_fabric_")?.strip_prefix(name)?;
+        let (_labels, value) = rest.strip_prefix('{')?.rsplit_once(' ')?;
+        value.parse::<f64>().ok()
+    });
+    values.sum()
+}
+
 /// Returns the value of a metric without labels from the text of `/metrics`.
 fn metric_value(text: &str, name: &str) -> Option<f64> {
     let line = text.lines().find_map(|line| {
@@ -59,6 +75,8 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
         ));
     }
     if let Some((used, limit)) = value("journal_live_bytes").zip(value("journal_limit_bytes")) {
+        // The journals of a gateway share the limit.
+        let used = used + sum_of_stored(text, "journal_live_bytes");
         let ratio = if limit > 0.0 { used / limit } else { 0.0 };
         let summary = format!("{name}: the journal is {:.0} % full", ratio * 100.0);
         let why = format!("{summary}: cores can't keep up, or Ingestors are paused or held");
@@ -98,7 +116,8 @@ mod tests {
     #[test]
     fn metrics_are_judged() {
         let text = "# HELP zen_fabric_journal_available x\nzen_fabric_journal_available 1\n\
-            zen_fabric_journal_live_bytes 80\nzen_fabric_journal_limit_bytes 100\n\
+            zen_fabric_journal_live_bytes 50\nzen_fabric_journal_limit_bytes 100\n\
+            zen_fabric_journal_live_bytes{journal=\"a\"} 30\n\
             zen_fabric_peer_certificate_expires_timestamp_seconds 1000000\n\
             zen_fabric_engine_observations 70\nzen_fabric_engine_observations_limit 50\n";
         let now = 1_000_000 - 86_400;

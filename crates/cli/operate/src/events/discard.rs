@@ -87,7 +87,7 @@ pub(super) async fn run(
     for client in clients {
         let counted = client.discard(&request).await;
         if let Some(ability) = counted.as_ref().err().and_then(missing_ability) {
-            let gateway = client.pod().unwrap_or("the gateway");
+            let gateway = client.name().unwrap_or("the gateway");
             return Err(
                 format!("{gateway} runs a release that can't {ability}: upgrade it").into(),
             );

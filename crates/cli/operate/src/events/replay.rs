@@ -119,7 +119,7 @@ impl Replay<'_, '_> {
             }
         }
         if let Some(destination) = destination.filter(|_| ids.is_empty()) {
-            let gateway = client.pod().unwrap_or("this gateway");
+            let gateway = client.name().unwrap_or("this gateway");
             writeln!(
                 self.streams.err,
                 "{gateway} has no dead letter of {destination} that wasn't replayed"

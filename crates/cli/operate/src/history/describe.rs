@@ -11,9 +11,10 @@ pub(super) struct Table {
 }
 
 impl Table {
-    pub(super) fn for_first(event: &KeptRequest) -> Self {
+    /// `longest_name` is the length of the longest name that the column GATEWAY is known to get.
+    pub(super) fn for_first(event: &KeptRequest, longest_name: usize) -> Self {
         Self {
-            gateway: event.gateway.len().max(7),
+            gateway: event.gateway.len().max(longest_name).max(7),
             event_id: event.event_id.len().clamp(8, 64),
             event_type: event
                 .event_type

@@ -92,14 +92,15 @@ pub(super) async fn list(
     };
     let is_json = args.json || args.payloads || args.output == Format::Json;
     let (mut events, mut count) = (Merged::new(clients, &request), 0);
-    let mut table = None;
+    let names = clients.iter().filter_map(Client::name);
+    let (mut table, longest_name) = (None, names.map(str::len).max().unwrap_or_default());
     while Some(count) != limit
         && let Some(event) = events.next(streams).await?
     {
         if is_json {
             streams.print_json_line(&event)?;
         } else {
-            let table = table.get_or_insert_with(|| Table::for_first(&event));
+            let table = table.get_or_insert_with(|| Table::for_first(&event, longest_name));
             if count == 0 {
                 writeln!(streams.out, "{}", table.head())?;
             }
@@ -154,7 +155,7 @@ pub(super) async fn show(
 }
 
 pub(super) fn not_found(id: &str, ingestor: &str, clients: &[Client]) -> String {
-    let has_asked_all = clients.iter().any(|client| client.pod().is_some());
+    let has_asked_all = clients.iter().any(Client::is_in_cluster);
     let elsewhere = if has_asked_all {
         ""
     } else {

@@ -27,7 +27,7 @@ impl Notes {
         progress: Progress,
         streams: &mut Streams<'_>,
     ) -> io::Result<()> {
-        let gateway = client.pod().unwrap_or("the gateway");
+        let gateway = client.name().unwrap_or("the gateway");
         let complete_since = progress.complete_since;
         let is_first_answer = self.told.insert(gateway.to_owned());
         let ingestor = &selection.ingestor;

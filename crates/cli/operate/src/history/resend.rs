@@ -101,7 +101,10 @@ impl Run {
         while let Some((client, mut request, reached_before)) = turns.pop_front() {
             let result = client.resend_history(&request).await;
             line.clear();
-            let is_refused = matches!(result, Err(process::Error::Refused { .. }));
+            let is_refused = matches!(
+                result,
+                Err(process::Error::Refused { .. } | process::Error::Missing(_))
+            );
             if let Some(announcement) = self.announcement.take_if(|_| !is_refused) {
                 writeln!(streams.for_people(self.format), "{announcement}")?;
             }

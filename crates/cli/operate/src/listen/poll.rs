@@ -1,4 +1,4 @@
-//! Polls one gateway for new events, and goes on while the service is slow or stands at a breakpoint.
+//! Polls one journal for new events, and goes on while the service is slow or stands at a breakpoint.
 
 use std::{sync::Arc, time::Duration};
 
@@ -7,7 +7,7 @@ use tokio::{
     time::{MissedTickBehavior, interval},
 };
 
-use crate::{process::Client, team::gateway_name};
+use crate::{process::Client, team::journal_name};
 use command::Failure;
 use ops::admin::history::{KeptRequest, LiveRequest};
 
@@ -72,7 +72,7 @@ fn size_of_payload(event: &KeptRequest) -> usize {
 }
 
 pub(super) struct Poller<'a> {
-    gateway: &'a Client,
+    journal: &'a Client,
     ingestor: &'a str,
     buffer: &'a Buffer,
     request: LiveRequest,
@@ -82,9 +82,9 @@ pub(super) struct Poller<'a> {
 }
 
 impl<'a> Poller<'a> {
-    pub(super) fn new(gateway: &'a Client, ingestor: &'a str, buffer: &'a Buffer) -> Self {
+    pub(super) fn new(journal: &'a Client, ingestor: &'a str, buffer: &'a Buffer) -> Self {
         Self {
-            gateway,
+            journal,
             ingestor,
             buffer,
             request: LiveRequest::default(),
@@ -104,15 +104,15 @@ impl<'a> Poller<'a> {
         }
     }
 
-    /// Buffers the gateway's next events, and notes about those that are missing. The error names the gateway.
+    /// Buffers the journal's next events, and notes about those that are missing. The error names the journal.
     pub(super) async fn poll(&mut self) -> Result<(), String> {
-        let pod = gateway_name(self.gateway);
-        let answer = self.gateway.live(self.ingestor, &self.request).await;
+        let (noun, name) = (self.journal.noun(), journal_name(self.journal));
+        let answer = self.journal.live(self.ingestor, &self.request).await;
         let was_silent = std::mem::replace(&mut self.is_silent, answer.is_err());
         let answer = match answer {
             Ok(answer) => answer,
             Err(error) => {
-                let why = format!("gateway {pod}: {}", Failure::from(error).in_one_line());
+                let why = format!("{noun} {name}: {}", Failure::from(error).in_one_line());
                 if !was_silent {
                     self.note(format!("no events from {why}")).await;
                 }
@@ -120,18 +120,18 @@ impl<'a> Poller<'a> {
             }
         };
         if was_silent {
-            self.note(format!("gateway {pod} answers again")).await;
+            self.note(format!("{noun} {name} answers again")).await;
         }
         let has_changed = self
             .tap
             .as_ref()
             .map_or(was_silent, |tap| *tap != answer.tap);
         if has_changed {
-            self.note(format!("may have missed events at {pod}")).await;
+            self.note(format!("may have missed events at {name}")).await;
         }
         if answer.skipped > 0 {
             let count = answer.skipped;
-            self.note(format!("missed {count} events at {pod}")).await;
+            self.note(format!("missed {count} events at {name}")).await;
         }
         (self.tap, self.request.cursor) = (Some(answer.tap), Some(answer.cursor));
         for event in answer.events {

@@ -12,7 +12,9 @@ use super::{DrainMarker, FleetFlags};
 use crate::{
     admin_pods::{self, AdminPod},
     fleet::FleetClient,
-    http as web, replicas, terminal,
+    http as web,
+    journals::{Asked, Lists},
+    replicas, terminal,
 };
 use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::{
@@ -117,8 +119,9 @@ pub(super) fn region_count(known: &RegionsByGateway) -> usize {
     known.values().map(Vec::len).max().unwrap_or(0)
 }
 
-/// Returns signs that the drained region isn't empty: a gateway still accepts events, or the gateways' backlogs exceed
-/// `expected_backlog`, that of Ingestors that can't fail over (`None`: unknown). Unreachable gateways are skipped.
+/// Returns signs that the drained region isn't empty: a gateway still accepts events, a stored journal isn't served, or
+/// the gateways' backlogs exceed `expected_backlog`, that of Ingestors that can't fail over (`None`: unknown).
+/// Unreachable gateways are skipped.
 pub(super) async fn signs_of_events_left(
     fleet: &FleetClient,
     expected_backlog: Option<u64>,
@@ -132,7 +135,7 @@ pub(super) async fn signs_of_events_left(
         let status = gateway.get_via_proxy(&fleet.client, "/gateway").await.ok();
         (gateway, regions, status)
     });
-    let (mut doubts, mut backlog) = (Vec::new(), 0);
+    let (mut doubts, mut backlog, mut lists) = (Vec::new(), 0, Vec::new());
     for (gateway, regions, status) in join_all(requests).await {
         let own_region_accepts = regions.iter().any(|region| region.own && region.takes);
         if own_region_accepts {
@@ -143,8 +146,10 @@ pub(super) async fn signs_of_events_left(
             ));
         }
         let status = status.and_then(|text| serde_json::from_slice::<Status>(&text).ok());
-        backlog += status.map_or(0, |status| status.waiting);
+        backlog += status.as_ref().map_or(0, |status| status.waiting);
+        lists.push(status.and_then(|status| status.store));
     }
+    doubts.extend(Lists(lists).unserved(Asked::All));
     if let Some(unreported) = expected_backlog.and_then(|expected| backlog.checked_sub(expected))
         && unreported > 0
     {
@@ -324,6 +329,23 @@ mod tests {
         assert!(text.starts_with("3 events wait"), "{text}");
         let text = doubts(true, None).await.remove(0);
         assert!(text.contains("configmap zen/f-region-drained"), "{text}");
+    }
+
+    #[tokio::test]
+    async fn unserved_journal_casts_doubt() {
+        let journal = json!({ "name": "gw-1", "holder": "gw-1", "epoch": 1, "waiting": 3, "state": "Unserved" });
+        let mut status = json!(Status::default());
+        status["store"] = json!({ "available": true, "localWaiting": 0, "journals": [journal] });
+        let fleet = FleetClient::simulated(move |_, path| {
+            let answer = match path.rsplit('/').next() {
+                Some("pods") => json!({ "items": [pod("gw-0")] }),
+                Some("gateway") => status.clone(),
+                _ => json!([]),
+            };
+            std::future::ready(Ok((200, answer.to_string())))
+        });
+        let doubts = signs_of_events_left(&fleet, Some(0)).await;
+        assert!(doubts[0].starts_with("journal gw-1 is not served"));
     }
 
     #[test]

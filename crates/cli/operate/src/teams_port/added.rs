@@ -34,7 +34,12 @@ pub(super) async fn find(
 }
 
 /// Asks by `pods/proxy` whether a Pod exists, since teams may not get Pods.
-async fn exists(client: &Client, namespace: &str, pod: &str, port: u16) -> Result<bool, String> {
+pub(super) async fn exists(
+    client: &Client,
+    namespace: &str,
+    pod: &str,
+    port: u16,
+) -> Result<bool, String> {
     let failed = |why: String| format!("cannot find out whether there is a gateway {pod}: {why}");
     let uri = format!("/api/v1/namespaces/{namespace}/pods/https:{pod}:{port}/proxy/v1");
     let request = Request::get(uri).body(Body::empty());
