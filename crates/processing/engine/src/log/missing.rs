@@ -98,11 +98,16 @@ impl GatewayJournal {
         is_away.then(|| self.unreachable_for(now))
     }
 
-    /// Returns an Ingestor's state, without what concerns only new events if those go to another journal.
+    /// Returns an Ingestor's state, without what another journal of the gateway speaks for: the trouble of new events
+    /// if those go elsewhere, and the hook, whose registrar runs beside the local journal.
     pub(crate) fn current_facts(&self, uid: &IngestorUid) -> Option<IngestorState> {
         let mut facts = self.states.facts(uid)?;
-        if self.role().refuses_events() {
+        let role = self.role();
+        if role.refuses_events() {
             (facts.share_full, facts.single) = (false, false);
+        }
+        if role.is_stored() {
+            facts.registration = None;
         }
         Some(facts)
     }

@@ -7,7 +7,7 @@ use base::{
 };
 use journal::{
     Local,
-    facts::{FactSource, IngestorState},
+    facts::{FactSource, HookReport, IngestorState},
     wal::{Options, Wal},
 };
 
@@ -24,7 +24,7 @@ const ACCEPTING: JournalRole = JournalRole::Local {
     is_idle: false,
 };
 
-/// A gateway at which every Ingestor's share is full, and whose last event was stored in one region only.
+/// A gateway at which every Ingestor has a hook and a full share, and stored its last event in one region only.
 #[derive(Debug, Default)]
 struct Troubled(watch::Sender<u64>);
 
@@ -33,6 +33,7 @@ impl FactSource for Troubled {
         Some(IngestorState {
             share_full: true,
             single: true,
+            registration: Some(HookReport::default()),
             ..IngestorState::default()
         })
     }
@@ -123,6 +124,14 @@ async fn a_journal_that_accepts_nothing_reports_no_trouble_with_new_events() {
         let journal = attach(&start().0, 1, "gw-0", role);
         let facts = journal.current_facts(&uid()).unwrap();
         assert_eq!((facts.share_full, facts.single), (is_shown, is_shown));
+    }
+}
+
+#[tokio::test]
+async fn a_stored_journal_is_offered_no_hook() {
+    for (role, is_able) in [(IDLE, true), (STORED, false)] {
+        let facts = attach(&start().0, 1, "gw-0", role).current_facts(&uid());
+        assert_eq!(facts.unwrap().registration.is_some(), is_able);
     }
 }
 

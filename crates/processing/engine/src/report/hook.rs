@@ -6,7 +6,6 @@ use super::StatusReporter;
 use crate::status::registration::{self, Gateways};
 use api::{Ingestor, IngestorStatus};
 use base::IngestorUid;
-use controllers::Gateway as _;
 
 impl StatusReporter {
     /// Sets `status.registration` and the condition `HookHealthy`.
@@ -36,10 +35,8 @@ impl StatusReporter {
             ..Gateways::default()
         };
         for journal in self.view.journals() {
-            // A gateway runs its registrar beside its local journal.
-            let has_registrar = !journal.role().is_stored();
-            if has_registrar && journal.has_answered() && !journal.is_unreachable() {
-                let facts = journal.states.facts(uid);
+            if journal.has_answered() && !journal.is_unreachable() {
+                let facts = journal.current_facts(uid);
                 let report = facts.and_then(|facts| facts.registration);
                 gateways.reachable.push((journal.id, report));
             }
