@@ -25,6 +25,9 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     fn sync_dir(&self) -> io::Result<()>;
     /// Unlocks the directory, so that other processes can use it. To be called once the files in it are closed.
     fn release(&self) {}
+    /// Blocks until a sync could begin at once. A writer calls it before it collects what to write, so that a disk
+    /// which spaces its syncs gets all that has arrived meanwhile.
+    fn wait_for_turn(&self) {}
 }
 
 /// An open file.

@@ -7,6 +7,7 @@
 
 pub mod backoff;
 mod compat;
+pub mod condition;
 pub mod disk;
 mod event;
 mod ids;

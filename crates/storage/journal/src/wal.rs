@@ -35,6 +35,7 @@ mod read;
 mod recover;
 mod scan;
 mod segments;
+mod sharing;
 mod stage;
 mod stats;
 mod subscription;
@@ -109,7 +110,19 @@ impl Wal {
         clock: Arc<dyn Clock>,
     ) -> Result<Arc<Self>, OpenError> {
         options.validate()?;
-        let disk = Arc::new(RealDisk::open(dir)?);
+        Self::open_disk(Arc::new(RealDisk::open(dir)?), options, clock)
+    }
+
+    /// Opens the journal on `disk`, or begins a new one there. This blocks while it reads the whole journal.
+    ///
+    /// # Errors
+    /// The options contradict each other, or the journal can't be read.
+    pub fn open_disk(
+        disk: Arc<dyn disk::Disk>,
+        options: Options,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Arc<Self>, OpenError> {
+        options.validate()?;
         let new_identity = (LogId(rand::random()), rand::random());
         let recovered = recover::recover(disk.as_ref(), &options, clock.now(), new_identity)?;
         Self::start(Engine::new(disk, options, clock, recovered))

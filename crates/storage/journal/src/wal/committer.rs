@@ -78,6 +78,7 @@ fn panic_failure() -> CommitFailure {
 fn commit_until_closed(engine: &Engine) {
     let idle_wait = Duration::from_millis(DISK_RETRY_MS.unsigned_abs());
     loop {
+        engine.disk.wait_for_turn();
         let next = engine.commit_round();
         let mut state = wait_for_more_events(engine, engine.state());
         if !state.staged.is_empty() {

@@ -25,9 +25,9 @@ use super::{
     disk::{Disk, DiskFile},
     format::{BATCH_HEADER_LEN, BatchHeader, CrcSeed, SegmentEnd, SegmentId},
     index::to_u64,
-    memory::{DEAD_LETTERS_BYTES, LARGE_FETCHES_BYTES, ReadBudget},
     options::{Durability, Options},
     recover::Recovered,
+    sharing::Sharing,
     stage::{StagedCommit, State},
     trim::TrimProgress,
 };
@@ -51,8 +51,7 @@ pub(super) struct Engine {
     pub(super) log_id: LogId,
     pub(super) crc_seed: CrcSeed,
     pub(super) salt: u64,
-    pub(super) large_fetches: ReadBudget,
-    pub(super) dead_letter_reads: ReadBudget,
+    pub(super) sharing: Sharing,
     /// Held while the file with the notes on dead letters is written.
     pub(super) notes_file: Mutex<()>,
     state: Mutex<State>,
@@ -128,8 +127,7 @@ impl Engine {
             log_id: recovered.log,
             crc_seed: CrcSeed::for_log(recovered.salt),
             salt: recovered.salt,
-            large_fetches: ReadBudget::new(LARGE_FETCHES_BYTES),
-            dead_letter_reads: ReadBudget::new(DEAD_LETTERS_BYTES),
+            sharing: Sharing::new(recovered.index.live_bytes),
             notes_file: Mutex::default(),
             writer: Mutex::new(WriterState {
                 active: None,
@@ -195,6 +193,7 @@ impl Engine {
         if !is_idle {
             self.commit(&mut writer, &mut staged, copies, now);
         }
+        self.sharing.publish_live_bytes(self.state().live_bytes());
         if is_idle && !self.wants_trim(&writer) {
             NextStep::Idle
         } else {

@@ -15,7 +15,8 @@ pub(super) const LARGE_FETCHES_BYTES: u32 = 64 * 1_024 * 1_024;
 /// was read, as an entry, and in the group commit.
 pub(super) const DEAD_LETTERS_BYTES: u32 = 16 * 1_024 * 1_024;
 
-#[derive(Debug)]
+/// Clones share the budget.
+#[derive(Clone, Debug)]
 pub(super) struct ReadBudget {
     free: Arc<Semaphore>,
     total: u32,

@@ -212,7 +212,8 @@ impl WalSubscription {
     /// Waits until a large event of `bytes` may be read.
     async fn reserve_large(&self, bytes: u32) -> Permits {
         let turn = self.large_fetch.reserve(1).await;
-        [turn, self.engine.large_fetches.reserve(bytes).await]
+        let budget = self.engine.sharing.reads().large_fetches;
+        [turn, budget.reserve(bytes).await]
     }
 
     /// Reads an Ingestor's unfinished events after the position `after`, up to `limit`. Counts and skips damaged ones.

@@ -208,7 +208,8 @@ impl Engine {
         let live = self
             .options
             .max_live_bytes()
-            .saturating_sub(state.live_bytes());
+            .saturating_sub(state.live_bytes())
+            .saturating_sub(self.sharing.used_by_others());
         let disk = self.options.total_bytes.saturating_sub(state.disk_bytes());
         live.min(disk).saturating_sub(state.pending_total_bytes)
     }

@@ -128,7 +128,8 @@ impl WalSubscription {
                 queued.location.len,
             )
         };
-        let _memory = self.engine.dead_letter_reads.reserve(bytes).await;
+        let budget = self.engine.sharing.reads().dead_letters;
+        let _memory = budget.reserve(bytes).await;
         let event = match read_entries(vec![source], self.engine.crc_seed).await.pop() {
             Some(ReadResult::Payload(_, payload)) => payload,
             Some(ReadResult::Failed(error)) => {
