@@ -1,1 +1,57 @@
-//! Keeps the files of journals in object storage.
+//! Keeps the files of journals in object storage, so that another gateway can adopt a journal whose gateway is gone.
+//!
+//! ```text
+//!  Wal, History ─▶ disk ─▶ volume ─▶ cache on the local disk
+//!                            ├─▶ commits ────▶ ┐
+//!                            ├─▶ checkpoint ─▶ ├─ client ─▶ objects ─▶ the store
+//!  keeper ─▶ tenure ─────────┴── restore ◀──── ┘
+//! ```
+//!
+//! - `keeper` watches the heads of all journals, and `head` decides which of them to take.
+//! - `tenure` is one gateway's time with one journal, from the takeover to the release.
+//! - `volume` has that journal's files, and the changes that wait for the next commit.
+//! - `format` and `keys` say what the objects contain, and `client` repeats requests until their outcome is known.
+//!
+//! docs/dev/store.md explains the format and the protocol.
+
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+/// Is true if the simulation has planted this mistake, to show that it finds it. Outside tests it is `false`.
+macro_rules! planted {
+    ($mistake:ident) => {{
+        #[cfg(test)]
+        let is_planted = crate::tests::is_planted(crate::tests::Mistake::$mistake);
+        #[cfg(not(test))]
+        let is_planted = false;
+        is_planted
+    }};
+}
+
+mod bucket;
+mod cache;
+mod checkpoint;
+mod client;
+mod commits;
+mod context;
+mod disk;
+mod failure;
+mod file;
+mod format;
+mod head;
+mod host;
+mod keeper;
+mod keys;
+mod lease;
+mod metrics;
+mod objects;
+mod probe;
+mod restore;
+mod status;
+mod tenure;
+mod volume;
+
+pub use bucket::{Bucket, Location};
+pub use host::{HeldJournal, Host, Settings, Stack, Usage};
+pub use keeper::Keeper;
+pub use lease::Lease;
+pub use status::{JournalState, JournalStatus, StartError, Status};

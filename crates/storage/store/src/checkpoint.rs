@@ -1,0 +1,221 @@
+//! Writes checkpoints, which replace the commits before them, and deletes what they replace.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use base::disk::DiskFile;
+use bytes::Bytes;
+use futures::{StreamExt as _, stream};
+
+use crate::{
+    context::{PARALLEL_REQUESTS, blocking, random_id},
+    file::{Block, Layout},
+    format::{Checkpoint, CheckpointId, StoredBlock, StoredFile},
+    objects::Listed,
+    volume::{Fault, Node, Volume},
+};
+
+/// Interval at which a holder looks whether a checkpoint is due.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// The files as they were after one commit. Their bytes are read later, while appends go on.
+pub(crate) struct Snapshot {
+    commit: u64,
+    files: Vec<Arc<FileSnapshot>>,
+}
+
+struct FileSnapshot {
+    path: String,
+    node: Arc<Node>,
+    layout: Layout,
+    changed_through: Option<Arc<dyn DiskFile>>,
+}
+
+impl Snapshot {
+    pub(crate) fn of(files: &BTreeMap<String, Arc<Node>>, commit: u64) -> Self {
+        let of_file = |(path, node): (&String, &Arc<Node>)| {
+            let meta = node.meta.lock();
+            Arc::new(FileSnapshot {
+                path: path.clone(),
+                node: Arc::clone(node),
+                layout: meta.layout.clone(),
+                changed_through: meta.changed_through.clone(),
+            })
+        };
+        let files = files.iter().map(of_file).collect();
+        Self { commit, files }
+    }
+}
+
+/// A checkpoint that is in the store. It counts once the head names it.
+pub(crate) struct Uploaded {
+    pub(crate) id: CheckpointId,
+    pub(crate) key_ids: BTreeSet<String>,
+    checkpoint: Checkpoint,
+}
+
+impl Volume {
+    pub(crate) async fn wait_until_checkpoint_is_due(&self) {
+        let sizes = self.context.sizes;
+        loop {
+            let growth = self.state.lock().backlog.since_checkpoint;
+            let is_old = |since| self.context.now() >= since + sizes.checkpoint_after;
+            if growth.since.is_some_and(is_old)
+                || growth.commits >= sizes.checkpoint_commits
+                || growth.bytes >= sizes.checkpoint_bytes
+            {
+                return;
+            }
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
+    }
+
+    /// Uploads the changed blocks, and then the checkpoint that names all blocks.
+    pub(crate) async fn upload_checkpoint(self: &Arc<Self>) -> Result<Uploaded, Fault> {
+        let checkpoint = loop {
+            let snapshot = self.snapshot().await?;
+            if let Some(checkpoint) = self.upload_blocks(&snapshot).await? {
+                break checkpoint;
+            }
+        };
+        let id = CheckpointId {
+            epoch: self.epoch,
+            id: random_id(),
+        };
+        let (keys, name) = (self.context.keys(), self.data.checkpoint(&id));
+        let object = serde_json::to_vec(&checkpoint)
+            .map_err(|error| error.to_string())
+            .and_then(|json| keys.encrypt(&name, &json))
+            .map_err(Fault::Failed)?;
+        self.context.client.overwrite(&name, &object).await;
+        let key_ids = checkpoint.blocks().map(|block| block.key_id.clone());
+        let key_ids = key_ids.chain([keys.current_id()]).collect();
+        Ok(Uploaded {
+            id,
+            key_ids,
+            checkpoint,
+        })
+    }
+
+    /// `None`: bytes of the snapshot were overwritten or cut off before they were read.
+    async fn upload_blocks(
+        self: &Arc<Self>,
+        snapshot: &Snapshot,
+    ) -> Result<Option<Checkpoint>, Fault> {
+        let (volume, files) = (Arc::clone(self), snapshot.files.clone());
+        blocking(move || volume.sync_cache(&files)).await?;
+        let mut uploads = Vec::new();
+        for (number, file) in snapshot.files.iter().enumerate() {
+            for (index, block) in file.layout.blocks().iter().enumerate() {
+                if matches!(block, Block::Changed(_)) {
+                    let upload = Arc::clone(self).upload_block(Arc::clone(file), index);
+                    uploads.push(async move { ((number, index), upload.await) });
+                }
+            }
+        }
+        let mut uploads = stream::iter(uploads).buffer_unordered(PARALLEL_REQUESTS);
+        let mut uploaded = BTreeMap::new();
+        while let Some((place, block)) = uploads.next().await {
+            let Some(block) = block? else {
+                return Ok(None);
+            };
+            uploaded.insert(place, Arc::new(block));
+        }
+        let mut files = BTreeMap::new();
+        for (number, file) in snapshot.files.iter().enumerate() {
+            let stored = |(index, block): (usize, &Block)| match block {
+                Block::Changed(_) => uploaded.remove(&(number, index)),
+                Block::Cached(stored) | Block::Stored(stored) => Some(Arc::clone(stored)),
+            };
+            let blocks = file.layout.blocks().iter().enumerate();
+            let blocks: Vec<_> = blocks.filter_map(stored).collect();
+            let mut meta = file.node.meta.lock();
+            if meta.layout.note_checkpoint(&file.layout, &blocks) {
+                meta.changed_through = None;
+            }
+            let length = file.layout.length();
+            files.insert(file.path.clone(), StoredFile { length, blocks });
+        }
+        let commit = snapshot.commit;
+        Ok(Some(Checkpoint { commit, files }))
+    }
+
+    /// Syncs the changed files. Only that reveals whether the kernel has lost a write, and now reads zeros there.
+    fn sync_cache(&self, files: &[Arc<FileSnapshot>]) -> Result<(), Fault> {
+        for cached in files.iter().filter_map(|it| it.changed_through.as_ref()) {
+            let _entered = self.enter()?;
+            cached.sync().map_err(|error| self.distrust_cache(error))?;
+        }
+        Ok(())
+    }
+
+    async fn upload_block(
+        self: Arc<Self>,
+        file: Arc<FileSnapshot>,
+        index: usize,
+    ) -> Result<Option<StoredBlock>, Fault> {
+        let bytes = file.layout.bytes_of(index);
+        // The block is in memory twice while it is encrypted.
+        let _memory = self.context.reserve(2 * (bytes.end - bytes.start)).await;
+        let volume = Arc::clone(&self);
+        let Some((block, object)) = blocking(move || volume.pack_block(&file, index)).await? else {
+            return Ok(None);
+        };
+        let name = self.data.block(&block);
+        self.context.client.overwrite(&name, &object).await;
+        Ok(Some(block))
+    }
+
+    fn pack_block(
+        &self,
+        file: &FileSnapshot,
+        index: usize,
+    ) -> Result<Option<(StoredBlock, Bytes)>, Fault> {
+        let plain = {
+            let _content = file.node.content.lock();
+            let _entered = self.enter()?;
+            let is_intact = file.node.meta.lock().layout.only_grew_since(&file.layout);
+            if !is_intact && !planted!(CheckpointIgnoresRewrites) {
+                return Ok(None);
+            }
+            let closed = || Fault::Failed(format!("{} has changed but isn't open", file.path));
+            let cached = file.changed_through.as_deref().ok_or_else(closed)?;
+            Self::read_all(cached, file.layout.bytes_of(index))?
+        };
+        let keys = self.context.keys();
+        let block = StoredBlock {
+            epoch: self.epoch,
+            id: random_id(),
+            sha256: Self::sha256(&plain),
+            key_id: keys.current_id(),
+        };
+        let object = keys.encrypt(&self.data.block(&block), &plain);
+        Ok(Some((block, object.map_err(Fault::Failed)?)))
+    }
+
+    /// Deletes what a checkpoint replaces. The head must name it.
+    pub(crate) async fn delete_replaced(&self, current: &Uploaded) {
+        let blocks = current.checkpoint.blocks().map(|it| self.data.block(it));
+        let needed: HashSet<_> = blocks.chain([self.data.checkpoint(&current.id)]).collect();
+        let is_replaced = |object: &Listed| match self.data.parse(&object.name) {
+            None => false,
+            // A successor has written it.
+            Some((epoch, _)) if epoch > self.epoch => planted!(CleanLaterEpochs),
+            // A seal stops its epoch's writer, however late that wakes.
+            Some((_, Some(_))) if object.bytes == 0 => planted!(CleanSeals),
+            Some((epoch, Some(number))) => {
+                epoch < self.epoch
+                    || number <= current.checkpoint.commit
+                    || planted!(CleanLaterCommits)
+            }
+            Some((_, None)) => !needed.contains(&object.name),
+        };
+        let client = &self.context.client;
+        let listed = client.list(self.data.name()).await.into_iter();
+        let replaced: Vec<_> = listed.filter(is_replaced).map(|it| it.name).collect();
+        client.delete(self.data.name(), &replaced).await;
+    }
+}

@@ -1,0 +1,107 @@
+//! Bundles what all parts of the keeper share.
+
+use std::{
+    panic::resume_unwind,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use base::{tasks::Tasks, time::Clock};
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    sync::{Semaphore, SemaphorePermit},
+};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    Host, Settings,
+    cache::Caches,
+    client::Client,
+    format::{BLOCK_BYTES, hex},
+    keys::Keys,
+    metrics::Metrics,
+};
+
+/// Number of requests that one restore or checkpoint has open. 500 commits then take 16 round trips.
+pub(crate) const PARALLEL_REQUESTS: usize = 32;
+
+/// Bytes of blocks that all restores and checkpoints together have in memory. Further blocks wait.
+pub(crate) const TRANSFER_BYTES: u32 = 32 << 20;
+
+/// Sizes that tests lower, to reach them quickly.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sizes {
+    pub(crate) block_bytes: u64,
+    /// A checkpoint follows a change after this time, or after so many commits or bytes. These bound what a takeover
+    /// must replay.
+    pub(crate) checkpoint_after: Duration,
+    pub(crate) checkpoint_commits: u64,
+    pub(crate) checkpoint_bytes: u64,
+}
+
+impl Default for Sizes {
+    fn default() -> Self {
+        Self {
+            block_bytes: BLOCK_BYTES,
+            checkpoint_after: Duration::from_mins(1),
+            checkpoint_commits: 500,
+            checkpoint_bytes: 64 << 20,
+        }
+    }
+}
+
+pub(crate) struct Context {
+    pub(crate) settings: Settings,
+    pub(crate) sizes: Sizes,
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) caches: Arc<dyn Caches>,
+    pub(crate) client: Client,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) metrics: Metrics,
+    pub(crate) tasks: Tasks,
+    /// For threads that must wait for a request.
+    pub(crate) runtime: Handle,
+    /// Cancelled when the gateway is about to stop or retire.
+    pub(crate) leaving: CancellationToken,
+    pub(crate) transfers: Semaphore,
+}
+
+impl Context {
+    pub(crate) fn now(&self) -> Instant {
+        self.clock.instant()
+    }
+
+    pub(crate) fn keys(&self) -> &Keys {
+        &self.settings.bucket.keys
+    }
+
+    pub(crate) async fn sleep_until(&self, deadline: Instant) {
+        if deadline > self.now() {
+            base::wait::sleep_until(self.clock.as_ref(), Some(deadline)).await;
+        }
+    }
+
+    /// Waits until a block of `bytes` may be in memory. The semaphore is never closed.
+    pub(crate) async fn reserve(&self, bytes: u64) -> Option<SemaphorePermit<'_>> {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).min(TRANSFER_BYTES);
+        self.transfers.acquire_many(bytes).await.ok()
+    }
+}
+
+pub(crate) fn random_id() -> String {
+    hex(&rand::random::<[u8; 16]>())
+}
+
+/// Runs `work` on a thread that may block. It goes on if the future is dropped.
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    // The simulation has one thread, so that a seed repeats its history.
+    if cfg!(test) && Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+        return work();
+    }
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => result,
+        Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
+        // The runtime is shutting down, and drops the caller next.
+        Err(_) => std::future::pending().await,
+    }
+}

@@ -1,0 +1,103 @@
+//! Presents one area of a volume as a `Disk`, for the journal and the history.
+
+use std::{io, sync::Arc};
+
+use base::disk::{Disk, DiskFile};
+
+use crate::{
+    cache::Area,
+    volume::{OpenFile, Volume},
+};
+
+/// A disk whose changes are durable when they are in the store.
+#[derive(Clone, Debug)]
+pub(crate) struct StoredDisk {
+    pub(crate) volume: Arc<Volume>,
+    pub(crate) area: Area,
+}
+
+impl StoredDisk {
+    fn wrap(&self, file: OpenFile) -> Arc<dyn DiskFile> {
+        let disk = self.clone();
+        Arc::new(StoredDiskFile { disk, file })
+    }
+}
+
+impl Disk for StoredDisk {
+    fn list(&self) -> io::Result<Vec<String>> {
+        let _entered = self.volume.enter()?;
+        Ok(self.volume.names(self.area))
+    }
+
+    fn create(&self, name: &str, allocate: u64) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.wrap(self.volume.create(&self.area.path(name), allocate)?))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
+        Ok(self.wrap(self.volume.open_file(&self.area.path(name))?))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        let (from, to) = (self.area.path(from), self.area.path(to));
+        self.volume.rename(&from, &to)
+    }
+
+    fn remove(&self, name: &str) -> io::Result<()> {
+        self.volume.remove(&self.area.path(name))
+    }
+
+    /// Waits for a commit, however long the store is down: after an error the journal would try a new segment four
+    /// times a second. The history needn't wait. Its changes are stored no later than the journal's next ones, by
+    /// which the journal forgets what the history has taken.
+    fn sync_dir(&self) -> io::Result<()> {
+        match self.area {
+            Area::Journal => Ok(self.volume.commit_blocking()?),
+            Area::History => Ok(self.volume.check()?),
+        }
+    }
+
+    fn wait_for_turn(&self) {
+        self.volume.wait_for_turn();
+    }
+}
+
+#[derive(Debug)]
+struct StoredDiskFile {
+    disk: StoredDisk,
+    file: OpenFile,
+}
+
+impl DiskFile for StoredDiskFile {
+    fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let (volume, meta) = (&self.disk.volume, &self.file.node.meta);
+        volume.wait_for_room()?;
+        let touched = meta.lock().layout.touched_by_write(offset, bytes.len());
+        volume.load_blocking(&self.file, touched)?;
+        volume.write(&self.file, offset, bytes)
+    }
+
+    fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
+        let volume = &self.disk.volume;
+        let left = self.len()?.saturating_sub(offset);
+        let len = usize::try_from(left).map_or(into.len(), |left| left.min(into.len()));
+        volume.load_blocking(&self.file, offset..offset + len as u64)?;
+        let _entered = volume.enter()?;
+        let into = into.get_mut(..len).unwrap_or_default();
+        self.file.cached.read_at(offset, into)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.disk.sync_dir()
+    }
+
+    fn truncate(&self, len: u64) -> io::Result<()> {
+        let volume = &self.disk.volume;
+        let touched = self.file.node.meta.lock().layout.touched_by_truncation(len);
+        volume.load_blocking(&self.file, touched)?;
+        volume.truncate(&self.file, len)
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.file.node.meta.lock().layout.length())
+    }
+}

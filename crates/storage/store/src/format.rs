@@ -1,0 +1,190 @@
+//! Defines the names of the objects, and the content of commits and checkpoints. It does no I/O.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use serde::{Deserialize, Serialize};
+
+/// Version of heads and of all that is in `data/`. A release takes no journal of a format that it doesn't know.
+pub(crate) const FORMAT: u8 = 1;
+
+/// Size of each block of a file but the last. A checkpoint uploads a changed block whole, and 1 GiB takes 256 requests.
+pub(crate) const BLOCK_BYTES: u64 = 4 << 20;
+
+pub(crate) const HEADS: &str = "heads";
+
+pub(crate) fn head_name(journal: &str) -> String {
+    format!("{HEADS}/{journal}")
+}
+
+pub(crate) fn wanted_name(journal: &str) -> String {
+    format!("wanted/{journal}")
+}
+
+/// Returns whether `name` can be one part of an object's name, and the name of a folder.
+pub(crate) fn is_plain_name(name: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    (1..=253).contains(&name.len()) && !name.starts_with('.') && name.bytes().all(is_plain)
+}
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// The folder `data/ID` with all data of one journal.
+#[derive(Clone, Debug)]
+pub(crate) struct DataFolder(String);
+
+impl DataFolder {
+    pub(crate) fn of(journal_id: &str) -> Self {
+        Self(format!("data/{journal_id}"))
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.0
+    }
+
+    pub(crate) fn epoch(&self, epoch: u64) -> String {
+        format!("{}/{epoch}", self.0)
+    }
+
+    pub(crate) fn commit(&self, epoch: u64, number: u64) -> String {
+        format!("{}/{epoch}/commit-{number:020}", self.0)
+    }
+
+    pub(crate) fn block(&self, block: &StoredBlock) -> String {
+        format!("{}/{}/block-{}", self.0, block.epoch, block.id)
+    }
+
+    pub(crate) fn checkpoint(&self, checkpoint: &CheckpointId) -> String {
+        let CheckpointId { epoch, id } = checkpoint;
+        format!("{}/{epoch}/checkpoint-{id}", self.0)
+    }
+
+    /// Returns the epoch of an object, and its number if it is a commit. `None`: no gateway writes such a name.
+    pub(crate) fn parse(&self, name: &str) -> Option<(u64, Option<u64>)> {
+        let below = name.strip_prefix(&self.0)?.strip_prefix('/')?;
+        let (epoch, rest) = below.split_once('/')?;
+        let number = match rest.split_once('-')? {
+            ("commit", number) => Some(number.parse().ok()?),
+            ("block" | "checkpoint", _) => None,
+            _ => return None,
+        };
+        Some((epoch.parse().ok()?, number))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CheckpointId {
+    pub(crate) epoch: u64,
+    pub(crate) id: String,
+}
+
+/// All files of a journal and its history, as they were after one commit.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Checkpoint {
+    /// Number of that commit in the checkpoint's epoch. 0: the files as the epoch began with them.
+    pub(crate) commit: u64,
+    /// By path: `journal/NAME` or `history/NAME`.
+    pub(crate) files: BTreeMap<String, StoredFile>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct StoredFile {
+    pub(crate) length: u64,
+    pub(crate) blocks: Vec<Arc<StoredBlock>>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct StoredBlock {
+    pub(crate) epoch: u64,
+    pub(crate) id: String,
+    /// Of the plain content, by which a cached block is recognized.
+    pub(crate) sha256: String,
+    pub(crate) key_id: String,
+}
+
+impl Checkpoint {
+    pub(crate) fn blocks(&self) -> impl Iterator<Item = &StoredBlock> {
+        let files = self.files.values();
+        files.flat_map(|file| &file.blocks).map(Arc::as_ref)
+    }
+}
+
+/// What a commit does to the file at one path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Change<'a> {
+    Create,
+    Write { offset: u64, bytes: &'a [u8] },
+    Truncate { length: u64 },
+    Rename { to: &'a str },
+    Remove,
+}
+
+impl<'a> Change<'a> {
+    /// Appends the change to a commit: the path, a byte for its kind, and its fields.
+    pub(crate) fn encode(self, path: &str, commit: &mut Vec<u8>) {
+        put_bytes(commit, path.as_bytes());
+        match self {
+            Self::Create => commit.push(1),
+            Self::Write { offset, bytes } => {
+                commit.push(2);
+                commit.extend_from_slice(&offset.to_le_bytes());
+                put_bytes(commit, bytes);
+            }
+            Self::Truncate { length } => {
+                commit.push(3);
+                commit.extend_from_slice(&length.to_le_bytes());
+            }
+            Self::Rename { to } => {
+                commit.push(4);
+                put_bytes(commit, to.as_bytes());
+            }
+            Self::Remove => commit.push(5),
+        }
+    }
+
+    /// Returns the changes of a commit in their order, each with its path. `None`: it isn't a commit.
+    pub(crate) fn decode_all(mut commit: &'a [u8]) -> Option<Vec<(&'a str, Self)>> {
+        let rest = &mut commit;
+        let mut changes = Vec::new();
+        while !rest.is_empty() {
+            let path = take_text(rest)?;
+            let change = match rest.split_off_first()? {
+                1 => Self::Create,
+                2 => Self::Write {
+                    offset: take_number(rest)?,
+                    bytes: take_bytes(rest)?,
+                },
+                3 => Self::Truncate {
+                    length: take_number(rest)?,
+                },
+                4 => Self::Rename {
+                    to: take_text(rest)?,
+                },
+                5 => Self::Remove,
+                _ => return None,
+            };
+            changes.push((path, change));
+        }
+        Some(changes)
+    }
+}
+
+fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    out.extend_from_slice(&(bytes.len() as u64).to_le_bytes());
+    out.extend_from_slice(bytes);
+}
+
+fn take_number(rest: &mut &[u8]) -> Option<u64> {
+    Some(u64::from_le_bytes(rest.split_off(..8)?.try_into().ok()?))
+}
+
+fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let len = usize::try_from(take_number(rest)?).ok()?;
+    rest.split_off(..len)
+}
+
+fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
+    str::from_utf8(take_bytes(rest)?).ok()
+}

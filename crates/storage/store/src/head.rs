@@ -1,0 +1,256 @@
+//! Defines a journal's head, and decides what a gateway does about one that it doesn't hold. It does no I/O.
+
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+use serde::{Deserialize, Serialize};
+
+use crate::format::{CheckpointId, FORMAT, is_plain_name};
+
+/// Time between two writes of a head. Three in a row may fail before the lease ends.
+pub(crate) const RENEW_EVERY: Duration = Duration::from_secs(2);
+
+/// Time for which a holder may send, from its first attempt of the last successful write of the head.
+pub(crate) const LEASE: Duration = Duration::from_secs(8);
+
+/// Time for which a head must be unchanged before it is taken. The 2 s beyond the lease allow for clocks of different
+/// speed, and for requests that began just before its end.
+pub(crate) const SILENCE: Duration = Duration::from_secs(10);
+
+/// Longest time between two reads of a gateway that runs: a pause of 1 s, and two requests of 2 s. After a longer one
+/// it was frozen, perhaps together with the holder.
+const LONGEST_GAP: Duration = Duration::from_secs(6);
+
+/// Number of journals below one prefix. One gateway must have the memory to serve them all.
+pub(crate) const MAX_JOURNALS: usize = 8;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Phase {
+    #[default]
+    Held,
+    /// The holder will release the journal soon, so others fetch its blocks.
+    Leaving,
+    /// The holder has closed the journal, and any gateway may take it at once.
+    Released,
+    /// An adopter has closed the journal, and the gateway of its name may take it at once.
+    Returned,
+}
+
+impl Phase {
+    pub(crate) const fn is_closed(self) -> bool {
+        matches!(self, Self::Released | Self::Returned)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Head {
+    pub(crate) format: u8,
+    /// Names the folder with the journal's data. It is random, so that a new journal never finds an old one's.
+    pub(crate) id: String,
+    pub(crate) cluster: String,
+    pub(crate) epoch: u64,
+    pub(crate) holder: String,
+    /// Random for each takeover, so that two takers never write equal bytes.
+    pub(crate) incarnation: String,
+    /// Rises with each write, because equal bytes have an equal `ETag`.
+    pub(crate) beat: u64,
+    pub(crate) phase: Phase,
+    /// `None` until the journal is first opened.
+    pub(crate) checkpoint: Option<CheckpointId>,
+    /// A commit of the checkpoint's epoch that is known to be stored. Later ones may exist.
+    pub(crate) commit: u64,
+    /// The keys that a restore may need.
+    pub(crate) key_ids: BTreeSet<String>,
+    pub(crate) waiting: u64,
+    pub(crate) bytes: u64,
+}
+
+impl Head {
+    /// Returns the head of a journal that nobody has taken yet.
+    pub(crate) fn unborn(id: String, cluster: String) -> Self {
+        Self {
+            format: FORMAT,
+            id,
+            cluster,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn parse(json: &[u8]) -> Result<Self, String> {
+        #[derive(Deserialize)]
+        struct Versioned {
+            format: u64,
+        }
+        if let Ok(Versioned { format }) = serde_json::from_slice(json)
+            && format != u64::from(FORMAT)
+        {
+            return Err(format!(
+                "its head has format {format}, and this release knows only {FORMAT}: upgrade the gateway"
+            ));
+        }
+        let head = serde_json::from_slice::<Self>(json).ok();
+        head.filter(|head| is_plain_name(&head.id)).ok_or_else(|| {
+            "its head isn't what a gateway has written: put an undamaged copy back".to_owned()
+        })
+    }
+
+    /// Returns the head by which `holder` takes the journal.
+    pub(crate) fn taken_by(mut self, holder: &str, incarnation: String, key_id: String) -> Self {
+        self.key_ids.insert(key_id);
+        Self {
+            epoch: self.epoch.saturating_add(1),
+            holder: holder.to_owned(),
+            incarnation,
+            beat: self.beat.wrapping_add(1),
+            phase: Phase::Held,
+            ..self
+        }
+    }
+
+    /// Returns why a gateway of this `cluster` and with these keys must not use the prefix of this head.
+    pub(crate) fn objection(
+        &self,
+        name: &str,
+        cluster: &str,
+        has_key: impl Fn(&str) -> bool,
+    ) -> Option<String> {
+        if self.cluster != cluster {
+            return Some(format!(
+                "journal {name} in the store belongs to another cluster, whose namespace kube-system has the UID {}: give each cluster its own prefix in --store",
+                self.cluster
+            ));
+        }
+        let missing = self.key_ids.iter().find(|id| !has_key(id))?;
+        Some(format!(
+            "journal {name} in the store is encrypted with the key {missing}, which --store-key-file lacks: add the key that the other gateways use, or have used"
+        ))
+    }
+}
+
+/// Returns why a gateway whose own journal `name` has no head must not create one. The store has so many `journals`.
+pub(crate) fn objection_to_creating(
+    name: &str,
+    has_cache: bool,
+    journals: usize,
+) -> Option<String> {
+    if has_cache {
+        return Some(format!(
+            "journal {name} has a cache on this disk, but is missing from the store: check that --store names the same bucket and prefix as before. To begin an empty journal, delete the folder store/{name} in the data directory"
+        ));
+    }
+    (journals >= MAX_JOURNALS).then(|| {
+        format!(
+            "the store has {journals} journals, and journal {name} would be one too many: give this gateway the name of an existing one with --store-journal"
+        )
+    })
+}
+
+/// One gateway's view of how a head changes over time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Watch {
+    read_at: Instant,
+    changed_at: Instant,
+    /// Since when silence counts against the holder. `None`: this gateway has trouble with the store itself.
+    blamed_since: Option<Instant>,
+    has_seen_change: bool,
+}
+
+impl Watch {
+    pub(crate) const fn new(now: Instant) -> Self {
+        Self {
+            read_at: now,
+            changed_at: now,
+            blamed_since: None,
+            has_seen_change: false,
+        }
+    }
+
+    /// Notes that a read, which has ended at `now`, found other bytes than the one before.
+    pub(crate) const fn note_change(&mut self, now: Instant) {
+        *self = Self::new(now);
+        self.has_seen_change = true;
+    }
+
+    /// Notes that a read has ended at `now`. That is later than the holder's lease began.
+    pub(crate) fn note_read(&mut self, now: Instant) {
+        if now > self.read_at + LONGEST_GAP {
+            self.note_trouble();
+        }
+        self.read_at = now;
+        self.blamed_since.get_or_insert(now);
+    }
+
+    /// Notes a failed read, or that this gateway lacks its own lease. The holder may have the same trouble.
+    pub(crate) fn note_trouble(&mut self) {
+        if !planted!(OutageCountsAsSilence) {
+            self.blamed_since = None;
+        }
+    }
+
+    /// Returns whether the head was seen unchanged for so long that its holder has no lease.
+    pub(crate) fn is_silent(&self) -> bool {
+        self.read_at >= self.changed_at + SILENCE
+    }
+
+    fn is_abandoned(&self) -> bool {
+        self.blamed_since
+            .is_some_and(|since| self.read_at >= since + SILENCE)
+    }
+}
+
+/// How a gateway stands to a journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Standing {
+    Owner,
+    /// It has just renewed its own head, so the store works.
+    Adopter,
+    Bystander,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    Wait,
+    Take,
+    /// Fetch the blocks, in order to take the journal soon.
+    Prefetch,
+    /// Fetch the blocks, and then ask the adopter for the journal.
+    AskBack,
+    DeleteCache,
+}
+
+/// Decides what to do about a head that was just read.
+pub(crate) fn next_step(head: &Head, watch: &Watch, standing: Standing) -> Step {
+    match (standing, head.phase) {
+        (Standing::Owner, phase) if phase.is_closed() || planted!(TakeBackAtOnce) => Step::Take,
+        (Standing::Adopter, Phase::Released) if !planted!(ReleasedWaits) => Step::Take,
+        (Standing::Adopter, Phase::Returned) if planted!(AnybodyTakesReturned) => Step::Take,
+        (Standing::Owner | Standing::Adopter, _) if watch.is_abandoned() => Step::Take,
+        (Standing::Owner, _) => Step::AskBack,
+        (Standing::Adopter, Phase::Leaving) => Step::Prefetch,
+        (_, Phase::Held) if watch.has_seen_change && !watch.is_silent() => Step::DeleteCache,
+        _ => Step::Wait,
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DiskSpace {
+    pub(crate) total: u64,
+    pub(crate) free: u64,
+}
+
+/// Returns why a journal of `bytes` can't be adopted by a gateway whose journals have `used` of `limit` bytes.
+pub(crate) fn lack_of_room(bytes: u64, used: u64, limit: u64, disk: DiskSpace) -> Option<String> {
+    if used.saturating_add(bytes) > limit {
+        return Some(format!(
+            "its {bytes} bytes don't fit beside the {used} bytes of this gateway's journals: raise --journal-total-bytes, or add a gateway"
+        ));
+    }
+    (disk.free.saturating_sub(bytes) < disk.total / 5).then(|| {
+        format!(
+            "its {bytes} bytes would leave less than a fifth of this gateway's disk free: enlarge the volume, or add a gateway"
+        )
+    })
+}

@@ -1,0 +1,73 @@
+//! Defines what the keeper needs from the gateway around it.
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use base::disk::Disk;
+use futures::future::BoxFuture;
+
+use crate::{Bucket, Lease};
+
+/// What a gateway's flags and surroundings say about its stored journals.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub bucket: Bucket,
+    /// Name of the journal to which this gateway appends.
+    pub own_journal: String,
+    /// Name of this gateway, for people who read a head.
+    pub holder: String,
+    /// UID of the namespace `kube-system`. No journal of another cluster is taken.
+    pub cluster: String,
+    /// The cache of a journal is the folder of its name in here.
+    pub cache_dir: PathBuf,
+    /// Least time between the starts of two commits of one journal.
+    pub interval: Duration,
+    /// Bytes into which the local journal and all stored ones must fit for one more to be adopted.
+    pub total_bytes: u64,
+    /// A retired gateway takes no journal, not even its own. It only reports.
+    pub is_retired: bool,
+}
+
+/// The gateway, which runs the journals that the keeper takes.
+pub trait Host: Send + Sync + 'static {
+    /// Opens a restored journal and starts to serve it. It may run for several journals at once, and is never
+    /// cancelled midway.
+    fn open(&self, journal: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn Stack>, String>>;
+    /// Returns the live bytes of the local journal.
+    fn local_bytes(&self) -> u64;
+}
+
+/// All that serves one stored journal.
+pub trait Stack: Send + Sync + 'static {
+    /// Returns the numbers for the journal's head. It is also called during and after [`Stack::close`].
+    fn usage(&self) -> Usage;
+    /// Waits until one of its tasks has panicked, and says which.
+    fn failed(&self) -> BoxFuture<'_, String>;
+    /// Begins no more requests, ends the open ones, and closes the journal. While the store is down, that hangs until
+    /// the keeper makes the disks fail.
+    fn close(&self) -> BoxFuture<'_, ()>;
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Number of events that aren't finished.
+    pub waiting: u64,
+    /// Live bytes of the journal, without its history.
+    pub bytes: u64,
+}
+
+/// A journal that this gateway has taken and restored. Calls of its disks block, also for requests to the store.
+#[derive(Debug)]
+pub struct HeldJournal {
+    pub name: String,
+    /// Rises with each takeover.
+    pub epoch: u64,
+    pub is_own: bool,
+    /// True if the journal has never been opened.
+    pub is_new: bool,
+    pub journal_disk: Arc<dyn Disk>,
+    pub history_disk: Arc<dyn Disk>,
+    pub lease: Lease,
+    /// Lets the simulation wait for commits without a thread.
+    #[cfg(test)]
+    pub(crate) volume: Arc<crate::volume::Volume>,
+}

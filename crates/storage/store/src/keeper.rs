@@ -1,0 +1,270 @@
+//! Watches the heads of all journals, and starts what `head` decides: takeovers, downloads and deletions of caches.
+
+mod jobs;
+mod round;
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use base::{tasks::Tasks, time::Clock};
+use parking_lot::Mutex;
+use prometheus::Registry;
+use tokio::{
+    runtime::Handle,
+    sync::{Semaphore, watch},
+    time::timeout,
+};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use self::jobs::Job;
+use crate::{
+    Host, JournalState, JournalStatus, Settings, StartError, Status,
+    cache::{CacheDir, Caches},
+    client::Client,
+    context::{Context, Sizes, TRANSFER_BYTES},
+    format::CheckpointId,
+    head::{Head, Watch},
+    metrics::Metrics,
+    objects::Object,
+    tenure::{RELEASE_WITHIN, Tenure},
+};
+
+/// Time for which a gateway leaves a journal alone that it couldn't restore or run. Others try meanwhile.
+const REST: Duration = Duration::from_mins(1);
+
+/// Takes, serves and hands over the stored journals of one gateway. Clones share them.
+#[derive(Clone)]
+pub struct Keeper(Arc<Shared>);
+
+struct Shared {
+    context: Arc<Context>,
+    had_own_cache: bool,
+    refusal: watch::Sender<Option<StartError>>,
+    view: Mutex<View>,
+}
+
+/// What this gateway knows of the store.
+#[derive(Default)]
+struct View {
+    journals: BTreeMap<String, Journal>,
+    /// What would refuse a start now.
+    objection: Option<String>,
+    has_held_own: bool,
+}
+
+#[derive(Default)]
+struct Journal {
+    /// `None` until the head has been read, and if it doesn't exist.
+    sighting: Option<Sighting>,
+    /// What this gateway does with the journal's cache. Jobs of one journal never overlap.
+    job: Option<Arc<Job>>,
+    /// Epoch and checkpoint of the head whose blocks were last fetched ahead.
+    prefetched: Option<(u64, Option<CheckpointId>)>,
+    rests_until: Option<Instant>,
+    /// When a failed cache was last replaced without a rest.
+    retried_at: Option<Instant>,
+    /// The last epoch that this gateway has held, and has ended. Nobody serves a head that still has it.
+    ended_epoch: Option<u64>,
+    /// Why this gateway didn't take the journal, or gave it up.
+    problem: Option<String>,
+}
+
+struct Sighting {
+    head: Result<Head, String>,
+    /// `None`: this gateway has written the head itself, and hasn't read it since.
+    object: Option<Object>,
+    watch: Watch,
+}
+
+impl fmt::Debug for Keeper {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Keeper")
+            .field("settings", &self.0.context.settings)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Keeper {
+    /// Starts to watch the store, and returns at once. Stopping `tasks` releases all journals.
+    ///
+    /// # Errors
+    /// The registry has the store's metrics already.
+    pub fn start(
+        settings: Settings,
+        host: Arc<dyn Host>,
+        clock: Arc<dyn Clock>,
+        registry: &Registry,
+        tasks: &Tasks,
+    ) -> prometheus::Result<Self> {
+        let caches = Arc::new(CacheDir(settings.cache_dir.clone()));
+        let surroundings = (caches as Arc<dyn Caches>, Sizes::default());
+        Self::start_in(surroundings, settings, host, clock, registry, tasks)
+    }
+
+    pub(crate) fn start_in(
+        (caches, sizes): (Arc<dyn Caches>, Sizes),
+        settings: Settings,
+        host: Arc<dyn Host>,
+        clock: Arc<dyn Clock>,
+        registry: &Registry,
+        tasks: &Tasks,
+    ) -> prometheus::Result<Self> {
+        let metrics = Metrics::register(registry)?;
+        let requests = metrics.requests.clone();
+        let shared = Arc::new(Shared {
+            had_own_cache: caches.exists(&settings.own_journal),
+            context: Arc::new(Context {
+                client: Client::new(&settings.bucket, Arc::clone(&clock), requests),
+                settings,
+                sizes,
+                host,
+                caches,
+                clock,
+                metrics,
+                tasks: tasks.clone(),
+                runtime: Handle::current(),
+                leaving: tasks.token().child_token(),
+                transfers: Semaphore::new(TRANSFER_BYTES as usize),
+            }),
+            refusal: watch::Sender::default(),
+            view: Mutex::default(),
+        });
+        let (watching, stop) = (Arc::clone(&shared), tasks.token());
+        tasks.spawn("store keeper", async move {
+            if let Some(refusal) = stop.run_until_cancelled(watching.watch_heads()).await {
+                watching.view.lock().objection = Some(refusal.to_string());
+                watching.refusal.send_replace(Some(refusal));
+            }
+        });
+        Ok(Self(shared))
+    }
+
+    /// Waits until it turns out that this gateway must not start. That can't happen once it has held its own journal.
+    pub async fn refused(&self) -> StartError {
+        let mut refusal = self.0.refusal.subscribe();
+        loop {
+            if let Some(refusal) = refusal.borrow_and_update().clone() {
+                return refusal;
+            }
+            // It can't fail while `self` has the sender.
+            refusal.changed().await.ok();
+        }
+    }
+
+    /// Returns whether the gateway's own journal had a cache at the start, which shows that the store has worked.
+    pub fn had_own_cache(&self) -> bool {
+        self.0.had_own_cache
+    }
+
+    pub fn status(&self) -> Status {
+        self.0.status()
+    }
+
+    /// Tells the other gateways that this one will release its journals, and takes no more.
+    pub fn leave(&self) {
+        self.0.context.leaving.cancel();
+    }
+
+    /// Closes the adopted journals, and lets others take them at once. It takes 12 s at most.
+    pub async fn release_adopted(&self) {
+        let own = &self.0.context.settings.own_journal;
+        self.release(|name| name != own).await;
+    }
+
+    /// Like [`Keeper::release_adopted`], but also for the gateway's own journal.
+    pub async fn release_all(&self) {
+        self.release(|_| true).await;
+    }
+
+    async fn release(&self, is_meant: impl Fn(&str) -> bool) {
+        self.leave();
+        let mut ends: Vec<CancellationToken> = Vec::new();
+        for (name, journal) in &self.0.view.lock().journals {
+            if let Some(job) = journal.job.as_ref().filter(|_| is_meant(name)) {
+                job.stop.cancel();
+                ends.push(job.ended.clone());
+            }
+        }
+        let all_ended = futures::future::join_all(ends.iter().map(CancellationToken::cancelled));
+        if timeout(RELEASE_WITHIN, all_ended).await.is_err() {
+            warn!("a stored journal didn't close in time");
+        }
+    }
+}
+
+impl Shared {
+    fn status(&self) -> Status {
+        let own = &self.context.settings.own_journal;
+        let view = self.view.lock();
+        let problem = view.objection.clone();
+        let described = view.journals.iter().filter_map(|(name, journal)| {
+            let stack = journal.tenure().and_then(|tenure| tenure.stack());
+            Some((journal.status(name)?, stack))
+        });
+        let described: Vec<_> = described.collect();
+        // The stacks have locks of their own.
+        drop(view);
+        let mut journals = Vec::new();
+        for (mut status, stack) in described {
+            if let Some(stack) = stack {
+                status.waiting = stack.usage().waiting;
+                status.state = if status.name == *own {
+                    JournalState::Own
+                } else {
+                    JournalState::Adopted
+                };
+            }
+            journals.push(status);
+        }
+        Status {
+            problem: problem.or_else(|| self.context.client.problem()),
+            journals,
+        }
+    }
+}
+
+impl Journal {
+    fn tenure(&self) -> Option<&Arc<Tenure>> {
+        self.job.as_ref()?.tenure.as_ref()
+    }
+
+    /// Describes the journal as if no stack of it were open. `None`: it has no head.
+    fn status(&self, name: &str) -> Option<JournalStatus> {
+        let describe = |head: &Head, state, problem| JournalStatus {
+            name: name.to_owned(),
+            holder: head.holder.clone(),
+            epoch: head.epoch,
+            waiting: head.waiting,
+            state,
+            problem,
+        };
+        if let Some(head) = self.tenure().and_then(|tenure| tenure.head()) {
+            return Some(describe(&head, JournalState::Restoring, None));
+        }
+        let sighting = self.sighting.as_ref()?;
+        Some(match &sighting.head {
+            Err(why) => describe(&Head::default(), JournalState::Unserved, Some(why.clone())),
+            Ok(head) if self.is_served(head, &sighting.watch) => {
+                describe(head, JournalState::Elsewhere, None)
+            }
+            Ok(head) => describe(head, JournalState::Unserved, self.problem.clone()),
+        })
+    }
+
+    /// Remembers why this gateway doesn't serve the journal, and logs that when it begins.
+    fn note_problem(&mut self, name: &str, problem: String) {
+        if self.problem.is_none() {
+            warn!(journal = name, problem, "can't serve a stored journal");
+        }
+        self.problem = Some(problem);
+    }
+
+    fn is_served(&self, head: &Head, watch: &Watch) -> bool {
+        !(head.phase.is_closed() || watch.is_silent() || self.ended_epoch == Some(head.epoch))
+    }
+}

@@ -1,0 +1,194 @@
+//! Runs what a gateway does with one journal's cache, one job after the other.
+
+use std::sync::Arc;
+
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use super::{Journal, REST, Shared, Sighting};
+use crate::{
+    Lease,
+    context::blocking,
+    format::wanted_name,
+    head::{Head, Step, Watch},
+    objects::Object,
+    tenure::Tenure,
+    volume::{Fault, Volume},
+};
+
+pub(super) struct Job {
+    pub(super) stop: CancellationToken,
+    pub(super) ended: CancellationToken,
+    /// `None`: the job doesn't take the journal.
+    pub(super) tenure: Option<Arc<Tenure>>,
+}
+
+impl Shared {
+    pub(super) fn start_tenure(
+        self: &Arc<Self>,
+        name: &str,
+        journal: &mut Journal,
+        found: Option<(Head, Object)>,
+    ) {
+        let tenure = Tenure::new(&self.context, name);
+        (journal.problem, journal.prefetched) = (None, None);
+        let (shared, owned_name, held) = (Arc::clone(self), name.to_owned(), Arc::clone(&tenure));
+        let work = async move {
+            let fault = held.run(found).await;
+            shared.end_tenure(&owned_name, &held, fault).await;
+        };
+        self.start_job(name, journal, tenure.release.clone(), Some(tenure), work);
+    }
+
+    async fn end_tenure(&self, name: &str, tenure: &Tenure, fault: Fault) {
+        // Another gateway was faster, or this one stops.
+        let Some(head) = tenure.head() else {
+            return;
+        };
+        let epoch = head.epoch;
+        if fault == Fault::Closed {
+            info!(journal = name, epoch, "has closed a stored journal");
+        } else if fault == Fault::Fenced {
+            warn!(
+                journal = name,
+                epoch, "lost a stored journal to another gateway"
+            );
+        }
+        // After a failure of the cache, the open journal was released, and a fresh cache may well work.
+        let may_retry = matches!(fault, Fault::Cache(_)) && head.phase.is_closed();
+        self.note_fault(name, fault).await;
+        let mut view = self.view.lock();
+        view.has_held_own |= name == self.context.settings.own_journal;
+        let journal = view.journals.entry(name.to_owned()).or_default();
+        if may_retry
+            && journal
+                .retried_at
+                .is_none_or(|at| self.context.now() >= at + REST)
+        {
+            (journal.rests_until, journal.retried_at) = (None, Some(self.context.now()));
+        }
+        journal.ended_epoch = Some(epoch);
+        journal.sighting = Some(Sighting {
+            head: Ok(head),
+            object: None,
+            watch: Watch::new(self.context.now()),
+        });
+    }
+
+    /// Makes the gateway leave a journal alone for a while, if the fault would only happen again.
+    async fn note_fault(&self, name: &str, fault: Fault) {
+        if matches!(fault, Fault::Closed | Fault::Fenced) {
+            return;
+        }
+        if matches!(fault, Fault::Cache(_)) {
+            // After a failed sync, a block can pass its check from memory, and be wrong on the disk.
+            self.delete_cache(name).await;
+        }
+        let mut view = self.view.lock();
+        let journal = view.journals.entry(name.to_owned()).or_default();
+        (journal.rests_until, journal.prefetched) = (Some(self.context.now() + REST), None);
+        journal.note_problem(name, fault.to_string());
+    }
+
+    /// Fetches the blocks of a journal that another gateway still serves, so that the pause of its move is short.
+    pub(super) fn start_prefetch(
+        self: &Arc<Self>,
+        name: &str,
+        journal: &mut Journal,
+        head: Head,
+        step: Step,
+    ) {
+        let target = Some((head.epoch, head.checkpoint.clone()));
+        if journal.job.is_some() || journal.prefetched == target {
+            return;
+        }
+        journal.prefetched = target;
+        let stop = self.context.leaving.child_token();
+        let (shared, owned_name, stopped) = (Arc::clone(self), name.to_owned(), stop.clone());
+        let work = async move {
+            match shared.prefetch(&owned_name, &head, &stopped).await {
+                // A newer checkpoint may have replaced a block. Only a takeover can tell that from damage.
+                Ok(()) | Err(Fault::Damaged(_)) if step == Step::AskBack => {
+                    let (name, epoch) = (wanted_name(&owned_name), head.epoch.to_string().into());
+                    let ask = shared.context.client.overwrite(&name, &epoch);
+                    stopped.run_until_cancelled(ask).await;
+                }
+                Ok(()) | Err(Fault::Damaged(_)) => {}
+                Err(fault) => shared.note_fault(&owned_name, fault).await,
+            }
+        };
+        self.start_job(name, journal, stop, None, work);
+    }
+
+    async fn prefetch(
+        &self,
+        name: &str,
+        head: &Head,
+        stop: &CancellationToken,
+    ) -> Result<(), Fault> {
+        let no_lease = Lease::new(Arc::clone(&self.context.clock));
+        let volume = Volume::open(&self.context, name, head, no_lease).await?;
+        let load = volume.load_checkpoint(head.checkpoint.as_ref());
+        let loaded = stop.run_until_cancelled(load).await;
+        volume.close().await;
+        loaded.unwrap_or(Err(Fault::Closed)).map(drop)
+    }
+
+    /// Deletes the cache of a journal that another gateway has taken.
+    pub(super) fn start_deletion(self: &Arc<Self>, name: &str, journal: &mut Journal) {
+        if let Some(job) = &journal.job {
+            job.stop.cancel();
+        } else if self.context.caches.exists(name) {
+            journal.prefetched = None;
+            let (shared, owned_name) = (Arc::clone(self), name.to_owned());
+            let work = async move {
+                if !shared.delete_cache(&owned_name).await {
+                    let until = shared.context.now() + REST;
+                    let mut view = shared.view.lock();
+                    view.journals.entry(owned_name).or_default().rests_until = Some(until);
+                }
+            };
+            self.start_job(name, journal, CancellationToken::new(), None, work);
+        }
+    }
+
+    /// Returns whether the cache is gone.
+    async fn delete_cache(&self, name: &str) -> bool {
+        let (caches, journal) = (Arc::clone(&self.context.caches), name.to_owned());
+        let removed = blocking(move || caches.remove(&journal)).await;
+        if let Err(error) = &removed {
+            warn!(journal = name, %error, "can't delete the cache of a stored journal");
+        }
+        removed.is_ok()
+    }
+
+    /// Stops the journal's current job, and runs `work` when that has ended. `work` must end soon after `stop`.
+    fn start_job(
+        self: &Arc<Self>,
+        name: &str,
+        journal: &mut Journal,
+        stop: CancellationToken,
+        tenure: Option<Arc<Tenure>>,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let ended = CancellationToken::new();
+        let job = Arc::new(Job {
+            stop,
+            ended,
+            tenure,
+        });
+        let previous = journal.job.replace(Arc::clone(&job));
+        let (shared, name, work) = (Arc::clone(self), name.to_owned(), Box::pin(work));
+        self.context.tasks.spawn("stored journal", async move {
+            let _end = job.ended.clone().drop_guard();
+            if let Some(previous) = previous {
+                previous.stop.cancel();
+                previous.ended.cancelled().await;
+            }
+            work.await;
+            if let Some(journal) = shared.view.lock().journals.get_mut(&name) {
+                journal.job.take_if(|current| Arc::ptr_eq(current, &job));
+            }
+        });
+    }
+}

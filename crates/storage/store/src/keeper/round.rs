@@ -1,0 +1,279 @@
+//! Reads the heads once a second, and acts on them.
+
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use futures::future::join_all;
+
+use super::{Journal, Shared, Sighting, View};
+use crate::{
+    StartError,
+    failure::Failure,
+    format::{HEADS, head_name, is_plain_name},
+    head::{Head, Standing, Step, Watch, lack_of_room, next_step, objection_to_creating},
+    objects::{Listed, Object},
+    probe::check_conditions,
+};
+
+/// Pause between two reads of each head. A released journal waits half of that, on average.
+const READ_EVERY: Duration = Duration::from_secs(1);
+
+/// Time between two listings of the heads. A listing costs as much as a dozen reads.
+const LIST_EVERY: Duration = Duration::from_secs(5);
+
+/// What one round has learned.
+struct Round {
+    /// The journals whose heads exist, and were just read.
+    read: Vec<String>,
+    /// True if the gateway's own journal has no head.
+    lacks_own: bool,
+    /// True if no read has failed.
+    is_complete: bool,
+}
+
+impl Shared {
+    /// Watches the heads for ever, unless the gateway must not start.
+    pub(super) async fn watch_heads(self: &Arc<Self>) -> StartError {
+        let (context, settings) = (&self.context, &self.context.settings);
+        if !is_plain_name(&settings.own_journal) {
+            return StartError(format!(
+                "{:?} can't be the name of a stored journal: give --store-journal one of letters, digits, dashes and dots",
+                settings.own_journal
+            ));
+        }
+        // The first request also fetches the credentials, so it gets more time.
+        let mut names = journal_names(context.client.list(HEADS).await);
+        let mut listed_at = context.now();
+        let mut is_probed = false;
+        loop {
+            if context.now() >= listed_at + LIST_EVERY
+                && let Ok(listed) = context.client.try_list(HEADS).await
+            {
+                (names, listed_at) = (journal_names(listed), context.now());
+            }
+            let round = self.read_heads(&names).await;
+            let objection = self.note_objection(&round);
+            let is_starting = !self.view.lock().has_held_own && !settings.is_retired;
+            if let Some(objection) = objection.clone().filter(|_| is_starting) {
+                return StartError(objection);
+            }
+            let may_act = !settings.is_retired && (round.is_complete || !is_starting);
+            if may_act && !is_probed {
+                if let Err(refusal) = check_conditions(context).await {
+                    return refusal;
+                }
+                // The probe may have waited for the end of an outage, so the heads are read again.
+                is_probed = true;
+                continue;
+            }
+            if may_act {
+                let may_create = objection.is_none() && context.now() < listed_at + 2 * LIST_EVERY;
+                self.act(&round, may_create);
+            }
+            context.metrics.count_journals(&self.status().journals);
+            tokio::time::sleep(READ_EVERY).await;
+        }
+    }
+
+    /// Reads all heads that this gateway doesn't write itself.
+    async fn read_heads(&self, listed: &BTreeSet<String>) -> Round {
+        let own = &self.context.settings.own_journal;
+        let names: Vec<String> = {
+            let journals = &mut self.view.lock().journals;
+            for name in listed.iter().chain([own]) {
+                journals.entry(name.clone()).or_default();
+            }
+            let unheld = journals.iter().filter(|(_, it)| it.tenure().is_none());
+            unheld.map(|(name, _)| name.clone()).collect()
+        };
+        let reads = names.iter().map(|name| self.read_head(name));
+        let results = join_all(reads).await;
+        let mut round = Round {
+            read: Vec::new(),
+            lacks_own: false,
+            is_complete: true,
+        };
+        for (name, exists) in names.into_iter().zip(results) {
+            match exists {
+                Ok(true) => round.read.push(name),
+                Ok(false) => round.lacks_own |= name == *own,
+                Err(_) => round.is_complete = false,
+            }
+        }
+        let is_known = |_: &String, it: &mut Journal| it.sighting.is_some() || it.job.is_some();
+        self.view.lock().journals.retain(is_known);
+        round
+    }
+
+    /// Returns whether the head exists.
+    async fn read_head(&self, name: &str) -> Result<bool, Failure> {
+        let result = self.context.client.try_get(&head_name(name)).await;
+        let (now, own) = (self.context.now(), &self.context.settings.own_journal);
+        let mut view = self.view.lock();
+        let own_tenure = view.journals.get(own).and_then(Journal::tenure);
+        let is_well = name == own || own_tenure.is_some_and(|it| it.lease.is_valid());
+        let journal = view.journals.entry(name.to_owned()).or_default();
+        let exists = result.map(|object| journal.note_read(object, now));
+        if let Some(sighting) = journal.sighting.as_mut()
+            && (exists.is_err() || !is_well)
+        {
+            sighting.watch.note_trouble();
+        }
+        exists
+    }
+
+    /// Finds, remembers and returns what would refuse a start.
+    fn note_objection(&self, round: &Round) -> Option<String> {
+        let (context, own) = (&self.context, &self.context.settings.own_journal);
+        let mut view = self.view.lock();
+        view.has_held_own |= view.own_head(own).is_some();
+        let mut heads = view.journals.iter().filter_map(|(name, journal)| {
+            Some((name, journal.sighting.as_ref()?.head.as_ref().ok()?))
+        });
+        let mut objection = heads.find_map(|(name, head)| self.objection(name, head));
+        if objection.is_none() && round.lacks_own && !context.settings.is_retired {
+            let has_cache = context.caches.exists(own);
+            objection = objection_to_creating(own, has_cache, view.journals.len());
+        }
+        if let Some(problem) = &objection
+            && view.has_held_own
+            && view.objection.is_none()
+        {
+            tracing::warn!(problem, "the store has what would refuse a start");
+        }
+        view.objection.clone_from(&objection);
+        objection
+    }
+
+    fn objection(&self, name: &str, head: &Head) -> Option<String> {
+        let has_key = |id: &str| self.context.keys().has(id);
+        head.objection(name, &self.context.settings.cluster, has_key)
+    }
+
+    fn act(self: &Arc<Self>, round: &Round, may_create: bool) {
+        let (context, own) = (&self.context, &self.context.settings.own_journal);
+        let local_bytes = context.host.local_bytes();
+        let mut view = self.view.lock();
+        // A release sets this before it takes the lock, so it misses no job.
+        if context.leaving.is_cancelled() {
+            return;
+        }
+        if round.lacks_own && may_create {
+            let journal = view.journals.entry(own.clone()).or_default();
+            self.start_tenure(own, journal, None);
+        }
+        let own_tenure = view.journals.get(own).and_then(Journal::tenure);
+        let is_fresh = own_tenure.is_some_and(|it| it.lease.is_fresh());
+        for name in &round.read {
+            let standing = if name == own {
+                Standing::Owner
+            } else if is_fresh || planted!(OutageCountsAsSilence) {
+                Standing::Adopter
+            } else {
+                Standing::Bystander
+            };
+            let used_bytes = local_bytes.saturating_add(view.held_bytes());
+            if let Some(journal) = view.journals.get_mut(name) {
+                self.act_on(name, journal, standing, used_bytes);
+            }
+        }
+    }
+
+    fn act_on(self: &Arc<Self>, name: &str, journal: &mut Journal, standing: Standing, used: u64) {
+        let Some(Sighting {
+            head: Ok(head),
+            object: Some(object),
+            watch,
+        }) = &journal.sighting
+        else {
+            return;
+        };
+        let step = next_step(head, watch, standing);
+        let (head, object) = (head.clone(), object.clone());
+        if let Some(objection) = self.objection(name, &head) {
+            return journal.note_problem(name, objection);
+        }
+        if journal
+            .rests_until
+            .is_some_and(|at| self.context.now() < at)
+        {
+            return;
+        }
+        if standing != Standing::Owner
+            && matches!(step, Step::Take | Step::Prefetch)
+            && let Some(problem) = self.lack_of_room(name, &head, used)
+        {
+            return journal.note_problem(name, problem);
+        }
+        match step {
+            Step::Wait => {}
+            Step::Take => self.start_tenure(name, journal, Some((head, object))),
+            Step::Prefetch | Step::AskBack => self.start_prefetch(name, journal, head, step),
+            Step::DeleteCache => {
+                journal.problem = None;
+                self.start_deletion(name, journal);
+            }
+        }
+    }
+
+    fn lack_of_room(&self, name: &str, head: &Head, used: u64) -> Option<String> {
+        match self.context.caches.space_for(name) {
+            Ok(disk) => lack_of_room(head.bytes, used, self.context.settings.total_bytes, disk),
+            Err(error) => Some(format!(
+                "the free space of this gateway's disk is unknown: {error}"
+            )),
+        }
+    }
+}
+
+impl View {
+    fn own_head(&self, own: &str) -> Option<Head> {
+        self.journals.get(own)?.tenure()?.head()
+    }
+
+    /// Returns the bytes of all journals that this gateway holds, or is taking.
+    fn held_bytes(&self) -> u64 {
+        let bytes = |journal: &Journal| match journal.tenure()?.head() {
+            Some(head) => Some(head.bytes),
+            None => Some(journal.sighting.as_ref()?.head.as_ref().ok()?.bytes),
+        };
+        let sizes = self.journals.values().filter_map(bytes);
+        sizes.fold(0, u64::saturating_add)
+    }
+}
+
+impl Journal {
+    /// Notes what a read has found, and returns whether that is a head.
+    fn note_read(&mut self, object: Option<Object>, now: Instant) -> bool {
+        let previous = self.sighting.take();
+        let Some(object) = object else {
+            return false;
+        };
+        let mut watch = previous
+            .as_ref()
+            .map_or_else(|| Watch::new(now), |it| it.watch);
+        match previous.and_then(|it| it.object) {
+            Some(previous) if previous.bytes == object.bytes => {}
+            Some(_) => watch.note_change(now),
+            None => watch = Watch::new(now),
+        }
+        watch.note_read(now);
+        self.sighting = Some(Sighting {
+            head: Head::parse(&object.bytes),
+            object: Some(object),
+            watch,
+        });
+        true
+    }
+}
+
+fn journal_names(heads: Vec<Listed>) -> BTreeSet<String> {
+    let name = |head: &Listed| {
+        let name = head.name.strip_prefix(HEADS)?.strip_prefix('/')?;
+        is_plain_name(name).then(|| name.to_owned())
+    };
+    heads.iter().filter_map(name).collect()
+}

@@ -1,0 +1,115 @@
+//! Encrypts and decrypts objects.
+//!
+//! ```text
+//!  format (1 byte) │ key id (8) │ salt (32) │ ciphertext │ tag (16)
+//! ```
+
+use aws_lc_rs::{
+    aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
+    digest::{SHA256, digest},
+    error::Unspecified,
+    hkdf::{HKDF_SHA256, Salt},
+};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+use zeroize::Zeroizing;
+
+use crate::format::{FORMAT, hex};
+
+const KEY_BYTES: usize = 32;
+const ID_BYTES: usize = 8;
+const SALT_BYTES: usize = 32;
+const HEADER_BYTES: usize = 1 + ID_BYTES + SALT_BYTES;
+
+/// Each object has a key of its own, which encrypts nothing else, so one nonce serves all.
+const NONCE: [u8; 12] = [0; 12];
+
+/// The keys of the key file. The first encrypts, and all decrypt.
+pub(crate) struct Keys {
+    first: Key,
+    others: Vec<Key>,
+}
+
+struct Key {
+    id: [u8; ID_BYTES],
+    secret: Zeroizing<Vec<u8>>,
+}
+
+impl Key {
+    fn parse(line: &str) -> Option<Self> {
+        let secret = Zeroizing::new(STANDARD.decode(line).ok()?);
+        let labelled = Zeroizing::new([b"zen-fabric store key id", secret.as_slice()].concat());
+        let id = *digest(&SHA256, &labelled).as_ref().first_chunk()?;
+        (secret.len() == KEY_BYTES).then_some(Self { id, secret })
+    }
+
+    fn for_object(&self, salt: &[u8]) -> Result<LessSafeKey, Unspecified> {
+        let extracted = Salt::new(HKDF_SHA256, salt).extract(&self.secret);
+        let label: [&[u8]; 1] = [b"zen-fabric store object"];
+        let derived = extracted.expand(&label, &AES_256_GCM)?;
+        Ok(LessSafeKey::new(UnboundKey::from(derived)))
+    }
+}
+
+impl Keys {
+    /// Reads a key file. The error names a line, but never quotes it.
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let lines = (1..).zip(text.lines().map(str::trim));
+        let mut keys = lines.filter(|(_, line)| !line.is_empty()).map(|(n, line)| {
+            Key::parse(line).ok_or_else(|| format!("line {n} isn't {KEY_BYTES} bytes in base64"))
+        });
+        let first = keys.next().ok_or("it has no key")??;
+        let others = keys.collect::<Result<_, _>>()?;
+        Ok(Self { first, others })
+    }
+
+    /// Returns the id of the key that encrypts.
+    pub(crate) fn current_id(&self) -> String {
+        hex(&self.first.id)
+    }
+
+    pub(crate) fn has(&self, id: &str) -> bool {
+        self.all().any(|key| hex(&key.id) == id)
+    }
+
+    /// Encrypts the content of the object `name`. Under another name it can't be decrypted.
+    pub(crate) fn encrypt(&self, name: &str, plain: &[u8]) -> Result<Bytes, String> {
+        let salt: [u8; SALT_BYTES] = rand::random();
+        let mut object = Vec::with_capacity(HEADER_BYTES + plain.len() + AES_256_GCM.tag_len());
+        for part in [&[FORMAT][..], &self.first.id, &salt, plain] {
+            object.extend_from_slice(part);
+        }
+        let content = object.get_mut(HEADER_BYTES..).unwrap_or_default();
+        let nonce = Nonce::assume_unique_for_key(NONCE);
+        let tag = (self.first.for_object(&salt))
+            .and_then(|key| key.seal_in_place_separate_tag(nonce, Aad::from(name), content))
+            .map_err(|Unspecified| format!("{name} can't be encrypted"))?;
+        object.extend_from_slice(tag.as_ref());
+        Ok(object.into())
+    }
+
+    pub(crate) fn decrypt(&self, name: &str, object: Bytes) -> Result<Bytes, String> {
+        let mut object = Vec::from(object);
+        let damaged = || format!("{name} isn't what a gateway has written");
+        let Some(([FORMAT, header @ ..], content)) = object.split_first_chunk_mut::<HEADER_BYTES>()
+        else {
+            return Err(damaged());
+        };
+        let (id, salt) = header.split_at(ID_BYTES);
+        let Some(key) = self.all().find(|key| key.id == id) else {
+            let id = hex(id);
+            return Err(format!(
+                "{name} is encrypted with the key {id}, which --store-key-file lacks"
+            ));
+        };
+        let nonce = Nonce::assume_unique_for_key(NONCE);
+        let len = (key.for_object(salt))
+            .and_then(|key| Ok(key.open_in_place(nonce, Aad::from(name), content)?.len()))
+            .map_err(|Unspecified| damaged())?;
+        Ok(Bytes::from(object).slice(HEADER_BYTES..HEADER_BYTES + len))
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Key> {
+        std::iter::once(&self.first).chain(&self.others)
+    }
+}

@@ -1,0 +1,58 @@
+//! Registers the metrics of the store.
+
+use prometheus::{
+    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry,
+};
+
+use crate::{JournalState, JournalStatus};
+
+/// Upper bounds in seconds: from a server on the same machine to the 3 s after which a journal is unavailable, and
+/// beyond. An alert compares the median with 0.1.
+const COMMIT_BUCKETS: &[f64] = &[
+    0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.15, 0.25, 0.5, 1.0, 3.0, 10.0,
+];
+
+#[derive(Clone, Debug)]
+pub(crate) struct Metrics {
+    journals: IntGaugeVec,
+    pub(crate) commit_seconds: Histogram,
+    pub(crate) requests: IntCounterVec,
+    pub(crate) takeovers: IntCounter,
+}
+
+impl Metrics {
+    pub(crate) fn register(registry: &Registry) -> prometheus::Result<Self> {
+        let journals = Opts::new(
+            "store_journals",
+            "Journals in the store, by who serves them, as this gateway sees it",
+        );
+        let commit_seconds = HistogramOpts::new(
+            "store_commit_seconds",
+            "Time until a commit was in the store, with all its attempts",
+        );
+        let requests = Opts::new("store_requests_total", "Requests to the store");
+        let metrics = Self {
+            journals: IntGaugeVec::new(journals, &["state"])?,
+            commit_seconds: Histogram::with_opts(commit_seconds.buckets(COMMIT_BUCKETS.to_vec()))?,
+            requests: IntCounterVec::new(requests, &["operation", "result"])?,
+            takeovers: IntCounter::new(
+                "store_takeovers_total",
+                "Times that this gateway has taken a stored journal, its own included",
+            )?,
+        };
+        registry.register(Box::new(metrics.journals.clone()))?;
+        registry.register(Box::new(metrics.commit_seconds.clone()))?;
+        registry.register(Box::new(metrics.requests.clone()))?;
+        registry.register(Box::new(metrics.takeovers.clone()))?;
+        metrics.count_journals(&[]);
+        Ok(metrics)
+    }
+
+    pub(crate) fn count_journals(&self, journals: &[JournalStatus]) {
+        for state in JournalState::ALL {
+            let count = journals.iter().filter(|it| it.state == state).count();
+            let gauge = self.journals.with_label_values(&[state.name()]);
+            gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Rebuilds a journal's files from its checkpoint and the commits behind it, and seals the epoch of those.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+
+use crate::{
+    cache::Area,
+    client::Written,
+    context::{PARALLEL_REQUESTS, TRANSFER_BYTES, blocking},
+    format::{Change, Checkpoint, CheckpointId},
+    head::Head,
+    volume::{Fault, Volume},
+};
+
+/// Size for which the download of a checkpoint gets time: that of some 25,000 blocks.
+const CHECKPOINT_BYTES: u64 = 4 << 20;
+
+impl Volume {
+    /// Makes the cache have the journal's files as of a checkpoint, and returns the number of its commit. The blocks
+    /// of the history are left for their first use.
+    pub(crate) async fn load_checkpoint(
+        self: &Arc<Self>,
+        id: Option<&CheckpointId>,
+    ) -> Result<u64, Fault> {
+        let checkpoint = match id {
+            Some(id) => self.download_checkpoint(id).await?,
+            None => Checkpoint::default(),
+        };
+        let mut blocks = Vec::new();
+        for (path, file) in &checkpoint.files {
+            if Area::Journal.file_at(path).is_some() {
+                blocks.extend((0..file.blocks.len()).map(|index| (path.clone(), index)));
+            }
+        }
+        // A file takes one block at a time, so those that are loaded together should be of different files.
+        blocks.sort_by_key(|(_, index)| *index);
+        let (volume, commit) = (Arc::clone(self), checkpoint.commit);
+        blocking(move || volume.lay_out(&checkpoint.files)).await?;
+        self.load_all(blocks).await?;
+        Ok(commit)
+    }
+
+    /// Restores all that earlier holders have committed, and makes sure that they commit nothing more.
+    pub(crate) async fn restore(self: &Arc<Self>, head: &Head) -> Result<(), Fault> {
+        let commit = self.load_checkpoint(head.checkpoint.as_ref()).await?;
+        // No holder commits before the head names a checkpoint of its epoch, so no other epoch can have commits.
+        if let Some(CheckpointId { epoch, .. }) = head.checkpoint {
+            let next = self.replay_known(epoch, commit + 1, head.commit).await?;
+            if !planted!(NoSeal) {
+                self.seal(epoch, next).await?;
+            }
+        }
+        self.state.lock().backlog.is_recording = true;
+        Ok(())
+    }
+
+    async fn download_checkpoint(&self, id: &CheckpointId) -> Result<Checkpoint, Fault> {
+        let name = self.data.checkpoint(id);
+        let object = self.download(&name, CHECKPOINT_BYTES).await?;
+        let json = self.context.keys().decrypt(&name, object);
+        serde_json::from_slice(&json.map_err(Fault::Damaged)?)
+            .map_err(|error| Fault::Damaged(format!("{name} isn't a checkpoint: {error}")))
+    }
+
+    /// Applies the commits from `next` on that are listed, or that the head knows of. Returns the number behind them.
+    async fn replay_known(
+        self: &Arc<Self>,
+        epoch: u64,
+        mut next: u64,
+        last_in_head: u64,
+    ) -> Result<u64, Fault> {
+        let listed = self.context.client.list(&self.data.epoch(epoch)).await;
+        let commits = listed.iter().filter(|object| object.bytes > 0);
+        let sizes: BTreeMap<u64, u64> = commits
+            .filter_map(|object| Some((self.data.parse(&object.name)?.1?, object.bytes)))
+            .collect();
+        let last_listed = sizes.keys().next_back().copied();
+        let last = last_in_head.max(last_listed.unwrap_or(0));
+        while next <= last {
+            let (mut downloads, mut total_bytes) = (Vec::new(), 0);
+            while next <= last
+                && downloads.len() < PARALLEL_REQUESTS
+                && total_bytes < u64::from(TRANSFER_BYTES)
+            {
+                // A listing may miss a commit that is being written, so only a read shows a gap.
+                let bytes = sizes.get(&next).copied().unwrap_or(0);
+                let name = self.data.commit(epoch, next);
+                downloads.push(async move {
+                    let object = self.download(&name, bytes).await?;
+                    Ok::<_, Fault>((name, object))
+                });
+                (next, total_bytes) = (next + 1, total_bytes + bytes);
+            }
+            self.replay(try_join_all(downloads).await?).await?;
+        }
+        Ok(next)
+    }
+
+    /// Creates an empty object as the next commit. If the old holder is faster, its commit counts, and the seal moves on.
+    async fn seal(self: &Arc<Self>, epoch: u64, mut next: u64) -> Result<(), Fault> {
+        let client = &self.context.client;
+        loop {
+            let name = self.data.commit(epoch, next);
+            if planted!(SealOverwrites) {
+                client.overwrite(&name, &Bytes::new()).await;
+            }
+            // The seal of an earlier taker has the same bytes, and serves as well.
+            match client.write_if(&name, Bytes::new(), None).await {
+                Written::Yes(_) => return Ok(()),
+                Written::No(_) if planted!(RefusalMeansSealed) => return Ok(()),
+                Written::No(None) => {}
+                Written::No(Some(commit)) => {
+                    self.replay(vec![(name, commit.bytes)]).await?;
+                    next += 1;
+                }
+            }
+        }
+    }
+
+    /// Applies commits, each given by its name and its encrypted content.
+    async fn replay(self: &Arc<Self>, objects: Vec<(String, Bytes)>) -> Result<(), Fault> {
+        let mut commits = Vec::new();
+        let mut blocks = BTreeSet::new();
+        for (name, object) in objects {
+            let commit = self.context.keys().decrypt(&name, object);
+            let commit = commit.map_err(Fault::Damaged)?;
+            for (path, change) in decode(&name, &commit)? {
+                let indexes = self.unchecked_under(path, change).into_iter();
+                blocks.extend(indexes.map(|index| (path.to_owned(), index)));
+            }
+            commits.push((name, commit));
+        }
+        self.load_all(blocks.into_iter().collect()).await?;
+        let volume = Arc::clone(self);
+        blocking(move || {
+            for (name, commit) in &commits {
+                for (path, change) in decode(name, commit)? {
+                    volume.apply(path, change)?;
+                }
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Returns the blocks that must be loaded before a change. Earlier changes needn't be applied yet: what they move
+    /// into its way, they have loaded themselves.
+    fn unchecked_under(&self, path: &str, change: Change<'_>) -> Vec<usize> {
+        let Ok(node) = self.node(path) else {
+            return Vec::new();
+        };
+        let layout = &node.meta.lock().layout;
+        layout.unchecked(match change {
+            Change::Write { offset, bytes } => layout.touched_by_write(offset, bytes.len()),
+            Change::Truncate { length } => layout.touched_by_truncation(length),
+            // Later changes name the file by its new path.
+            Change::Rename { .. } => 0..layout.length(),
+            Change::Create | Change::Remove => 0..0,
+        })
+    }
+
+    fn apply(&self, path: &str, change: Change<'_>) -> io::Result<()> {
+        match change {
+            Change::Create => self.create(path, 0).map(drop),
+            Change::Write { offset, bytes } => self.write(&self.open_file(path)?, offset, bytes),
+            Change::Truncate { length } => self.truncate(&self.open_file(path)?, length),
+            Change::Rename { to } => self.rename(path, to),
+            Change::Remove => self.remove(path),
+        }
+    }
+}
+
+fn decode<'a>(name: &str, commit: &'a [u8]) -> Result<Vec<(&'a str, Change<'a>)>, Fault> {
+    Change::decode_all(commit).ok_or_else(|| Fault::Damaged(format!("{name} isn't a commit")))
+}

@@ -1,0 +1,43 @@
+//! Defines what the keeper tells people: the state of each journal, and why a gateway can't start.
+
+/// Reason why a gateway must not start with this store. No journal was changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct StartError(pub(crate) String);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// Why this gateway can't use the store, and what to do about it.
+    pub problem: Option<String>,
+    /// One for each head, by name.
+    pub journals: Vec<JournalStatus>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JournalStatus {
+    pub name: String,
+    /// The gateway that has taken the journal last.
+    pub holder: String,
+    pub epoch: u64,
+    /// Number of events that aren't finished. Of another gateway's journal it is as old as the head.
+    pub waiting: u64,
+    pub state: JournalState,
+    /// Why this gateway doesn't serve a journal that nobody serves.
+    pub problem: Option<String>,
+}
+
+base::with_names! {
+    /// Who serves a stored journal, as one gateway sees it.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum JournalState: name {
+        /// This gateway, whose own journal it is.
+        Own,
+        /// This gateway, in the place of another.
+        Adopted,
+        /// This gateway has taken it, but not yet opened it.
+        Restoring,
+        /// Another gateway renews its head.
+        Elsewhere,
+        Unserved,
+    }
+}

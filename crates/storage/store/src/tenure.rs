@@ -1,0 +1,321 @@
+//! Runs one gateway's time with one journal: the takeover, the restore, the open stack, and its close.
+
+mod renewal;
+
+use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use self::renewal::Wishes;
+use crate::{
+    HeldJournal, Lease, Stack,
+    cache::Area,
+    checkpoint::Uploaded,
+    context::{Context, blocking, random_id},
+    disk::StoredDisk,
+    format::{head_name, wanted_name},
+    head::{Head, Phase, RENEW_EVERY},
+    objects::Object,
+    volume::{Fault, Volume},
+};
+
+/// Time that a stack gets to close: 2 s for its open requests, and 3 s for their commit. Then its disks fail, and it
+/// gets as long again.
+const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+
+/// Time for a last write of the head. Without that write, the others wait for 10 s of silence.
+const LAST_WRITE_WITHIN: Duration = Duration::from_secs(2);
+
+/// Longest time from the request to release a journal until its tenure has ended.
+pub(crate) const RELEASE_WITHIN: Duration = CLOSE_WITHIN
+    .saturating_mul(2)
+    .saturating_add(LAST_WRITE_WITHIN);
+
+pub(crate) struct Tenure {
+    context: Arc<Context>,
+    name: String,
+    pub(crate) lease: Lease,
+    /// Cancelled to make the gateway close and release the journal.
+    pub(crate) release: CancellationToken,
+    /// The head as it was last written. `None` until the takeover has succeeded.
+    written: watch::Sender<Option<Head>>,
+    wishes: watch::Sender<Wishes>,
+    stack: Mutex<Option<Arc<dyn Stack>>>,
+}
+
+/// Aborts a volume if its tenure is dropped, so that no thread waits for a commit for ever.
+struct AbortOnDrop(Arc<Volume>);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort(Fault::Closed);
+    }
+}
+
+impl Tenure {
+    pub(crate) fn new(context: &Arc<Context>, name: &str) -> Arc<Self> {
+        Arc::new(Self {
+            context: Arc::clone(context),
+            name: name.to_owned(),
+            lease: Lease::new(Arc::clone(&context.clock)),
+            release: context.tasks.token().child_token(),
+            written: watch::Sender::default(),
+            wishes: watch::Sender::default(),
+            stack: Mutex::default(),
+        })
+    }
+
+    pub(crate) fn head(&self) -> Option<Head> {
+        self.written.borrow().clone()
+    }
+
+    pub(crate) fn stack(&self) -> Option<Arc<dyn Stack>> {
+        self.stack.lock().clone()
+    }
+
+    fn is_own(&self) -> bool {
+        self.name == self.context.settings.own_journal
+    }
+
+    /// Takes the journal if its head still is `found`, or creates it, and serves it. Returns why that has ended.
+    pub(crate) async fn run(self: &Arc<Self>, found: Option<(Head, Object)>) -> Fault {
+        let gives_up = async {
+            self.release.cancelled().await;
+            sleep(LAST_WRITE_WITHIN).await;
+        };
+        let taken = tokio::select! {
+            biased;
+            taken = self.take(found) => taken,
+            () = gives_up => Err(Fault::Closed),
+        };
+        let fault = match taken {
+            Ok((head, object)) => self.hold(head, object).await,
+            Err(fault) => fault,
+        };
+        self.lease.end();
+        fault
+    }
+
+    async fn take(&self, found: Option<(Head, Object)>) -> Result<(Head, Object), Fault> {
+        let (context, settings) = (&self.context, &self.context.settings);
+        let (head, mut previous) = found.unzip();
+        if planted!(TakeWithoutCondition) {
+            previous = context.client.get(&head_name(&self.name), 0).await;
+        }
+        let head = head.unwrap_or_else(|| Head::unborn(random_id(), settings.cluster.clone()));
+        let head = head.taken_by(&settings.holder, random_id(), context.keys().current_id());
+        let object = self.write_head(&head, previous.as_ref()).await?;
+        context.metrics.takeovers.inc();
+        let (journal, epoch) = (&self.name, head.epoch);
+        info!(journal, epoch, "took a stored journal, and restores it");
+        Ok((head, object))
+    }
+
+    async fn hold(self: &Arc<Self>, head: Head, object: Object) -> Fault {
+        let context = &self.context;
+        let volume = match Volume::open(context, &self.name, &head, self.lease.clone()).await {
+            Ok(volume) => volume,
+            Err(fault) => return fault,
+        };
+        let _abort = AbortOnDrop(Arc::clone(&volume));
+        // Renewals outlast the volume, since the last of them says that it is closed.
+        let ended = CancellationToken::new();
+        let _end = ended.clone().drop_guard();
+        let renewal = Arc::clone(self).renew(Arc::clone(&volume), head.clone(), object);
+        context.tasks.spawn("store head", async move {
+            ended.run_until_cancelled(renewal).await;
+        });
+        let phase = self.serve(&volume, &head).await;
+        let fault = volume.abort(Fault::Closed);
+        if let Some(phase) = phase {
+            self.wishes.send_modify(|wishes| wishes.phase = Some(phase));
+            let written = self.wait_for_head(|head| head.phase == phase);
+            if timeout(LAST_WRITE_WITHIN, written).await.is_err() {
+                let journal = &self.name;
+                warn!(
+                    journal,
+                    "can't release a stored journal, so it moves in 10 s"
+                );
+            }
+        }
+        let stack = self.stack.lock().take();
+        blocking(move || drop(stack)).await;
+        volume.close().await;
+        self.blame(fault, &head).await
+    }
+
+    /// Restores and opens the journal, and closes it again. Returns the phase in which to hand it over, if any.
+    async fn serve(self: &Arc<Self>, volume: &Arc<Volume>, head: &Head) -> Option<Phase> {
+        let mut asked = pin!(self.asked_to_hand_over(head.epoch));
+        let prepared = tokio::select! {
+            biased;
+            phase = &mut asked => return Some(phase),
+            prepared = volume.unless_aborted(self.prepare(volume, head)) => prepared,
+        };
+        let opened = match prepared {
+            Ok(()) => self.open(volume).await,
+            Err(fault) => Err(fault),
+        };
+        let stack = match opened {
+            Ok(stack) => stack,
+            Err(fault) => return (volume.abort(fault) == Fault::Closed).then_some(Phase::Released),
+        };
+        let (journal, epoch) = (&self.name, head.epoch);
+        info!(journal, epoch, "serves a stored journal");
+        let (phase, panic) = tokio::select! {
+            biased;
+            _ = volume.aborted() => (None, None),
+            why = stack.failed() => (Some(Phase::Released), Some(Fault::Failed(why))),
+            phase = asked => (Some(phase), None),
+        };
+        if planted!(ReleaseBeforeClose) {
+            self.wishes.send_modify(|wishes| wishes.phase = phase);
+            sleep(CLOSE_WITHIN).await;
+        }
+        let close = async {
+            stack.close().await;
+            // The history doesn't wait for its last changes.
+            volume.commit().await.ok();
+        };
+        let close = abort_if_slow(volume, async {}, close);
+        if timeout(2 * CLOSE_WITHIN, close).await.is_err() {
+            warn!(journal, "the tasks of a stored journal don't end");
+        }
+        match volume.abort(panic.unwrap_or(Fault::Closed)) {
+            Fault::Fenced => None,
+            // Nothing is sent any more, so this gateway or another may restore the journal at once.
+            Fault::Cache(_) => Some(Phase::Released),
+            Fault::Closed | Fault::Damaged(_) | Fault::Failed(_) => phase,
+        }
+    }
+
+    /// Restores the journal, and begins this epoch with a checkpoint.
+    async fn prepare(self: &Arc<Self>, volume: &Arc<Volume>, head: &Head) -> Result<(), Fault> {
+        volume.restore(head).await?;
+        let committing = Arc::clone(volume);
+        self.spawn_for(volume, "store commits", async move {
+            committing.run_commits().await
+        });
+        let first = volume.upload_checkpoint().await?;
+        // A successor looks for commits only in the epoch of the head's checkpoint.
+        if !planted!(ServeBeforeCheckpoint) {
+            self.publish(&first).await;
+        }
+        let checkpoints = Arc::clone(self).run_checkpoints(Arc::clone(volume), first);
+        self.spawn_for(volume, "store checkpoints", checkpoints);
+        Ok(())
+    }
+
+    async fn open(&self, volume: &Arc<Volume>) -> Result<Arc<dyn Stack>, Fault> {
+        let disk = |area| {
+            let volume = Arc::clone(volume);
+            Arc::new(StoredDisk { volume, area })
+        };
+        let opening = self.context.host.open(HeldJournal {
+            name: self.name.clone(),
+            epoch: volume.epoch,
+            is_own: self.is_own(),
+            is_new: volume.names(Area::Journal).is_empty(),
+            journal_disk: disk(Area::Journal),
+            history_disk: disk(Area::History),
+            lease: self.lease.clone(),
+            #[cfg(test)]
+            volume: Arc::clone(volume),
+        });
+        let opened = abort_if_slow(volume, self.release.cancelled(), opening).await;
+        let stack = opened.map_err(Fault::Failed)?;
+        *self.stack.lock() = Some(Arc::clone(&stack));
+        Ok(stack)
+    }
+
+    async fn run_checkpoints(
+        self: Arc<Self>,
+        volume: Arc<Volume>,
+        mut current: Uploaded,
+    ) -> Result<Infallible, Fault> {
+        loop {
+            if !planted!(ServeBeforeCheckpoint) {
+                volume.delete_replaced(&current).await;
+            }
+            volume.wait_until_checkpoint_is_due().await;
+            current = volume.upload_checkpoint().await?;
+            if planted!(CleanBeforePublish) {
+                volume.delete_replaced(&current).await;
+            }
+            self.publish(&current).await;
+        }
+    }
+
+    /// Runs `work` until the volume is aborted, and aborts it if `work` fails.
+    fn spawn_for(
+        &self,
+        volume: &Arc<Volume>,
+        name: &'static str,
+        work: impl Future<Output = Result<Infallible, Fault>> + Send + 'static,
+    ) {
+        let abort = AbortOnDrop(Arc::clone(volume));
+        self.context.tasks.spawn(name, async move {
+            let volume = &abort.0;
+            let Err(fault) = volume.unless_aborted(work).await;
+            volume.abort(fault);
+        });
+    }
+
+    /// Waits until this gateway stops, or the gateway whose journal it has adopted wants that back.
+    async fn asked_to_hand_over(&self, epoch: u64) -> Phase {
+        let wanted = async {
+            if self.is_own() || planted!(NeverHandBack) {
+                return std::future::pending().await;
+            }
+            let (name, epoch) = (wanted_name(&self.name), epoch.to_string());
+            loop {
+                sleep(RENEW_EVERY).await;
+                let wanted = self.context.client.try_get(&name).await;
+                if matches!(wanted, Ok(Some(wanted)) if wanted.bytes == epoch) {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.release.cancelled() => Phase::Released,
+            () = wanted => Phase::Returned,
+        }
+    }
+
+    /// Returns the true reason for a fault. Objects are also missing when a successor has cleaned up.
+    async fn blame(&self, fault: Fault, taken: &Head) -> Fault {
+        if matches!(fault, Fault::Damaged(_))
+            && let Ok(Some(object)) = self.context.client.try_get(&head_name(&self.name)).await
+            && Head::parse(&object.bytes).is_ok_and(|head| head.epoch > taken.epoch)
+        {
+            return Fault::Fenced;
+        }
+        fault
+    }
+}
+
+/// Awaits `work`. If that still runs [`CLOSE_WITHIN`] after `start`, the volume is aborted, so that it stops waiting.
+async fn abort_if_slow<T>(
+    volume: &Volume,
+    start: impl Future<Output = ()>,
+    work: impl Future<Output = T>,
+) -> T {
+    let mut work = pin!(work);
+    let is_slow = async {
+        start.await;
+        sleep(CLOSE_WITHIN).await;
+    };
+    tokio::select! {
+        biased;
+        result = &mut work => return result,
+        () = is_slow => volume.abort(Fault::Closed),
+    };
+    work.await
+}

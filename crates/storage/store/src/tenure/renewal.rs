@@ -1,0 +1,112 @@
+//! Writes the head of a held journal. One task does that, so that each write knows the version before it.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use super::Tenure;
+use crate::{
+    checkpoint::Uploaded,
+    client::Written,
+    format::{CheckpointId, head_name},
+    head::{Head, Phase, RENEW_EVERY},
+    objects::Object,
+    volume::{Fault, Volume},
+};
+
+/// What the next write of the head should say. A change is written at once.
+#[derive(Clone, Default)]
+pub(super) struct Wishes {
+    /// This epoch's newest checkpoint, and the keys that it needs.
+    checkpoint: Option<(CheckpointId, BTreeSet<String>)>,
+    /// Set once the journal is closed.
+    pub(super) phase: Option<Phase>,
+}
+
+impl Tenure {
+    /// Renews the head until it says that the journal is closed, or until another gateway has written it.
+    pub(super) async fn renew(
+        self: Arc<Self>,
+        volume: Arc<Volume>,
+        mut head: Head,
+        mut object: Object,
+    ) {
+        let context = &self.context;
+        let mut wishes = self.wishes.subscribe();
+        // The tenure may have had wishes before this task first ran.
+        if wishes.borrow().phase.is_some() || wishes.borrow().checkpoint.is_some() {
+            wishes.mark_changed();
+        }
+        let mut due_at = self.lease.renewed_at().unwrap_or_else(|| context.now()) + RENEW_EVERY;
+        while !head.phase.is_closed() {
+            tokio::select! {
+                biased;
+                _ = wishes.changed() => {}
+                () = context.leaving.cancelled(), if head.phase == Phase::Held => {}
+                () = context.sleep_until(due_at) => {}
+            }
+            due_at = context.now() + RENEW_EVERY;
+            let wished = wishes.borrow_and_update().clone();
+            self.update(&mut head, wished, &volume);
+            match self.write_head(&head, Some(&object)).await {
+                Ok(written) => object = written,
+                Err(fault) => {
+                    volume.abort(fault);
+                    return;
+                }
+            }
+        }
+    }
+
+    fn update(&self, head: &mut Head, wishes: Wishes, volume: &Volume) {
+        if !planted!(RenewalWithoutBeat) {
+            head.beat = head.beat.wrapping_add(1);
+        }
+        if self.context.leaving.is_cancelled() {
+            head.phase = Phase::Leaving;
+        }
+        head.phase = wishes.phase.unwrap_or(head.phase);
+        if let Some((checkpoint, key_ids)) = wishes.checkpoint {
+            (head.checkpoint, head.key_ids) = (Some(checkpoint), key_ids);
+            head.commit = volume.state.lock().backlog.last_commit;
+        }
+        if let Some(stack) = self.stack() {
+            let usage = stack.usage();
+            (head.waiting, head.bytes) = (usage.waiting, usage.bytes);
+        }
+    }
+
+    /// Replaces the head if it still is `previous`, and renews the lease.
+    pub(super) async fn write_head(
+        &self,
+        head: &Head,
+        previous: Option<&Object>,
+    ) -> Result<Object, Fault> {
+        let json = serde_json::to_vec(head).map_err(|error| Fault::Failed(error.to_string()))?;
+        // The others may count silence from the moment at which any attempt has arrived.
+        let mut first_attempt = self.context.now();
+        let (client, name) = (&self.context.client, head_name(&self.name));
+        let Written::Yes(object) = client.write_if(&name, json.into(), previous).await else {
+            return Err(Fault::Fenced);
+        };
+        if planted!(LeaseFromAnswer) {
+            first_attempt = self.context.now();
+        }
+        self.lease.renew(first_attempt);
+        self.written.send_replace(Some(head.clone()));
+        Ok(object)
+    }
+
+    /// Makes the head name a checkpoint, and waits until it does.
+    pub(super) async fn publish(&self, uploaded: &Uploaded) {
+        let wish = (uploaded.id.clone(), uploaded.key_ids.clone());
+        self.wishes.send_modify(|it| it.checkpoint = Some(wish));
+        self.wait_for_head(|head| head.checkpoint.as_ref() == Some(&uploaded.id))
+            .await;
+    }
+
+    pub(super) async fn wait_for_head(&self, is_wanted: impl Fn(&Head) -> bool) {
+        let mut written = self.written.subscribe();
+        let found = written.wait_for(|head| head.as_ref().is_some_and(&is_wanted));
+        // It can't fail while `self` has the sender.
+        found.await.ok();
+    }
+}

@@ -1,0 +1,147 @@
+//! Brings the blocks of a checkpoint into the cache: it keeps those that are there, and fetches the others.
+
+use std::{
+    io,
+    ops::Range,
+    sync::{Arc, mpsc},
+};
+
+use aws_lc_rs::digest::{SHA256, digest};
+use base::disk::DiskFile;
+use bytes::Bytes;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+
+use super::{Fault, OpenFile, Volume};
+use crate::{
+    context::{PARALLEL_REQUESTS, blocking},
+    format::{StoredBlock, hex},
+};
+
+impl Volume {
+    /// Loads blocks, each given by the path of its file and its index. No path may change meanwhile.
+    pub(crate) async fn load_all(
+        self: &Arc<Self>,
+        blocks: Vec<(String, usize)>,
+    ) -> Result<(), Fault> {
+        let loads = stream::iter(blocks).map(|(path, index)| Arc::clone(self).load(path, index));
+        loads
+            .buffer_unordered(PARALLEL_REQUESTS)
+            .try_collect()
+            .await
+    }
+
+    async fn load(self: Arc<Self>, path: String, index: usize) -> Result<(), Fault> {
+        let bytes = self.node(&path)?.meta.lock().layout.bytes_of(index);
+        let len = bytes.end.saturating_sub(bytes.start);
+        let _memory = self.context.reserve(len).await;
+        let volume = Arc::clone(&self);
+        let check = move || {
+            let file = volume.open_file(&path)?;
+            let missing = volume.keep_if_cached(&file, index)?;
+            Ok::<_, Fault>(missing.map(|block| (file, block)))
+        };
+        let Some((file, block)) = blocking(check).await? else {
+            return Ok(());
+        };
+        let object = self.download(&self.data.block(&block), len).await?;
+        let volume = Arc::clone(&self);
+        blocking(move || volume.install(&file, index, object)).await
+    }
+
+    /// Loads the blocks that have these `bytes` of a file. It blocks, also while the store is down.
+    pub(crate) fn load_blocking(
+        self: &Arc<Self>,
+        file: &OpenFile,
+        bytes: Range<u64>,
+    ) -> Result<(), Fault> {
+        let unchecked = file.node.meta.lock().layout.unchecked(bytes);
+        for index in unchecked {
+            let Some(block) = self.keep_if_cached(file, index)? else {
+                continue;
+            };
+            let (sender, receiver) = mpsc::sync_channel(1);
+            let volume = Arc::clone(self);
+            let download = async move {
+                let name = volume.data.block(&block);
+                let download = volume.download(&name, volume.context.sizes.block_bytes);
+                sender.send(volume.unless_aborted(download).await).ok();
+            };
+            {
+                let _runtime = self.context.runtime.enter();
+                self.context.tasks.spawn_contained("store block", download);
+            }
+            let object = receiver.recv().unwrap_or(Err(Fault::Closed))?;
+            self.install(file, index, object)?;
+        }
+        Ok(())
+    }
+
+    /// Reads an object of about `bytes` that must exist. It is still encrypted.
+    pub(crate) async fn download(&self, name: &str, bytes: u64) -> Result<Bytes, Fault> {
+        let object = self.context.client.get(name, bytes).await;
+        let object = object.ok_or_else(|| Fault::Damaged(format!("{name} is missing")))?;
+        Ok(object.bytes)
+    }
+
+    /// Compares the cache with an unchecked block. Returns the block if it must be fetched.
+    fn keep_if_cached(
+        &self,
+        file: &OpenFile,
+        index: usize,
+    ) -> Result<Option<Arc<StoredBlock>>, Fault> {
+        let _content = file.node.content.lock();
+        let _entered = self.enter()?;
+        let Some((block, bytes)) = unchecked_block(file, index) else {
+            return Ok(None);
+        };
+        let is_cached = file.cached.len()? >= bytes.end
+            && (Self::sha256(&Self::read_all(file.cached.as_ref(), bytes)?) == block.sha256
+                || planted!(CacheWithoutHash));
+        if !is_cached {
+            return Ok(Some(block));
+        }
+        self.trust(file, index, block).map(|()| None)
+    }
+
+    /// Writes a fetched block to the cache, unless another caller was faster.
+    fn install(&self, file: &OpenFile, index: usize, object: Bytes) -> Result<(), Fault> {
+        let _content = file.node.content.lock();
+        let _entered = self.enter()?;
+        let Some((block, bytes)) = unchecked_block(file, index) else {
+            return Ok(());
+        };
+        let plain = self
+            .context
+            .keys()
+            .decrypt(&self.data.block(&block), object);
+        let plain = plain.map_err(Fault::Damaged)?;
+        file.cached.write_at(bytes.start, &plain)?;
+        self.trust(file, index, block)
+    }
+
+    /// Syncs a block first: if the kernel failed to write it later, reads would return other bytes without an error.
+    fn trust(&self, file: &OpenFile, index: usize, block: Arc<StoredBlock>) -> Result<(), Fault> {
+        let synced = file.cached.sync();
+        synced.map_err(|error| self.distrust_cache(error))?;
+        file.node.meta.lock().layout.note_cached(index, block);
+        Ok(())
+    }
+
+    pub(crate) fn read_all(cached: &dyn DiskFile, bytes: Range<u64>) -> io::Result<Vec<u8>> {
+        let len = usize::try_from(bytes.end - bytes.start).map_err(io::Error::other)?;
+        let mut content = vec![0; len];
+        if cached.read_at(bytes.start, &mut content)? < len {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        Ok(content)
+    }
+
+    pub(crate) fn sha256(content: &[u8]) -> String {
+        hex(digest(&SHA256, content).as_ref())
+    }
+}
+
+fn unchecked_block(file: &OpenFile, index: usize) -> Option<(Arc<StoredBlock>, Range<u64>)> {
+    let layout = &file.node.meta.lock().layout;
+    Some((layout.unchecked_at(index)?, layout.bytes_of(index)))
+}
