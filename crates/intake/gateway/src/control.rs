@@ -48,7 +48,8 @@ pub(super) struct ControlLoop {
     endpoints: Arc<dyn Endpoints>,
     client: Client,
     catalog: Catalog,
-    registrar: Registrar,
+    /// `None` for a stored journal: hooks are registered once for each gateway.
+    registrar: Option<Registrar>,
     ready_gate: Gate,
     sender: mpsc::Sender<Input>,
     inputs: mpsc::Receiver<Input>,
@@ -75,7 +76,7 @@ impl ControlLoop {
         client: Client,
         gate: Gate,
         public_url: &str,
-        registrar: Registrar,
+        registrar: Option<Registrar>,
     ) -> Self {
         gate.shut("waiting for the list of Ingestors");
         let (sender, inputs) = mpsc::channel(INPUT_QUEUE_LENGTH);
@@ -178,8 +179,10 @@ impl ControlLoop {
         }
         self.shared.sources.update(changes.sources);
         self.shared.intake.statuses.update(changes.facts);
-        for (ingestor, job) in changes.hooks {
-            self.registrar.update(&ingestor, job);
+        if let Some(registrar) = &mut self.registrar {
+            for (ingestor, job) in changes.hooks {
+                registrar.update(&ingestor, job);
+            }
         }
         self.update_key_watches(changes.watches, &changes.unread);
         self.purge_deleted_ingestors();

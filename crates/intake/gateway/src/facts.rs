@@ -194,18 +194,22 @@ impl StatusTable {
         }
     }
 
-    /// Returns the endpoints that refused the most requests since the start: the Ingestor's name, the number of
-    /// refused requests, and the number of events that it has ever accepted.
-    pub(super) fn most_refused(&self, limit: usize) -> Vec<(Arc<str>, u64, u64)> {
+    /// Returns the endpoints that refused the most requests since the start: the Ingestor's name and UID, and the
+    /// number of refused requests.
+    pub(super) fn most_refused(&self, limit: usize) -> Vec<(Arc<str>, IngestorUid, u64)> {
         let mut ranking = Vec::new();
         for (uid, (name, refusals)) in &self.state.read().refusals {
             ranking.push((Reverse(refusals.count()), Arc::clone(name), uid.clone()));
         }
         ranking.sort_unstable();
         let top = ranking.into_iter().take(limit);
-        let accepted = |uid| self.endpoints.tally(&uid).requests;
-        top.map(|(Reverse(refused), name, uid)| (name, refused, accepted(uid)))
+        top.map(|(Reverse(refused), name, uid)| (name, uid, refused))
             .collect()
+    }
+
+    /// Returns the number of events that the journal has ever accepted for an Ingestor.
+    pub(super) fn accepted(&self, ingestor: &IngestorUid) -> u64 {
+        self.endpoints.tally(ingestor).requests
     }
 
     /// Returns the refused requests about which a log line is due, each with the name of the Ingestor, if any.

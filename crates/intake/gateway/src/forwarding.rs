@@ -10,6 +10,7 @@ use super::{
     secrets::{KeySource, WatchKey},
 };
 use api::decision::QueueSpec;
+use base::condition::Condition;
 use history::History;
 use journal::pace::Paced;
 use outbound::forward::{Forwarder, ObjectCache};
@@ -18,6 +19,7 @@ use outbound::forward::{Forwarder, ObjectCache};
 pub(super) fn start(
     shared: &Shared,
     history: Option<&History>,
+    has_lease: Condition,
     process: &Surroundings<'_>,
 ) -> Result<Option<Arc<dyn Paced>>, Error> {
     let Some(queues) = process.journal.forward_queues() else {
@@ -40,6 +42,8 @@ pub(super) fn start(
         fetch: shared.options.fetch.clone(),
         allowed_networks: shared.options.receivers.clone(),
         allowed_brokers: shared.options.allowed_brokers.clone(),
+        pools: shared.common.forward_pools.clone(),
+        has_lease,
     };
     Ok(Some(forwarder.start(process.registry)?))
 }
@@ -77,11 +81,12 @@ pub(super) fn note_change(objects: &ObjectCache, input: &Input) {
 
 /// Starts to move the copies for the history into its files. `None`: the gateway has no folder for them.
 pub(super) fn start_history(
-    options: Option<history::Options>,
+    options: Option<(history::Options, history::Placement)>,
     shared: &Shared,
     process: &Surroundings<'_>,
 ) -> Result<Option<Arc<History>>, Error> {
-    let (Some(options), Some(queues)) = (options, process.journal.forward_queues()) else {
+    let (Some((options, placement)), Some(queues)) = (options, process.journal.forward_queues())
+    else {
         return Ok(None);
     };
     let gateway = history::Surroundings {
@@ -95,7 +100,8 @@ pub(super) fn start_history(
     } else {
         history::Removal::AtOnce
     };
-    Ok(Some(History::start_with(
+    Ok(Some(History::start_at(
+        placement,
         options,
         removal,
         gateway,

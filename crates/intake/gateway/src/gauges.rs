@@ -3,18 +3,31 @@
 use std::sync::Arc;
 
 use prometheus::{
-    IntCounterVec, IntGauge, Opts,
+    IntCounterVec, IntGauge, Opts, Registry,
     core::{Collector, Desc},
     proto::MetricFamily,
 };
 
-use super::{body::BodyBudget, facts::StatusTable};
+use super::{body::BodyBudget, handler::Shared, intake::Intake};
 use base::pool::FairPool;
 use endpoint::limits::FailureLimiter;
 use ops::metrics::INGESTOR;
 
+/// Registers the metrics of the gateway's listener that are computed at each scrape.
+pub(super) fn register(shared: &Shared, registry: &Registry) -> prometheus::Result<()> {
+    let limits = &shared.intake.limits;
+    let load = LoadGauges::new(
+        Arc::clone(&shared.body_budget),
+        Arc::clone(&limits.failed_requests),
+        limits.wait_permits.clone(),
+    )?;
+    registry.register(Box::new(load))?;
+    let refusals = RefusalCounters::new(Arc::clone(&shared.intake))?;
+    registry.register(Box::new(refusals))
+}
+
 #[derive(Debug)]
-pub(super) struct LoadGauges {
+struct LoadGauges {
     bodies: Arc<BodyBudget>,
     failures: Arc<FailureLimiter>,
     wait_permits: FairPool,
@@ -26,7 +39,7 @@ pub(super) struct LoadGauges {
 impl LoadGauges {
     /// Creates gauges for the memory of request bodies, the (address, namespace) pairs with failed requests, and the
     /// requests that wait until their event is processed (`Prefer: wait`).
-    pub(super) fn new(
+    fn new(
         bodies: Arc<BodyBudget>,
         failures: Arc<FailureLimiter>,
         wait_permits: FairPool,
@@ -82,16 +95,16 @@ const MAX_ENDPOINT_SERIES: usize = 100;
 
 /// Prometheus counters of refused requests and accepted events, for the endpoints that have refused the most.
 #[derive(Debug)]
-pub(super) struct RefusalCounters {
-    status_facts: Arc<StatusTable>,
+struct RefusalCounters {
+    intake: Arc<Intake>,
     /// Names and help texts for the Prometheus registry. The values are computed whenever they are collected.
     descriptions: [IntCounterVec; 2],
 }
 
 impl RefusalCounters {
-    pub(super) fn new(facts: Arc<StatusTable>) -> prometheus::Result<Self> {
+    fn new(intake: Arc<Intake>) -> prometheus::Result<Self> {
         Ok(Self {
-            status_facts: facts,
+            intake,
             descriptions: Self::counters()?,
         })
     }
@@ -124,9 +137,9 @@ impl Collector for RefusalCounters {
         let Ok([rejected, accepted]) = Self::counters() else {
             return Vec::new();
         };
-        for (namespaced_name, refused_count, accepted_count) in
-            self.status_facts.most_refused(MAX_ENDPOINT_SERIES)
-        {
+        let (statuses, choice) = (&self.intake.statuses, &self.intake.choice);
+        for (namespaced_name, uid, refused_count) in statuses.most_refused(MAX_ENDPOINT_SERIES) {
+            let accepted_count = statuses.accepted(&uid) + choice.accepted_into_store(&uid);
             let (namespace, name) = namespaced_name.split_once('/').unwrap_or_default();
             let labels = [namespace, name];
             rejected.with_label_values(&labels).inc_by(refused_count);

@@ -62,6 +62,7 @@ pub(super) const MAX_DELAYED: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) options: Options,
+    pub(super) common: super::stack::CommonParts,
     pub(super) keeps_history: bool,
     pub(super) intake: Arc<Intake>,
     pub(super) clock: Arc<dyn Clock>,

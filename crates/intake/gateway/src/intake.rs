@@ -1,11 +1,12 @@
 //! Turns a fully read request into an event in the journal. Knows nothing of sockets, TLS, watches or readiness.
 //!
 //! ```text
-//!  handler ──▶ accept: verify, limits ──▶ region: hand over? ──▶ deliver ──▶ journal
+//!  handler ──▶ accept: verify, limits ──▶ region: hand over? ──▶ choice ──▶ deliver ──▶ journal
 //!                       another region ──▶ region: limits ───────────┘
 //! ```
 
 mod accept;
+pub(crate) mod choice;
 mod confirm;
 mod copies;
 mod deliver;
@@ -37,6 +38,7 @@ use ops::recent::Recent;
 pub(crate) struct Intake {
     pub(crate) routes: ArcSwap<Table>,
     pub(crate) store: Arc<EventStore>,
+    pub(crate) choice: Arc<choice::JournalChoice>,
     pub(crate) limits: IntakeLimits,
     pub(crate) regions: KnownRegions,
     pub(crate) clock: Arc<dyn Clock>,
@@ -72,7 +74,7 @@ pub(crate) struct EventStore {
     pub(crate) taps: Arc<ops::tap::Taps>,
     pub(crate) statuses: Arc<StatusTable>,
     /// Held while expressions of Destinations read a large body, whose parsed form can take 100 MiB.
-    pub(crate) large_body_lock: FairLock,
+    pub(crate) large_body_lock: Arc<FairLock>,
     pub(crate) metrics: Metrics,
     pub(crate) tasks: Tasks,
     /// Tokio runtime for normal connections. Those with many refused requests have a thread of their own.

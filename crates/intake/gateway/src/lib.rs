@@ -45,6 +45,7 @@ mod sender_score;
 mod slots;
 mod slow_lane;
 mod sources;
+pub mod stack;
 pub mod tls;
 mod watch;
 mod watched_socket;
@@ -66,9 +67,7 @@ use self::{
     access::WatchHealth,
     answer::Responder,
     body::BodyBudget,
-    control::ControlLoop,
     facts::StatusTable,
-    gauges::{LoadGauges, RefusalCounters},
     handler::Shared,
     intake::{EventStore, Intake, IntakeLimits, KnownRegions, region::ForwardedEventSink},
     key_fetcher::KeyFetcher,
@@ -76,9 +75,10 @@ use self::{
     metrics::Metrics,
     slow_lane::SlowLane,
     sources::SourceLimiter,
+    stack::{CommonParts, JournalChoice},
     tls::Certificates,
 };
-use base::{locks::FairLock, pool::FairPool, tasks::Tasks, time::Clock};
+use base::{condition::Condition, pool::FairPool, tasks::Tasks, time::Clock};
 use endpoint::{
     limits::{FailureLimiter, Quota},
     routes::Table,
@@ -172,6 +172,7 @@ pub struct PreparedGateway {
     regions: KnownRegions,
     history: Option<history::Options>,
     is_draining: bool,
+    choice: Arc<JournalChoice>,
 }
 
 impl PreparedGateway {
@@ -194,6 +195,7 @@ impl PreparedGateway {
             },
             history: None,
             is_draining: false,
+            choice: Arc::default(),
         })
     }
 
@@ -216,15 +218,11 @@ impl PreparedGateway {
         }
     }
 
-    /// Creates the state that all requests share, and registers its metrics. `Parts` adapts the journal to its narrower
-    /// traits, and `process` has the process-wide clock, tasks and metrics registry.
-    fn into_shared(
-        self,
-        process: &Surroundings<'_>,
-        journal: &Arc<Parts<dyn Journal>>,
-    ) -> Result<Arc<Shared>, Error> {
-        let (clock, tasks, registry) = (&process.clock, process.tasks, process.registry);
-        let metrics = Metrics::register(registry)?;
+    /// Creates the state that all requests share. `process` has the stack's journal, clock and tasks.
+    fn into_shared(self, process: &Surroundings<'_>, common: CommonParts) -> Arc<Shared> {
+        let (clock, tasks, metrics) = (&process.clock, process.tasks, common.metrics.clone());
+        // `Parts` adapts the journal to its narrower traits.
+        let journal = &Arc::new(Parts(Arc::clone(&process.journal)));
         let limits = &self.options.limits;
         let bodies = Arc::new(BodyBudget::new(
             limits.bodies_bytes,
@@ -234,16 +232,8 @@ impl PreparedGateway {
         let failures = Arc::new(FailureLimiter::new(limits.address));
         let max_waiters = u32::try_from(limits.waiters).unwrap_or(u32::MAX);
         let wait_permits = FairPool::new(max_waiters);
-        let load_gauges = LoadGauges::new(
-            Arc::clone(&bodies),
-            Arc::clone(&failures),
-            wait_permits.clone(),
-        )?;
-        registry.register(Box::new(load_gauges))?;
         let statuses = StatusTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(clock));
         let statuses = Arc::new(statuses);
-        let refusal_counters = RefusalCounters::new(Arc::clone(&statuses))?;
-        registry.register(Box::new(refusal_counters))?;
         let draining = CancellationToken::new();
         if self.is_draining {
             draining.cancel();
@@ -256,7 +246,7 @@ impl PreparedGateway {
             recent: Arc::new(recent),
             taps: Arc::default(),
             statuses: Arc::clone(&statuses),
-            large_body_lock: FairLock::default(),
+            large_body_lock: Arc::clone(&common.large_body_lock),
             metrics: metrics.clone(),
             tasks: tasks.clone(),
             runtime: Runtime::current(),
@@ -264,6 +254,7 @@ impl PreparedGateway {
         let intake = Intake {
             routes: ArcSwap::from_pointee(Table::default()),
             store: Arc::new(store),
+            choice: self.choice,
             limits: IntakeLimits {
                 body_bytes: limits.body_bytes,
                 max_wait: limits.wait,
@@ -278,7 +269,8 @@ impl PreparedGateway {
             metrics: metrics.clone(),
             draining: draining.clone(),
         };
-        Ok(Arc::new(Shared {
+        Arc::new(Shared {
+            common,
             intake: Arc::new(intake),
             eventless_connections: FailureLimiter::new(Quota::new(
                 EVENTLESS_PER_SECOND,
@@ -302,7 +294,7 @@ impl PreparedGateway {
             readiness: process.readiness.clone(),
             keeps_history: self.history.is_some_and(|history| history.max_bytes > 0),
             options: self.options,
-        }))
+        })
     }
 }
 
@@ -327,17 +319,15 @@ impl Gateway {
     ) -> Result<Handle, Error> {
         let (clock, tasks) = (&process.clock, process.tasks);
         let (certificates, history) = (prepared.certificates.clone(), prepared.history.clone());
-        // `Parts` adapts the journal to its narrower traits.
-        let journal = Arc::new(Parts(Arc::clone(&process.journal)));
-        let shared = prepared.into_shared(&process, &journal)?;
+        let common = CommonParts::new(Metrics::register(process.registry)?);
+        let shared = prepared.into_shared(&process, common);
+        gauges::register(&shared, process.registry)?;
         let (socket, address) = listen(shared.options.listen).await?;
         let slow_connections = shared.metrics.slow_lane_connections.clone();
         let slow_lane =
             SlowLane::start(Arc::clone(clock), slow_connections).map_err(Error::Thread)?;
         let url = shared.options.public_url.clone();
         let url = url.unwrap_or_else(|| local_url(address, certificates.is_some()));
-        let (loaded_check, access_check) =
-            (process.readiness.gate(GATE), process.readiness.gate(ACCESS));
         let outbound = Outbound::new(
             process.client.clone(),
             Arc::clone(clock),
@@ -346,22 +336,10 @@ impl Gateway {
             shared.options.receivers.clone(),
             Arc::clone(&shared.intake.regions.own_name),
         );
-        journal_usage::start(Arc::clone(&shared.intake.statuses), &process)?;
-        let history = forwarding::start_history(history, &shared, &process)?;
-        let paced = forwarding::start(&shared, history.as_deref(), &process)?;
-        let (health, client) = (&shared.watch_health, process.client.clone());
-        health.spawn_readiness_check(client, &shared.options, access_check, tasks);
-        let registrar = registering::registrar(&shared, &process);
-        let client = process.client;
-        let control = ControlLoop::new(
-            Arc::clone(&shared),
-            journal,
-            client,
-            loaded_check.clone(),
-            &url,
-            registrar,
-        );
-        tasks.spawn("gateway-control", control.run());
+        let history = history.map(|options| (options, history::Placement::default()));
+        let registrar = Some(registering::registrar(&shared, &process));
+        let has_lease = Condition::default();
+        let parts = stack::start(&shared, &process, &url, history, has_lease, registrar)?;
         if let Some(certificates) = &certificates {
             let reloading = Arc::clone(certificates);
             let reloading = reloading.reload_on_change(shared.metrics.clone(), tasks.token());
@@ -372,12 +350,12 @@ impl Gateway {
             address,
             url,
             shared: Arc::clone(&shared),
-            ready_gate: loaded_check,
+            ready_gate: parts.ready_gate,
             listener_ended: ended.subscribe(),
             abort: CancellationToken::new(),
             outbound,
-            paced,
-            history,
+            paced: parts.paced,
+            history: parts.history,
         };
         let listener = Listener {
             socket,

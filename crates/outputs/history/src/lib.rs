@@ -24,12 +24,13 @@ mod routes;
 #[doc(hidden)]
 pub mod rows;
 mod search;
+mod shared_limit;
 mod store;
 #[cfg(test)]
 mod tests;
 mod without_payloads;
 
-use std::{collections::HashMap, fmt, io, path::PathBuf, sync::Arc};
+use std::{collections::HashMap, fmt, io, path::PathBuf, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -40,6 +41,7 @@ pub use self::{
     event::{KeptEvent, annotate},
     routes::{Refusal, routes},
     search::Found,
+    shared_limit::SharedLimit,
     store::Removal,
 };
 use self::{recorder::Metrics, store::Store};
@@ -70,6 +72,19 @@ pub struct Options {
     pub max_bytes: u64,
     /// Name of the gateway's Pod, or of this machine.
     pub gateway_name: String,
+}
+
+/// Says where a history is kept among the other histories of its gateway.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Placement {
+    /// Takes the place of [`Options::dir`].
+    pub disk: Option<Arc<dyn Disk>>,
+    /// Shares [`Options::max_bytes`] with the other histories.
+    pub limit: SharedLimit,
+    /// Time after the start for which it stays out of that limit.
+    pub exempt_for: Duration,
 }
 
 /// The gateway's table of Ingestors, from which cores write their statuses.
@@ -133,8 +148,36 @@ impl History {
         tasks: &Tasks,
         registry: &Registry,
     ) -> prometheus::Result<Arc<Self>> {
+        Self::start_at(
+            Placement::default(),
+            options,
+            removal,
+            gateway,
+            tasks,
+            registry,
+        )
+    }
+
+    /// Starts as [`History::start_with`] does, as one of several histories of a gateway.
+    #[doc(hidden)]
+    pub fn start_at(
+        placement: Placement,
+        options: Options,
+        removal: Removal,
+        gateway: Surroundings,
+        tasks: &Tasks,
+        registry: &Registry,
+    ) -> prometheus::Result<Arc<Self>> {
+        let member = shared_limit::Member {
+            limit: placement.limit,
+            log: gateway.journal.log(),
+            counts_from: gateway.clock.instant() + placement.exempt_for,
+        };
         let (dir, is_off) = (options.dir.clone(), options.max_bytes == 0);
         let open_dir = move || -> io::Result<Arc<dyn Disk>> {
+            if let Some(disk) = &placement.disk {
+                return Ok(Arc::clone(disk));
+            }
             if is_off && !dir.exists() {
                 return Err(io::ErrorKind::NotFound.into());
             }
@@ -156,7 +199,7 @@ impl History {
             search_turn: Arc::default(),
             metrics: Metrics::register(registry)?,
         });
-        let recording = Arc::clone(&history).record(requests);
+        let recording = Arc::clone(&history).record(requests, member);
         let recording = tasks.token().run_until_cancelled_owned(recording);
         tasks.spawn("gateway-history", async move {
             recording.await;

@@ -12,6 +12,7 @@ use tracing::debug;
 
 use crate::{
     History,
+    shared_limit::Member,
     store::{Batch, Owner, Store},
 };
 use base::{HISTORY_QUEUE, IngestorUid, Position, QueueId};
@@ -50,10 +51,15 @@ impl History {
     pub(crate) async fn record(
         self: Arc<Self>,
         mut requests: mpsc::Receiver<oneshot::Sender<()>>,
+        member: Member,
     ) -> ! {
         let mut waiting_search: Option<oneshot::Sender<()>> = None;
         loop {
             let moved_bytes = self.round().await;
+            let now = self.gateway.clock.instant();
+            let allowance = member.allowance(self.bytes(), self.options.max_bytes, now);
+            self.with_store(move |store| store.set_allowance(allowance))
+                .await;
             // The search may have stopped waiting.
             waiting_search.map(|search| search.send(()));
             let pause = if moved_bytes < BUSY_BYTES {

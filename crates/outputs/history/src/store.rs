@@ -6,7 +6,7 @@ mod folder;
 
 use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
-use tracing::warn;
+use tracing::{debug, warn};
 
 use self::files::IngestorFiles;
 pub(crate) use self::{files::FileView, folder::Folder};
@@ -47,6 +47,8 @@ pub(crate) struct Store {
     open_dir: OpenDir,
     log: LogId,
     max_bytes: u64,
+    /// The part of `max_bytes` that the histories of other journals leave to this one.
+    allowance: u64,
     /// `Err`: why the folder can't be used. It is tried again in each round.
     folder: Result<Folder, String>,
     ingestors: HashMap<IngestorUid, IngestorFiles>,
@@ -71,6 +73,7 @@ impl Store {
             open_dir,
             log,
             max_bytes,
+            allowance: max_bytes,
             folder: Err("it isn't open yet".to_owned()),
             ingestors: HashMap::new(),
             attempts_since: Millis(i64::MAX),
@@ -81,6 +84,19 @@ impl Store {
 
     pub(crate) fn with_removal(self, removal: Removal) -> Self {
         Self { removal, ..self }
+    }
+
+    /// Sets the size that the files may have beside other histories, and deletes the oldest beyond it.
+    pub(crate) fn set_allowance(&mut self, allowance: u64) {
+        self.allowance = allowance;
+        let Ok(folder) = self.folder.clone() else {
+            return;
+        };
+        if allowance < self.max_bytes
+            && let Err(error) = self.make_room(&folder, None, 0)
+        {
+            debug!(%error, "the history can't make room for that of another journal; trying again");
+        }
     }
 
     /// Returns the Ingestors whose files stay only by [`Removal::WhenExpired`].
@@ -226,7 +242,7 @@ impl Store {
     fn try_append(&mut self, uid: &IngestorUid, batch: &Batch) -> io::Result<bool> {
         let folder = self.folder.clone().map_err(io::Error::other)?;
         let encoded = folder.codec.encode(&batch.events);
-        if !self.make_room(&folder, uid, encoded.len() as u64)? {
+        if !self.make_room(&folder, Some(uid), encoded.len() as u64)? {
             return Ok(false);
         }
         let times = batch.events.iter().map(|(_, event)| event.accepted_at);
@@ -261,7 +277,7 @@ impl Store {
 
     fn try_append_attempts(&mut self, uid: &IngestorUid, lines: &[u8]) -> io::Result<bool> {
         let folder = self.folder.clone().map_err(io::Error::other)?;
-        if !self.make_room(&folder, uid, lines.len() as u64 + 1)? {
+        if !self.make_room(&folder, Some(uid), lines.len() as u64 + 1)? {
             return Ok(false);
         }
         if !self.has_attempts_format {
@@ -283,13 +299,13 @@ impl Store {
     fn make_room(
         &mut self,
         folder: &Folder,
-        writer: &IngestorUid,
+        writer: Option<&IngestorUid>,
         needed: u64,
     ) -> io::Result<bool> {
-        while needed <= self.max_bytes && self.bytes() + needed > self.max_bytes {
+        while needed <= self.allowance && self.bytes() + needed > self.allowance {
             let mut usage: HashMap<&str, u64> = HashMap::new();
             for (uid, files) in &self.ingestors {
-                let wanted = if uid == writer { needed } else { 0 };
+                let wanted = if Some(uid) == writer { needed } else { 0 };
                 *usage.entry(files.namespace()).or_default() += files.bytes() + wanted;
             }
             let largest = usage.into_iter().max_by_key(|(_, bytes)| *bytes);
@@ -312,7 +328,7 @@ impl Store {
             };
             files.evict_oldest(folder)?;
         }
-        Ok(needed <= self.max_bytes)
+        Ok(needed <= self.allowance)
     }
 
     /// Records that a search has found events missing in a file. Returns false if that is deleted by now.

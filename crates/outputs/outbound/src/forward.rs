@@ -20,6 +20,7 @@ mod no_receiver;
 mod objects;
 mod order;
 mod pacing;
+mod pools;
 mod queue;
 mod receiver;
 mod secrets;
@@ -28,12 +29,7 @@ mod send_result;
 pub(crate) mod simulation;
 mod supervisor;
 
-use std::{
-    collections::HashMap,
-    fmt,
-    num::NonZeroUsize,
-    sync::{Arc, atomic::AtomicUsize},
-};
+use std::{collections::HashMap, fmt, num::NonZeroUsize, sync::Arc};
 
 use ipnet::IpNet;
 use kube::Client;
@@ -41,12 +37,16 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 use rand::{SeedableRng as _, rngs::SmallRng};
 
-pub use self::objects::{ObjectCache, ObjectName};
 use self::{
     broker::BrokerPool, http::HttpClient, metrics::Metrics, pacing::Pacing, supervisor::Supervisor,
 };
-use crate::pool::FairPool;
-use base::{DestinationUid, IngestorUid, LogId, QueueId, tasks::Tasks, time::Clock};
+pub use self::{
+    objects::{ObjectCache, ObjectName},
+    pools::Pools,
+};
+use base::{
+    DestinationUid, IngestorUid, LogId, QueueId, condition::Condition, tasks::Tasks, time::Clock,
+};
 use decide::forward::StoredPolicy;
 use delivery::attempts::AttemptBuffer;
 use journal::{
@@ -158,6 +158,9 @@ pub struct Forwarder {
     pub allowed_networks: Vec<IpNet>,
     /// Kafka brokers and NATS servers that Destinations may name, each as `host:port`.
     pub allowed_brokers: Vec<String>,
+    pub pools: Pools,
+    /// No request begins while this is false: another gateway may have adopted the journal.
+    pub has_lease: Condition,
 }
 
 impl fmt::Debug for Forwarder {
@@ -172,10 +175,6 @@ struct Shared {
     http: Arc<HttpClient>,
     brokers: BrokerPool,
     pacing: Arc<Pacing>,
-    /// Bytes of the events under way.
-    budget: FairPool,
-    /// Number of events that wait for a retry, in all queues.
-    failing_events: AtomicUsize,
     /// Seeds the generator of each task.
     random: Mutex<SmallRng>,
     metrics: Metrics,
@@ -191,21 +190,15 @@ impl Forwarder {
     /// # Errors
     /// The metrics are registered already.
     pub fn start(self, registry: &Registry) -> prometheus::Result<Arc<dyn Paced>> {
-        self.start_with_budget(registry, budget::TOTAL_BYTES)
-    }
-
-    fn start_with_budget(
-        self,
-        registry: &Registry,
-        budget_bytes: u32,
-    ) -> prometheus::Result<Arc<dyn Paced>> {
         let (tasks, pacing) = (self.tasks.clone(), Arc::new(Pacing::new(&self)));
         let shared = Shared {
-            http: Arc::new(HttpClient::new(&self.fetch, Arc::clone(&self.clock))),
-            brokers: BrokerPool::default(),
+            http: Arc::new(HttpClient::new(
+                &self.fetch,
+                &self.pools,
+                Arc::clone(&self.clock),
+            )),
+            brokers: BrokerPool::new(self.pools.broker_clients.clone()),
             pacing: Arc::clone(&pacing),
-            budget: FairPool::new(budget_bytes),
-            failing_events: AtomicUsize::new(0),
             metrics: Metrics::register(registry)?,
             random: Mutex::new(SmallRng::seed_from_u64(self.seed)),
             gateway: self,

@@ -16,6 +16,7 @@ mod layers;
 mod origins;
 mod relations;
 mod settings;
+mod store;
 #[cfg(test)]
 mod tests;
 mod value;
@@ -29,8 +30,9 @@ pub use self::{
     origins::Origins,
     settings::{
         Admin, ApiServer, CORE_ROLE, CORES_DIR, DEV_ROLE, Engine, Fleet, GATEWAY_ROLE, Gateway,
-        Journal, Roles, SETTINGS, Setting, Telemetry,
+        Journal, Roles, SETTINGS, Setting, Store, Telemetry,
     },
+    store::StoreMode,
     value::{Bytes, HostPorts, SyncMode, Value},
 };
 
@@ -46,6 +48,7 @@ with_defaults! {
         pub admin: Admin = Admin::default(),
         pub api: ApiServer = ApiServer::default(),
         pub journal: Journal = Journal::default(),
+        pub store: Store = Store::default(),
         pub fleet: Fleet = Fleet::default(),
         pub engine: Engine = Engine::default(),
         pub telemetry: Telemetry = Telemetry::default(),
@@ -92,6 +95,12 @@ impl Config {
     pub fn history_dir(&self) -> PathBuf {
         let parent = self.journal.dir.as_ref().unwrap_or(&self.data_dir);
         parent.join("history")
+    }
+
+    /// Returns the folder of the stored journals' caches. It is on the journal's volume, as the history is.
+    #[must_use]
+    pub fn store_cache_dir(&self) -> PathBuf {
+        self.history_dir().with_file_name("store")
     }
 
     /// Returns the maximum number of bytes that one accepted request takes in the journal.

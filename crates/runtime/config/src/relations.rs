@@ -30,6 +30,7 @@ pub(super) fn contradictions(config: &Config, is_set: &dyn Fn(&str) -> bool) -> 
     check_ports(config, &mut problems);
     check_api(config, is_set, &mut problems);
     check_journal(config, &mut problems);
+    super::store::check(config, is_set, &mut problems);
     check_urls_and_telemetry(config, &mut problems);
     check_fleet(config, &mut problems);
     let threads = config.engine.threads;
@@ -130,7 +131,7 @@ fn has_port(address: &str) -> bool {
     parts.is_some_and(|(_, port)| port.parse::<u16>().is_ok())
 }
 
-struct Problems(Vec<Problem>);
+pub(super) struct Problems(Vec<Problem>);
 
 impl Problems {
     /// Reports a problem. `place` names the settings to correct, such as `tls-cert, tls-key`.
@@ -140,7 +141,7 @@ impl Problems {
     }
 
     /// Reports a problem with the settings that `place` names, unless the condition holds.
-    fn require(&mut self, condition: bool, place: &str, message: impl Into<String>) {
+    pub(super) fn require(&mut self, condition: bool, place: &str, message: impl Into<String>) {
         if !condition {
             self.add(place, message);
         }

@@ -10,7 +10,9 @@ use std::{
 use ipnet::IpNet;
 use secrecy::SecretString;
 
-use super::{Bytes, Config, ENV_PREFIX, HostPorts, LogFormat, Origin, Origins, SyncMode, Value};
+use super::{
+    Bytes, Config, ENV_PREFIX, HostPorts, LogFormat, Origin, Origins, StoreMode, SyncMode, Value,
+};
 use api::limits::BODY_BYTES;
 use base::with_defaults;
 
@@ -214,7 +216,7 @@ settings! {
         "client-cert-header" GATEWAY "HEADER" => client_cert_header: Option<String> = None,
         /// Private networks from which public keys may be fetched, separated by commas
         "fetch-allow" GATEWAY "CIDRS" => fetch_allow: Vec<IpNet> = Vec::new(),
-        /// PEM file with more CA certificates to trust for key URLs and receivers
+        /// PEM file with more CA certificates to trust for key URLs, receivers and the store
         "fetch-ca" GATEWAY "FILE" => fetch_ca: Option<PathBuf> = None,
         /// HTTP proxy through which public receivers and key URLs are reached, such as http://proxy:3128
         "egress-proxy" GATEWAY "URL" => egress_proxy: Option<String> = None,
@@ -330,6 +332,26 @@ settings! {
         no flag:
         /// Durability of accepted events. Anything but [`SyncMode::Durable`] loses events.
         sync: SyncMode = SyncMode::Durable,
+    }
+
+    /// Settings of the object storage in which journals outlive their gateways.
+    #[derive(Clone, Debug)]
+    #[non_exhaustive]
+    pub struct Store in store {
+        /// Bucket and prefix for the journals, as s3://BUCKET/PREFIX, gs://… or az://…; one prefix per fleet.
+        /// Credentials come from the usual variables
+        "store" GATEWAY "URL" => url: Option<String> = None,
+        /// URL of an S3-compatible server, which gets path-style requests
+        "store-endpoint" GATEWAY "URL" => endpoint: Option<String> = None,
+        /// File with one base64 key of 32 bytes per line. The first encrypts, and all decrypt
+        "store-key-file" GATEWAY "FILE" => key_file: Option<PathBuf> = None,
+        /// prefer: use the local journal while the store is down; require: answer 503 then; drain: always use the
+        /// local journal
+        "store-mode" GATEWAY "MODE" => mode: StoreMode = StoreMode::Prefer,
+        /// Least time between the starts of two commits to the store, from 1ms to 1s
+        "store-interval" GATEWAY "TIME" => interval: Duration = Duration::from_millis(50),
+        /// Name of this gateway's own journal in the store; default: the host's name
+        "store-journal" GATEWAY "NAME" => journal: Option<String> = None,
     }
 
     /// Settings of the fleet (all gateways and cores of one installation), and of this process within it.

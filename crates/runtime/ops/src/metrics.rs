@@ -6,6 +6,8 @@
 pub mod gates;
 pub mod journal;
 mod process;
+#[doc(hidden)]
+pub mod stacks;
 
 use prometheus::{
     Encoder as _, GaugeVec, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts,

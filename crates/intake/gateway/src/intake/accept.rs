@@ -10,6 +10,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tracing::{Instrument as _, Span};
 
 use super::{
+    choice::Stored,
     confirm,
     deliver::{StoreOutcome, VerifiedRequest},
     region,
@@ -28,7 +29,7 @@ use endpoint::{
     replay,
     routes::{Route, State, location},
 };
-use journal::{AppendError, OutcomeKind};
+use journal::{AppendError, OutcomeKind, port::Log};
 use ops::telemetry::context;
 use verify::{Accepted, Rejected, Rejection};
 
@@ -37,7 +38,7 @@ use verify::{Accepted, Rejected, Rejection};
 const MAX_UNVERIFIED_DECOMPRESSION_RATIO: usize = 100;
 
 impl Intake {
-    /// Verifies a request, applies the rate limits, and stores the event in another region or in the local journal. The
+    /// Verifies a request, applies the rate limits, and stores the event in another region or in this gateway. The
     /// answer has the endpoint's success status (`accepted`), and the API path of the future Observation if known.
     pub(crate) async fn accept(
         &self,
@@ -68,14 +69,14 @@ impl Intake {
         // From here on, `deliver`, which writes to the journal, counts the request even if the sender hangs up.
         pending.is_counted = true;
         let reservation = payload.memory;
-        let appending = self.store.deliver(head, route, spec, verified, reservation);
-        let delivered = appending.instrument(context::append_span()).await;
+        let appending = self.store_request(head, (route, spec), &verified, reservation);
+        let stored = appending.instrument(context::append_span()).await;
         let elapsed = self.clock.instant().saturating_duration_since(started_at);
         self.metrics.append_seconds.observe(elapsed.as_secs_f64());
-        let delivered = delivered.map_err(|error| self.problem_for_append_error(route, error))?;
+        let Stored { delivered, store } = stored?;
+        let journal = &*store.journal;
         let (record, id, location, is_replay) = match delivered.outcome {
             StoreOutcome::Stored(record, id) => {
-                self.clear_quota_full(route);
                 let location = spec.location(&id);
                 (record, id, location, false)
             }
@@ -93,14 +94,14 @@ impl Intake {
             wait_seconds: None,
             format,
         };
-        let max = self.limits.max_wait.as_secs();
+        let (namespace, max) = (&route.endpoint.namespace, self.limits.max_wait.as_secs());
         if let Some(after) = &route.endpoint.after {
             if let Some(copy) = delivered.awaited_copy {
                 // This future is boxed, so that it doesn't enlarge that of every request.
-                Box::pin(self.wait_until_accepted(&route.endpoint.namespace, after, copy)).await?;
+                Box::pin(self.wait_until_accepted(namespace, after, (journal, copy))).await?;
             }
         } else if let Some(seconds) = prefer::wait_seconds(&head.headers, max) {
-            self.wait_until_processed(&mut answer, &route.endpoint.namespace, record, seconds)
+            self.wait_until_processed(&mut answer, namespace, (journal, record), seconds)
                 .await;
         }
         Ok(answer)
@@ -325,7 +326,7 @@ impl Intake {
         &self,
         answer: &mut Answer,
         namespace: &str,
-        record: RecordId,
+        (journal, record): (&dyn Log, RecordId),
         seconds: u64,
     ) {
         let Some(_permit) = self.limits.wait_permits.try_take_in(namespace, 1) else {
@@ -333,7 +334,7 @@ impl Intake {
         };
         answer.wait_seconds = Some(seconds);
         let ended = tokio::select! {
-            ended = self.store.journal.ended(record) => ended,
+            ended = journal.ended(record) => ended,
             () = tokio::time::sleep(Duration::from_secs(seconds)) => None,
             () = self.draining.cancelled() => None,
         };

@@ -112,7 +112,7 @@ impl Intake {
         &self,
         namespace: &str,
         (destination, timeout): &(String, Duration),
-        copy: RecordId,
+        (journal, copy): (&dyn Log, RecordId),
     ) -> Result<(), Problem> {
         let not_delivered = |why: &str| {
             let problem = Kind::NotDelivered.because("the event isn't delivered yet; try again");
@@ -120,7 +120,7 @@ impl Intake {
                 "response.after waits for the Destination {destination}, {why}"
             ))
         };
-        let mut ending = self.store.journal.ended(copy);
+        let mut ending = journal.ended(copy);
         let place = self.limits.awaiting_senders.try_take_in(namespace, 1);
         let outcome = tokio::select! {
             biased;
@@ -141,7 +141,7 @@ impl Intake {
             return Ok(());
         }
         Err(not_delivered(
-            "but the event became a dead letter or was discarded",
+            "but the event became a dead letter or was discarded, or its journal has moved",
         ))
     }
 }

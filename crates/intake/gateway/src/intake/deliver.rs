@@ -76,6 +76,12 @@ pub(super) struct Delivered {
     pub(super) awaited_copy: Option<RecordId>,
 }
 
+impl Delivered {
+    pub(super) const fn is_new(&self) -> bool {
+        matches!(self.outcome, StoreOutcome::Stored(..))
+    }
+}
+
 impl VerifiedRequest<'_> {
     /// Returns the headers of the request that are stored in the journal.
     pub(super) fn headers<'a>(head: &'a Parts, route: &Route) -> Vec<(&'a str, Cow<'a, str>)> {
@@ -130,13 +136,13 @@ impl EventStore {
         head: &Parts,
         route: &Route,
         spec: &Spec,
-        verified: VerifiedRequest<'_>,
+        verified: &VerifiedRequest<'_>,
         memory: Option<BodyMemory>,
     ) -> Result<Delivered, AppendError> {
         let headers = VerifiedRequest::headers(head, route);
         let append = |delivery: &Delivery, memory| {
             let event = verified.event(delivery, head, route, spec);
-            self.append(event, &headers, (route, spec), &verified, memory)
+            self.append(event, &headers, (route, spec), verified, memory)
         };
         let (appended, memory) = append(&verified.delivery, memory).await;
         let is_conflict = matches!(appended, Err(AppendError::Conflict(_)));

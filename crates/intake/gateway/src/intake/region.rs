@@ -7,7 +7,10 @@ use http::request::Parts;
 use sha2::{Digest as _, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use super::deliver::{StoreOutcome, VerifiedRequest};
+use super::{
+    choice::NotStored,
+    deliver::{StoreOutcome, VerifiedRequest},
+};
 use crate::{
     answer::{Answer, ResponseFormat},
     intake::Intake,
@@ -19,7 +22,7 @@ use endpoint::{
     replay::{self, Changed},
     routes::{Route, Spec, State},
 };
-use journal::{AppendError, port::owned};
+use journal::port::owned;
 use region::{Availability, ForwardedEvent, Outcome, Placed, Taker};
 
 /// Accepts events that other regions hand over to this gateway.
@@ -66,11 +69,7 @@ impl Intake {
         };
         let plan = regions.plan_placement(placement, &endpoint.namespace, &endpoint.name);
         let delivery = &verified.delivery;
-        let is_stored_here = |key| {
-            self.store
-                .journal
-                .remembers(&route.ingestor, &key, verified.verified_at)
-        };
+        let is_stored_here = |key| self.remembers(&route.ingestor, &key, verified.verified_at);
         // A repeated delivery stays in the region that has stored it, even if another region is preferred now. With two
         // copies it is still handed over: another region's gateway may have sent its copy here, and died before it
         // stored its own.
@@ -213,21 +212,18 @@ impl Intake {
             body: event.body,
         };
         // The body needs no memory reservation, because the server for other regions holds its own.
-        let appending = self.store.deliver(&head, &route, spec, verified, None);
-        match appending.await.map(|delivered| delivered.outcome) {
-            Ok(StoreOutcome::Stored(_, event_id)) => {
-                self.clear_quota_full(&route);
-                Outcome::Stored {
-                    event_id,
-                    again: false,
-                }
-            }
+        let appending = self.store_request(&head, (&route, spec), &verified, None);
+        match appending.await.map(|stored| stored.delivered.outcome) {
+            Ok(StoreOutcome::Stored(_, event_id)) => Outcome::Stored {
+                event_id,
+                again: false,
+            },
             Ok(StoreOutcome::Repeated(earlier)) => Outcome::Stored {
                 event_id: earlier.event_id,
                 again: true,
             },
-            Err(AppendError::Conflict(_)) => Outcome::Conflict,
-            Err(error) => refused(&self.problem_for_append_error(&route, error).detail),
+            Err(NotStored::Conflict) => Outcome::Conflict,
+            Err(not_stored) => refused(&Problem::from(not_stored).detail),
         }
     }
 }

@@ -21,7 +21,7 @@ use futures::{
 use parking_lot::Mutex;
 use tokio::{task::coop::unconstrained, time::timeout};
 
-pub(super) use self::pool::BrokerPool;
+pub(super) use self::pool::{BrokerPool, MAX_CLIENTS};
 use tracing::warn;
 
 use self::{

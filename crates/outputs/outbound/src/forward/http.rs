@@ -26,6 +26,7 @@ use super::{
     limiter::Limiter,
     no_receiver::NoReceiver,
     objects::ObjectReader,
+    pools::Pools,
     secrets::SecretReader,
     send_result::SendResult,
 };
@@ -52,7 +53,7 @@ use delivery::{
 use journal::facts::ForwardProblem;
 
 /// Maximum number of connections of all queues that stay open between two requests. Others are closed.
-const MAX_IDLE_CONNECTIONS: u32 = 1_024;
+pub(super) const MAX_IDLE_CONNECTIONS: u32 = 1_024;
 
 /// State that all `http` Destinations of a gateway share.
 pub(super) struct HttpClient {
@@ -64,7 +65,7 @@ pub(super) struct HttpClient {
 }
 
 impl HttpClient {
-    pub(super) fn new(fetch: &fetch::Options, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(fetch: &fetch::Options, pools: &Pools, clock: Arc<dyn Clock>) -> Self {
         let options = fetch::Options {
             // The networks that are allowed for fetching signature keys aren't allowed for receivers.
             allowed: Vec::new(),
@@ -73,8 +74,8 @@ impl HttpClient {
         let max_requests = usize::try_from(MAX_REQUESTS).unwrap_or(usize::MAX);
         Self {
             guard: SsrfGuard::with_max_requests(options, max_requests),
-            idle_connections: FairPool::new(MAX_IDLE_CONNECTIONS),
-            large_body_lock: LargeBodyLock::default(),
+            idle_connections: pools.idle_connections.clone(),
+            large_body_lock: pools.large_body_lock.clone(),
             settings: SettingsCache::default(),
             clock,
         }
@@ -357,6 +358,7 @@ impl HttpReceiver {
         let spec: api::DestinationSpec = serde_json::from_value(spec).unwrap();
         let client = HttpClient::new(
             &fetch::Options::default(),
+            &Pools::default(),
             Arc::new(base::time::SystemClock),
         );
         let settings = Settings::new(

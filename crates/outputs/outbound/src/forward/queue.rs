@@ -36,6 +36,9 @@ use journal::facts::ForwardProblem;
 /// Wait after the journal has failed, or has had no room for a dead letter.
 const JOURNAL_RETRY: Duration = Duration::from_secs(5);
 
+/// Interval at which a queue whose journal has no lease looks whether it is back.
+const LEASE_POLL: Duration = Duration::from_millis(200);
+
 /// Time without a request after which connections are closed, and the queue counts as idle.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
@@ -80,7 +83,7 @@ struct QueueTask {
     last_failure: Option<ForwardProblem>,
     /// True if the log says that events don't reach the Destination.
     has_logged_outage: bool,
-    /// This queue's part of [`Shared::failing_events`].
+    /// This queue's part of `Pools::failing_events`.
     counted_failing: usize,
 }
 
@@ -124,7 +127,7 @@ fn new_task(queue: &Arc<Queue>) -> QueueTask {
 
 impl Drop for QueueTask {
     fn drop(&mut self) {
-        let total = &self.queue.shared.failing_events;
+        let total = &self.queue.shared.gateway.pools.failing_events;
         total.fetch_sub(self.counted_failing, Ordering::Relaxed);
     }
 }
@@ -221,7 +224,13 @@ impl QueueTask {
             Route::Gone(_) => (1, Duration::MAX),
             Route::Unread | Route::Held(_) => (0, Duration::MAX),
         };
-        let all_failing = self.queue.shared.failing_events.load(Ordering::Relaxed);
+        let all_failing = self
+            .queue
+            .shared
+            .gateway
+            .pools
+            .failing_events
+            .load(Ordering::Relaxed);
         Limits {
             concurrency,
             give_up_after,
@@ -236,6 +245,10 @@ impl QueueTask {
             return;
         }
         if self.routes.is_stale(now, self.active_at.is_some()) {
+            return;
+        }
+        if !self.queue.shared.gateway.has_lease.holds() {
+            self.blocked_until = now + LEASE_POLL;
             return;
         }
         let limits = self.limits();

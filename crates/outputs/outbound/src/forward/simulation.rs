@@ -100,6 +100,11 @@ fn a_seed_repeats_its_history() {
     assert!(run(1, None).unwrap() == run(1, None).unwrap());
 }
 
+#[tokio::test(start_paused = true)]
+async fn no_request_begins_without_the_lease() {
+    assert_eq!(History::begin(0).await.lose_lease().await.unwrap(), 0);
+}
+
 #[test]
 fn each_planted_mistake_breaks_its_promise() {
     use {Mistake::*, Promise::*};

@@ -12,7 +12,7 @@ use super::{BrokerReceiver, Shaper, Versions};
 use crate::pool::FairPool;
 
 /// Maximum number of open clients. One namespace gets half.
-const MAX_CLIENTS: u32 = 64;
+pub(in crate::forward) const MAX_CLIENTS: u32 = 64;
 
 /// Number of sweeps, one a second, after which a client without events is closed.
 const IDLE_SWEEPS: u32 = 300;
@@ -29,16 +29,14 @@ pub(in crate::forward) struct BrokerPool {
     receivers: Mutex<HashMap<String, Weak<BrokerReceiver>>>,
 }
 
-impl Default for BrokerPool {
-    fn default() -> Self {
+impl BrokerPool {
+    pub(in crate::forward) fn new(places: FairPool) -> Self {
         Self {
-            places: FairPool::new(MAX_CLIENTS),
+            places,
             receivers: Mutex::default(),
         }
     }
-}
 
-impl BrokerPool {
     /// Returns the receiver of the Destination `uid`, unless the Destination or a Secret has changed.
     pub(super) fn known(&self, uid: &str, versions: &Versions) -> Option<Arc<BrokerReceiver>> {
         let known = self.receivers.lock().get(uid)?.upgrade()?;

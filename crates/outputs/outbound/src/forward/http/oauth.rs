@@ -93,7 +93,7 @@ impl TokenSource {
             Err(_) => self.turn.lock().await,
         };
         if self.state.lock().is_due(clock.instant()) {
-            let budget = shared.budget.member_in(&namespace.name_any());
+            let budget = shared.gateway.pools.bytes.member_in(&namespace.name_any());
             let _memory = budget.take(request_cost(0)).await;
             let asked_at = clock.instant();
             let token = self.token_of(Box::pin(self.ask(shared, namespace)).await);

@@ -32,11 +32,10 @@ impl QueueTask {
             return self.report_at;
         }
         let (shared, failing) = (&self.queue.shared, self.schedule.failing_count());
-        shared.failing_events.fetch_add(failing, Ordering::Relaxed);
+        let all_failing = &shared.gateway.pools.failing_events;
+        all_failing.fetch_add(failing, Ordering::Relaxed);
         let counted_before = std::mem::replace(&mut self.counted_failing, failing);
-        shared
-            .failing_events
-            .fetch_sub(counted_before, Ordering::Relaxed);
+        all_failing.fetch_sub(counted_before, Ordering::Relaxed);
 
         let starved = problem(DestinationReason::GatewayBusy, STARVED);
         let starved_for = self.starved_since.map(|since| now.saturating_sub(since));

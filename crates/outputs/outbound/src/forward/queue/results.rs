@@ -118,6 +118,8 @@ impl QueueTask {
     }
 
     fn on_read(&mut self, attempt: Attempt, event: ReadEvent, keeps_attempts: bool, now: Duration) {
+        // The lease may have ended while the event was read, as when the process was frozen.
+        let has_lease = self.queue.shared.gateway.has_lease.holds();
         let end = match (event, &self.routes.route) {
             (ReadEvent::Copy(copy, _), _) if decide::forward::has_looped(&copy) => {
                 let message = "the event has come through 3 Destinations: one of them sends to an Ingestor that forwards to it";
@@ -129,7 +131,7 @@ impl QueueTask {
                     otherwise,
                 );
             }
-            (ReadEvent::Copy(copy, permit), Route::Open(receiver)) => {
+            (ReadEvent::Copy(copy, permit), Route::Open(receiver)) if has_lease => {
                 let line =
                     keeps_attempts.then(|| self.queue.begin_line(&copy, self.number_of(&attempt)));
                 if let Some(ordered) = &mut self.ordered {

@@ -103,7 +103,7 @@ impl Queue {
         let namespace = &link.spec.ingestor.namespace;
         #[cfg(test)]
         let namespace = crate::forward::simulation::budget_namespace(namespace);
-        let budget = shared.budget.member_in(namespace);
+        let budget = shared.gateway.pools.bytes.member_in(namespace);
         Self {
             ingestor: IngestorUid(link.spec.ingestor.uid.as_str().into()),
             shared,

@@ -1,6 +1,14 @@
 //! Starts a `Forwarder` on a journal, and gives it the Ingestors as a gateway's catalog does.
 
-use std::{collections::BTreeMap, num::NonZeroUsize, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    num::NonZeroUsize,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 
@@ -11,10 +19,12 @@ use super::{
     queues::Queues,
 };
 use crate::forward::{
-    EntryOrder, EntryPolicy, EntryState, ForwardStates, Forwarder, IngestorTable,
+    EntryOrder, EntryPolicy, EntryState, ForwardStates, Forwarder, IngestorTable, Pools,
     budget::request_cost,
 };
-use base::{IngestorUid, QueueId, tasks::Tasks, testing::disk::SimDisk, time::Clock};
+use base::{
+    IngestorUid, QueueId, condition::Condition, tasks::Tasks, testing::disk::SimDisk, time::Clock,
+};
 use decide::forward::{CompiledQueue, StoredPolicy};
 use journal::{
     facts::ForwardProblem,
@@ -92,6 +102,7 @@ pub(super) struct Gateway {
     pub(super) queues: Arc<Queues>,
     pub(super) catalog: Arc<Catalog>,
     pub(super) paced: Arc<dyn Paced>,
+    pub(super) has_lease: Arc<AtomicBool>,
     disk: Arc<SimDisk>,
     tasks: Tasks,
 }
@@ -114,6 +125,8 @@ impl Gateway {
             fails_reads: false.into(),
         });
         let (catalog, tasks) = (Arc::<Catalog>::default(), Tasks::new());
+        let has_lease = Arc::new(AtomicBool::new(true));
+        let lease = Arc::clone(&has_lease);
         let forwarder = Forwarder {
             log: queues.wal.log(),
             queues: queues.clone(),
@@ -129,15 +142,15 @@ impl Gateway {
             fetch: fetch::Options::default(),
             allowed_networks: Vec::new(),
             allowed_brokers: Vec::new(),
+            pools: Pools::with_bytes(MAX_REQUESTS * request_cost(0)),
+            has_lease: Condition::new(move || lease.load(Relaxed)),
         };
-        let budget_bytes = MAX_REQUESTS * request_cost(0);
-        let paced = forwarder
-            .start_with_budget(&prometheus::Registry::new(), budget_bytes)
-            .unwrap();
+        let paced = forwarder.start(&prometheus::Registry::new()).unwrap();
         Arc::new(Self {
             queues,
             catalog,
             paced,
+            has_lease,
             disk,
             tasks,
         })

@@ -314,6 +314,20 @@ impl History {
     }
 
     /// Waits for an event as its sender does with `response.after`.
+    /// Lets an event come while its journal has no lease. Returns the number of requests until the lease is back.
+    pub(super) async fn lose_lease(self) -> Result<usize, Violation> {
+        let gateway = self.fleet.gateway(GATEWAYS[0]);
+        gateway.has_lease.store(false, Relaxed);
+        let record = self.fleet.accept(GATEWAYS[0], BYSTANDER_EVENT);
+        assert!(record.is_some());
+        sleep(Duration::from_mins(1)).await;
+        let requests = self.fleet.ledger.requests.lock().len();
+        gateway.has_lease.store(true, Relaxed);
+        self.expect_sent(record, Duration::from_secs(1), Promise::Recovery)
+            .await;
+        self.fleet.ledger.verdict().map(|()| requests)
+    }
+
     async fn expect_sent(&self, record: Option<RecordId>, limit: Duration, promise: Promise) {
         let Some(record) = record else { return };
         let wal = &self.fleet.gateway(record.log).queues.wal;

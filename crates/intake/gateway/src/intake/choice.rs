@@ -1,0 +1,269 @@
+//! Chooses the journal for each verified request: the gateway's own stored journal, or the local one.
+//!
+//! The local stack's routes verify and limit every request, so a rate limit counts once. Only the decision spec comes
+//! from the routes of the stack that stores the event, since each journal must have recorded it.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use arc_swap::ArcSwapOption;
+use http::request::Parts;
+
+use super::{
+    EventStore, Intake, closed_problem, confirm,
+    deliver::{Delivered, VerifiedRequest},
+};
+use crate::body::BodyMemory;
+use base::{IngestorUid, KeyHash, Millis, condition::Condition};
+use config::StoreMode;
+use endpoint::{
+    problem::{Kind, Problem},
+    routes::{Route, Spec, State},
+};
+use journal::AppendError;
+
+/// Time after its verification for which a request waits for the store. GitHub waits 10 s for the answer.
+const STORE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Interval at which a request looks whether the stored journal has recorded a new Ingestor. That takes one commit.
+const ROUTE_POLL: Duration = Duration::from_millis(10);
+
+/// Says into which journal a gateway accepts events now. The default is that of a gateway without a store.
+#[derive(Debug, Default)]
+pub struct JournalChoice {
+    mode: Option<StoreMode>,
+    /// False while the gateway waits for its stored journal at the start. Until then the local one takes nothing.
+    has_started: AtomicBool,
+    own: ArcSwapOption<OwnJournal>,
+}
+
+#[derive(Debug)]
+struct OwnJournal {
+    intake: Arc<Intake>,
+    is_available: Condition,
+}
+
+/// An event that a journal has, and that journal.
+pub(super) struct Stored {
+    pub(super) delivered: Delivered,
+    pub(super) store: Arc<EventStore>,
+}
+
+pub(super) enum NotStored {
+    /// The key came before with another payload.
+    Conflict,
+    /// The stored journal takes no events now, so the local one may.
+    StoreUnavailable,
+    Refused(Problem),
+}
+
+impl JournalChoice {
+    #[must_use]
+    pub fn new(mode: StoreMode) -> Self {
+        Self {
+            mode: Some(mode),
+            ..Self::default()
+        }
+    }
+
+    /// Lets the stack of the gateway's own stored journal take events whenever `is_available` holds.
+    pub fn offer(&self, stack: &crate::Handle, is_available: Condition) {
+        let intake = Arc::clone(&stack.shared.intake);
+        let own = OwnJournal {
+            intake,
+            is_available,
+        };
+        self.own.store(Some(Arc::new(own)));
+        self.end_start();
+    }
+
+    /// Takes the offer back, before that stack closes.
+    pub fn withdraw(&self) {
+        self.own.store(None);
+    }
+
+    /// Stops waiting for the stored journal: from now on its absence is an outage.
+    pub fn end_start(&self) {
+        self.has_started.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the gateway's own stored journal is open, has its lease, and commits in time.
+    #[must_use]
+    pub fn is_store_available(&self) -> bool {
+        let own = self.own.load();
+        own.as_ref().is_some_and(|own| own.is_available.holds())
+    }
+
+    #[must_use]
+    pub fn accepts_into_store(&self) -> bool {
+        self.stored_intake().is_some()
+    }
+
+    #[must_use]
+    pub fn accepts_locally(&self) -> bool {
+        self.may_use_local() && !self.accepts_into_store()
+    }
+
+    fn may_use_local(&self) -> bool {
+        match self.mode {
+            None | Some(StoreMode::Drain) => true,
+            Some(StoreMode::Prefer) => self.has_started.load(Ordering::Relaxed),
+            Some(_) => false,
+        }
+    }
+
+    fn stored_intake(&self) -> Option<Arc<Intake>> {
+        self.mode.filter(|mode| *mode != StoreMode::Drain)?;
+        let own = self.own.load();
+        let own = own.as_ref().filter(|own| own.is_available.holds())?;
+        Some(Arc::clone(&own.intake))
+    }
+
+    /// Returns the number of events that the gateway's own stored journal has ever accepted for an Ingestor.
+    pub(crate) fn accepted_into_store(&self, ingestor: &IngestorUid) -> u64 {
+        let own = self.own.load();
+        own.as_ref()
+            .map_or(0, |own| own.intake.statuses.accepted(ingestor))
+    }
+}
+
+impl Intake {
+    /// Returns whether a journal into which this gateway accepts events has the delivery with this key.
+    pub(super) fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool {
+        let remembers = |intake: &Self| intake.store.journal.remembers(ingestor, key, now);
+        remembers(self) || self.choice.stored_intake().is_some_and(|it| remembers(&it))
+    }
+
+    /// Stores a verified request. One that the store doesn't take in time may reach both journals.
+    pub(super) async fn store_request(
+        &self,
+        head: &Parts,
+        (route, spec): (&Route, &Spec),
+        verified: &VerifiedRequest<'_>,
+        mut memory: Option<BodyMemory>,
+    ) -> Result<Stored, NotStored> {
+        if let Some(stored) = self.choice.stored_intake() {
+            // This future is boxed, so that it doesn't enlarge that of every request.
+            let storing = Box::pin(stored.store_by_own_route(head, route, verified, &mut memory));
+            match tokio::time::timeout(STORE_TIMEOUT, storing).await {
+                Ok(Err(NotStored::StoreUnavailable)) | Err(_) => {}
+                Ok(result) => return result,
+            }
+        }
+        if !self.choice.may_use_local() {
+            return Err(NotStored::StoreUnavailable);
+        }
+        let delivering = self.store.deliver(head, route, spec, verified, memory);
+        self.conclude(route, delivering.await)
+    }
+
+    /// Stores a request that another stack's route, `verifying`, has accepted.
+    async fn store_by_own_route(
+        &self,
+        head: &Parts,
+        verifying: &Route,
+        verified: &VerifiedRequest<'_>,
+        memory: &mut Option<BodyMemory>,
+    ) -> Result<Stored, NotStored> {
+        let route = self.wait_for_route(head, verifying).await;
+        let State::Open { spec, .. } = &route.state else {
+            return Err(NotStored::Refused(closed_problem(Kind::Closed)));
+        };
+        // `verifying` knows which headers had the credentials.
+        let delivering = self
+            .store
+            .deliver(head, verifying, spec, verified, memory.take());
+        match delivering.await {
+            Err(
+                AppendError::Closing
+                | AppendError::NoSpace
+                | AppendError::Disk(_)
+                | AppendError::UnknownSpec(_),
+            ) => Err(NotStored::StoreUnavailable),
+            result => self.conclude(&route, result),
+        }
+    }
+
+    /// Waits until this stack serves the same Ingestor as `verifying`, with the queue for which its senders wait.
+    async fn wait_for_route(&self, head: &Parts, verifying: &Route) -> Arc<Route> {
+        let endpoint = &verifying.endpoint;
+        let is_current = |route: &Arc<Route>| match &route.state {
+            State::Open { spec, .. } if route.ingestor == verifying.ingestor => {
+                confirm::check_queue_exists(verifying, spec).is_ok()
+            }
+            State::Open { .. } | State::Closed(_) => false,
+        };
+        let find = || {
+            let table = self.routes.load();
+            // An event from another region has no path.
+            let by_name = || table.find_by_ingestor(&endpoint.namespace, &endpoint.name);
+            table.find(head.uri.path()).ok().or_else(by_name).cloned()
+        };
+        loop {
+            if let Some(route) = find().filter(is_current) {
+                return route;
+            }
+            tokio::time::sleep(ROUTE_POLL).await;
+        }
+    }
+
+    /// Notes in the Ingestor's status whether its share of this stack's journal is full.
+    fn conclude(
+        &self,
+        route: &Route,
+        result: Result<Delivered, AppendError>,
+    ) -> Result<Stored, NotStored> {
+        match result {
+            Ok(delivered) => {
+                if delivered.is_new() {
+                    self.clear_quota_full(route);
+                }
+                let store = Arc::clone(&self.store);
+                Ok(Stored { delivered, store })
+            }
+            Err(AppendError::Conflict(_)) => Err(NotStored::Conflict),
+            Err(error) => Err(NotStored::Refused(
+                self.problem_for_append_error(route, error),
+            )),
+        }
+    }
+}
+
+impl From<NotStored> for Problem {
+    fn from(not_stored: NotStored) -> Self {
+        match not_stored {
+            NotStored::Conflict => Kind::KeyConflict.because(super::region::KEY_CONFLICT_DETAIL),
+            NotStored::StoreUnavailable => Kind::JournalUnavailable
+                .because("the event could not be stored; try again")
+                .with_operator_note(
+                    "the gateway's journal in the store is unavailable: `zen-fabric check` says why",
+                ),
+            NotStored::Refused(problem) => problem,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_local_journal_takes_events_as_the_mode_says() {
+        for (choice, at_start, in_outage) in [
+            (JournalChoice::default(), true, true),
+            (JournalChoice::new(StoreMode::Drain), true, true),
+            (JournalChoice::new(StoreMode::Prefer), false, true),
+            (JournalChoice::new(StoreMode::Require), false, false),
+        ] {
+            assert_eq!(choice.accepts_locally(), at_start, "{choice:?}");
+            choice.end_start();
+            assert_eq!(choice.accepts_locally(), in_outage, "{choice:?}");
+            assert!(!choice.accepts_into_store());
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! Holds the limits that the forwarders of all journals in one process share.
+
+use std::sync::{Arc, atomic::AtomicUsize};
+
+use super::{broker, budget, http, large_bodies::LargeBodyLock};
+use crate::pool::FairPool;
+
+/// A clone draws from the same pools, so that an adopted journal needs no second set of memory.
+#[derive(Clone)]
+pub struct Pools {
+    /// Bytes of the events under way.
+    pub(super) bytes: FairPool,
+    pub(super) broker_clients: FairPool,
+    pub(super) idle_connections: FairPool,
+    pub(super) large_body_lock: LargeBodyLock,
+    /// Number of events that wait for a retry, in all queues.
+    pub(super) failing_events: Arc<AtomicUsize>,
+}
+
+impl Pools {
+    pub(super) fn with_bytes(bytes: u32) -> Self {
+        Self {
+            bytes: FairPool::new(bytes),
+            broker_clients: FairPool::new(broker::MAX_CLIENTS),
+            idle_connections: FairPool::new(http::MAX_IDLE_CONNECTIONS),
+            large_body_lock: LargeBodyLock::default(),
+            failing_events: Arc::default(),
+        }
+    }
+}
+
+impl Default for Pools {
+    fn default() -> Self {
+        Self::with_bytes(budget::TOTAL_BYTES)
+    }
+}
+
+impl std::fmt::Debug for Pools {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Pools").finish_non_exhaustive()
+    }
+}

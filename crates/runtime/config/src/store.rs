@@ -1,0 +1,71 @@
+//! Defines the modes of the store, and checks the store's settings against each other.
+
+use std::{ops::RangeInclusive, time::Duration};
+
+use super::{Config, Value, relations::Problems};
+use api::names::is_subdomain;
+
+const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(1);
+
+const SCHEMES: [&str; 3] = ["s3://", "gs://", "az://"];
+
+/// Says which of its two journals a gateway with a store accepts events into.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StoreMode {
+    /// The stored journal, or the local one while the store is down.
+    Prefer,
+    /// Only the stored journal. Senders get 503 while the store is down.
+    Require,
+    /// Only the local journal. Stored journals still deliver what waits in them.
+    Drain,
+}
+
+impl Value for StoreMode {
+    fn set(&mut self, text: &str) -> Result<(), String> {
+        *self = match text {
+            "prefer" => Self::Prefer,
+            "require" => Self::Require,
+            "drain" => Self::Drain,
+            _ => return Err(format!("want `prefer`, `require` or `drain`, not `{text}`")),
+        };
+        Ok(())
+    }
+
+    fn show(&self) -> String {
+        let name = match self {
+            Self::Prefer => "prefer",
+            Self::Require => "require",
+            Self::Drain => "drain",
+        };
+        name.to_owned()
+    }
+}
+
+/// Checks the settings of the store. No message repeats a URL, which may have a password.
+pub(super) fn check(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Problems) {
+    let store = &config.store;
+    let Some(url) = &store.url else {
+        // Without this, `--store-mode require` would promise what nothing keeps.
+        for name in ["endpoint", "key-file", "mode", "interval", "journal"] {
+            let name = format!("store-{name}");
+            problems.require(!is_set(&name), &name, "has no effect without --store");
+        }
+        return;
+    };
+    let has_scheme = SCHEMES.iter().any(|scheme| url.starts_with(scheme));
+    let message = "must be s3://BUCKET/PREFIX, gs://… or az://…. A server's address belongs in --store-endpoint";
+    problems.require(has_scheme, "store", message);
+    for (name, url) in [("store", &store.url), ("store-endpoint", &store.endpoint)] {
+        let has_user = url.as_ref().is_some_and(|url| url.contains('@'));
+        let message = "must have no user or password: credentials come from variables such as AWS_ACCESS_KEY_ID";
+        problems.require(!has_user, name, message);
+    }
+    let message = "is needed with --store: a file with the output of `openssl rand -base64 32`";
+    problems.require(store.key_file.is_some(), "store-key-file", message);
+    let is_within = INTERVALS.contains(&store.interval);
+    problems.require(is_within, "store-interval", "must be from 1ms to 1s");
+    let message = "must be a DNS name: lower-case letters, digits, `-` and `.`";
+    let is_name = store.journal.as_deref().is_none_or(is_subdomain);
+    problems.require(is_name, "store-journal", message);
+}
