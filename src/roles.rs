@@ -1,7 +1,7 @@
 //! Runs the roles `gateway`, `core` and `dev`. Only these files choose and connect the implementations of traits.
 //!
 //! ```text
-//!  gateway   base + ingress (gateway, journal, journal service)
+//!  gateway   base + ingress (gateway, journal, journal service) + stacks (journals in the store)
 //!  core      base + replica (coordination, engine)
 //!  dev       base + API + ingress, and replicas: one within, or child processes
 //! ```
@@ -23,6 +23,7 @@ mod process;
 mod regions;
 mod replica;
 mod retirement;
+mod stacks;
 mod teams;
 
 use std::{fs, io, net::SocketAddr, path::Path};

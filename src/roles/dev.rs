@@ -11,7 +11,7 @@ mod receiver;
 pub mod sample;
 mod takeover;
 
-use std::{convert::Infallible, path::Path, pin::pin, time::Duration};
+use std::{convert::Infallible, path::Path, pin::pin, sync::Arc, time::Duration};
 
 use serde::Serialize;
 use tracing::warn;
@@ -20,8 +20,9 @@ use self::{api::ApiServer, children::ChildInfo, cores::Cores, hints::Hints, rece
 use super::{
     base::ProcessContext,
     error::Error,
-    ingress::{self, GatewayStack},
+    ingress::{self, AdminTokens, GatewayStack},
     process, regions,
+    stacks::{self, Neighbours, PreparedStore, StoredStacks},
 };
 use base::tasks::Tasks;
 use config::{Bytes, Config, LoadedConfig};
@@ -52,7 +53,9 @@ struct Running {
     base: ProcessContext,
     api: ApiServer,
     api_tasks: Tasks,
-    ingress: GatewayStack,
+    ingress: Arc<GatewayStack>,
+    /// `None`: the gateway has no store.
+    stacks: Option<Arc<StoredStacks>>,
     /// Address at which gateways of other regions reach this one.
     region_address: Option<String>,
     cores: Cores,
@@ -90,7 +93,8 @@ pub async fn run(mut loaded: LoadedConfig, printer: Printer) -> Result<(), Error
     options.receivers.extend(receiver::loopback_networks());
     let gateway = gateway::PreparedGateway::of(options).await?;
     let gateway = gateway.with_history(ingress::history_options(&loaded.config));
-    let starting = start(&loaded, gateway);
+    let (gateway, store) = stacks::prepare(&loaded.config, gateway)?;
+    let starting = Box::pin(start(&loaded, gateway, store));
     let connections = loaded.config.gateway.max_connections;
     Box::pin(process::run(
         &loaded.config,
@@ -102,18 +106,24 @@ pub async fn run(mut loaded: LoadedConfig, printer: Printer) -> Result<(), Error
 }
 
 /// Starts the parts of `dev` in the order in which they need each other: journal, API, gateway, cores.
-async fn start(loaded: &LoadedConfig, gateway: gateway::PreparedGateway) -> Result<Running, Error> {
+async fn start(
+    loaded: &LoadedConfig,
+    gateway: gateway::PreparedGateway,
+    store: Option<PreparedStore>,
+) -> Result<Running, Error> {
     let config = &loaded.config;
     let gates = ingress::READINESS_CHECKS.into_iter().chain(["api"]);
     let base =
         ProcessContext::start(config, gates.chain(cores::readiness_checks(&config.fleet))).await?;
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
-    let token = base.write_token(config)?;
     // The token is kept, so that a page that is open in a browser still works after a restart.
     let keeps_old_token = true;
-    let page_token = Token::write_page(&config.data_dir, keeps_old_token)?;
-    let page_link = page_token.link(&base.admin_url());
+    let tokens = AdminTokens {
+        admin: base.write_token(config)?,
+        page: Token::write_page(&config.data_dir, keeps_old_token)?,
+    };
+    let page_link = tokens.page.link(&base.admin_url());
     let gate = base.readiness.gate("api");
     gate.shut("waiting for the API server and its kinds");
     let api_tasks = Tasks::new();
@@ -125,18 +135,35 @@ async fn start(loaded: &LoadedConfig, gateway: gateway::PreparedGateway) -> Resu
     let regions = regions::open_dev(config, &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let ingress = GatewayStack::start(gateway, journal, api.client.clone(), config, &base).await?;
-    let cores = Cores::start(loaded, &base, &api, &ingress).await?;
+    let ingress = Arc::new(ingress);
+    let choice = store.as_ref().map(|store| &store.choice);
+    let (cores, journal_port) = Cores::start(loaded, &base, &api, &ingress, choice).await?;
     let client = api.client.clone();
+    let start_stacks = |(store, journal_port)| {
+        let neighbours = Neighbours {
+            local: Arc::clone(&ingress),
+            journal_port,
+            tokens: tokens.clone(),
+            sessions: None,
+            client: client.clone(),
+        };
+        let is_retired = false;
+        StoredStacks::start(store, neighbours, is_retired, config, &base)
+    };
+    let stacks = store.zip(journal_port).map(start_stacks).transpose()?;
     let (region_address, region_routes) =
         regions::serve(config, regions, &ingress, client, &base).await?;
-    let routes = ingress.routes(token.clone(), page_token, config, &base);
-    let routes = routes.merge(region_routes).merge(cores.routes(token));
+    let routes = stacks::admin_routes(stacks.as_ref(), &ingress, &tokens, config);
+    let routes = routes
+        .merge(region_routes)
+        .merge(cores.routes(tokens.admin));
     base.routes.attach(routes);
     Ok(Running {
         base,
         api,
         api_tasks,
         ingress,
+        stacks,
         region_address,
         cores,
         receiver,
@@ -152,7 +179,8 @@ impl process::Running for Running {
             biased;
             task = self.base.tasks.wait_for_panic() => Error::Panicked(task),
             task = self.api_tasks.wait_for_panic() => Error::Panicked(task),
-            error = self.ingress.wait_for_failure() => error,
+            task = self.ingress.wait_for_panic() => Error::Panicked(task),
+            error = stacks::wait_for_failure(self.stacks.as_deref()) => error,
             () = api_failed.cancelled() => {
                 let why = self.api.failure();
                 self.base.readiness.gate("api").shut(format!("its log failed: {why}"));
@@ -203,10 +231,12 @@ impl process::Running for Running {
         let shutdown_delay = ingress::effective_shutdown_delay(config, &draining);
         let shutdown = async {
             let timeout = config.gateway.drain_timeout;
-            self.ingress.drain(shutdown_delay, timeout).await;
+            let draining = self.ingress.drain(shutdown_delay, timeout);
+            stacks::drain(self.stacks.as_deref(), shutdown_delay, draining).await;
             self.cores.stop(budget.half()).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();
+            stacks::stop(self.stacks.as_deref(), budget.half()).await;
             self.ingress.close(budget.half()).await;
             self.api_tasks.stop(budget.half()).await.ok();
             drop(self.api.embedded);

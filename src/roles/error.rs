@@ -85,6 +85,8 @@ pub enum Error {
     },
     #[error("cannot prepare connections to other processes of the fleet")]
     Peer(#[source] Box<dyn std::error::Error + Send + Sync>),
+    #[error("cannot use the store")]
+    Store(#[source] Box<dyn std::error::Error + Send + Sync>),
     /// The process was asked to stop, and ended before its work was finished.
     #[error("cannot stop in order")]
     Aborted(#[from] Aborted),
@@ -94,6 +96,10 @@ pub enum Error {
 pub(super) fn write_failed(path: &Path) -> impl FnOnce(io::Error) -> Error {
     let path = path.to_owned();
     move |source| Error::Write { path, source }
+}
+
+pub(super) fn store_failed(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {
+    Error::Store(source.into())
 }
 
 pub(super) fn peer_failed(source: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Error {

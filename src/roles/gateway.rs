@@ -8,9 +8,10 @@ use super::{
     base::ProcessContext,
     clock,
     error::Error,
-    ingress::{self, GatewayStack},
+    ingress::{self, AdminTokens, GatewayStack},
     process, regions,
     retirement::{self, GatewayRetirement},
+    stacks::{self, Neighbours, PreparedStore, StoredStacks},
     teams,
 };
 use config::Config;
@@ -43,7 +44,9 @@ struct Ready<'a> {
 
 struct Running {
     base: ProcessContext,
-    ingress: GatewayStack,
+    ingress: Arc<GatewayStack>,
+    /// `None`: the gateway has no store.
+    stacks: Option<Arc<StoredStacks>>,
     /// Address at which cores read the journal.
     journal_address: String,
     /// Address at which gateways of other regions reach this one.
@@ -62,41 +65,67 @@ pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
     let options = gateway::Options::from_config(&config.gateway);
     let gateway = gateway::PreparedGateway::of(options).await?;
     let gateway = gateway.with_history(ingress::history_options(&config));
+    let (gateway, store) = stacks::prepare(&config, gateway)?;
     let connections = config.gateway.max_connections;
-    process::run(&config, connections, start(&config, gateway), &printer).await
+    let starting = Box::pin(start(&config, gateway, store));
+    process::run(&config, connections, starting, &printer).await
 }
 
 /// Starts the parts of a gateway in the order in which they need each other.
-async fn start(config: &Config, gateway: gateway::PreparedGateway) -> Result<Running, Error> {
+async fn start(
+    config: &Config,
+    gateway: gateway::PreparedGateway,
+    store: Option<PreparedStore>,
+) -> Result<Running, Error> {
     let base = ProcessContext::start(config, ingress::READINESS_CHECKS).await?;
     // The clock is corrected first, because opening the journal drops expired entries.
     clock::monitor_skew(config, &base).await?;
     let journal = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
-    let token = base.write_token(config)?;
     let reuse_old_token = false;
-    let page_token = Token::write_page(&config.data_dir, reuse_old_token)?;
+    let tokens = AdminTokens {
+        admin: base.write_token(config)?,
+        page: Token::write_page(&config.data_dir, reuse_old_token)?,
+    };
     let (client, _) = client::for_settings(&config.api)?;
     // A gateway that was retired before its restart refuses all events from the start.
-    let gateway = if retirement::is_retired(&config.journal_dir()) {
-        gateway.shut()
-    } else {
-        gateway
-    };
+    let is_retired = retirement::is_retired(&config.journal_dir());
+    let gateway = if is_retired { gateway.shut() } else { gateway };
     let credentials = ingress::load_credentials(super::peer_files(&config.fleet), &base).await?;
     let regions = regions::open(config, Arc::clone(&credentials), &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let ingress = GatewayStack::start(gateway, journal, client.clone(), config, &base).await?;
-    let served = ingress.serve_journal(config, Arc::clone(&credentials), client.clone(), &base);
-    let (journal_address, _) = served.await?;
-    let teams_address = teams::serve(config, credentials, &ingress, client.clone(), &base).await?;
+    let ingress = Arc::new(ingress);
+    let choice = store.as_ref().map(|store| &store.choice);
+    let served = ingress.serve_journal(config, Arc::clone(&credentials), choice, &base);
+    let journal_port = served.await?;
+    let journal_address = journal_port.address.clone();
+    let sessions = teams::watch_sessions(config, &ingress, client.clone(), &base);
+    let neighbours = Neighbours {
+        local: Arc::clone(&ingress),
+        journal_port,
+        tokens: tokens.clone(),
+        sessions: sessions.clone(),
+        client: client.clone(),
+    };
+    let start_stacks = |store| StoredStacks::start(store, neighbours, is_retired, config, &base);
+    let stacks = store.map(start_stacks).transpose()?;
+    let teams_address =
+        teams::serve(config, credentials, sessions, &ingress, stacks.as_ref()).await?;
     let (region_address, region_routes) =
         regions::serve(config, regions, &ingress, client, &base).await?;
-    let retirement = Arc::new(GatewayRetirement::new(config, &ingress, &base));
+    let retirement = Arc::new(GatewayRetirement::new(
+        config,
+        &ingress,
+        stacks.clone(),
+        &base,
+    ));
     let status_routes = admin::gateway::open(Arc::<GatewayRetirement>::clone(&retirement));
-    let retire = admin::retire::routes(Arc::<GatewayRetirement>::clone(&retirement), token.clone());
-    let routes = ingress.routes(token, page_token, config, &base);
-    let routes = routes
+    let retire = admin::retire::routes(
+        Arc::<GatewayRetirement>::clone(&retirement),
+        tokens.admin.clone(),
+    );
+    let routes = stacks::admin_routes(stacks.as_ref(), &ingress, &tokens, config)
         .merge(retire)
         .merge(status_routes)
         .merge(region_routes);
@@ -104,6 +133,7 @@ async fn start(config: &Config, gateway: gateway::PreparedGateway) -> Result<Run
     Ok(Running {
         base,
         ingress,
+        stacks,
         journal_address,
         region_address,
         teams_address,
@@ -116,7 +146,8 @@ impl process::Running for Running {
         tokio::select! {
             biased;
             task = self.base.tasks.wait_for_panic() => Error::Panicked(task),
-            error = self.ingress.wait_for_failure() => error,
+            task = self.ingress.wait_for_panic() => Error::Panicked(task),
+            error = stacks::wait_for_failure(self.stacks.as_deref()) => error,
         }
     }
 
@@ -155,11 +186,15 @@ impl process::Running for Running {
         };
         let shutdown = async {
             let timeout = config.gateway.drain_timeout;
-            self.ingress.drain(shutdown_delay, timeout).await;
-            self.ingress.final_marks.leave();
+            let draining = self.ingress.drain(shutdown_delay, timeout);
+            stacks::drain(self.stacks.as_deref(), shutdown_delay, draining).await;
+            if let Some(final_marks) = &self.ingress.final_marks {
+                final_marks.leave();
+            }
             tokio::time::sleep(LAST_REPORT.min(budget.half())).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();
+            stacks::stop(self.stacks.as_deref(), budget.half()).await;
             self.ingress.close(budget.half()).await;
         };
         draining.drain(budget.left(), shutdown).await?;

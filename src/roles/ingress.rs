@@ -5,18 +5,17 @@ use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use axum::{Router, middleware};
 use kube::Client;
 use tokio::sync::watch;
-use tonic::service::Routes;
 
 use super::{
     base::ProcessContext,
     error::{Error, peer_failed, write_failed},
     journal_gate, listen,
-    map::{self, MapWatch},
+    map::{self, BucketOwners, MapWatch},
     pod_name, spawn_until_stopped,
 };
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use config::{Bytes, Config, SyncMode};
-use gateway::{Gateway, Surroundings, final_marks::FinalMarks};
+use gateway::{Gateway, Surroundings, final_marks::FinalMarks, stack::JournalChoice};
 use journal::{
     Journal as _, Local,
     outgoing::StoredObservations,
@@ -26,20 +25,31 @@ use ops::{
     admin::{
         self,
         events::Events,
+        journals::StoreSource,
         token::{self, Token},
     },
     metrics::journal::JournalMetrics,
     shutdown::Draining,
 };
+use remote::{
+    limit::SourceLimit,
+    server::{
+        Served,
+        journals::{Check, Journals},
+    },
+};
 
 /// Names of the conditions that the gateway and its journal must meet before this process reports that it is ready.
 pub(super) const READINESS_CHECKS: [&str; 3] = [gateway::JOURNAL, gateway::ACCESS, gateway::GATE];
 
-/// A running gateway and its journal.
+/// One journal of a running gateway, and the parts that work on it. A gateway without a store has one.
 pub(super) struct GatewayStack {
+    /// Name by which statuses and commands know the journal.
+    name: String,
     pub(super) journal: Arc<Wal>,
     pub(super) gateway: gateway::Handle,
-    pub(super) final_marks: Arc<FinalMarks>,
+    /// `None` for a stored journal, whose next holder goes on answering cores.
+    pub(super) final_marks: Option<Arc<FinalMarks>>,
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet_view: Arc<page::Fleet>,
     /// Statuses of Ingestors, Destinations and rules, which the web page shows.
@@ -49,7 +59,24 @@ pub(super) struct GatewayStack {
     /// Answers the questions of teams, on their port and on the admin port.
     pub(super) team_server: Arc<page::TeamServer>,
     client: Client,
+    clock: Arc<dyn Clock>,
     pub(super) tasks: Tasks,
+}
+
+/// The gRPC port on which cores read a gateway's journals.
+#[derive(Clone)]
+pub(super) struct JournalPort {
+    pub(super) address: String,
+    pub(super) journals: Journals,
+    pub(super) shard_map: MapWatch,
+    pub(super) owners: Arc<BucketOwners>,
+}
+
+/// The tokens of the admin port. `admin` gives access to dead letters and history, and `page` also to the web page.
+#[derive(Clone)]
+pub(super) struct AdminTokens {
+    pub(super) admin: Token,
+    pub(super) page: Token,
 }
 
 /// Opens the journal, whose lock keeps other processes out of the data directory, and registers its metrics. Its
@@ -73,15 +100,16 @@ pub(super) async fn open_journal(
     };
     let metrics = JournalMetrics::new(Arc::<Wal>::clone(&journal))?;
     base.registry.register(Box::new(metrics))?;
-    ready_check.open();
-    let max_record = config.largest_record();
-    journal_gate::fail_while_full(Arc::clone(&journal), max_record, ready_check, &base.tasks);
+    // With a store, `stacks` takes the check over.
+    if config.store.url.is_none() {
+        journal_gate::fail_while_refusing(Arc::clone(&journal), || None, config, base);
+    }
     Ok(journal)
 }
 
 /// Returns the journal's limits from the configuration. `share_bytes` is the quota of one Ingestor, and `letter_*`
 /// limit the dead letters. `keys` counts idempotency keys, of which one Ingestor may use a quarter.
-fn journal_options(config: &Config) -> wal::Options {
+pub(super) fn journal_options(config: &Config) -> wal::Options {
     let keys = usize::try_from(config.journal.keys).unwrap_or(usize::MAX);
     wal::Options {
         segment_bytes: config.journal.segment_bytes.0,
@@ -104,7 +132,21 @@ pub(super) fn history_options(config: &Config) -> history::Options {
     history::Options {
         dir: config.history_dir(),
         max_bytes: config.journal.history_bytes.0,
-        gateway_name: pod_name(config),
+        gateway_name: local_journal_name(config),
+    }
+}
+
+/// Returns the name of the gateway's own stored journal, by which other gateways also know it as a holder.
+pub(super) fn own_journal_name(config: &Config) -> String {
+    let name = config.store.journal.clone();
+    name.unwrap_or_else(|| pod_name(config))
+}
+
+/// Returns the name of the local journal. With a store, the Pod's name is that of its stored journal.
+fn local_journal_name(config: &Config) -> String {
+    match config.store.url {
+        Some(_) => format!("{}-local", own_journal_name(config)),
+        None => pod_name(config),
     }
 }
 
@@ -151,6 +193,29 @@ fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
     })
 }
 
+fn team_parts(
+    name: &str,
+    journal: &Arc<Wal>,
+    gateway: &gateway::Handle,
+    clock: &Arc<dyn Clock>,
+    tasks: &Tasks,
+) -> page::GatewayParts {
+    page::GatewayParts {
+        gateway_name: name.to_owned(),
+        history: gateway.history(),
+        recent: gateway.recent(),
+        taps: gateway.taps(),
+        failed_attempts: gateway.failed_attempts(),
+        dead_letters: Events {
+            journal: Arc::<Wal>::clone(journal),
+            facts: gateway.facts(),
+        },
+        draining: gateway.draining(),
+        clock: Arc::clone(clock),
+        tasks: tasks.clone(),
+    }
+}
+
 impl GatewayStack {
     /// Starts the gateway, which stores accepted events in the open journal.
     pub(super) async fn start(
@@ -181,68 +246,105 @@ impl GatewayStack {
         };
         let gateway = Gateway::serve(prepared, surroundings).await?;
         spawn_until_stopped(&tasks, "page health", reading);
-        let dead_letters = Events {
-            journal: Arc::<Wal>::clone(&journal),
-            facts: gateway.facts(),
-        };
-        let team_server = page::TeamServer::start(page::GatewayParts {
-            gateway_name: pod_name(config),
-            history: gateway.history(),
-            recent: gateway.recent(),
-            taps: gateway.taps(),
-            failed_attempts: gateway.failed_attempts(),
-            dead_letters,
-            draining: gateway.draining(),
-            clock: Arc::clone(&base.clock),
-            tasks: tasks.clone(),
-        });
+        let name = local_journal_name(config);
+        let parts = team_parts(&name, &journal, &gateway, &base.clock, &tasks);
         Ok(Self {
+            name,
             journal,
             gateway,
-            final_marks,
+            final_marks: Some(final_marks),
             fleet_view: Arc::default(),
             health,
             observation_count: watch::Sender::default(),
-            team_server,
+            team_server: page::TeamServer::start(parts),
             client,
+            clock: Arc::clone(&base.clock),
             tasks,
         })
     }
 
-    /// Starts the gRPC port on which cores read this gateway's journal, and reloads `credentials` when their files
-    /// change. Returns the port's address, and a watch of the `ShardMap`.
+    /// Returns the stack of a stored journal, which shares with this one all that isn't about a journal.
+    pub(super) fn beside(
+        &self,
+        name: String,
+        journal: Arc<Wal>,
+        gateway: gateway::Handle,
+        tasks: Tasks,
+    ) -> Self {
+        let parts = team_parts(&name, &journal, &gateway, &self.clock, &tasks);
+        Self {
+            name,
+            journal,
+            gateway,
+            final_marks: None,
+            fleet_view: Arc::clone(&self.fleet_view),
+            health: Arc::clone(&self.health),
+            observation_count: self.observation_count.clone(),
+            team_server: self.team_server.start_beside(parts),
+            client: self.client.clone(),
+            clock: Arc::clone(&self.clock),
+            tasks,
+        }
+    }
+
+    /// Starts the gRPC port on which cores read this gateway's journals, and reloads `credentials` when their files
+    /// change. `choice` is that of a gateway with a store.
     pub(super) async fn serve_journal(
         &self,
         config: &Config,
         credentials: Arc<peer::Credentials>,
-        client: Client,
+        choice: Option<&Arc<JournalChoice>>,
         base: &ProcessContext,
-    ) -> Result<(String, MapWatch), Error> {
+    ) -> Result<JournalPort, Error> {
         let fleet = &config.fleet;
         credentials.follow(&self.tasks);
         let address = SocketAddr::new(fleet.journal_bind, fleet.journal_port);
-        let (listener, bound_address) = listen(address, "cores", "journal-port").await?;
-        let shard_map = map::start_watch(client, fleet, &base.registry, &self.tasks)?;
-        self.update_fleet_view(shard_map.clone(), Arc::clone(&base.clock));
-        let owners = Arc::new(map::BucketOwners::new(shard_map.clone(), &self.tasks));
-        let source = Arc::new(self.local_source().of_gateway(pod_name(config).into()));
-        let rate_limit = self.gateway.source_limit();
-        let service = remote::server::service_within(
-            rate_limit,
-            source,
-            owners,
-            &base.registry,
-            &self.tasks,
-        )?;
+        let (listener, address) = listen(address, "cores", "journal-port").await?;
+        let shard_map = map::start_watch(self.client.clone(), fleet, &base.registry, &self.tasks)?;
+        self.update_fleet_view(shard_map.clone());
+        let owners = Arc::new(BucketOwners::new(shard_map.clone(), &self.tasks));
+        let served = self.for_cores(self.gateway.source_limit(), &owners, &base.registry)?;
+        let journals = self.list_for_cores(served, choice);
         peer::serve(
             listener,
             credentials,
             peer::ExpectedPeer::role(peer::Role::Core),
-            Routes::new(service),
+            journals.routes(),
             &self.tasks,
             peer::Bounds::default(),
         );
-        Ok((bound_address, shard_map))
+        Ok(JournalPort {
+            address,
+            journals,
+            shard_map,
+            owners,
+        })
+    }
+
+    /// Returns the list of journals that cores get, which begins with this local one.
+    fn list_for_cores(&self, served: Served, choice: Option<&Arc<JournalChoice>>) -> Journals {
+        let log = self.journal.log();
+        let Some(choice) = choice.cloned() else {
+            return Journals::new(served, log, Arc::new(|| false), &self.tasks);
+        };
+        let draining = self.gateway.draining();
+        let is_accepting: Check =
+            Arc::new(move || choice.accepts_locally() && !draining.is_cancelled());
+        let (accepts, journal) = (Arc::clone(&is_accepting), Arc::clone(&self.journal));
+        let is_idle = Arc::new(move || !accepts() && journal.stats().backlog == 0);
+        Journals::new(served, log, is_idle, &self.tasks).with_store(is_accepting)
+    }
+
+    /// Returns the gRPC service of this stack's journal. `source_limit` limits the events that cores append.
+    pub(super) fn for_cores(
+        &self,
+        source_limit: Arc<dyn SourceLimit>,
+        owners: &Arc<BucketOwners>,
+        registry: &prometheus::Registry,
+    ) -> prometheus::Result<Served> {
+        let source = Arc::new(self.local_source().of_gateway(self.name.as_str().into()));
+        let owners = Arc::<BucketOwners>::clone(owners);
+        Served::new(source_limit, source, owners, registry, &self.tasks)
     }
 
     /// Returns the in-process handle through which cores use this gateway. They read its journal and its state of each
@@ -250,22 +352,26 @@ impl GatewayStack {
     /// events in it, and deliver to Destinations through its client (`sender`).
     pub(super) fn local_source(&self) -> Local {
         let journal = Arc::<Wal>::clone(&self.journal);
+        let paced = self.gateway.paced().map(|paced| match &self.final_marks {
+            Some(final_marks) => final_marks.wrap(paced),
+            None => paced,
+        });
         Local::new(journal, self.gateway.facts())
             .until(self.gateway.draining())
             .sending(self.gateway.sender())
-            .pacing(self.gateway.paced().map(|it| self.final_marks.wrap(it)))
+            .pacing(paced)
             .reporting_to(self.observation_count.clone())
     }
 
-    /// Returns the admin port's routes for the dead letters, the history and the web page. `token` gives access to
-    /// the first two, and `page_token` to all.
+    /// Returns the admin port's routes for the dead letters, the history and the web page. `store` tells the page
+    /// which other journals to ask.
     pub(super) fn routes(
         &self,
-        token: Token,
-        page_token: Token,
+        tokens: &AdminTokens,
+        store: Option<StoreSource>,
         config: &Config,
-        base: &ProcessContext,
     ) -> Router {
+        let (token, page_token) = (tokens.admin.clone(), tokens.page.clone());
         let dead_letter_state = Events {
             journal: Arc::<Wal>::clone(&self.journal),
             facts: self.gateway.facts(),
@@ -278,10 +384,11 @@ impl GatewayStack {
             fleet: Arc::clone(&self.fleet_view),
             health: Arc::clone(&self.health),
             stored_observations: self.observation_count.subscribe(),
-            clock: Arc::clone(&base.clock),
-            gateway_name: pod_name(config),
+            clock: Arc::clone(&self.clock),
+            gateway_name: self.name.clone(),
+            store,
             dead_letter_ttl: config.journal.letter_age,
-            started_at: base.clock.now(),
+            started_at: self.clock.now(),
             state: page::ServerState::default(),
         });
         let page_routes = page::routes(Arc::clone(&server));
@@ -289,7 +396,7 @@ impl GatewayStack {
             context: Box::new(move || server.context()),
             namespace: None,
             client: self.client.clone(),
-            clock: Arc::clone(&base.clock),
+            clock: Arc::clone(&self.clock),
         };
         let auth_layer = middleware::from_fn_with_state(page_token.clone(), token::guard);
         let files = page::static_files().layer(middleware::from_fn(token::require_loopback));
@@ -308,8 +415,8 @@ impl GatewayStack {
     }
 
     /// Shows each new version of the `ShardMap` on the web page.
-    fn update_fleet_view(&self, mut shard_map: MapWatch, clock: Arc<dyn Clock>) {
-        let fleet = Arc::clone(&self.fleet_view);
+    fn update_fleet_view(&self, mut shard_map: MapWatch) {
+        let (fleet, clock) = (Arc::clone(&self.fleet_view), Arc::clone(&self.clock));
         spawn_until_stopped(&self.tasks, "page fleet", async move {
             while shard_map.changed().await.is_ok() {
                 if let Some(map) = shard_map.borrow_and_update().clone() {
@@ -319,13 +426,13 @@ impl GatewayStack {
         });
     }
 
-    /// Waits until an essential part of the process has failed, and returns why.
-    pub(super) async fn wait_for_failure(&self) -> Error {
+    /// Waits until an essential task of the stack has panicked, and returns its name.
+    pub(super) async fn wait_for_panic(&self) -> &'static str {
         let journal_failed = self.journal.broken();
         tokio::select! {
             biased;
-            task = self.tasks.wait_for_panic() => Error::Panicked(task),
-            () = journal_failed.cancelled() => Error::Panicked("journal"),
+            task = self.tasks.wait_for_panic() => task,
+            () = journal_failed.cancelled() => "journal",
         }
     }
 
@@ -342,6 +449,11 @@ impl GatewayStack {
     pub(super) async fn close(&self, grace: Duration) {
         // `stop` logs tasks that don't end; they are cut off with the process.
         self.tasks.stop(grace).await.ok();
+        self.close_journal(grace).await;
+    }
+
+    /// Writes the history's last attempts, and closes the journal. The stack's tasks must have been stopped.
+    pub(super) async fn close_journal(&self, grace: Duration) {
         if let Some(history) = self.gateway.history() {
             tokio::time::timeout(grace, history.flush()).await.ok();
         }

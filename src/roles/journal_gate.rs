@@ -1,15 +1,13 @@
-//! Shuts the readiness gate `journal` while the journal has no room for events.
+//! Shuts the readiness gate `journal` while the journal has no room for events, or the gateway lacks its store.
 //!
 //! A gateway that would answer every event with 503 is not ready, so that a balancer sends them to another. It is ready
 //! again before it is half empty, but only with enough room that its readiness doesn't flap.
 
 use std::{sync::Arc, time::Duration};
 
-use super::spawn_until_stopped;
-use base::tasks::Tasks;
-use config::Bytes;
+use super::{base::ProcessContext, spawn_until_stopped};
+use config::{Bytes, Config};
 use journal::{Journal as _, Stats, wal::Wal};
-use ops::ready::Gate;
 
 /// Interval at which the process checks whether the journal has room: shorter than that of readiness probes.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -21,20 +19,31 @@ const FULL_DIVISOR: u64 = 1_024;
 /// A full journal counts as ready again when this part of its size limit is free: 1/32.
 const ROOM_DIVISOR: u64 = 32;
 
-/// Keeps `gate` shut while the journal has no room for a record of the largest size, until `tasks` stop.
-pub(super) fn fail_while_full(journal: Arc<Wal>, largest_record: Bytes, gate: Gate, tasks: &Tasks) {
-    spawn_until_stopped(tasks, "journal room", async move {
-        let mut last_reason = None;
+/// Keeps the gate shut while the journal has no room for a record of the largest size, or `other_reason` gives one.
+pub(super) fn fail_while_refusing(
+    journal: Arc<Wal>,
+    other_reason: impl Fn() -> Option<String> + Send + 'static,
+    config: &Config,
+    base: &ProcessContext,
+) {
+    let (gate, largest_record) = (
+        base.readiness.gate(gateway::JOURNAL),
+        config.largest_record(),
+    );
+    let mut was_full = false;
+    let mut update = move || {
+        let why_full = refusal_reason(&journal.stats(), largest_record, was_full);
+        was_full = why_full.is_some();
+        match why_full.or_else(&other_reason) {
+            Some(why) => gate.shut(why),
+            None => gate.open(),
+        }
+    };
+    update();
+    spawn_until_stopped(&base.tasks, "journal room", async move {
         loop {
-            let reason = refusal_reason(&journal.stats(), largest_record, last_reason.is_some());
-            if reason != last_reason {
-                match &reason {
-                    Some(why) => gate.shut(why.clone()),
-                    None => gate.open(),
-                }
-                last_reason = reason;
-            }
             tokio::time::sleep(POLL_INTERVAL).await;
+            update();
         }
     });
 }

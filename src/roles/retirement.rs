@@ -14,7 +14,12 @@ use std::{
 use rustix::process::{Signal, getpid, kill_process};
 use tracing::{error, info, warn};
 
-use super::{base::ProcessContext, ingress::GatewayStack, remove_if_exists, spawn_until_stopped};
+use super::{
+    base::ProcessContext,
+    ingress::GatewayStack,
+    remove_if_exists, spawn_until_stopped,
+    stacks::{self, StoredStacks},
+};
 use base::{disk::write_private, tasks::Tasks};
 use config::Config;
 use journal::{Journal as _, wal::Wal};
@@ -47,6 +52,8 @@ const EXIT_DELAY: Duration = Duration::from_secs(2);
 pub(super) struct GatewayRetirement {
     gateway: gateway::Handle,
     journal: Arc<Wal>,
+    /// `None`: the gateway has no store.
+    stacks: Option<Arc<StoredStacks>>,
     readiness: Readiness,
     tasks: Tasks,
     /// Time for which a retiring gateway still accepts requests.
@@ -88,11 +95,17 @@ pub fn remove_marker(journal_dir: &Path) -> io::Result<bool> {
 
 impl GatewayRetirement {
     /// Prepares a running gateway for its retirement. One that was retired before its restart stays retired.
-    pub(super) fn new(config: &Config, ingress: &GatewayStack, base: &ProcessContext) -> Self {
+    pub(super) fn new(
+        config: &Config,
+        ingress: &GatewayStack,
+        stacks: Option<Arc<StoredStacks>>,
+        base: &ProcessContext,
+    ) -> Self {
         let shutdown_delay = config.gateway.effective_shutdown_delay();
         let retirement = Self {
             gateway: ingress.gateway.clone(),
             journal: Arc::clone(&ingress.journal),
+            stacks,
             readiness: base.readiness.clone(),
             tasks: base.tasks.clone(),
             shutdown_delay,
@@ -118,9 +131,13 @@ impl GatewayRetirement {
         }
         let (gateway, drain_time) = (self.gateway.clone(), self.drain_time);
         let (is_drained, readiness) = (Arc::clone(&self.is_drained), self.readiness.clone());
+        let stacks = self.stacks.clone();
         self.tasks.spawn("retirement", async move {
-            gateway.leave(shutdown_delay).await;
-            gateway.drain(drain_time).await;
+            let draining = async {
+                gateway.leave(shutdown_delay).await;
+                gateway.drain(drain_time).await;
+            };
+            stacks::drain(stacks.as_deref(), shutdown_delay, draining).await;
             readiness.gate(gateway::GATE).shut(RETIRED);
             is_drained.store(true, Ordering::Relaxed);
         });
@@ -195,24 +212,36 @@ impl Gateway for GatewayRetirement {
     /// Returns the gateway's state for `zen-fabric status`, with its numbers of unprocessed events (`waiting`) and of
     /// dead letters. A gateway counts as retired as soon as it begins to retire.
     fn status(&self) -> Status {
-        let stats = self.journal.stats();
         let failing_checks = self.readiness.failing_checks().into_iter();
         let unready_reasons = failing_checks.map(|(check, why)| format!("{check}: {why}"));
-        let failing_destinations = if self.hides_names {
-            Vec::new()
-        } else {
-            self.gateway.failing_destinations()
-        };
-        Status {
+        let mut status = Status {
             gateway: self.gateway.url().to_owned(),
             retired: self.is_retiring.load(Ordering::Relaxed),
             waits: unready_reasons.collect(),
-            waiting: stats.backlog,
-            letters: stats.letters,
-            failing_destinations,
-            used_bytes: stats.live_bytes,
-            limit_bytes: stats.limit_bytes,
-            history_bytes: self.gateway.history().map_or(0, |history| history.bytes()),
+            limit_bytes: self.journal.stats().limit_bytes,
+            store: self.stacks.as_ref().map(|stacks| stacks.status()),
+            ..Status::default()
+        };
+        add_journal(&mut status, &self.journal, &self.gateway);
+        for stack in self.stacks.iter().flat_map(|stacks| stacks.open_stacks()) {
+            add_journal(&mut status, &stack.journal, &stack.gateway);
         }
+        if self.hides_names {
+            status.failing_destinations.clear();
+        }
+        status
     }
+}
+
+/// Adds the numbers of one journal to its gateway's status.
+fn add_journal(status: &mut Status, journal: &Wal, stack: &gateway::Handle) {
+    let stats = journal.stats();
+    status.waiting += stats.backlog;
+    status.letters += stats.letters;
+    status.used_bytes += stats.live_bytes;
+    status.history_bytes += stack.history().map_or(0, |history| history.bytes());
+    let failing = &mut status.failing_destinations;
+    failing.extend(stack.failing_destinations());
+    failing.sort();
+    failing.dedup();
 }

@@ -6,29 +6,47 @@ use kube::Client;
 
 use super::{
     base::ProcessContext, error::Error, ingress::GatewayStack, listen, spawn_until_stopped,
+    stacks::StoredStacks,
 };
 use config::Config;
 use ops::{admin::teams, kube::sessions::Sessions};
 
-/// Serves the port for teams, and returns its address. `None`: the configuration has no such port.
+/// Starts to follow the sessions of teams. `None`: the configuration has no port for them.
 ///
-/// Readiness doesn't wait for the watch of sessions: senders need none.
-pub(super) async fn serve(
+/// Readiness doesn't wait for this watch: senders need no session.
+pub(super) fn watch_sessions(
     config: &Config,
-    credentials: Arc<peer::Credentials>,
     ingress: &GatewayStack,
     client: Client,
     base: &ProcessContext,
+) -> Option<Arc<Sessions>> {
+    config.fleet.teams_port?;
+    let sessions = Arc::new(Sessions::new(client, Arc::clone(&base.clock)));
+    let watched = Arc::clone(&sessions);
+    spawn_until_stopped(
+        &ingress.tasks,
+        "sessions",
+        async move { watched.watch().await },
+    );
+    Some(sessions)
+}
+
+/// Serves the port for teams, and returns its address. `None`: the configuration has no such port.
+pub(super) async fn serve(
+    config: &Config,
+    credentials: Arc<peer::Credentials>,
+    sessions: Option<Arc<Sessions>>,
+    ingress: &GatewayStack,
+    stacks: Option<&Arc<StoredStacks>>,
 ) -> Result<Option<String>, Error> {
-    let Some(port) = config.fleet.teams_port else {
+    let (Some(port), Some(sessions)) = (config.fleet.teams_port, sessions) else {
         return Ok(None);
     };
     let address = SocketAddr::new(config.fleet.teams_bind, port);
     let (listener, bound_address) = listen(address, "teams", "teams-port").await?;
-    let sessions = Arc::new(Sessions::new(client, Arc::clone(&base.clock)));
     let routes = ingress.team_server.teams_routes(Arc::clone(&sessions));
-    let watching = async move { sessions.watch().await };
-    spawn_until_stopped(&ingress.tasks, "sessions", watching);
+    let of_stored = stacks.map(|stacks| stacks.teams_routes(sessions));
+    let routes = routes.merge(of_stored.unwrap_or_default());
     let tls = move || {
         credentials
             .server_config_for_anybody()

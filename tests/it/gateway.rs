@@ -12,6 +12,7 @@ mod generated_client;
 mod hangups;
 mod http2;
 mod issuer;
+mod journal_choice;
 mod keys;
 mod limits;
 mod memory;

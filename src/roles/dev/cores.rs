@@ -12,13 +12,14 @@ use super::{
 use crate::roles::{
     base::ProcessContext,
     error::{Error, peer_failed, write_failed},
-    ingress::{self, GatewayStack},
+    ingress::{self, GatewayStack, JournalPort},
     map::MapWatch,
     remove_if_exists,
     replica::{self, Replica},
 };
 use base::time::Clock;
 use config::{LoadedConfig, Roles};
+use gateway::stack::JournalChoice;
 use ops::{
     admin::token::{Token, URL_FILE},
     ready::Gate,
@@ -62,12 +63,14 @@ pub(super) fn readiness_checks(fleet: &config::Fleet) -> Vec<&'static str> {
 
 impl Cores {
     /// Starts the cores, each with a certificate of a new CA: a single one in this process, several as child processes.
+    /// Also returns the port on which they read the journals. A single core needs one only with a store (`choice`).
     pub(super) async fn start(
         loaded: &LoadedConfig,
         base: &ProcessContext,
         api: &ApiServer,
         ingress: &GatewayStack,
-    ) -> Result<Self, Error> {
+        choice: Option<&Arc<JournalChoice>>,
+    ) -> Result<(Self, Option<JournalPort>), Error> {
         // Port 0 picks a free port. Only this process and its cores use these ports.
         let mut config = loaded.config.clone();
         config.fleet.peer_port = 0;
@@ -85,20 +88,31 @@ impl Cores {
             let uid = children::pod_uid(&dir.join(pod))?;
             let files = issue(Role::Core, Some(pod))?;
             let (client, pod) = (api.client.clone(), (pod, &*uid));
-            let replica =
-                Replica::start_in_process(config, base, client, pod, files, ingress).await?;
-            return Ok(Self::InProcess(Box::new(replica)));
+            if choice.is_none() {
+                let starting = Replica::start_in_process(config, base, client, pod, files, ingress);
+                return Ok((Self::InProcess(Box::new(starting.await?)), None));
+            }
+            // The metrics go to a throwaway registry: the core's credentials register the same names.
+            let registry = prometheus::Registry::new();
+            let loading = peer::Credentials::load(issue(Role::Gateway, None)?, &registry);
+            let credentials = loading.await.map_err(peer_failed)?;
+            let port = ingress
+                .serve_journal(config, credentials, choice, base)
+                .await?;
+            let address = port.address.clone();
+            let starting = Replica::start_beside_port(config, base, client, pod, files, address);
+            return Ok((Self::InProcess(Box::new(starting.await?)), Some(port)));
         }
         let gate = base.readiness.gate(CHILD_CORES_CHECK);
         gate.shut("waiting for each core to become a member of the fleet");
         let credentials = ingress::load_credentials(issue(Role::Gateway, None)?, base).await?;
-        let (journal_address, map) = ingress
-            .serve_journal(config, credentials, api.client.clone(), base)
+        let port = ingress
+            .serve_journal(config, credentials, choice, base)
             .await?;
         let mut flags = loaded.flags(Roles::CORE);
         flags.extend([
             format!("--kubeconfig={}", api.kubeconfig.display()),
-            format!("--gateways={journal_address}"),
+            format!("--gateways={}", port.address),
             "--peer-port=0".to_owned(),
             "--admin-port=0".to_owned(),
         ]);
@@ -114,16 +128,17 @@ impl Cores {
         })?;
         let messages = TakeoverMessages {
             takeovers: Takeovers::default(),
-            map,
+            map: port.shard_map.clone(),
             web_page: Arc::clone(&ingress.fleet_view),
             lines: VecDeque::new(),
         };
-        Ok(Self::Children(Box::new(ChildCores {
+        let cores = ChildCores {
             children,
             messages: tokio::sync::Mutex::new(messages),
             clock: Arc::clone(&base.clock),
             gate,
-        })))
+        };
+        Ok((Self::Children(Box::new(cores)), Some(port)))
     }
 
     /// Returns the admin port's routes of a core that runs in the process of `dev`. A core in a child process has

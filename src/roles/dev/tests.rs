@@ -15,7 +15,7 @@ async fn running(data: &Path) -> Running {
     let loaded = LoadedConfig::of([], &flags).unwrap();
     let gateway = gateway::Options::from_config(&loaded.config.gateway);
     let gateway = gateway::PreparedGateway::of(gateway).await.unwrap();
-    Box::pin(start(&loaded, gateway)).await.unwrap()
+    Box::pin(start(&loaded, gateway, None)).await.unwrap()
 }
 
 fn cancel_tasks(running: &Running) {

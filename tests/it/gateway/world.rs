@@ -57,7 +57,7 @@ pub(super) struct World {
     pub(super) gateway: Handle,
     pub(super) registry: prometheus::Registry,
     pub(super) tasks: Tasks,
-    clock: Arc<dyn Clock>,
+    pub(super) clock: Arc<dyn Clock>,
     _api: embedded::Handle,
     _dir: Option<TempDir>,
 }

@@ -1,0 +1,69 @@
+//! Says how a gateway stands with the store: for `/gateway`, `/journals`, `/readyz` and the metrics.
+
+use std::sync::Arc;
+
+use prometheus::{PullingGauge, Registry};
+
+use super::StoredStacks;
+use journal::Journal as _;
+use ops::{
+    admin::journals::{JournalState, JournalStatus, StoreStatus},
+    metrics::to_f64,
+};
+
+impl StoredStacks {
+    pub(in crate::roles) fn status(&self) -> StoreStatus {
+        let (problem, journals) = match self.keeper.get().map(store::Keeper::status) {
+            Some(status) => (status.problem, status.journals),
+            None => (self.start_problem.lock().clone(), Vec::new()),
+        };
+        StoreStatus {
+            available: self.choice.is_store_available(),
+            problem,
+            local_waiting: self.neighbours.local.journal.stats().backlog,
+            journals: journals.into_iter().map(journal_status).collect(),
+        }
+    }
+
+    /// Returns why senders get 503 for lack of the store: at the start, or in an outage with `--store-mode require`.
+    pub(super) fn why_no_journal_accepts(&self) -> Option<String> {
+        if self.choice.accepts_into_store() || self.choice.accepts_locally() {
+            return None;
+        }
+        let problem = self.status().problem;
+        let why = problem.as_deref().unwrap_or("it isn't open yet");
+        Some(format!("its journal in the store is unavailable: {why}"))
+    }
+
+    pub(super) fn register_gauges(&self, registry: &Registry) -> prometheus::Result<()> {
+        let choice = Arc::clone(&self.choice);
+        registry.register(Box::new(PullingGauge::new(
+            "store_available",
+            "Whether the gateway's own journal in the store can take events: 1 or 0",
+            Box::new(move || f64::from(choice.is_store_available())),
+        )?))?;
+        let local = Arc::clone(&self.neighbours.local.journal);
+        registry.register(Box::new(PullingGauge::new(
+            "store_local_waiting",
+            "Events that wait in the local journal, and would be lost with the gateway's disk",
+            Box::new(move || to_f64(local.stats().backlog)),
+        )?))
+    }
+}
+
+fn journal_status(journal: store::JournalStatus) -> JournalStatus {
+    JournalStatus {
+        name: journal.name,
+        holder: journal.holder,
+        epoch: journal.epoch,
+        waiting: journal.waiting,
+        state: match journal.state {
+            store::JournalState::Own => JournalState::Own,
+            store::JournalState::Adopted => JournalState::Adopted,
+            store::JournalState::Restoring => JournalState::Restoring,
+            store::JournalState::Elsewhere => JournalState::Elsewhere,
+            store::JournalState::Unserved => JournalState::Unserved,
+        },
+        problem: journal.problem,
+    }
+}
