@@ -24,7 +24,7 @@ spec:
           # A process is ready when all of its gates are open. Only gateways have the gate of this name.
           expr: |-
             (count(
-              min by (pod) (zen_fabric_ready{ {{- $here -}} ,journal=""}) == 1
+              min by (pod) (zen_fabric_ready{ {{- $here -}} }) == 1
                 and on (pod) zen_fabric_ready{ {{- $here -}} ,gate="gateway"}
             ) or vector(0)) < 1
           for: 2m
