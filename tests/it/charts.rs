@@ -14,6 +14,7 @@ mod platform;
 mod regions;
 mod rights;
 mod rollback;
+mod store;
 mod users;
 mod wrong_values;
 

@@ -29,6 +29,23 @@ const HEALTHY: &[&str] = &[
     r#"events_ended{pod="gateway-0",instance="b",end="damaged"} _x32 2x57"#,
     r#"events_ended{pod="gateway-0",instance="a",end="dead_lettered"} 7x30 stale"#,
     r#"events_ended{pod="gateway-0",instance="b",end="dead_lettered"} _x32 7x57"#,
+    // Its stored journal moves on to a gateway that has served none with dead letters or damage.
+    r#"events_ended{pod="gateway-0",journal="gateway-0",end="damaged"} 4x50 stale"#,
+    r#"events_ended{pod="gateway-1",journal="gateway-0",end="damaged"} _x52 4x37"#,
+    r#"events_ended{pod="gateway-1",end="damaged"} 0x90"#,
+    r#"events_ended{pod="gateway-0",journal="gateway-0",end="dead_lettered"} 9x80 stale"#,
+    r#"events_ended{pod="gateway-1",journal="gateway-0",end="dead_lettered"} _x82 9x7"#,
+    r#"events_ended{pod="gateway-1",end="dead_lettered"} 0x90"#,
+    r#"forward_damaged{pod="gateway-1",journal="gateway-0"} _x52 1x37"#,
+    r#"forward_damaged{pod="gateway-1"} 0x90"#,
+    r#"journal_live_bytes{pod="gateway-0",journal="gateway-2"} 55x90"#,
+    r#"journal_limit_bytes{pod="gateway-0",journal="gateway-2"} 100x90"#,
+    r#"store_available{pod="gateway-0"} 1x90"#,
+    r#"store_journals{pod="gateway-0",state="Adopted"} 1x90"#,
+    r#"store_journals{pod="gateway-0",state="Unserved"} 0x87 1 1 0"#,
+    r#"store_commit_seconds_bucket{pod="gateway-0",le="0.1"} 0+60x90"#,
+    r#"store_commit_seconds_bucket{pod="gateway-0",le="1"} 0+100x90"#,
+    r#"store_commit_seconds_bucket{pod="gateway-0",le="+Inf"} 0+100x90"#,
     r#"peer_certificate_expires_timestamp_seconds{pod="core-0"} 600000x90"#,
     r#"gateway_certificate_expires_timestamp_seconds{pod="gateway-0"} 0x90"#,
     r#"peer_tls_reloads_total{pod="core-0",outcome="refused"} 1x90"#,
@@ -153,6 +170,73 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
         &[r#"journal_available{pod="gateway-0"} 0x5"#],
         ("pod", "gateway-0"),
     ),
+    // Neither journal is that full alone.
+    (
+        "ZenFabricJournalFilling",
+        &[
+            r#"journal_live_bytes{pod="gateway-0",journal="gateway-0"} 31x5"#,
+            r#"journal_limit_bytes{pod="gateway-0",journal="gateway-0"} 100x5"#,
+            r#"journal_live_bytes{pod="gateway-0",journal="gateway-1"} 40x5"#,
+            r#"journal_limit_bytes{pod="gateway-0",journal="gateway-1"} 100x5"#,
+        ],
+        ("pod", "gateway-0"),
+    ),
+    // One volume, one alert.
+    (
+        "ZenFabricJournalUnavailable",
+        &[
+            r#"journal_available{pod="gateway-0"} 1x5"#,
+            r#"journal_available{pod="gateway-0",journal="gateway-0"} 0x5"#,
+            r#"journal_available{pod="gateway-0",journal="gateway-1"} 0x5"#,
+        ],
+        ("pod", "gateway-0"),
+    ),
+    (
+        "ZenFabricStoreUnavailable",
+        &[
+            r#"store_available{pod="gateway-0"} 0x5"#,
+            r#"store_available{pod="gateway-1"} 1x5"#,
+        ],
+        ("pod", "gateway-0"),
+    ),
+    // Both gateways see it, except while one of them tries to restore it.
+    (
+        "ZenFabricJournalUnserved",
+        &[
+            r#"store_available{pod="gateway-0"} 1x9"#,
+            r#"store_available{pod="gateway-1"} 1x9"#,
+            r#"store_journals{pod="gateway-0",state="Unserved"} 0x4 1 1 0 1 1"#,
+            r#"store_journals{pod="gateway-1",state="Unserved"} 0x4 1 1 0 1 1"#,
+        ],
+        ("", ""),
+    ),
+    (
+        "ZenFabricStoreSlow",
+        &[
+            r#"store_commit_seconds_bucket{pod="gateway-0",le="0.1"} 0+40x9"#,
+            r#"store_commit_seconds_bucket{pod="gateway-0",le="1"} 0+100x9"#,
+            r#"store_commit_seconds_bucket{pod="gateway-0",le="+Inf"} 0+100x9"#,
+        ],
+        ("pod", "gateway-0"),
+    ),
+    // Found by the gateway that adopted the journal.
+    (
+        "ZenFabricEventsDamaged",
+        &[
+            r#"forward_damaged{pod="gateway-0",journal="gateway-0"} 0x30 stale"#,
+            r#"forward_damaged{pod="gateway-1",journal="gateway-0"} _x32 3x20"#,
+        ],
+        ("journal", "gateway-0"),
+    ),
+    // Another journal of the gateway has more.
+    (
+        "ZenFabricDeadLetters",
+        &[
+            r#"events_ended{pod="gateway-0",end="dead_lettered"} 7x50"#,
+            r#"events_ended{pod="gateway-0",journal="gateway-1",end="dead_lettered"} 0x30 1x19"#,
+        ],
+        ("journal", "gateway-1"),
+    ),
     // Found when the Pod was replaced.
     (
         "ZenFabricEventsDamaged",
@@ -270,8 +354,18 @@ const SLOW_BURN: &[&str] = &[
     r#"gateway_rejected_total{pod="gateway-0",reason="draining"} 0+1x400"#,
 ];
 
-/// Service-level alerts with metrics for which they must not fire.
+/// Alerts with metrics for which they must not fire.
 const SILENT: &[(&str, &[&str])] = &[
+    // Only the gateway that has lost the store takes the journal for unserved.
+    (
+        "ZenFabricJournalUnserved",
+        &[
+            r#"store_available{pod="gateway-0"} 0x9"#,
+            r#"store_available{pod="gateway-1"} 1x9"#,
+            r#"store_journals{pod="gateway-0",state="Unserved"} 1x9"#,
+            r#"store_journals{pod="gateway-1",state="Unserved"} 0x9"#,
+        ],
+    ),
     ("ZenFabricAnswersBudgetBurn 1h", SLOW_BURN),
     // An outage that is over.
     (

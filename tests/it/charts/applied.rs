@@ -7,8 +7,12 @@ use serde_json::{Value, json};
 use zen_fabric::testing::cluster::{RealCluster, Tool, User, find_tool};
 
 use super::{
-    charts, golden::values_files, objects::objects, output_of, render, render_files, rights,
-    run_with_input, users,
+    charts,
+    golden::values_files,
+    objects::objects,
+    output_of, render, render_files, rights, run_with_input,
+    store::{AUTOSCALING, STORE},
+    users,
 };
 use crate::{common::assert_contains, repository::read};
 
@@ -99,6 +103,7 @@ fn pod_of(object: &Value) -> Option<Value> {
 const SETS: &[&[&str]] = &[
     &["ha", "regions", "tenants", "remediation"],
     &["load-balancer", "teams"],
+    &["store", "store-server"],
     &["platform", "drill"],
     &["scaled-by-events", "drill"],
     &["ingress", "network", "monitoring"],
@@ -263,6 +268,22 @@ fn life_of_a_release(world: &World) {
     assert_eq!(get("ingestors"), "ingestor.zen.watcher.io/github\n");
     // Whoever installs again finds it.
     an_autoscaler_keeps_its_number(world);
+    enabling_autoscaling_removes_no_gateway(world);
+}
+
+/// Checks that an upgrade keeps the gateways that are there, although the values name fewer.
+fn enabling_autoscaling_removes_no_gateway(world: &World) {
+    let gateways = "statefulset/zen-fabric-gateway -n zen-system";
+    world.kubectl_ok(&format!("scale {gateways} --replicas=4"), "");
+    let upgrade = format!("upgrade zen-fabric . -n zen-system {STORE} {AUTOSCALING}");
+    let notes = world.helm(&upgrade).unwrap();
+    assert_contains(&notes, "WARNING: autoscaling of gateways doesn't work");
+    let get_replicas = format!("get {gateways} -o jsonpath={{.spec.replicas}}");
+    assert_eq!(world.kubectl_ok(&get_replicas, ""), "4");
+
+    let drain = format!("{STORE},gateway.store.mode=drain --dry-run");
+    let notes = world.helm(&format!("upgrade zen-fabric . -n zen-system {drain}"));
+    assert_contains(&notes.unwrap(), "WARNING: new events are only on");
 }
 
 /// Checks the number of cores with autoscaling: a new Helm release has the minimum, and an upgraded one keeps its

@@ -8,7 +8,12 @@ use std::{
 
 use zen_fabric::testing::provided;
 
-use super::{Charts, charts, objects::lines, render, render_files};
+use super::{
+    Charts, charts,
+    objects::lines,
+    render, render_files,
+    store::{AUTOSCALING, STORE},
+};
 use crate::{
     common::root,
     repository::{assert_golden, files, read},
@@ -56,16 +61,17 @@ fn object(line: &str) -> &str {
     line.split_once(" /").unwrap().0
 }
 
-/// Returns the files with the values of these cases. If a case begins with `# after values-ha.yaml`, that file of the
-/// chart comes before all cases.
+/// Returns the files with the values of these cases. If a case begins with `# after values-ha.yaml`, the files of the
+/// chart that this line names come before all cases.
 pub(super) fn values_files(cases: &[&str]) -> Vec<PathBuf> {
     let file = |case| root().join(format!("{CASES}/{case}.yaml"));
     let files: Vec<PathBuf> = cases.iter().map(file).collect();
     let base = files.iter().map(read).find_map(|text| {
-        let name = text.lines().next()?.strip_prefix("# after ")?;
-        Some(charts().chart().join(name))
+        let names = text.lines().next()?.strip_prefix("# after ")?.split(' ');
+        let paths = names.map(|name| charts().chart().join(name));
+        Some(Vec::from_iter(paths))
     });
-    base.into_iter().chain(files).collect()
+    base.into_iter().flatten().chain(files).collect()
 }
 
 #[test]
@@ -128,7 +134,7 @@ fn helm_4_renders_the_same() {
     let ha = three.chart().join("values-ha.yaml");
     let ha = format!("--values={}", ha.display());
     let api = "--set=networkPolicy.apiServer={10.0.0.10/32}";
-    for values in [&[][..], &[&ha, api]] {
+    for values in [&[][..], &[&ha, api], &[STORE, AUTOSCALING]] {
         let [three, four] = [three, &four].map(|charts| lines(&charts.template(values).unwrap()));
         assert_eq!(three, four);
     }

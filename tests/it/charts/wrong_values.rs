@@ -5,7 +5,7 @@ use crate::common::assert_contains;
 
 /// Asserts that Helm refuses an argument with a message that contains all `parts`.
 #[track_caller]
-fn assert_refused(argument: &str, parts: &[&str]) {
+pub(super) fn assert_refused(argument: &str, parts: &[&str]) {
     let message = charts().template(&[argument]).expect_err(argument);
     for part in parts {
         // Helm 3 and 4 write a path with dots or with slashes.

@@ -1,0 +1,9 @@
+# after values-ha.yaml values-store.yaml
+gateway:
+  store: { url: "s3://acme-webhooks/prod-eu", keySecret: zen-store-key }
+  serviceAccount:
+    annotations: { eks.amazonaws.com/role-arn: "arn:aws:iam::111122223333:role/zen-fabric-store" }
+networkPolicy:
+  apiServer: [10.0.0.10/32]
+  gatewayEgress:
+    - ports: [{ protocol: TCP, port: 443 }]
