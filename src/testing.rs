@@ -6,6 +6,7 @@ pub mod brokers;
 pub mod cluster;
 pub mod machine;
 pub mod samples;
+pub mod store;
 
 pub use base::testing::{clock, disk, provided, seeded};
 pub use journal::subscriber;

@@ -128,7 +128,7 @@ impl Certificates {
 
 /// Returns a port that no other test gets, also while its broker is killed: each is handed out once, and the range is
 /// below those of the API servers and of the kernel.
-fn free_port() -> Result<u16> {
+pub(super) fn free_port() -> Result<u16> {
     static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| rand::random_range(10_500..14_500).into());
     let ports = (0..64).map(|_| NEXT.fetch_add(1, Ordering::Relaxed));
     let mut free = ports.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());

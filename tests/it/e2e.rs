@@ -2,7 +2,7 @@
 
 mod brokers;
 mod destinations;
-mod dev;
+pub(crate) mod dev;
 mod examples;
 mod forged_requests;
 mod forward;
@@ -12,7 +12,7 @@ mod hooks;
 mod object_health;
 mod open_files;
 mod operations;
-mod process;
+pub(crate) mod process;
 mod quickstart;
 mod regions;
 mod released;

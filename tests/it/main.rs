@@ -53,6 +53,7 @@ mod repository;
 mod ring;
 mod samples;
 mod senders;
+mod store;
 mod sync_hook;
 mod validate_try;
 mod verify;

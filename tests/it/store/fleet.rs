@@ -1,0 +1,211 @@
+//! Runs gateways with a store and a core as processes of their own, on the embedded API.
+
+use std::{fs, path::PathBuf, sync::Arc, time::Duration};
+
+use rustix::process::Signal;
+use serde_json::Value;
+use tokio::net::TcpSocket;
+use zen_fabric::testing::store::{ENVIRONMENT, Link, Store};
+
+use super::{
+    service::{Service, offer},
+    shared_store,
+};
+use crate::{
+    common::{api::Cluster, eventually, found},
+    e2e::process::{Installation, Process, send_signal},
+};
+
+pub(super) struct Fleet {
+    pub(super) gateways: Vec<Gateway>,
+    _core: Process,
+    pub(super) service: Service,
+    pub(super) cluster: Cluster,
+    pub(super) installation: Installation,
+    pub(super) store: Arc<Store>,
+    prefix: &'static str,
+    sent: u64,
+}
+
+/// What a gateway keeps over its restarts, and its process while it has one.
+pub(super) struct Gateway {
+    /// Also the name of its stored journal.
+    pub(super) name: String,
+    pub(super) link: Link,
+    pub(super) data: PathBuf,
+    process: Option<Process>,
+    url: String,
+    /// Keeps the port on which the core looks for it. It never listens, so the gateway can bind the same port.
+    journal_port: TcpSocket,
+}
+
+impl Fleet {
+    /// Starts so many gateways with these further flags, and waits until all are ready.
+    pub(super) async fn start(prefix: &'static str, gateways: usize, flags: &str) -> Self {
+        let mut fleet = Self::without_gateways(prefix, gateways).await;
+        fleet
+            .start_gateways(&Vec::from_iter(0..gateways), flags)
+            .await;
+        fleet
+    }
+
+    /// Starts the API, the service and the core, but no gateway.
+    pub(super) async fn without_gateways(prefix: &'static str, count: usize) -> Self {
+        let (store, cluster) = (shared_store().await, Cluster::new().await);
+        let installation = Installation::new(&cluster.kubeconfig).await;
+        let (mut gateways, mut addresses) = (Vec::new(), Vec::new());
+        for number in 0..count {
+            let journal_port = TcpSocket::new_v4().unwrap();
+            journal_port.set_reuseaddr(true).unwrap();
+            journal_port.bind(([127, 0, 0, 1], 0).into()).unwrap();
+            addresses.push(journal_port.local_addr().unwrap().to_string());
+            let name = format!("gateway-{number}");
+            gateways.push(Gateway {
+                data: installation.data(&name),
+                name,
+                link: store.link().await.unwrap(),
+                process: None,
+                url: String::new(),
+                journal_port,
+            });
+        }
+        let addresses = addresses.join(",");
+        let flags = format!("--pod-name=core-0 --pod-uid=uid --peer-port=0 --gateways={addresses}");
+        Self {
+            gateways,
+            _core: installation.start("core", &flags, &[]),
+            service: Service::start(&cluster.client).await,
+            cluster,
+            installation,
+            store,
+            prefix,
+            sent: 0,
+        }
+    }
+
+    /// Starts these gateways with the store and further flags, and waits until they are ready.
+    pub(super) async fn start_gateways(&mut self, numbers: &[usize], flags: &str) {
+        for &number in numbers {
+            let gateway = &self.gateways[number];
+            let store = self.store.flags(&gateway.link, self.prefix).join(" ");
+            let flags = format!("{store} --store-journal={} {flags}", gateway.name);
+            self.spawn(number, &flags);
+        }
+        for &number in numbers {
+            self.gateways[number].until_ready().await;
+        }
+    }
+
+    pub(super) async fn start_without_store(&mut self, number: usize) {
+        self.spawn(number, "");
+        self.gateways[number].until_ready().await;
+    }
+
+    fn spawn(&mut self, number: usize, flags: &str) {
+        let gateway = &mut self.gateways[number];
+        let _ = fs::remove_file(gateway.data.with_extension("ready.json"));
+        let port = gateway.journal_port.local_addr().unwrap().port();
+        let flags = format!(
+            "--gateway-port=0 --journal-port={port} --receiver-networks=127.0.0.1/32 {flags}"
+        );
+        let installation = &self.installation;
+        let process = installation.start_in("gateway", &gateway.data, &flags, &ENVIRONMENT);
+        gateway.process = Some(process);
+    }
+
+    /// Sends `count` events to these gateways in turn, each after the answer to the last. Returns their numbers.
+    pub(super) async fn send(&mut self, ingestor: &str, to: &[usize], count: usize) -> Vec<u64> {
+        let mut numbers = Vec::new();
+        for &gateway in to.iter().cycle().take(count) {
+            self.sent += 1;
+            let answer = offer(self.gateways[gateway].url(), ingestor, self.sent).await;
+            assert_eq!(answer.status, 202, "{}", answer.text());
+            numbers.push(self.sent);
+            // Events of two gateways have an order only if they are more than a millisecond apart.
+            tokio::time::sleep(Duration::from_millis(3)).await;
+        }
+        numbers
+    }
+
+    /// Waits until one of the gateways `by` has adopted the journal of the gateway `of`.
+    pub(super) async fn until_adopted(&self, of: usize, by: &[usize]) {
+        let name = &self.gateways[of].name;
+        eventually(&format!("{name} is adopted"), async || {
+            for &adopter in by {
+                if self.gateways[adopter].journal(name).await["state"] == "Adopted" {
+                    return true;
+                }
+            }
+            false
+        })
+        .await;
+    }
+}
+
+impl Gateway {
+    pub(super) fn process(&self) -> &Process {
+        self.process.as_ref().unwrap()
+    }
+
+    pub(super) fn url(&self) -> &str {
+        &self.url
+    }
+
+    async fn until_ready(&mut self) {
+        let ready: Value = self.process.as_mut().unwrap().ready().await;
+        self.url = ready["gateway"].as_str().unwrap().to_owned();
+    }
+
+    pub(super) fn signal(&self, signal: Signal) {
+        send_signal(self.process().child.id(), signal).unwrap();
+    }
+
+    pub(super) fn kill(&mut self) {
+        self.process = None;
+    }
+
+    /// Kills the gateway, and deletes its data.
+    pub(super) fn destroy(&mut self) {
+        self.kill();
+        fs::remove_dir_all(&self.data).unwrap();
+    }
+
+    /// Sends SIGTERM, and asserts that the gateway exits with 0.
+    pub(super) async fn stop(&mut self) {
+        self.signal(Signal::TERM);
+        let mut process = self.process.take().unwrap();
+        let status = process.ended().await;
+        assert!(status.success(), "{status}");
+    }
+
+    /// Returns what the gateway says about the store.
+    pub(super) async fn store(&self) -> Value {
+        self.process().ask("/gateway").await.json()["store"].take()
+    }
+
+    /// Returns what the gateway says about a stored journal; `null` if it knows none of that name.
+    pub(super) async fn journal(&self, name: &str) -> Value {
+        let store = self.store().await;
+        let mut journals = store["journals"].as_array().into_iter().flatten();
+        let journal = journals.find(|it| it["name"] == name);
+        journal.cloned().unwrap_or_default()
+    }
+
+    /// Waits until new events go to the gateway's own stored journal, and returns the journal's epoch.
+    pub(super) async fn until_available(&self) -> u64 {
+        found(&format!("{} has its journal", self.name), async || {
+            let journal = self.journal(&self.name).await;
+            let is_available = journal["state"] == "Own" && self.store().await["available"] == true;
+            is_available.then(|| journal["epoch"].as_u64().unwrap())
+        })
+        .await
+    }
+
+    pub(super) async fn until_metric(&self, line: &str) {
+        eventually(line, async || {
+            let metrics = self.process().ask("/metrics").await.text();
+            metrics.lines().any(|it| it == line)
+        })
+        .await;
+    }
+}

@@ -1,0 +1,143 @@
+//! Sends numbered events, and receives them as a service does.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use axum::{Router, extract::State, routing::post};
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, Request, StatusCode};
+use http_body_util::Full;
+use kube::Client;
+use serde_json::{Value, json};
+use tokio_util::task::AbortOnDropHandle;
+use zen_fabric::api::{Destination, Ingestor};
+
+use crate::common::{
+    PATIENCE,
+    api::ingestor_manifest,
+    create,
+    web::{Answer, Sender},
+};
+
+pub(super) const NAMESPACE: &str = "team-a";
+
+/// Ingestor whose events all have one key, and are ordered.
+pub(super) const ORDERED: &str = "ordered";
+
+/// Ingestor whose events have no order.
+pub(super) const PLAIN: &str = "plain";
+
+/// Longest pause of a queue whose service was down.
+const LONGEST_BACKOFF: Duration = Duration::from_mins(1);
+
+pub(super) struct Service {
+    state: Arc<Mutex<Received>>,
+    _serving: AbortOnDropHandle<()>,
+}
+
+#[derive(Default)]
+struct Received {
+    is_down: bool,
+    /// Number and `webhook-id` of each accepted request.
+    accepted: Vec<(u64, HeaderValue)>,
+}
+
+async fn receive(
+    State(state): State<Arc<Mutex<Received>>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> StatusCode {
+    let mut state = state.lock().unwrap();
+    if state.is_down {
+        return StatusCode::SERVICE_UNAVAILABLE;
+    }
+    let event: Value = serde_json::from_slice(&body).unwrap();
+    let id = headers["webhook-id"].clone();
+    state.accepted.push((event["n"].as_u64().unwrap(), id));
+    StatusCode::NO_CONTENT
+}
+
+impl Service {
+    /// Starts the service, and creates its Destination and the two Ingestors that forward to it.
+    pub(super) async fn start(client: &Client) -> Self {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let destination = json!({
+            "apiVersion": "zen.watcher.io/v1", "kind": "Destination",
+            "metadata": { "name": "service" }, "spec": { "http": { "url": url } },
+        });
+        create::<Destination>(client, NAMESPACE, destination).await;
+        let ordered = json!({ "name": "service", "key": "'all'", "ordered": true });
+        for (name, entry) in [(ORDERED, ordered), (PLAIN, json!({ "name": "service" }))] {
+            let spec = json!({ "normalize": null, "output": { "destinations": [entry] } });
+            create::<Ingestor>(client, NAMESPACE, ingestor_manifest(NAMESPACE, name, spec)).await;
+        }
+
+        let state = Arc::default();
+        let router = Router::new().route("/", post(receive));
+        let router = router.with_state(Arc::clone(&state));
+        let serving = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+        Self {
+            state,
+            _serving: AbortOnDropHandle::new(serving),
+        }
+    }
+
+    pub(super) fn go_down(&self) {
+        self.state.lock().unwrap().is_down = true;
+    }
+
+    pub(super) fn come_back(&self) {
+        self.state.lock().unwrap().is_down = false;
+    }
+
+    /// Returns how many requests the service has accepted, with repeats.
+    pub(super) fn requests(&self) -> usize {
+        self.state.lock().unwrap().accepted.len()
+    }
+
+    /// Returns the events in the order of their first arrival. Asserts that each repeat has the same `webhook-id`.
+    pub(super) fn arrivals(&self) -> Vec<u64> {
+        let accepted = self.state.lock().unwrap().accepted.clone();
+        let (mut ids, mut arrivals) = (BTreeMap::new(), Vec::new());
+        for (number, id) in accepted {
+            match ids.insert(number, id.clone()) {
+                None => arrivals.push(number),
+                Some(earlier) => assert_eq!(earlier, id, "event {number} has two ids"),
+            }
+        }
+        arrivals
+    }
+
+    /// Waits until these events have arrived, and returns them in the order of their arrival.
+    pub(super) async fn until_it_has(&self, numbers: &[u64]) -> Vec<u64> {
+        let deadline = tokio::time::Instant::now() + LONGEST_BACKOFF + PATIENCE / 2;
+        loop {
+            let mut arrived = self.arrivals();
+            arrived.retain(|number| numbers.contains(number));
+            if arrived.len() == numbers.len() {
+                return arrived;
+            }
+            let has_time = tokio::time::Instant::now() < deadline;
+            assert!(has_time, "of {numbers:?}, only {arrived:?} have arrived");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+
+    /// Waits until these events have arrived, and asserts that they came in this order.
+    pub(super) async fn gets_in_order(&self, numbers: &[u64]) {
+        assert_eq!(self.until_it_has(numbers).await, numbers);
+    }
+}
+
+/// Sends the event with this number to an Ingestor at the gateway with the URL `gateway`.
+pub(super) async fn offer(gateway: &str, ingestor: &str, number: u64) -> Answer {
+    let request = Request::post(format!("{gateway}/hooks/{NAMESPACE}/{ingestor}"))
+        .header("content-type", "application/json")
+        .header("idempotency-key", number)
+        .body(Full::from(json!({ "n": number }).to_string()));
+    Sender::new().send(request.unwrap()).await.unwrap()
+}
