@@ -42,7 +42,8 @@ impl Lease {
     /// Returns whether the journal should get new events: the lease is valid, and no commit has been open for 3 s.
     pub fn is_available(&self) -> bool {
         let open_since = self.times.lock().commit_open_since;
-        self.is_valid() && open_since.is_none_or(|since| self.age(since) < SLOW_COMMIT)
+        let is_slow = open_since.is_some_and(|since| self.age(since) >= SLOW_COMMIT);
+        self.is_valid() && (!is_slow || planted!(AvailableWhileSlow))
     }
 
     /// Returns whether no renewal is overdue, which shows that the store takes writes.

@@ -48,6 +48,8 @@ mod probe;
 mod restore;
 mod status;
 mod tenure;
+#[cfg(test)]
+mod tests;
 mod volume;
 
 pub use bucket::{Bucket, Location};

@@ -10,7 +10,7 @@ use crate::{
     Lease,
     context::blocking,
     format::wanted_name,
-    head::{Head, Step, Watch},
+    head::{Head, SILENCE, Step, Watch},
     objects::Object,
     tenure::Tenure,
     volume::{Fault, Volume},
@@ -99,7 +99,8 @@ impl Shared {
         step: Step,
     ) {
         let target = Some((head.epoch, head.checkpoint.clone()));
-        if journal.job.is_some() || journal.prefetched == target {
+        let is_same_epoch = matches!(journal.prefetched, Some((epoch, _)) if epoch == head.epoch);
+        if journal.prefetched == target || (is_same_epoch && journal.job.is_some()) {
             return;
         }
         journal.prefetched = target;
@@ -109,8 +110,7 @@ impl Shared {
             match shared.prefetch(&owned_name, &head, &stopped).await {
                 // A newer checkpoint may have replaced a block. Only a takeover can tell that from damage.
                 Ok(()) | Err(Fault::Damaged(_)) if step == Step::AskBack => {
-                    let (name, epoch) = (wanted_name(&owned_name), head.epoch.to_string().into());
-                    let ask = shared.context.client.overwrite(&name, &epoch);
+                    let ask = shared.ask_back(&owned_name, head.epoch);
                     stopped.run_until_cancelled(ask).await;
                 }
                 Ok(()) | Err(Fault::Damaged(_)) => {}
@@ -118,6 +118,15 @@ impl Shared {
             }
         };
         self.start_job(name, journal, stop, None, work);
+    }
+
+    /// Asks the holder of `epoch` for the journal, again and again: a write for an earlier epoch may arrive late.
+    async fn ask_back(&self, name: &str, epoch: u64) -> ! {
+        let (name, epoch) = (wanted_name(name), epoch.to_string().into());
+        loop {
+            self.context.client.overwrite(&name, &epoch).await;
+            tokio::time::sleep(SILENCE).await;
+        }
     }
 
     async fn prefetch(

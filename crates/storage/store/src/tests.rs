@@ -1,0 +1,54 @@
+//! Tests the crate on a store in memory. The simulation can plant mistakes in the code, which `planted!` asks for.
+
+mod fleet;
+mod formats;
+mod messages;
+mod network;
+mod scenes;
+mod simulation;
+mod wal;
+
+use std::cell::Cell;
+
+base::with_names! {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub(crate) enum Mistake: name {
+        AnswerBeforePut,
+        CommitOverwrites,
+        RefusalMeansStored,
+        LostAnswerMeansFenced,
+        ConflictMeansFenced,
+        NoSeal,
+        SealOverwrites,
+        RefusalMeansSealed,
+        TakeWithoutCondition,
+        ServeBeforeCheckpoint,
+        CheckpointIgnoresRewrites,
+        CleanSeals,
+        CleanBeforePublish,
+        CleanLaterEpochs,
+        CleanLaterCommits,
+        CacheWithoutHash,
+        RenewalWithoutBeat,
+        LeaseFromAnswer,
+        AvailableWhileSlow,
+        OutageCountsAsSilence,
+        ReleaseBeforeClose,
+        ReleasedWaits,
+        TakeBackAtOnce,
+        NeverHandBack,
+        AnybodyTakesReturned,
+    }
+}
+
+thread_local! {
+    /// A simulation runs on one thread, so other tests don't see its mistake.
+    static PLANTED: Cell<Option<Mistake>> = const { Cell::new(None) };
+}
+
+pub(crate) fn is_planted(mistake: Mistake) -> bool {
+    PLANTED.get() == Some(mistake)
+}
+
+const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+const OTHER_KEY: &str = "Hx4dHBsaGRgXFhUUExIREA8ODQwLCgkIBwYFBAMCAQA=";

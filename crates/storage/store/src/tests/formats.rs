@@ -1,0 +1,96 @@
+//! Tests the encryption, the encoding of commits, and that objects of format 1 stay readable.
+
+use std::{collections::BTreeMap, fs, path::PathBuf};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bytes::Bytes;
+
+use super::{
+    KEY, OTHER_KEY,
+    wal::{Machine, read},
+};
+use crate::{
+    format::{BLOCK_BYTES, Change},
+    head::{DiskSpace, lack_of_room},
+    keys::Keys,
+};
+
+/// Objects by name, in base64. Never write it again: a new format gets a new sample.
+fn sample_file() -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/tests/format-1.json")
+}
+
+#[test]
+fn the_sample_of_format_1_is_restored() {
+    let sample = fs::read(sample_file()).unwrap();
+    let machine = Machine::new(BLOCK_BYTES);
+    for (name, text) in serde_json::from_slice::<BTreeMap<String, String>>(&sample).unwrap() {
+        machine
+            .store
+            .write(&name, STANDARD.decode(text).unwrap().into());
+    }
+    let journal = machine.start();
+    assert_eq!((journal.epoch, journal.is_new), (3, false));
+    let disk = journal.journal_disk.as_ref();
+    assert_eq!(disk.list().unwrap(), ["notes", "segment"]);
+    assert_eq!(read(disk, "segment"), b"from a block, and from a commit");
+    assert_eq!(read(disk, "notes"), b"\0\0renamed");
+    assert_eq!(read(journal.history_disk.as_ref(), "events"), b"history");
+}
+
+#[test]
+fn an_object_opens_only_whole_under_its_name_and_with_its_key() {
+    let keys = Keys::parse(KEY).unwrap();
+    let object = keys.encrypt("data/a", b"a secret event").unwrap();
+    assert!(!object.windows(6).any(|it| it == b"secret"));
+    assert_ne!(object, keys.encrypt("data/a", b"a secret event").unwrap());
+    let rotated = Keys::parse(&format!("{OTHER_KEY}\r\n{KEY}\r\n")).unwrap();
+    assert_eq!(
+        rotated.decrypt("data/a", object.clone()).unwrap(),
+        "a secret event"
+    );
+    keys.decrypt("data/b", object.clone()).unwrap_err();
+    let lacking = Keys::parse(OTHER_KEY)
+        .unwrap()
+        .decrypt("data/a", object.clone());
+    assert!(lacking.unwrap_err().contains("--store-key-file"));
+    for index in 0..object.len() {
+        let mut changed = object.to_vec();
+        changed[index] ^= 1;
+        keys.decrypt("data/a", Bytes::from(changed)).unwrap_err();
+        keys.decrypt("data/a", object.slice(..index)).unwrap_err();
+    }
+}
+
+#[test]
+fn a_cut_change_is_not_decoded() {
+    let changes = [
+        Change::Create,
+        Change::Write {
+            offset: 9,
+            bytes: b"abc",
+        },
+        Change::Truncate { length: 4 },
+        Change::Rename { to: "journal/b" },
+        Change::Remove,
+    ];
+    for change in changes {
+        let mut commit = Vec::new();
+        change.encode("journal/a", &mut commit);
+        assert_eq!(
+            Change::decode_all(&commit),
+            Some(vec![("journal/a", change)])
+        );
+        assert!((1..commit.len()).all(|len| Change::decode_all(&commit[..len]).is_none()));
+    }
+}
+
+#[test]
+fn a_fifth_of_the_disk_stays_free() {
+    let disk = DiskSpace {
+        total: 1_000,
+        free: 300,
+    };
+    assert_eq!(lack_of_room(100, 0, 500, disk), None);
+    assert!(lack_of_room(101, 0, 500, disk).unwrap().contains("a fifth"));
+}

@@ -1,0 +1,292 @@
+//! Puts faults between gateways and a store in memory, and checks what they do to it.
+
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use base::{tasks::Tasks, testing::seeded::Seeded, time::Clock};
+use bytes::Bytes;
+use futures::FutureExt as _;
+use object_store::{PutMode, UpdateVersion, memory::InMemory};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use crate::{
+    Bucket,
+    failure::Failure,
+    format::{DataFolder, head_name},
+    head::Head,
+    keys::Keys,
+    objects::{Listed, Object, Objects, Prefixed, Request},
+    volume::Volume,
+};
+
+/// Faults of the store, which all gateways see.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Weather {
+    /// Requests take no time, for tests on the real clock.
+    pub(super) is_instant: bool,
+    pub(super) is_down: bool,
+    /// Reads work, and writes fail.
+    pub(super) is_full: bool,
+    /// Percentage of answers that are lost, and of conditional writes that get a 409 and write nothing.
+    pub(super) losses: u64,
+    /// Some requests take seconds, some arrive long after their timeout, and some freeze their gateway.
+    pub(super) is_rough: bool,
+    pub(super) ignores_if_none_match: bool,
+    pub(super) ignores_if_match: bool,
+}
+
+pub(super) struct Store {
+    objects: Prefixed,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) weather: Mutex<Weather>,
+    pub(super) random: Mutex<Seeded>,
+    /// Each head as it was last written, and when.
+    pub(super) heads: Mutex<BTreeMap<String, (Head, Instant)>>,
+    pub(super) block_reads: Mutex<u64>,
+    /// The first rule that was broken.
+    pub(super) broken: Mutex<Option<String>>,
+}
+
+/// As on S3, equal bytes have an equal `ETag`.
+fn version_of(bytes: &[u8]) -> UpdateVersion {
+    UpdateVersion {
+        e_tag: Some(Volume::sha256(bytes)),
+        version: None,
+    }
+}
+
+fn at_once<T>(request: Request<'_, T>) -> T {
+    let request = tokio::task::unconstrained(request);
+    request.now_or_never().unwrap().unwrap()
+}
+
+impl Store {
+    pub(super) fn new(seed: u64, clock: Arc<dyn Clock>) -> Arc<Self> {
+        Arc::new(Self {
+            objects: Prefixed::new(Arc::new(InMemory::new()), "fleet/eu"),
+            clock,
+            weather: Mutex::default(),
+            random: Mutex::new(Seeded::new(seed)),
+            heads: Mutex::default(),
+            block_reads: Mutex::default(),
+            broken: Mutex::default(),
+        })
+    }
+
+    pub(super) fn require(&self, holds: bool, rule: &str) {
+        if !holds {
+            self.broken.lock().get_or_insert_with(|| rule.to_owned());
+        }
+    }
+
+    pub(super) fn below(&self, bound: u64) -> u64 {
+        self.random.lock().below(bound)
+    }
+
+    pub(super) fn millis(&self, from: u64, to: u64) -> Duration {
+        Duration::from_millis(from + self.below(to - from))
+    }
+
+    pub(super) fn read(&self, name: &str) -> Option<Bytes> {
+        at_once(self.objects.get(name)).map(|object| object.bytes)
+    }
+
+    pub(super) fn write(&self, name: &str, bytes: Bytes) {
+        at_once(self.objects.put(name, bytes, PutMode::Overwrite));
+    }
+
+    pub(super) fn list(&self, folder: &str) -> Vec<Listed> {
+        at_once(self.objects.list(folder))
+    }
+
+    pub(super) fn names_with(&self, part: &str) -> Vec<String> {
+        let all = self.list("data").into_iter().filter(|it| it.bytes > 0);
+        all.map(|it| it.name)
+            .filter(|it| it.contains(part))
+            .collect()
+    }
+
+    pub(super) fn remove(&self, names: &[String]) {
+        at_once(self.objects.delete(names));
+    }
+
+    pub(super) fn head(&self, journal: &str) -> Head {
+        Head::parse(&self.read(&head_name(journal)).unwrap()).unwrap()
+    }
+
+    fn put(&self, name: &str, bytes: Bytes, mode: &PutMode) -> Option<UpdateVersion> {
+        let (weather, found) = (*self.weather.lock(), self.read(name));
+        let holds = match mode {
+            PutMode::Overwrite => true,
+            _ if self.below(100) < weather.losses => false,
+            PutMode::Create => found.is_none() || weather.ignores_if_none_match,
+            PutMode::Update(version) => {
+                found.is_some_and(|it| version_of(&it) == *version) || weather.ignores_if_match
+            }
+        };
+        if !holds {
+            return None;
+        }
+        if let Some(journal) = name.strip_prefix("heads/") {
+            let (head, now) = (Head::parse(&bytes).unwrap(), self.clock.instant());
+            let written = (head.clone(), now);
+            if let Some((old, _)) = self.heads.lock().insert(journal.to_owned(), written) {
+                let rise = u64::from(old.incarnation != head.incarnation);
+                self.require(head.epoch == old.epoch + rise, "an epoch has two holders");
+            }
+        }
+        let version = version_of(&bytes);
+        self.write(name, bytes);
+        Some(version)
+    }
+
+    fn delete(&self, names: &[String]) {
+        for (head, _) in self.heads.lock().values() {
+            let checkpoint = head.checkpoint.as_ref();
+            let needed = checkpoint.map(|id| DataFolder::of(&head.id).checkpoint(id));
+            let is_kept = needed.is_none_or(|needed| !names.contains(&needed));
+            self.require(is_kept, "the checkpoint of a head is deleted");
+        }
+        self.remove(names);
+    }
+}
+
+/// Faults of one gateway, each with the time at which it ends.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Trouble {
+    pub(super) is_dead: bool,
+    pub(super) frozen: Option<Instant>,
+    pub(super) cut: Option<Instant>,
+    /// Requests arrive, but answers don't.
+    pub(super) deaf: Option<Instant>,
+    /// Writes of heads get a 409, once the gateway isn't deaf. Commits go on.
+    pub(super) heads_refused: Option<Instant>,
+}
+
+/// One gateway's way to the store.
+#[derive(Clone)]
+pub(super) struct Link {
+    pub(super) store: Arc<Store>,
+    pub(super) trouble: Arc<Mutex<Trouble>>,
+}
+
+impl Link {
+    pub(super) fn new(store: &Arc<Store>) -> Self {
+        Self {
+            store: Arc::clone(store),
+            trouble: Arc::default(),
+        }
+    }
+
+    pub(super) fn bucket(&self, keys: &str) -> Bucket {
+        Bucket {
+            url: "s3://test/fleet/eu".to_owned(),
+            objects: Arc::new(self.clone()),
+            keys: Arc::new(Keys::parse(keys).unwrap()),
+        }
+    }
+
+    fn has(&self, fault: impl Fn(&Trouble) -> Option<Instant>) -> bool {
+        fault(&self.trouble.lock()).is_some_and(|until| self.store.clock.instant() < until)
+    }
+
+    /// Waits while the gateway is frozen, and for ever if it is dead.
+    pub(super) async fn awake(&self) {
+        while self.has(|it| it.frozen) {
+            let until = self.trouble.lock().frozen;
+            base::wait::sleep_until(self.store.clock.as_ref(), until).await;
+        }
+        if self.trouble.lock().is_dead {
+            pending::<()>().await;
+        }
+    }
+
+    async fn travel(&self, weather: Weather) {
+        if weather.is_rough && self.store.below(100) < 2 {
+            sleep(self.store.millis(0, 4_000)).await;
+        } else if !weather.is_instant {
+            sleep(self.store.millis(5, 40)).await;
+        }
+    }
+
+    fn request<T: Send + 'static>(
+        &self,
+        is_write: bool,
+        effect: impl FnOnce(&Store) -> T + Send + 'static,
+    ) -> Request<'_, T> {
+        async move {
+            self.awake().await;
+            let store = Arc::clone(&self.store);
+            let weather = *store.weather.lock();
+            if weather.is_down || self.has(|it| it.cut) {
+                return pending().await;
+            }
+            if weather.is_full && is_write {
+                return Err(Failure::Answer("status 507".to_owned()));
+            }
+            if weather.is_rough && store.below(1_000) < 3 {
+                let until = store.clock.instant() + store.millis(5_000, 30_000);
+                self.trouble.lock().frozen = Some(until);
+            }
+            if weather.is_rough && store.below(1_000) < 5 {
+                Tasks::new().spawn("late request", async move {
+                    sleep(store.millis(5_000, 30_000)).await;
+                    effect(&store);
+                });
+                return pending().await;
+            }
+            self.travel(weather).await;
+            let answer = effect(&store);
+            self.travel(weather).await;
+            self.awake().await;
+            if self.has(|it| it.deaf) || store.below(100) < weather.losses {
+                return Err(Failure::Unreachable);
+            }
+            Ok(answer)
+        }
+        .boxed()
+    }
+}
+
+impl Objects for Link {
+    fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> Request<'_, Option<UpdateVersion>> {
+        let is_refused = name.starts_with("heads/")
+            && self.has(|it| it.heads_refused)
+            && !self.has(|it| it.deaf);
+        let name = name.to_owned();
+        self.request(true, move |store| {
+            (!is_refused).then(|| store.put(&name, bytes, &mode))?
+        })
+    }
+
+    fn get(&self, name: &str) -> Request<'_, Option<Object>> {
+        let name = name.to_owned();
+        self.request(false, move |store| {
+            *store.block_reads.lock() += u64::from(name.contains("/block-"));
+            let bytes = store.read(&name)?;
+            let version = version_of(&bytes);
+            Some(Object { bytes, version })
+        })
+    }
+
+    fn list(&self, folder: &str) -> Request<'_, Vec<Listed>> {
+        let weather = *self.store.weather.lock();
+        // A holder that freezes before it cleans up wakes among its successor's objects.
+        if weather.is_rough && folder.starts_with("data/") && self.store.below(100) < 4 {
+            let until = self.store.clock.instant() + self.store.millis(12_000, 20_000);
+            self.trouble.lock().frozen = Some(until);
+        }
+        let folder = folder.to_owned();
+        self.request(false, move |store| store.list(&folder))
+    }
+
+    fn delete(&self, names: &[String]) -> Request<'_, ()> {
+        let names = names.to_vec();
+        self.request(true, move |store| store.delete(&names))
+    }
+}

@@ -1,0 +1,289 @@
+//! Tests refused starts and single situations, on a paused clock.
+
+use std::time::Duration;
+
+use base::testing::disk::Faults;
+use bytes::Bytes;
+use tokio::time::timeout;
+
+use super::{
+    KEY, OTHER_KEY,
+    fleet::{Fleet, MemoryCaches, Pod},
+};
+use crate::{JournalState, cache::Caches as _, head::Phase};
+
+fn empty() -> MemoryCaches {
+    MemoryCaches::default()
+}
+
+/// Starts gateways, which write for 20 s and then idle.
+async fn fleet_of<const N: usize>(names: [&str; N]) -> (Fleet, [Pod; N]) {
+    let fleet = Fleet::new(1);
+    let pods = names.map(|name| fleet.start(name, empty()));
+    write_for(&fleet, 20).await;
+    assert!(pods.iter().zip(names).all(|(pod, name)| pod.serves(name)));
+    (fleet, pods)
+}
+
+async fn write_for(fleet: &Fleet, seconds: u64) {
+    fleet.ledger.lock().is_busy = true;
+    fleet.run_for(seconds).await.unwrap();
+    fleet.ledger.lock().is_busy = false;
+    fleet.run_for(2).await.unwrap();
+}
+
+async fn assert_refused(fleet: &Fleet, pod: &Pod, words: &str) {
+    let before = fleet.takeovers();
+    let refusal = timeout(Duration::from_secs(30), pod.keeper.refused()).await;
+    let refusal = refusal.unwrap().to_string();
+    assert!(refusal.contains(words), "{refusal}");
+    assert_eq!(pod.keeper.status().problem, Some(refusal));
+    fleet.run_for(30).await.unwrap();
+    assert_eq!(
+        fleet.takeovers(),
+        before,
+        "a refused start changes no journal"
+    );
+}
+
+fn problem_of(pod: &Pod, journal: &str) -> String {
+    let journals = pod.keeper.status().journals;
+    let journal = journals.into_iter().find(|it| it.name == journal).unwrap();
+    assert_eq!(journal.state, JournalState::Unserved);
+    journal.problem.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_ignores_either_condition_is_refused() {
+    for is_create in [true, false] {
+        let fleet = Fleet::new(1);
+        fleet.store.weather.lock().ignores_if_none_match = is_create;
+        fleet.store.weather.lock().ignores_if_match = !is_create;
+        assert_refused(&fleet, &fleet.start("g0", empty()), "conditional writes").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_missing_key_is_refused() {
+    let (fleet, _pods) = fleet_of(["g0"]).await;
+    let pod = fleet.start_with("g1", empty(), OTHER_KEY, |_| {});
+    assert_refused(&fleet, &pod, "--store-key-file").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_clusters_prefix_is_refused() {
+    let (fleet, [first]) = fleet_of(["g0"]).await;
+    first.kill();
+    let pod = fleet.start_with("g0", empty(), KEY, |it| it.cluster = "other".to_owned());
+    assert_refused(&fleet, &pod, "another cluster").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cache_without_a_head_is_refused() {
+    let (_, [first]) = fleet_of(["g0"]).await;
+    first.kill();
+    let elsewhere = Fleet::new(2);
+    let pod = elsewhere.start("g0", first.caches.after_power_cut());
+    assert!(pod.keeper.had_own_cache() && !first.keeper.had_own_cache());
+    assert_refused(&elsewhere, &pod, "is missing from the store").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ninth_journal_and_a_bad_name_are_refused() {
+    let (fleet, _pods) = fleet_of(["a", "b", "c", "d", "e", "f", "g", "h"]).await;
+    assert_refused(&fleet, &fleet.start("i", empty()), "one too many").await;
+    assert_refused(&fleet, &fleet.start("../a", empty()), "--store-journal").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_running_gateway_treats_a_lost_head_as_an_outage() {
+    let (fleet, [pod]) = fleet_of(["g0"]).await;
+    let head = fleet.store.read("heads/g0").unwrap();
+    fleet.store.remove(&["heads/g0".to_owned()]);
+    assert!(
+        timeout(Duration::from_mins(1), pod.keeper.refused())
+            .await
+            .is_err()
+    );
+    assert!(
+        pod.keeper
+            .status()
+            .problem
+            .unwrap()
+            .contains("is missing from the store")
+    );
+    assert!(fleet.store.read("heads/g0").is_none());
+    fleet.store.write("heads/g0", head);
+    fleet.run_for(15).await.unwrap();
+    assert!(pod.serves("g0"));
+    assert_eq!(pod.keeper.status().problem, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_at_the_start_is_reported_and_outlasted() {
+    let fleet = Fleet::new(1);
+    fleet.store.weather.lock().is_down = true;
+    let pod = fleet.start("g0", empty());
+    fleet.run_for(60).await.unwrap();
+    assert!(
+        pod.keeper
+            .status()
+            .problem
+            .unwrap()
+            .contains("can't be reached")
+    );
+    fleet.store.weather.lock().is_down = false;
+    fleet.run_for(45).await.unwrap();
+    assert!(pod.serves("g0"));
+    assert_eq!(pod.keeper.status().problem, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_is_rotated() {
+    let (fleet, [old]) = fleet_of(["g0"]).await;
+    old.kill();
+    let both = format!("{OTHER_KEY}\n\n{KEY}\n");
+    let pod = fleet.start_with("g0", empty(), &both, |_| {});
+    write_for(&fleet, 30).await;
+    assert!(pod.serves("g0"));
+    // The first blocks of the log never change, so they keep the old key.
+    assert_eq!(fleet.store.head("g0").key_ids.len(), 2);
+    let without_old = fleet.start_with("g1", empty(), OTHER_KEY, |_| {});
+    assert_refused(&fleet, &without_old, "--store-key-file").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn damage_stops_one_journal_until_it_is_repaired() {
+    for (kind, is_missing) in ["/checkpoint-", "/block-", "/commit-"]
+        .into_iter()
+        .flat_map(|kind| [(kind, true), (kind, false)])
+    {
+        let (fleet, [adopter, lost]) = fleet_of(["g0", "g1"]).await;
+        fleet.run_for(10).await.unwrap();
+        write_for(&fleet, 3).await;
+        lost.kill();
+        let (store, id) = (&fleet.store, fleet.store.head("g1").id);
+        let mut names = store.names_with(kind);
+        names.retain(|name| name.contains(&id));
+        names.truncate(if kind == "/block-" { usize::MAX } else { 1 });
+        let originals: Vec<_> = names.iter().map(|it| store.read(it).unwrap()).collect();
+        store.remove(&names);
+        for name in names.iter().filter(|_| !is_missing) {
+            store.write(name, Bytes::from(vec![1; 80]));
+        }
+        let objects = store.list(&format!("data/{id}")).len();
+        fleet.run_for(50).await.unwrap();
+        let problem = problem_of(&adopter, "g1");
+        assert!(
+            problem.contains("damaged") && problem.contains(kind),
+            "{problem}"
+        );
+        assert_eq!(store.head("g1").epoch, 2, "it is left alone for a minute");
+        assert_eq!(store.list(&format!("data/{id}")).len(), objects, "no seal");
+        assert!(adopter.serves("g0"));
+        for (name, original) in names.iter().zip(originals) {
+            store.write(name, original);
+        }
+        fleet.run_for(30).await.unwrap();
+        assert!(adopter.serves("g1"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_format_is_left_alone() {
+    let (fleet, [pod]) = fleet_of(["g0"]).await;
+    let head = Bytes::from(r#"{"format":2}"#);
+    fleet.store.write("heads/g1", head.clone());
+    fleet.run_for(30).await.unwrap();
+    assert!(problem_of(&pod, "g1").contains("upgrade the gateway"));
+    assert_eq!(fleet.store.read("heads/g1"), Some(head));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_journal_waits_for_room() {
+    let (fleet, [adopter, lost]) = fleet_of(["g0", "g1"]).await;
+    *adopter.gateway.local_bytes.lock() = (1 << 20) - 1_999;
+    lost.kill();
+    fleet.run_for(30).await.unwrap();
+    assert!(problem_of(&adopter, "g1").contains("--journal-total-bytes"));
+    *adopter.gateway.local_bytes.lock() -= 1;
+    fleet.run_for(3).await.unwrap();
+    assert_eq!(adopter.state_of("g1"), Some(JournalState::Adopted));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_retired_gateway_only_reports() {
+    let (fleet, [lost]) = fleet_of(["g0"]).await;
+    let retired = fleet.start_with("g1", empty(), KEY, |it| it.is_retired = true);
+    fleet.run_for(5).await.unwrap();
+    let journals = retired.keeper.status().journals;
+    let seen = journals
+        .iter()
+        .map(|it| (it.holder.as_str(), it.waiting, it.state));
+    assert_eq!(
+        Vec::from_iter(seen),
+        [("pod-g0", 7, JournalState::Elsewhere)]
+    );
+    lost.kill();
+    fleet.run_for(30).await.unwrap();
+    assert_eq!(retired.state_of("g0"), Some(JournalState::Unserved));
+    assert_eq!(fleet.takeovers(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_planned_move_downloads_first_and_the_loser_deletes_its_cache() {
+    let (fleet, [leaver, one, other]) = fleet_of(["g0", "g1", "g2"]).await;
+    fleet.run_for(10).await.unwrap();
+    leaver.keeper.leave();
+    fleet.run_for(3).await.unwrap();
+    assert_eq!(fleet.store.head("g0").phase, Phase::Leaving);
+    assert!(leaver.serves("g0") && one.caches.exists("g0") && other.caches.exists("g0"));
+    // From now on, only the history's blocks could be fetched.
+    let history = leaver.caches.0.lock()[&("g0".to_owned(), "history")].files();
+    let history_blocks: usize = history.iter().map(|(_, len)| len.div_ceil(256)).sum();
+    *fleet.store.block_reads.lock() = 0;
+    leaver.keeper.release_all().await;
+    assert_eq!(fleet.store.head("g0").phase, Phase::Released);
+    fleet.run_for(5).await.unwrap();
+    assert!(*fleet.store.block_reads.lock() <= history_blocks as u64);
+    assert!(one.serves("g0") != other.serves("g0") && !leaver.serves("g0"));
+    for pod in [&one, &other] {
+        assert_eq!(pod.caches.exists("g0"), pod.serves("g0"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_ends_while_the_store_is_down() {
+    let (fleet, [pod]) = fleet_of(["g0"]).await;
+    fleet.store.weather.lock().is_down = true;
+    write_for(&fleet, 3).await;
+    let released = timeout(Duration::from_secs(8), pod.keeper.release_all());
+    released.await.unwrap();
+    let journal = &pod.gateway.stacks.lock()["g0"].journal;
+    assert!(journal.journal_disk.sync_dir().is_err() && !journal.lease.is_valid());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stack_that_panics_is_left_to_others_for_a_minute() {
+    let (fleet, [pod, other]) = fleet_of(["g0", "g1"]).await;
+    pod.gateway.stacks.lock()["g0"].panicked.cancel();
+    fleet.run_for(3).await.unwrap();
+    assert!(other.serves("g0"));
+    fleet.run_for(50).await.unwrap();
+    assert!(other.serves("g0"));
+    fleet.run_for(15).await.unwrap();
+    assert!(pod.serves("g0"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_sync_of_the_cache_is_followed_by_a_restore() {
+    let (fleet, [pod]) = fleet_of(["g0"]).await;
+    let faults = Faults {
+        sync: 100,
+        ..Faults::default()
+    };
+    pod.caches.0.lock()[&("g0".to_owned(), "journal")].set_faults(faults);
+    write_for(&fleet, 15).await;
+    assert!(pod.serves("g0"));
+    assert_eq!(fleet.store.head("g0").epoch, 2);
+}
