@@ -104,14 +104,14 @@ impl Gateways {
         }
         let Contents { filled, histories } = contents.unwrap_or_default();
         for name in filled {
-            if let Some(pod) = pod_of_unasked(&name, &clients) {
+            if let Some(pod) = pod_of_unasked(&name, &clients, &lists) {
                 let why = format!(
                     "there is no Pod {pod}, and its volume has events or dead letters. `zen-fabric check` says what to do"
                 );
                 clients.extend(self.client_of_any(&name, Journal::Missing(why)));
             }
         }
-        let is_skipped = |it: &History| pod_of_unasked(&it.journal, &clients).is_some();
+        let is_skipped = |it: &History| pod_of_unasked(&it.journal, &clients, &lists).is_some();
         Journals {
             skipped_histories: histories.into_iter().filter(is_skipped).collect(),
             clients,
@@ -162,9 +162,11 @@ impl Gateways {
 }
 
 /// Returns the Pod of `journal`, if that is a local journal without a client.
-fn pod_of_unasked<'a>(journal: &'a str, clients: &[Client]) -> Option<&'a str> {
+fn pod_of_unasked<'a>(journal: &'a str, clients: &[Client], lists: &Lists) -> Option<&'a str> {
     let is_asked = clients.iter().any(|client| client.name() == Some(journal));
-    journal.strip_suffix(LOCAL_SUFFIX).filter(|_| !is_asked)
+    let pod = journal.strip_suffix(LOCAL_SUFFIX)?;
+    // With `--store-journal`, a gateway has another name than its Pod.
+    (!is_asked && !lists.has_list_of(pod)).then_some(pod)
 }
 
 /// Returns whether a gateway that doesn't answer is gone, and not merely out of the user's reach: another serves its

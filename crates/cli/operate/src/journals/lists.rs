@@ -59,6 +59,12 @@ impl Lists {
         self.expected(asked).filter_map(complaint).collect()
     }
 
+    /// Returns whether one of the lists is from the gateway that calls itself `holder`.
+    pub(crate) fn has_list_of(&self, holder: &str) -> bool {
+        let mut entries = self.entries();
+        entries.any(|(_, entry)| entry.state.is_served_here() && entry.holder == holder)
+    }
+
     /// Returns whether a journal is held by a gateway whose list isn't among these.
     fn is_elsewhere(&self, name: &str) -> bool {
         let entry = self.best_entry(name);

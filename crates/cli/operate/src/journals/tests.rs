@@ -230,6 +230,15 @@ async fn dead_letters_of_an_absent_gateway_fail_and_a_history_is_named() {
     assert_eq!(cluster.connect().await.skipped_histories, [expected]);
 }
 
+#[test]
+fn a_gateway_that_is_not_named_after_its_pod_is_not_absent() {
+    let journal = json!({ "name": "a", "holder": "a", "epoch": 1, "waiting": 0, "state": "Own" });
+    let list = json!({ "available": true, "localWaiting": 1, "journals": [journal] });
+    let lists = Lists(vec![serde_json::from_value(list).unwrap()]);
+    assert_eq!(pod_of_unasked("a-local", &[], &lists), None);
+    assert_eq!(pod_of_unasked("b-local", &[], &lists), Some("b"));
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_gateway_that_was_never_started_is_skipped() {
     let cluster = Arc::<Cluster>::default();
