@@ -7,7 +7,10 @@ mod laptop;
 mod network;
 mod routes;
 mod sessions;
+mod store;
 mod world;
+
+use zen_fabric::testing::store::Store;
 
 use self::world::World;
 
@@ -52,4 +55,17 @@ async fn a_laptop_reaches_all_gateways() {
     let mut world = World::start().await;
     laptop::listen_gets_the_events_of_both_gateways(&world).await;
     laptop::the_page_names_a_silent_gateway(&mut world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver, helm, SeaweedFS and network namespaces: make test-all"]
+async fn commands_ask_all_journals() {
+    if network::run_in_own_namespace("e2e::teams::commands_ask_all_journals") {
+        return;
+    }
+    let server = Store::start(&std::env::temp_dir()).await.unwrap();
+    let link = server.link().await.unwrap();
+    let mut world = World::start_with(Some(&server.flags(&link, "teams").join(" "))).await;
+    store::journals_need_a_session_and_show_no_counts(&world).await;
+    store::commands_find_the_journal_of_a_lost_gateway(&mut world).await;
 }

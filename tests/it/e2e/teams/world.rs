@@ -18,6 +18,7 @@ use zen_fabric::{
     testing::{
         cluster::{Options, RealCluster, Tool, User, find_tool},
         provided,
+        store::ENVIRONMENT,
     },
 };
 
@@ -145,6 +146,11 @@ impl Caller {
 
 impl World {
     pub(super) async fn start() -> Self {
+        Self::start_with(None).await
+    }
+
+    /// `store` has the flags that give the gateways a store.
+    pub(super) async fn start_with(store: Option<&str>) -> Self {
         let (dir, client_ca) = (tempfile::tempdir().unwrap(), ClientCa::new());
         let cluster = start_cluster(dir.path(), &client_ca).await;
         let mut world = Self {
@@ -162,7 +168,7 @@ impl World {
         }
         world.create_users(&client_ca);
         for (number, address) in GATEWAYS.into_iter().enumerate() {
-            world.start_gateway(number, address).await;
+            world.start_gateway(number, address, store).await;
         }
         for gateway in 0..GATEWAYS.len() {
             for namespace in NAMESPACES {
@@ -297,14 +303,17 @@ impl World {
     }
 
     /// Starts a gateway, and creates the Pod that has its address. No kubelet runs.
-    async fn start_gateway(&mut self, number: usize, address: &str) {
-        let flags = format!(
+    async fn start_gateway(&mut self, number: usize, address: &str, store: Option<&str>) {
+        let pod = format!("zen-fabric-gateway-{number}");
+        let mut flags = format!(
             "--gateway-port=0 --journal-port=0 --teams-bind={address} --teams-port=8087 --history-bytes=64MiB \
              --receiver-networks={NETWORK} --log-format=json"
         );
+        flags.extend(store.map(|store| format!(" {store} --store-journal={pod}")));
         let data = self.gateway_data(number);
-        let mut gateway = self.installation.start_in("gateway", &data, &flags, &[]);
-        let pod = format!("zen-fabric-gateway-{number}");
+        let mut gateway = self
+            .installation
+            .start_in("gateway", &data, &flags, &ENVIRONMENT);
         self.kubectl(&format!("-n zen-system run {pod} --image=none"));
         let status = json!({ "status": { "phase": "Running", "podIP": address, "podIPs": [{ "ip": address }] } });
         self.kubectl(&format!(
