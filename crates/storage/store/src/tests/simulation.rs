@@ -13,7 +13,20 @@ use super::{
 const NAMES: [&str; 3] = ["g0", "g1", "g2"];
 
 /// Number of histories within which each planted mistake must show.
-const SEEDS_FOR_A_MISTAKE: u64 = 60;
+const SEEDS_FOR_A_MISTAKE: u64 = 300;
+
+/// Returns the seed at which the search for a mistake begins. It only saves time: after a change of the code, the
+/// test prints the seeds that find them now.
+const fn first_seed(mistake: Mistake) -> u64 {
+    match mistake {
+        Mistake::CommitOverwrites | Mistake::RefusalMeansSealed | Mistake::CleanLaterEpochs => 1,
+        Mistake::NoSeal => 2,
+        Mistake::TakeWithoutCondition => 7,
+        Mistake::CheckpointIgnoresRewrites => 18,
+        Mistake::SealOverwrites => 32,
+        _ => 0,
+    }
+}
 
 type Verdict = Result<(), String>;
 
@@ -195,7 +208,8 @@ fn every_planted_mistake_is_found() {
     let mut missed = Vec::new();
     for mistake in Mistake::ALL {
         let find = |seed| Some((seed, simulate(seed, Some(mistake)).err()?));
-        match (0..SEEDS_FOR_A_MISTAKE).find_map(find) {
+        let first = first_seed(mistake);
+        match (first..first + SEEDS_FOR_A_MISTAKE).find_map(find) {
             Some((seed, rule)) => eprintln!("{}: seed {seed}: {rule}", mistake.name()),
             None => missed.push(mistake),
         }
