@@ -11,5 +11,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
+      # The runner's Miniconda fetches SeaweedFS from conda-forge.
+      - run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
       - run: make chaos ARGS=--short
         env: { ZEN_TOOLS: source }

@@ -5,6 +5,7 @@ pub mod clock;
 pub mod fleet;
 pub mod identity;
 pub mod links;
+pub mod stored;
 
 use std::{
     fs,

@@ -6,6 +6,7 @@
     reason = "JSON is indexed, which gives null for what is missing"
 )]
 
+pub mod arrivals;
 pub mod bed;
 pub mod check;
 pub mod figures;

@@ -5,7 +5,7 @@ use std::{path::PathBuf, process::ExitCode};
 
 use chaos::{
     run::TAKEOVER,
-    scenario::{ALL, Options, Scenario},
+    scenario::{ALL, Options, PAUSE_AFTER_LOSS, SENDERS_WAIT, Scenario},
 };
 use clap::{Parser, Subcommand};
 use harness::{
@@ -38,7 +38,7 @@ struct Cli {
     /// Run each scenario in a minute or two, to test its steps; only failed checks count, and the figures stay out of the report
     #[arg(long, global = true)]
     short: bool,
-    /// Make the faults of partition, isolate, gossip-blocked, gossip, clock and electors too strong, to see these scenarios fail
+    /// Make the faults of partition, isolate, gossip-blocked, gossip, clock, electors and store-away too strong, and run gateway-loss without a store, to see these scenarios fail
     #[arg(long, global = true)]
     too_strong: bool,
     #[command(subcommand)]
@@ -62,6 +62,16 @@ const INTRODUCTION: &str = include_str!("report/introduction.md");
 const MORE: &str = include_str!("report/more.md");
 
 const HEADLINES: &[Headline] = &[
+    Headline {
+        question: "With a store, a gateway is lost with its disk: how long ordered events pause",
+        name: "gateway-loss",
+        what: PAUSE_AFTER_LOSS,
+    },
+    Headline {
+        question: "The store is away for a minute: how long a sender waits for its answer",
+        name: "store-away",
+        what: SENDERS_WAIT,
+    },
     Headline {
         question: "A core is killed: time until another one has taken over",
         name: "kill",

@@ -20,12 +20,14 @@ mod region_drain;
 mod region_loss;
 mod rolling;
 mod scale;
+mod store;
 
 use std::path::PathBuf;
 
 use futures::future::BoxFuture;
 use harness::error::Result;
 
+pub use self::store::{PAUSE_AFTER_LOSS, SENDERS_WAIT};
 use crate::figures::Figures;
 
 /// Command-line options that all chaos scenarios share.
@@ -93,6 +95,10 @@ pub const ALL: &[Scenario] = scenarios! {
         "Forwarded events survive kills of cores, of the gateway and of the receiver, and repeats have the same id"
     "lost-volume" lost_volume::lose_volumes:
         "With response.after, a gateway that is killed and loses its volume loses no acknowledged event"
+    "gateway-loss" store::gateway_loss:
+        "With a store, gateways that are lost with their disks or freeze lose no event, and order and rate limit hold"
+    "store-away" store::store_away:
+        "While the store is away, every sender gets 2xx within 4 s, and no journal moves"
     "order" order::order:
         "With three gateways, no event overtakes an earlier one of its key while gateways, cores and the receiver are killed"
     "rate-limit" order::rate_limit:

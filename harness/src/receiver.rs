@@ -34,6 +34,8 @@ pub struct Arrival {
 pub struct Received {
     /// Number of accepted requests, also of those that carry no event of a sender.
     pub requests: u64,
+    /// Time of each of them, in order.
+    pub request_times: Vec<Moment>,
     /// Accepted events by their numbers in the sender's ledger.
     pub arrivals: HashMap<u64, Arrival>,
 }
@@ -121,6 +123,7 @@ async fn receive(
     let webhook_id = header("webhook-id").unwrap_or_default().as_bytes();
     let mut received = received.lock();
     received.requests += 1;
+    received.request_times.push(Moment::now());
     if let Some(number) = number {
         let arrival = received.arrivals.entry(number).or_insert_with(|| Arrival {
             first_at: Moment::now(),

@@ -5,6 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use axum::body::Bytes;
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::{
@@ -24,7 +25,7 @@ use crate::{
 /// Longest wait for the answer to a request, the same as GitHub's for its webhooks.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Body of every event. Events differ only in their delivery ids.
+/// Body of every event, unless a load has its own. Events then differ only in their delivery ids.
 const BODY: &[u8] = br#"{"ref":"refs/heads/main","repository":{"full_name":"load/repository"},"sender":{"login":"load"}}"#;
 
 /// Interval at which the sender checks which events are due.
@@ -36,7 +37,7 @@ const IN_FLIGHT: usize = 2_048;
 
 /// HTTP client that sends events as GitHub does, over connections that stay open.
 #[derive(Clone, Debug)]
-pub struct HttpClient(Client<HttpConnector, Full<&'static [u8]>>);
+pub struct HttpClient(Client<HttpConnector, Full<Bytes>>);
 
 impl Default for HttpClient {
     fn default() -> Self {
@@ -49,12 +50,19 @@ impl Default for HttpClient {
 impl HttpClient {
     /// Sends the signed event with this number to a webhook URL. Returns why it was not accepted, or `None` if it was.
     pub async fn send(&self, url: &str, number: u64) -> Option<String> {
+        self.send_body(url, number, Bytes::from_static(BODY)).await
+    }
+
+    async fn send_body(&self, url: &str, number: u64, body: Bytes) -> Option<String> {
         let request = Request::post(url)
             .header(header::CONTENT_TYPE, "application/json")
             .header("x-github-event", "push")
             .header("x-github-delivery", DeliveryId(number).to_string())
-            .header("x-hub-signature-256", sign::github(SECRET.as_bytes(), BODY))
-            .body(Full::new(BODY));
+            .header(
+                "x-hub-signature-256",
+                sign::github(SECRET.as_bytes(), &body),
+            )
+            .body(Full::new(body));
         let answer = async { Ok::<_, BoxError>(self.request(request?).await?.0) };
         match tokio::time::timeout(TIMEOUT, answer).await {
             Ok(Ok(StatusCode::ACCEPTED)) => None,
@@ -71,7 +79,7 @@ impl HttpClient {
     /// endpoint is served.
     pub async fn status_unsigned(&self, url: &str) -> Result<StatusCode> {
         let answer = async {
-            self.request(Request::post(url).body(Full::new(&b"{}"[..]))?)
+            self.request(Request::post(url).body(Full::from("{}"))?)
                 .await
         };
         let answer = tokio::time::timeout(TIMEOUT, answer).await;
@@ -92,7 +100,7 @@ impl HttpClient {
     /// Sends an HTTP request and reads the complete answer, because only then can the connection be used again.
     async fn request(
         &self,
-        request: Request<Full<&'static [u8]>>,
+        request: Request<Full<Bytes>>,
     ) -> std::result::Result<(StatusCode, String), BoxError> {
         let response = self.0.request(request).await?;
         let status = response.status();
@@ -112,6 +120,7 @@ pub struct Load {
 struct Sender {
     post: HttpClient,
     hooks: Arc<str>,
+    bodies: Arc<[Bytes]>,
     ledger: SharedLedger,
     in_flight: Arc<Semaphore>,
 }
@@ -120,9 +129,20 @@ impl Load {
     /// Starts to send `per_second` events a second. `hooks` is the URL to which the name of an Ingestor is
     /// appended: `http://127.0.0.1:8080/hooks/load/`.
     pub fn start(hooks: &str, ledger: &SharedLedger, per_second: u32) -> Self {
+        Self::with_bodies(hooks, ledger, per_second, vec![BODY.to_vec()])
+    }
+
+    /// Like [`Load::start`]. An event's number, modulo the number of `bodies`, says which of them it has.
+    pub fn with_bodies(
+        hooks: &str,
+        ledger: &SharedLedger,
+        per_second: u32,
+        bodies: Vec<Vec<u8>>,
+    ) -> Self {
         let sender = Sender {
             post: HttpClient::default(),
             hooks: hooks.into(),
+            bodies: bodies.into_iter().map(Bytes::from).collect(),
             ledger: SharedLedger::clone(ledger),
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT)),
         };
@@ -163,10 +183,12 @@ impl Sender {
             self.ledger.lock().answer(number, Moment::now(), Some(why));
             return;
         };
-        let sender = self.clone();
+        let index = usize::try_from(number).unwrap_or_default();
+        let body = self.bodies.get(index % self.bodies.len().max(1));
+        let (sender, body) = (self.clone(), body.cloned().unwrap_or_default());
         tasks.spawn_contained("event", async move {
             let url = format!("{}{key}", sender.hooks);
-            let rejection = sender.post.send(&url, number).await;
+            let rejection = sender.post.send_body(&url, number, body).await;
             sender
                 .ledger
                 .lock()

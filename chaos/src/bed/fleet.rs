@@ -13,6 +13,7 @@ use harness::{
 use zen_fabric::{
     ops::tasks::Tasks,
     peer::{PeerIdentity, Role, ca::Dev},
+    testing::store,
 };
 
 use super::{Bed, FLEET, SYSTEM, clock::WrongClock, identity::Identity, links::Links};
@@ -25,6 +26,9 @@ pub struct Wiring {
     pub wrong_clocks: Vec<WrongClock>,
     /// Number of gateways beside the first. Cores with proxies reach only the first.
     pub more_gateways: usize,
+    pub gateway_flags: Vec<String>,
+    /// If set, each gateway has a stored journal with its Pod's name.
+    pub store_flags: Option<Vec<String>>,
 }
 
 /// Gateway and cores of one chaos test. They end when the test cluster ([`Bed`]) is dropped.
@@ -47,10 +51,10 @@ impl Fleet {
     pub async fn start(bed: &Bed, binary: PathBuf, cores: usize, wiring: Wiring) -> Result<Self> {
         let authority = Dev::create(&bed.dir.join("pki"));
         let authority = authority.attempt("make an authority for the fleet's certificates")?;
-        let gateway = start_gateway(bed, &authority, &binary, 0).await?;
+        let gateway = start_gateway(bed, &authority, &binary, &wiring, 0).await?;
         let mut more_gateways = Vec::new();
         for number in 1..=wiring.more_gateways {
-            more_gateways.push(start_gateway(bed, &authority, &binary, number).await?);
+            more_gateways.push(start_gateway(bed, &authority, &binary, &wiring, number).await?);
         }
         let mut fleet = Self {
             gateway,
@@ -176,7 +180,13 @@ pub fn hooks_of(gateway: &Node) -> Result<String> {
     ))
 }
 
-async fn start_gateway(bed: &Bed, authority: &Dev, binary: &Path, number: usize) -> Result<Node> {
+async fn start_gateway(
+    bed: &Bed,
+    authority: &Dev,
+    binary: &Path,
+    wiring: &Wiring,
+    number: usize,
+) -> Result<Node> {
     let identity =
         Identity::create(bed, "zen-fabric-gateway", &format!("gateway-{number}")).await?;
     let mut args = common_args(bed, authority, Role::Gateway, &identity)?;
@@ -184,7 +194,15 @@ async fn start_gateway(bed: &Bed, authority: &Dev, binary: &Path, number: usize)
     args.push(format!("--gateway-port={}", free_port()?).into());
     args.push(format!("--journal-port={}", free_port()?).into());
     args.push("--receiver-networks=127.0.0.1/32".into());
-    let mut gateway = Node::new(Some(&bed.cluster), binary, &bed.dir, &identity.pod, args)?;
+    args.extend(wiring.gateway_flags.iter().map(OsString::from));
+    let mut program = binary;
+    if let Some(flags) = &wiring.store_flags {
+        args.extend(flags.iter().map(OsString::from));
+        args.push(format!("--store-journal={}", identity.pod).into());
+        args = [store::variables(), vec![binary.into()], args].concat();
+        program = Path::new("env");
+    }
+    let mut gateway = Node::new(Some(&bed.cluster), program, &bed.dir, &identity.pod, args)?;
     gateway.start()?;
     gateway.ready().await?;
     Ok(gateway)

@@ -6,7 +6,7 @@ use harness::{
     clock::{Moment, millis},
     endpoints::create_ingestors,
     error::{Error, Result},
-    ledger::{Ledger, SharedLedger},
+    ledger::{Ledger, SharedLedger, count},
     objects::{DESTINATIONS, INGESTORS, eventually},
     receiver::{HEALTHY, Receiver},
     report::Bar,
@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::Options;
 use crate::{
+    arrivals::{missing, overtakings},
     bed::{
         Bed,
         fleet::{Fleet, Wiring, hooks_of},
@@ -24,9 +25,6 @@ use crate::{
 };
 
 const DESTINATION: &str = "service";
-
-/// Time from an event's answer after which a later event must not overtake it.
-const MARGIN: Duration = Duration::from_millis(2);
 
 /// Longest wait for events. After an outage, a queue tries again within a minute.
 const SENT_WITHIN: Duration = Duration::from_mins(3);
@@ -92,11 +90,7 @@ impl World {
 
     /// Waits until the receiver has the events that are acknowledged by now.
     async fn until_arrived(&mut self) {
-        let mut missing: Vec<u64> = {
-            let ledger = self.ledger.lock();
-            let acknowledged = ledger.since(0).filter(|(_, it)| it.acknowledged.is_some());
-            acknowledged.map(|(number, _)| number).collect()
-        };
+        let mut missing = missing(&self.ledger.lock(), &self.receiver.received.lock());
         let arrived = eventually("the events arrive", SENT_WITHIN, || {
             let received = self.receiver.received.lock();
             missing.retain(|number| !received.arrivals.contains_key(number));
@@ -112,21 +106,7 @@ impl World {
     /// Checks each event against the earlier ones of its Ingestor, whose events all have one key.
     fn check_order(&mut self) {
         let (ledger, received) = (self.ledger.lock(), self.receiver.received.lock());
-        let arrived: Vec<_> = ledger
-            .since(0)
-            .filter_map(|(number, entry)| {
-                Some((number, entry, received.arrivals.get(&number)?.first_at))
-            })
-            .collect();
-        for (number, entry, arrived_at) in &arrived {
-            let overtaken = arrived.iter().find(|(_, earlier, earlier_arrived_at)| {
-                let was_answered = earlier
-                    .acknowledged
-                    .is_some_and(|at| at.after(MARGIN) < entry.sent);
-                earlier.target == entry.target && was_answered && earlier_arrived_at > arrived_at
-            });
-            let overtaken =
-                overtaken.map(|(earlier, ..)| format!("event {number} overtook {earlier}"));
+        for overtaken in overtakings(&ledger, &received, count(ledger.targets.len())) {
             self.figures.check(
                 "no event overtakes one that was answered before it was sent",
                 overtaken,
@@ -208,7 +188,7 @@ pub(super) async fn rate_limit(options: &Options) -> Result<Figures> {
         .load
         .merge(DESTINATIONS, DESTINATION, &enabled)
         .await?;
-    let has = |count| world.receiver.received.lock().arrivals.len() >= count;
+    let has = |events| world.receiver.received.lock().arrivals.len() >= events;
     eventually("a quarter has arrived", SENT_WITHIN, async || {
         Ok(has(BACKLOG / 4))
     })
@@ -243,8 +223,8 @@ pub(super) async fn rate_limit(options: &Options) -> Result<Figures> {
             excess,
         );
     }
-    let repeats = (received.requests > harness::ledger::count(times.len()))
-        .then(|| format!("{} requests", received.requests));
+    let repeats =
+        (received.requests > count(times.len())).then(|| format!("{} requests", received.requests));
     world.figures.check("each event takes one request", repeats);
     let seconds = times
         .last()
