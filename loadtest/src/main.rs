@@ -40,6 +40,12 @@ struct Cli {
     /// Events in one turn of the rows kafka and nats
     #[arg(long, default_value_t = 100_000)]
     broker_events: u64,
+    /// Events in one turn of the row store-cpu
+    #[arg(long, default_value_t = 120_000)]
+    store_events: u64,
+    /// MiB of backlog or history in the rows store-loss, store-rolling and store-memory
+    #[arg(long, default_value_t = 1_024)]
+    store_mib: u64,
     /// Only write the report again, from the stored results
     #[arg(long)]
     render: bool,
@@ -135,6 +141,8 @@ async fn run(cli: &Cli) -> Result<bool> {
         binary: cli.binary.clone(),
         scratch: cli.scratch.clone(),
         broker_events: cli.broker_events,
+        store_events: cli.store_events,
+        store_mib: cli.store_mib,
     };
     let chosen = |row: &&Row| cli.rows.is_empty() || cli.rows.contains(row);
     let mut met = true;

@@ -9,6 +9,7 @@ mod neighbours;
 mod objects;
 mod peers;
 mod sources;
+mod store;
 mod verification;
 mod visible;
 
@@ -47,12 +48,23 @@ pub(crate) enum Row {
     Kafka,
     /// Forwarding to NATS: CPU and events a second
     Nats,
+    /// CPU for an event with a store, against none
+    StoreCpu,
+    /// Time from a request to a service, with a store that takes 50 ms longer for each PUT
+    StoreLatency,
+    /// Time until delivery resumes after a gateway has lost its disk with a large backlog
+    StoreLoss,
+    /// Pause and repeats in a rolling update of gateways with a store and a large history
+    StoreRolling,
+    /// Memory of a gateway that serves six stored journals, and of a core that follows them
+    StoreMemory,
 }
 
 impl Row {
     /// Returns the name on the command line.
     pub(crate) fn name(self) -> String {
-        format!("{self:?}").to_lowercase()
+        let value = clap::ValueEnum::to_possible_value(&self);
+        value.map(|it| it.get_name().to_owned()).unwrap_or_default()
     }
 
     pub(crate) async fn measure(self, bench: &Bench, results: &mut Results) -> Result<()> {
@@ -71,6 +83,11 @@ impl Row {
             Self::History => forward::history::measure(bench, results).await,
             Self::Kafka => forward::brokers::measure(bench, Kind::Kafka, results).await,
             Self::Nats => forward::brokers::measure(bench, Kind::Nats, results).await,
+            Self::StoreCpu => results.add([Box::pin(store::cost::cpu(bench)).await?]),
+            Self::StoreLatency => results.add([store::cost::latency(bench).await?]),
+            Self::StoreLoss => results.add([store::moves::lost_disk(bench).await?]),
+            Self::StoreRolling => results.add(store::moves::rolling(bench).await?),
+            Self::StoreMemory => results.add(store::moves::memory(bench).await?),
         }
     }
 }

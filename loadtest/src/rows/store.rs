@@ -1,0 +1,85 @@
+//! Measures gateways that keep their journals in a store: what that costs, and how long a journal's move takes.
+
+pub(super) mod cost;
+pub(super) mod moves;
+
+use chaos::bed::stored::{DESTINATION, Setup, StoredFleet};
+use harness::{
+    error::{Attempt as _, Error, Result},
+    ledger::Target,
+    objects::eventually,
+};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::{
+    generator::{Outcome, Pace, Requests, Sender, Window},
+    rig::{Bench, TIMEOUT, path_of},
+};
+
+const GATEWAYS: usize = 3;
+
+/// Connections to a gateway at full speed. Each waits for a commit, so a gateway takes this many events in 50 ms.
+const CONNECTIONS: usize = 512;
+
+/// A running fleet, and its folder.
+struct Rig {
+    stored: StoredFleet,
+    _dir: TempDir,
+}
+
+impl Rig {
+    async fn start(bench: &Bench, mut setup: Setup) -> Result<Self> {
+        std::fs::create_dir_all(&bench.scratch).attempt("make the scratch folder")?;
+        let dir = tempfile::tempdir_in(&bench.scratch).attempt("make a data folder")?;
+        setup.flags.push("--log-filter=warn".to_owned());
+        let stored = StoredFleet::start(dir.path(), bench.binary.clone(), setup).await?;
+        Ok(Self { stored, _dir: dir })
+    }
+
+    /// Returns a sender to an Ingestor at one gateway.
+    fn sender(&mut self, target: &Target, gateway: usize) -> Result<Sender> {
+        let address = self.stored.gateway(gateway)?.address("gateway")?;
+        let requests = Requests::github(&path_of(&target.name));
+        Ok(Sender::new(address, CONNECTIONS, &target.uid, requests))
+    }
+
+    /// Sends so many events to a gateway at full speed. Fails unless all are acknowledged, and in the store if there
+    /// is one.
+    async fn fill(&mut self, target: &Target, gateway: usize, events: u64) -> Result<()> {
+        let mut sender = self.sender(target, gateway)?;
+        while sender.ledger.sent() < events {
+            let window = Window::events(events - sender.ledger.sent());
+            require_no_errors(&sender.send(Pace::Closed, window)?)?;
+        }
+        let store = self.stored.status(gateway).await?.store;
+        match store.map_or(0, |it| it.local_waiting) {
+            0 => Ok(()),
+            local => Err(Error::new(format!(
+                "fill a stored journal: the store was too slow, and {local} events went to the local one"
+            ))),
+        }
+    }
+
+    fn requests(&self) -> u64 {
+        self.stored.receiver.received.lock().requests
+    }
+
+    async fn until_requests(&self, requests: u64) -> Result<()> {
+        let has_them = async || Ok(self.requests() >= requests);
+        eventually("the receiver has the events", TIMEOUT, has_them).await
+    }
+}
+
+/// Returns the `output` of an Ingestor that forwards to the receiver.
+fn forwarding() -> Value {
+    json!({ "destinations": [{ "name": DESTINATION }] })
+}
+
+fn require_no_errors(outcome: &Outcome) -> Result<()> {
+    if outcome.errors.is_empty() {
+        return Ok(());
+    }
+    let errors = &outcome.errors;
+    Err(Error::new(format!("send events: some got {errors:?}")))
+}
