@@ -16,11 +16,12 @@ NAMES_ROWS = $(filter-out -%,$(firstword $(ARGS)))
 PROGRAMS_kafka := kafka
 PROGRAMS_nats := nats-server
 PROGRAMS_peers := nats-server bento argo-events
-ROW_PROGRAMS = $(foreach row,$(if $(NAMES_ROWS),$(ARGS),kafka nats peers),$(PROGRAMS_$(row)))
+PROGRAMS_store := seaweedfs
+ROW_PROGRAMS = $(foreach row,$(if $(NAMES_ROWS),$(patsubst store-%,store,$(ARGS)),kafka nats peers store),$(PROGRAMS_$(row)))
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-programs test-docs public-api test-it test-rest test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-programs test-docs public-api test-it test-rest test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -31,6 +32,11 @@ run: crates first-build ## Build and start `zen-fabric dev` (data in DATA_DIR, d
 run-regions: crates first-build ## Start two small regions on this machine, and say how to lose one (data in .zen-fabric/regions)
 	$(CARGO) build --quiet $(PROGRAM)
 	./tools/regions.sh target/debug/zen-fabric $(dir $(DATA_DIR))regions
+
+run-failover: crates first-build ## Start three gateways with SeaweedFS as their store, and say how to destroy one (data in .zen-fabric/failover); needs micromamba or conda
+	./tools/provide.sh seaweedfs
+	$(CARGO) build --quiet $(PROGRAM)
+	./tools/failover.sh target/debug/zen-fabric $(dir $(DATA_DIR))failover
 
 first-build:
 	@test -e target/debug/zen-fabric || echo "The first build compiles 300 crates, which takes several minutes; Cargo shows how far it is. Later ones take seconds."
@@ -203,6 +209,7 @@ load-journal: ## The trimming bar of the journal: 2,000,000 records, one paused 
 	ZEN_JOURNAL_RECORDS=2000000 $(CARGO) test --release --features testing --test it journal::trim
 
 chaos: api-server shipped harness ## Break a fleet of real processes; S=name: that scenario alone, ARGS=--short: each in a minute or two
+	$(if $(filter gateway-loss store-away,$(or $(S),store-away)),./tools/provide.sh seaweedfs)
 	@# For the scenario `clock`, which needs a dynamically linked program.
 	$(CARGO) build $(PROGRAM)
 	$(CHAOS) $(ARGS) run $(S)
