@@ -31,8 +31,11 @@ const MAX_DOUBLINGS: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
-/// Size for which a listing or a deletion gets time: some 10,000 names.
+/// Size for which a listing or a deletion gets time: 5 s at first.
 const LISTING_BYTES: u64 = 4 << 20;
+
+/// S3 takes 1,000, but some servers delete one object after the other. So each gets 100 ms.
+const DELETIONS_PER_REQUEST: usize = 50;
 
 /// Number of refusals of a write whose condition holds, from which the store is blamed. S3 refuses now and then.
 const SUSPECT_REFUSALS: u32 = 5;
@@ -175,8 +178,7 @@ impl Client {
 
     /// Deletes objects below `folder`. It gives up after a few attempts, since the next checkpoint tries again.
     pub(crate) async fn delete(&self, folder: &str, names: &[String]) {
-        // S3 deletes up to 1,000 with one request.
-        for names in names.chunks(1_000) {
+        for names in names.chunks(DELETIONS_PER_REQUEST) {
             let mut failures = 0;
             loop {
                 let limit = time_limit(LISTING_BYTES, failures);
@@ -251,7 +253,10 @@ impl Client {
             warn!(problem, "a request to the store has failed");
             (trouble.logged_at, trouble.is_logged) = (Some(now), true);
         }
-        trouble.problems.insert(operation, problem);
+        // A late deletion harms no journal. A missing right lets the bucket grow for ever.
+        if operation != Operation::Delete || matches!(failure, Failure::Credentials(_)) {
+            trouble.problems.insert(operation, problem);
+        }
     }
 }
 

@@ -160,6 +160,8 @@ impl Store {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Trouble {
     pub(super) is_dead: bool,
+    /// Makes each deletion fail.
+    pub(super) deletion: Option<fn() -> Failure>,
     pub(super) frozen: Option<Instant>,
     pub(super) cut: Option<Instant>,
     /// Requests arrive, but answers don't.
@@ -286,6 +288,9 @@ impl Objects for Link {
     }
 
     fn delete(&self, names: &[String]) -> Request<'_, ()> {
+        if let Some(failure) = self.trouble.lock().deletion {
+            return std::future::ready(Err(failure())).boxed();
+        }
         let names = names.to_vec();
         self.request(true, move |store| store.delete(&names))
     }

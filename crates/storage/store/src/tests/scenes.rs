@@ -10,7 +10,7 @@ use super::{
     KEY, OTHER_KEY,
     fleet::{Fleet, MemoryCaches, Pod},
 };
-use crate::{JournalState, cache::Caches as _, head::Phase};
+use crate::{JournalState, cache::Caches as _, failure::Failure, head::Phase};
 
 fn empty() -> MemoryCaches {
     MemoryCaches::default()
@@ -286,4 +286,22 @@ async fn a_failed_sync_of_the_cache_is_followed_by_a_restore() {
     write_for(&fleet, 15).await;
     assert!(pod.serves("g0"));
     assert_eq!(fleet.store.head("g0").epoch, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_deletion_is_a_problem_only_if_the_right_is_missing() {
+    let (fleet, [pod]) = fleet_of(["g0"]).await;
+    let trouble = &pod.gateway.link.trouble;
+    trouble.lock().deletion = Some(|| Failure::Timeout);
+    write_for(&fleet, 20).await;
+    assert_eq!(pod.keeper.status().problem, None);
+    trouble.lock().deletion = Some(|| Failure::Credentials("status 403".to_owned()));
+    write_for(&fleet, 20).await;
+    let problem = pod.keeper.status().problem.unwrap();
+    assert!(problem.starts_with("cannot delete"), "{problem}");
+    trouble.lock().deletion = None;
+    write_for(&fleet, 1).await;
+    fleet.run_for(15).await.unwrap();
+    assert_eq!(pod.keeper.status().problem, None);
+    assert_eq!(fleet.store.names_with("/commit-"), [""; 0]);
 }

@@ -19,11 +19,13 @@ const SEEDS_FOR_A_MISTAKE: u64 = 300;
 /// test prints the seeds that find them now.
 const fn first_seed(mistake: Mistake) -> u64 {
     match mistake {
-        Mistake::CommitOverwrites | Mistake::RefusalMeansSealed | Mistake::CleanLaterEpochs => 1,
+        Mistake::CommitOverwrites => 1,
         Mistake::NoSeal => 2,
         Mistake::TakeWithoutCondition => 7,
+        Mistake::RefusalMeansSealed => 16,
         Mistake::CheckpointIgnoresRewrites => 18,
-        Mistake::SealOverwrites => 32,
+        Mistake::SealOverwrites => 34,
+        Mistake::CleanLaterEpochs => 35,
         _ => 0,
     }
 }
