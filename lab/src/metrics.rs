@@ -23,6 +23,7 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
+pub(crate) use self::usage::processes_by_control_group;
 use self::usage::{INTERVAL, SharedUsage, Usage};
 use crate::cluster::Site;
 

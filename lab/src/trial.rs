@@ -4,6 +4,7 @@ mod install;
 mod release;
 mod scale;
 mod small;
+mod store;
 mod upgrade;
 
 use std::{
@@ -32,7 +33,7 @@ use zen_fabric::testing::{
 use crate::{cluster::Cluster, print_line};
 
 /// Names and descriptions of all trials.
-pub(crate) const ALL: [(&str, &str); 5] = [
+pub(crate) const ALL: [(&str, &str); 6] = [
     (
         "install",
         "install with default values, and send a first event",
@@ -45,6 +46,10 @@ pub(crate) const ALL: [(&str, &str); 5] = [
     (
         "scale",
         "let the autoscaler add cores under load, and remove them",
+    ),
+    (
+        "store",
+        "lose a gateway with its volume, and let the autoscaler add and remove one",
     ),
     (
         "release",
@@ -91,6 +96,7 @@ pub(crate) async fn run(cluster: Cluster, name: &str) -> Result<bool> {
         "small" => trial.small().await,
         "upgrade" => trial.upgrade().await,
         "scale" => trial.scale().await,
+        "store" => trial.store().await,
         "release" => trial.release().await,
         _ => Err(Error::new(format!("find the trial {name}"))),
     }?;
@@ -129,6 +135,11 @@ impl Trial {
         self.run(&self.kubectl, &words).await
     }
 
+    async fn kubectl_in_system(&self, words: &str) -> Result<String> {
+        self.kubectl(&format!("--namespace {NAMESPACE} {words}"))
+            .await
+    }
+
     /// Runs a program in this repository with an administrator's kubeconfig; returns its standard output.
     async fn run(&self, program: &Path, words: &[impl AsRef<OsStr>]) -> Result<String> {
         let name = program.file_name().unwrap_or_default().to_string_lossy();
@@ -156,22 +167,32 @@ impl Trial {
 
     /// Creates Ingestors with all that they need, waits until they receive events, and starts to send some.
     async fn send(&self, ingestors: usize, per_second: u32) -> Result<(Load, SharedLedger)> {
-        self.load.create_namespace().await?;
-        self.kubectl(&format!(
-            "apply --namespace {LOAD} --filename deploy/rbac/secrets.yaml"
-        ))
-        .await?;
-        create_secret(&self.load).await?;
+        self.prepare_namespace().await?;
         let keys = create_ingestors(&self.load, ingestors, 0).await?;
-        self.kubectl(&format!(
-            "wait --namespace {LOAD} --for=condition=Ready --timeout=60s ingestors --all"
-        ))
-        .await?;
+        self.until_ingestors_ready().await?;
         let ledger = SharedLedger::new(Ledger::new(keys).into());
         Ok((
             Load::start(&self.hooks().await?, &ledger, per_second),
             ledger,
         ))
+    }
+
+    /// Creates the namespace of the Ingestors, with the senders' Secret and the gateways' right to read it.
+    async fn prepare_namespace(&self) -> Result<()> {
+        self.load.create_namespace().await?;
+        self.kubectl(&format!(
+            "apply --namespace {LOAD} --filename deploy/rbac/secrets.yaml"
+        ))
+        .await?;
+        create_secret(&self.load).await
+    }
+
+    async fn until_ingestors_ready(&self) -> Result<()> {
+        self.kubectl(&format!(
+            "wait --namespace {LOAD} --for=condition=Ready --timeout=60s ingestors --all"
+        ))
+        .await
+        .map(drop)
     }
 
     /// Returns the URL to which senders append the name of an Ingestor.

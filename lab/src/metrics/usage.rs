@@ -53,7 +53,7 @@ async fn measure_interval() -> BTreeMap<String, Usage> {
 }
 
 /// The control group of a container is named by its id.
-fn processes_by_control_group() -> BTreeMap<String, Vec<u32>> {
+pub(crate) fn processes_by_control_group() -> BTreeMap<String, Vec<u32>> {
     let mut groups: BTreeMap<String, Vec<u32>> = BTreeMap::new();
     let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
     for pid in entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()) {

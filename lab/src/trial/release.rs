@@ -51,11 +51,6 @@ impl Trial {
         ])
     }
 
-    async fn kubectl_in_system(&self, words: &str) -> Result<String> {
-        self.kubectl(&format!("--namespace {NAMESPACE} {words}"))
-            .await
-    }
-
     /// Stops all cores for a while, so that events wait in the gateways' journals.
     async fn without_cores(&self) -> Result<()> {
         self.kubectl_in_system("scale deployment/zen-fabric-core --replicas=0")

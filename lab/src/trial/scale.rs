@@ -20,8 +20,8 @@ const MOST: u64 = 5;
 /// Events per second while cores are removed.
 const LOW_RATE: u32 = 2;
 
-/// The chart waits a quarter of an hour before it removes a core, and the trial half a minute.
-const SCALE_DOWN_SOONER: &str = r#"{"spec":{"behavior":{"scaleDown":{"stabilizationWindowSeconds":30,"policies":[{"type":"Pods","value":1,"periodSeconds":30}]}}}}"#;
+/// The chart waits a quarter of an hour before it removes a Pod, and a trial half a minute.
+pub(super) const SCALE_DOWN_SOONER: &str = r#"{"spec":{"behavior":{"scaleDown":{"stabilizationWindowSeconds":30,"policies":[{"type":"Pods","value":1,"periodSeconds":30}]}}}}"#;
 
 const SCALED_WITHIN: Duration = Duration::from_mins(6);
 
@@ -66,19 +66,26 @@ impl Trial {
         ])
     }
 
-    /// Waits until exactly so many cores are wanted, there and Ready; returns how long that took.
     async fn until_cores(&self, count: u64) -> Result<Duration> {
+        self.until_replicas(DEPLOYMENTS, "zen-fabric-core", count)
+            .await
+    }
+
+    /// Waits until exactly so many Pods of a workload are wanted, there and Ready; returns how long that took.
+    pub(super) async fn until_replicas(
+        &self,
+        kind: Kind,
+        name: &str,
+        count: u64,
+    ) -> Result<Duration> {
         let begun = Moment::now();
         let objects = self.load.in_namespace(NAMESPACE);
         while begun.elapsed() < SCALED_WITHIN {
-            let cores = objects
-                .get(DEPLOYMENTS, "zen-fabric-core")
-                .await?
-                .unwrap_or_default();
+            let workload = objects.get(kind, name).await?.unwrap_or_default();
             let numbers = [
-                &cores["spec"]["replicas"],
-                &cores["status"]["replicas"],
-                &cores["status"]["readyReplicas"],
+                &workload["spec"]["replicas"],
+                &workload["status"]["replicas"],
+                &workload["status"]["readyReplicas"],
             ];
             if numbers.iter().all(|number| **number == count) {
                 return Ok(begun.elapsed());
@@ -89,7 +96,7 @@ impl Trial {
             .kubectl(&format!("--namespace {NAMESPACE} describe hpa"))
             .await?;
         Err(Error::new(format!(
-            "wait for {count} cores: not within {SCALED_WITHIN:?}\n{autoscaler}"
+            "wait for {count} Pods of {name}: not within {SCALED_WITHIN:?}\n{autoscaler}"
         )))
     }
 }
