@@ -25,7 +25,10 @@ use crate::{
         read::{EntrySource, ReadResult, read_copies, run_blocking},
     },
 };
-use base::{Event, Holder, IngestorUid, Letter, LetterId, Millis, Position, QueueId};
+use base::{
+    Event, Holder, IngestorUid, Letter, LetterId, Millis, Position, QueueId,
+    locks::{FairGuard, FairLock},
+};
 
 /// Upper bound for the bytes that the entry of a dead letter has beside its event, its reason and its message.
 const LETTER_OVERHEAD_BYTES: usize = 128;
@@ -37,7 +40,7 @@ const DISCARD_BATCH: usize = 16_384;
 struct WalForwardQueues {
     subscription: WalSubscription,
     /// Held from the check for room until the dead letter is stored, so that two can't take the same room.
-    letter_lock: tokio::sync::Mutex<()>,
+    letter_lock: FairLock,
     spare_room: Mutex<SpareRoom>,
 }
 
@@ -54,7 +57,7 @@ pub(in crate::wal) fn open_forward_queues(engine: Arc<Engine>) -> Arc<dyn Forwar
             large_fetch: super::ReadBudget::new(1),
             is_forwarder: true,
         },
-        letter_lock: tokio::sync::Mutex::default(),
+        letter_lock: FairLock::default(),
         spare_room: Mutex::default(),
     })
 }
@@ -70,6 +73,18 @@ fn outcome(position: Position, end: OutcomeKind, letters: Vec<Letter>) -> EventO
 }
 
 impl WalForwardQueues {
+    /// Waits for the turn of the queue's namespace. Each dead letter takes a commit, so a backlog of them takes long.
+    async fn lock_letters(&self, queue: &QueueId) -> FairGuard {
+        let namespace = {
+            let index = &self.subscription.engine.state().index;
+            let known = index
+                .ingestor_id(queue)
+                .and_then(|id| index.tenants.tenant_of(id));
+            known.unwrap_or_default().to_owned()
+        };
+        self.letter_lock.lock(&namespace).await
+    }
+
     fn find_event(
         &self,
         queue: &QueueId,
@@ -147,7 +162,7 @@ impl WalForwardQueues {
         position: Position,
         letter: Letter,
     ) -> Result<bool, SubscriptionError> {
-        let _alone = self.letter_lock.lock().await;
+        let _alone = self.lock_letters(queue).await;
         if self.has_room_for_letter(queue, position, &letter) != Some(true) {
             return Ok(false);
         }
@@ -166,7 +181,7 @@ impl WalForwardQueues {
         let engine = &self.subscription.engine;
         // A position beyond the journal's end would cover dead letters that don't exist yet.
         let up_to = up_to.min(Position(engine.state().next_position.saturating_sub(1)));
-        let _no_new_letters = self.letter_lock.lock().await;
+        let _no_new_letters = self.lock_letters(queue).await;
         let dropped = |event: &QueuedEvent| {
             outcome(Position(event.position), OutcomeKind::Filtered, Vec::new())
         };
@@ -218,7 +233,7 @@ impl WalForwardQueues {
         up_to: Millis,
     ) -> Result<Discarded, SubscriptionError> {
         let engine = &self.subscription.engine;
-        let _no_new_letters = self.letter_lock.lock().await;
+        let _no_new_letters = self.lock_letters(queue).await;
         let dead_letters = {
             let index = &mut engine.state().index;
             index.ingestor_id(queue).map_or(0, |queue_id| {
