@@ -5,6 +5,7 @@ use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 use axum::{Router, middleware};
 use kube::Client;
 use tokio::sync::watch;
+use tracing::warn;
 
 use super::{
     base::ProcessContext,
@@ -103,8 +104,19 @@ pub(super) async fn open_journal(
     // With a store, `stacks` takes the check over.
     if config.store.url.is_none() {
         journal_gate::fail_while_refusing(Arc::clone(&journal), || None, config, base);
+        warn_of_abandoned_store(config);
     }
     Ok(journal)
+}
+
+fn warn_of_abandoned_store(config: &Config) {
+    let caches = config.store_cache_dir();
+    if caches.exists() {
+        warn!(
+            path = %caches.display(),
+            "this gateway has used a store, and has no --store now: events that wait there aren't delivered. Run it with --store-mode drain until none waits, and then delete this folder"
+        );
+    }
 }
 
 /// Returns the journal's limits from the configuration. `share_bytes` is the quota of one Ingestor, and `letter_*`

@@ -188,6 +188,8 @@ impl StoredStacks {
             }
         };
         self.keeper_started.cancel();
+        self.choice
+            .wait_while(self.watch_for_trouble(keeper.clone()));
         if self.leaving.is_cancelled() {
             keeper.leave();
         }

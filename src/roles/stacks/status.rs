@@ -1,15 +1,29 @@
 //! Says how a gateway stands with the store: for `/gateway`, `/journals`, `/readyz` and the metrics.
 
-use std::sync::Arc;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU32, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use prometheus::{PullingGauge, Registry};
 
 use super::StoredStacks;
+use crate::roles::{ingress::own_journal_name, spawn_until_stopped};
+use base::condition::Condition;
 use journal::Journal as _;
 use ops::{
     admin::journals::{JournalState, JournalStatus, StoreStatus},
     metrics::to_f64,
 };
+
+const TROUBLE_POLL: Duration = Duration::from_millis(250);
+
+/// Number of polls in a row, 3 s, from which a problem is an outage. Requests that were open while the process was
+/// frozen fail once, although the store works.
+const OUTAGE_POLLS: u32 = 12;
 
 impl StoredStacks {
     pub(in crate::roles) fn status(&self) -> StoreStatus {
@@ -30,9 +44,30 @@ impl StoredStacks {
         if self.choice.accepts_into_store() || self.choice.accepts_locally() {
             return None;
         }
-        let problem = self.status().problem;
+        let (status, name) = (self.status(), own_journal_name(&self.config));
+        let own = status.journals.into_iter().find(|it| it.name == name);
+        let problem = status.problem.or_else(|| own?.problem);
         let why = problem.as_deref().unwrap_or("it isn't open yet");
         Some(format!("its journal in the store is unavailable: {why}"))
+    }
+
+    /// Returns a condition that holds unless the store, or the gateway's own journal, has a lasting problem.
+    pub(super) fn watch_for_trouble(&self, keeper: store::Keeper) -> Condition {
+        let troubled_polls = Arc::new(AtomicU32::new(0));
+        let (polls, name) = (Arc::clone(&troubled_polls), own_journal_name(&self.config));
+        spawn_until_stopped(&self.tasks, "store: trouble", async move {
+            loop {
+                let status = keeper.status();
+                let own = status.journals.iter().find(|it| it.name == name);
+                if status.problem.is_some() || own.is_some_and(|it| it.problem.is_some()) {
+                    polls.store(polls.load(Relaxed).saturating_add(1), Relaxed);
+                } else {
+                    polls.store(0, Relaxed);
+                }
+                tokio::time::sleep(TROUBLE_POLL).await;
+            }
+        });
+        Condition::new(move || troubled_polls.load(Relaxed) < OUTAGE_POLLS)
     }
 
     pub(super) fn register_gauges(&self, registry: &Registry) -> prometheus::Result<()> {

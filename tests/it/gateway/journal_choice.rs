@@ -29,6 +29,7 @@ use crate::common::until;
 struct TwoJournals {
     world: World,
     gateway: Handle,
+    choice: Arc<JournalChoice>,
     uid: IngestorUid,
     local: Arc<Wal>,
     stored: Arc<Wal>,
@@ -81,6 +82,7 @@ impl TwoJournals {
         Self {
             world,
             gateway,
+            choice,
             uid,
             local,
             stored,
@@ -148,4 +150,16 @@ async fn both_journals_draw_from_one_rate_limit() {
     assert_eq!(journals.send("first").await, 202);
     journals.is_available.store(false, Relaxed);
     assert_eq!(journals.send("second").await, 429);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_request_waits_for_a_journal_that_is_handed_back() {
+    let journals = TwoJournals::in_mode(StoreMode::Prefer).await;
+    journals.is_available.store(false, Relaxed);
+    // The journal is back as soon as the request has found it away.
+    let is_available = Arc::clone(&journals.is_available);
+    let is_returning = move || !is_available.swap(true, Relaxed);
+    journals.choice.wait_while(Condition::new(is_returning));
+    assert_eq!(journals.send("first").await, 202);
+    assert_eq!(journals.counts(), [0, 1]);
 }

@@ -195,6 +195,11 @@ impl Watch {
         self.read_at >= self.changed_at + SILENCE
     }
 
+    /// Returns whether the head was seen to change within the last [`SILENCE`], so that its holder is alive.
+    pub(crate) fn is_renewed(&self) -> bool {
+        self.has_seen_change && !self.is_silent()
+    }
+
     fn is_abandoned(&self) -> bool {
         self.blamed_since
             .is_some_and(|since| self.read_at >= since + SILENCE)
@@ -230,7 +235,7 @@ pub(crate) fn next_step(head: &Head, watch: &Watch, standing: Standing) -> Step 
         (Standing::Owner | Standing::Adopter, _) if watch.is_abandoned() => Step::Take,
         (Standing::Owner, _) => Step::AskBack,
         (Standing::Adopter, Phase::Leaving) => Step::Prefetch,
-        (_, Phase::Held) if watch.has_seen_change && !watch.is_silent() => Step::DeleteCache,
+        (_, Phase::Held) if watch.is_renewed() => Step::DeleteCache,
         _ => Step::Wait,
     }
 }

@@ -198,10 +198,27 @@ impl Keeper {
 }
 
 impl Shared {
+    /// Returns a problem if a living gateway of this one's name holds its journal. That one never hands it back.
+    fn twin_problem(&self, view: &View) -> Option<String> {
+        let settings = &self.context.settings;
+        let own = &settings.own_journal;
+        let journal = view.journals.get(own).filter(|it| it.tenure().is_none())?;
+        let Sighting { head, watch, .. } = journal.sighting.as_ref()?;
+        let head = head
+            .as_ref()
+            .ok()
+            .filter(|it| it.holder == settings.holder)?;
+        (watch.is_renewed() && journal.is_served(head, watch)).then(|| {
+            format!(
+                "another gateway of the same name holds journal {own}: stop that one, or give each its own --store-journal"
+            )
+        })
+    }
+
     fn status(&self) -> Status {
         let own = &self.context.settings.own_journal;
         let view = self.view.lock();
-        let problem = view.objection.clone();
+        let problem = view.objection.clone().or_else(|| self.twin_problem(&view));
         let described = view.journals.iter().filter_map(|(name, journal)| {
             let stack = journal.tenure().and_then(|tenure| tenure.stack());
             Some((journal.status(name)?, stack))

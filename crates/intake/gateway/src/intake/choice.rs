@@ -5,7 +5,7 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -30,8 +30,8 @@ use journal::AppendError;
 /// Time after its verification for which a request waits for the store. GitHub waits 10 s for the answer.
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Interval at which a request looks whether the stored journal has recorded a new Ingestor. That takes one commit.
-const ROUTE_POLL: Duration = Duration::from_millis(10);
+/// Interval at which a request looks whether the stored journal is back, or has recorded a new Ingestor.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Says into which journal a gateway accepts events now. The default is that of a gateway without a store.
 #[derive(Debug, Default)]
@@ -40,6 +40,8 @@ pub struct JournalChoice {
     /// False while the gateway waits for its stored journal at the start. Until then the local one takes nothing.
     has_started: AtomicBool,
     own: ArcSwapOption<OwnJournal>,
+    /// Holds while the store works, so that an unavailable journal is expected back within seconds.
+    is_returning: OnceLock<Condition>,
 }
 
 #[derive(Debug)]
@@ -80,6 +82,12 @@ impl JournalChoice {
         };
         self.own.store(Some(Arc::new(own)));
         self.end_start();
+    }
+
+    /// Makes requests wait for the stored journal while `is_returning` holds, as when an adopter hands it back.
+    /// Otherwise they would be only as safe as the disk, although the store works.
+    pub fn wait_while(&self, is_returning: Condition) {
+        self.is_returning.get_or_init(|| is_returning);
     }
 
     /// Takes the offer back, before that stack closes.
@@ -124,6 +132,25 @@ impl JournalChoice {
         Some(Arc::clone(&own.intake))
     }
 
+    /// Returns whether a request should try the stored journal, now or when it is back.
+    fn expects_store(&self) -> bool {
+        let is_returning = || {
+            self.has_started.load(Ordering::Relaxed)
+                && self.mode != Some(StoreMode::Drain)
+                && self.is_returning.get().is_some_and(Condition::holds)
+        };
+        self.accepts_into_store() || is_returning()
+    }
+
+    async fn wait_for_stored_intake(&self) -> Arc<Intake> {
+        loop {
+            if let Some(intake) = self.stored_intake() {
+                return intake;
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Returns the number of events that the gateway's own stored journal has ever accepted for an Ingestor.
     pub(crate) fn accepted_into_store(&self, ingestor: &IngestorUid) -> u64 {
         let own = self.own.load();
@@ -147,9 +174,14 @@ impl Intake {
         verified: &VerifiedRequest<'_>,
         mut memory: Option<BodyMemory>,
     ) -> Result<Stored, NotStored> {
-        if let Some(stored) = self.choice.stored_intake() {
+        if self.choice.expects_store() {
             // This future is boxed, so that it doesn't enlarge that of every request.
-            let storing = Box::pin(stored.store_by_own_route(head, route, verified, &mut memory));
+            let storing = Box::pin(async {
+                let stored = self.choice.wait_for_stored_intake().await;
+                stored
+                    .store_by_own_route(head, route, verified, &mut memory)
+                    .await
+            });
             match tokio::time::timeout(STORE_TIMEOUT, storing).await {
                 Ok(Err(NotStored::StoreUnavailable)) | Err(_) => {}
                 Ok(result) => return result,
@@ -208,7 +240,7 @@ impl Intake {
             if let Some(route) = find().filter(is_current) {
                 return route;
             }
-            tokio::time::sleep(ROUTE_POLL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

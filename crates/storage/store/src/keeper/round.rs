@@ -116,6 +116,15 @@ impl Shared {
         let own_tenure = view.journals.get(own).and_then(Journal::tenure);
         let is_well = name == own || own_tenure.is_some_and(|it| it.lease.is_valid());
         let journal = view.journals.entry(name.to_owned()).or_default();
+        if matches!(result, Ok(None))
+            && let Some(Sighting { head: Ok(head), .. }) = &journal.sighting
+        {
+            tracing::warn!(
+                journal = name,
+                waiting = head.waiting,
+                "somebody has deleted a journal's head from the store; its events aren't delivered unless the head is put back"
+            );
+        }
         let exists = result.map(|object| journal.note_read(object, now));
         if let Some(sighting) = journal.sighting.as_mut()
             && (exists.is_err() || !is_well)

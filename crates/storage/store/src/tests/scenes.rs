@@ -139,6 +139,20 @@ async fn an_outage_at_the_start_is_reported_and_outlasted() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_second_gateway_of_one_name_says_so_until_the_first_is_gone() {
+    let (fleet, [first]) = fleet_of(["g0"]).await;
+    let second = fleet.start("g0", empty());
+    fleet.run_for(30).await.unwrap();
+    let problem = second.keeper.status().problem.unwrap();
+    assert!(problem.contains("the same name"), "{problem}");
+    assert!(first.serves("g0"));
+    first.kill();
+    fleet.run_for(20).await.unwrap();
+    assert!(second.serves("g0"));
+    assert_eq!(second.keeper.status().problem, None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_key_is_rotated() {
     let (fleet, [old]) = fleet_of(["g0"]).await;
     old.kill();
