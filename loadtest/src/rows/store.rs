@@ -3,6 +3,8 @@
 pub(super) mod cost;
 pub(super) mod moves;
 
+use std::time::Duration;
+
 use chaos::bed::stored::{DESTINATION, Setup, StoredFleet};
 use harness::{
     error::{Attempt as _, Error, Result},
@@ -14,13 +16,16 @@ use tempfile::TempDir;
 
 use crate::{
     generator::{Outcome, Pace, Requests, Sender, Window},
-    rig::{Bench, TIMEOUT, path_of},
+    rig::{Bench, path_of},
 };
 
 const GATEWAYS: usize = 3;
 
 /// Connections to a gateway at full speed. Each waits for a commit, so a gateway takes this many events in 50 ms.
 const CONNECTIONS: usize = 512;
+
+/// Time for the receiver to get a whole backlog. A million events take over three minutes on two CPUs.
+const BACKLOG_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A running fleet, and its folder.
 struct Rig {
@@ -33,6 +38,10 @@ impl Rig {
         std::fs::create_dir_all(&bench.scratch).attempt("make the scratch folder")?;
         let dir = tempfile::tempdir_in(&bench.scratch).attempt("make a data folder")?;
         setup.flags.push("--log-filter=warn".to_owned());
+        // One address gets an eighth. A sender opens new connections each minute, before its old ones are closed.
+        setup
+            .flags
+            .push(format!("--max-connections={}", 32 * CONNECTIONS));
         let stored = StoredFleet::start(dir.path(), bench.binary.clone(), setup).await?;
         Ok(Self { stored, _dir: dir })
     }
@@ -67,7 +76,7 @@ impl Rig {
 
     async fn until_requests(&self, requests: u64) -> Result<()> {
         let has_them = async || Ok(self.requests() >= requests);
-        eventually("the receiver has the events", TIMEOUT, has_them).await
+        eventually("the receiver has the events", BACKLOG_TIMEOUT, has_them).await
     }
 }
 

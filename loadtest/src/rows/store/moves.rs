@@ -17,7 +17,7 @@ use harness::{
 };
 use serde_json::json;
 
-use super::{GATEWAYS, Rig, forwarding};
+use super::{BACKLOG_TIMEOUT, GATEWAYS, Rig, forwarding};
 use crate::rig::{Bench, TIMEOUT, float};
 
 /// Number of parts in which a history is filled. Its size is read after each.
@@ -59,7 +59,7 @@ pub(crate) async fn lost_disk(bench: &Bench) -> Result<Measured> {
     rig.until_requests(1).await?;
     let resumed = millis(lost_at.elapsed());
     let has_all = async || Ok(count(rig.stored.receiver.received.lock().arrivals.len()) == events);
-    eventually("the whole backlog has arrived", TIMEOUT, has_all).await?;
+    eventually("the whole backlog has arrived", BACKLOG_TIMEOUT, has_all).await?;
 
     let size = bench.store_mib;
     let what = format!("lost disk with {size} MiB of backlog: time until delivery resumes");
