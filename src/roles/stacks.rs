@@ -5,6 +5,7 @@
 //!   heads, leases                    └─ its own one ──offer──▶ JournalChoice ◀── each request
 //! ```
 
+mod metrics;
 mod status;
 mod stored;
 
@@ -21,6 +22,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use self::metrics::JournalRegistries;
 use super::{
     base::ProcessContext,
     error::{Error, store_failed},
@@ -33,7 +35,6 @@ use gateway::{PreparedGateway, stack::JournalChoice};
 use ops::{
     admin::journals::{JournalRouters, StoreSource},
     kube::sessions::Sessions,
-    metrics::stacks::JournalRegistries,
 };
 use store::{Bucket, Keeper};
 

@@ -31,12 +31,11 @@ impl StoredStacks {
             Some(status) => (status.problem, status.journals),
             None => (self.start_problem.lock().clone(), Vec::new()),
         };
-        StoreStatus {
-            available: self.choice.is_store_available(),
-            problem,
-            local_waiting: self.neighbours.local.journal.stats().backlog,
-            journals: journals.into_iter().map(journal_status).collect(),
-        }
+        let mut status = StoreStatus::new(journals.into_iter().map(journal_status).collect());
+        status.available = self.choice.is_store_available();
+        status.problem = problem;
+        status.local_waiting = self.neighbours.local.journal.stats().backlog;
+        status
     }
 
     /// Returns why senders get 503 for lack of the store: at the start, or in an outage with `--store-mode require`.
@@ -87,18 +86,14 @@ impl StoredStacks {
 }
 
 fn journal_status(journal: store::JournalStatus) -> JournalStatus {
-    JournalStatus {
-        name: journal.name,
-        holder: journal.holder,
-        epoch: journal.epoch,
-        waiting: journal.waiting,
-        state: match journal.state {
-            store::JournalState::Own => JournalState::Own,
-            store::JournalState::Adopted => JournalState::Adopted,
-            store::JournalState::Restoring => JournalState::Restoring,
-            store::JournalState::Elsewhere => JournalState::Elsewhere,
-            store::JournalState::Unserved => JournalState::Unserved,
-        },
-        problem: journal.problem,
-    }
+    let state = match journal.state {
+        store::JournalState::Own => JournalState::Own,
+        store::JournalState::Adopted => JournalState::Adopted,
+        store::JournalState::Restoring => JournalState::Restoring,
+        store::JournalState::Elsewhere => JournalState::Elsewhere,
+        store::JournalState::Unserved => JournalState::Unserved,
+    };
+    let mut status = JournalStatus::new(journal.name, journal.holder, journal.epoch, state);
+    (status.waiting, status.problem) = (journal.waiting, journal.problem);
+    status
 }

@@ -6,7 +6,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use tracing::warn;
 
-use super::{StoredStacks, live_bytes};
+use super::{StoredStacks, live_bytes, metrics::JournalRegistry};
 use crate::roles::{
     error::Error,
     ingress::{self, GatewayStack},
@@ -16,11 +16,7 @@ use crate::roles::{
 use base::{condition::Condition, tasks::Tasks};
 use gateway::{Surroundings, stack::StoredOptions};
 use journal::{Journal as _, wal::Wal};
-use ops::{
-    admin::journals::Mount,
-    metrics::{journal::JournalMetrics, stacks::JournalRegistry},
-    ready::Readiness,
-};
+use ops::{admin::journals::Mount, metrics::journal::JournalMetrics, ready::Readiness};
 use remote::server::journals::{Check, Listing, StoredJournal};
 use store::{HeldJournal, Host, Lease, Stack, Usage};
 

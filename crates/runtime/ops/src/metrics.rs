@@ -6,8 +6,6 @@
 pub mod gates;
 pub mod journal;
 mod process;
-#[doc(hidden)]
-pub mod stacks;
 
 use prometheus::{
     Encoder as _, GaugeVec, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts,

@@ -71,21 +71,14 @@ impl Cluster {
         if self.pods.lock()[gateway] == Pod::WithoutStore {
             return local;
         }
-        let entry = |(name, holder, _): &(&str, usize, Mount)| JournalStatus {
-            name: name.to_string(),
-            holder: PODS[*holder].to_owned(),
-            epoch: 1,
-            waiting: 0,
-            state: match *holder == gateway {
+        let entry = |(name, holder, _): &(&str, usize, Mount)| {
+            let state = match *holder == gateway {
                 true => JournalState::Adopted,
                 false => JournalState::Elsewhere,
-            },
-            problem: None,
+            };
+            JournalStatus::new(name.to_string(), PODS[*holder].to_owned(), 1, state)
         };
-        let status = StoreStatus {
-            journals: self.journals.lock().iter().map(entry).collect(),
-            ..StoreStatus::default()
-        };
+        let status = StoreStatus::new(self.journals.lock().iter().map(entry).collect());
         local.merge(self.routers[gateway].routes(Arc::new(move || status.clone())))
     }
 

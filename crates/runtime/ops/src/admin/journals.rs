@@ -31,6 +31,7 @@ pub type StoreSource = Arc<dyn Fn() -> StoreStatus + Send + Sync>;
 /// What one gateway knows about the store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[non_exhaustive]
 pub struct StoreStatus {
     /// True if the gateway's own stored journal can take events.
     pub available: bool,
@@ -46,6 +47,7 @@ pub struct StoreStatus {
 /// One stored journal, as one gateway sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[non_exhaustive]
 pub struct JournalStatus {
     pub name: String,
     /// The gateway that took the journal last.
@@ -74,6 +76,32 @@ pub enum JournalState {
     Elsewhere,
     /// No gateway holds it.
     Unserved,
+}
+
+impl StoreStatus {
+    /// Returns the status of a gateway that sees these journals, and can't put events into its own.
+    #[must_use]
+    pub fn new(journals: Vec<JournalStatus>) -> Self {
+        Self {
+            journals,
+            ..Self::default()
+        }
+    }
+}
+
+impl JournalStatus {
+    /// Returns the status of a journal without waiting events or a problem.
+    #[must_use]
+    pub fn new(name: String, holder: String, epoch: u64, state: JournalState) -> Self {
+        Self {
+            name,
+            holder,
+            epoch,
+            waiting: 0,
+            state,
+            problem: None,
+        }
+    }
 }
 
 impl JournalState {

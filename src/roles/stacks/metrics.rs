@@ -15,19 +15,19 @@ use prometheus::{
 /// The registries of the stored journals that a gateway serves, by the journal's name. The registry in which this is
 /// registered merges their families with its own of the same name.
 #[derive(Clone, Debug, Default)]
-pub struct JournalRegistries(Arc<Mutex<BTreeMap<String, Registry>>>);
+pub(super) struct JournalRegistries(Arc<Mutex<BTreeMap<String, Registry>>>);
 
 /// Keeps a journal's metrics in its [`JournalRegistries`] until it is dropped.
 #[derive(Debug)]
-pub struct JournalRegistry {
+pub(super) struct JournalRegistry {
     all: JournalRegistries,
     name: String,
-    pub registry: Registry,
+    pub(super) registry: Registry,
 }
 
 impl JournalRegistries {
     /// Returns a new registry whose series have the label `journal`.
-    pub fn add(&self, name: &str) -> prometheus::Result<JournalRegistry> {
+    pub(super) fn add(&self, name: &str) -> prometheus::Result<JournalRegistry> {
         let label = HashMap::from([("journal".to_owned(), name.to_owned())]);
         let registry = Registry::new_custom(None, Some(label))?;
         self.0.lock().insert(name.to_owned(), registry.clone());
@@ -59,7 +59,7 @@ impl Collector for JournalRegistries {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::{Registrar, registry, text};
+    use ops::metrics::{Registrar, registry, text};
 
     #[test]
     fn a_journals_series_join_the_family_until_it_leaves() {
