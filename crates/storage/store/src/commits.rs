@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use crate::{
     checkpoint::Snapshot,
     client::Written,
-    format::Change,
+    format::FileChange,
     volume::{Fault, Volume},
 };
 
@@ -48,8 +48,8 @@ pub(crate) struct Growth {
     pub(crate) bytes: u64,
 }
 
-/// What the task that commits takes from the backlog.
-struct Taken {
+/// Changes that were taken from the backlog, and are uploaded next.
+struct PendingCommit {
     encoded: Vec<u8>,
     number: u64,
     changes: u64,
@@ -70,7 +70,7 @@ impl Backlog {
 }
 
 impl Volume {
-    pub(crate) fn note(&self, backlog: &mut Backlog, path: &str, change: Change<'_>) {
+    pub(crate) fn note(&self, backlog: &mut Backlog, path: &str, change: FileChange<'_>) {
         if !backlog.is_recording {
             return;
         }
@@ -185,7 +185,7 @@ impl Volume {
         }
     }
 
-    fn take_backlog(&self) -> Taken {
+    fn take_backlog(&self) -> PendingCommit {
         let now = self.context.now();
         let state = &mut *self.state.lock();
         let backlog = &mut state.backlog;
@@ -203,7 +203,7 @@ impl Volume {
             backlog.since_checkpoint = Growth::default();
             (sender, Snapshot::of(&state.files, number))
         });
-        Taken {
+        PendingCommit {
             encoded,
             number,
             changes: backlog.noted_changes,

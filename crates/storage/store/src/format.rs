@@ -113,7 +113,7 @@ impl Checkpoint {
 
 /// What a commit does to the file at one path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Change<'a> {
+pub(crate) enum FileChange<'a> {
     Create,
     Write { offset: u64, bytes: &'a [u8] },
     Truncate { length: u64 },
@@ -121,7 +121,7 @@ pub(crate) enum Change<'a> {
     Remove,
 }
 
-impl<'a> Change<'a> {
+impl<'a> FileChange<'a> {
     /// Appends the change to a commit: the path, a byte for its kind, and its fields.
     pub(crate) fn encode(self, path: &str, commit: &mut Vec<u8>) {
         put_bytes(commit, path.as_bytes());

@@ -206,9 +206,9 @@ impl Watch {
     }
 }
 
-/// How a gateway stands to a journal.
+/// Says which rights a gateway has to a journal that it doesn't hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum GatewayRole {
     Owner,
     /// It has just renewed its own head, so the store works.
     Adopter,
@@ -227,14 +227,14 @@ pub(crate) enum Step {
 }
 
 /// Decides what to do about a head that was just read.
-pub(crate) fn next_step(head: &Head, watch: &Watch, standing: Standing) -> Step {
-    match (standing, head.phase) {
-        (Standing::Owner, phase) if phase.is_closed() || planted!(TakeBackAtOnce) => Step::Take,
-        (Standing::Adopter, Phase::Released) if !planted!(ReleasedWaits) => Step::Take,
-        (Standing::Adopter, Phase::Returned) if planted!(AnybodyTakesReturned) => Step::Take,
-        (Standing::Owner | Standing::Adopter, _) if watch.is_abandoned() => Step::Take,
-        (Standing::Owner, _) => Step::AskBack,
-        (Standing::Adopter, Phase::Leaving) => Step::Prefetch,
+pub(crate) fn next_step(head: &Head, watch: &Watch, role: GatewayRole) -> Step {
+    match (role, head.phase) {
+        (GatewayRole::Owner, phase) if phase.is_closed() || planted!(TakeBackAtOnce) => Step::Take,
+        (GatewayRole::Adopter, Phase::Released) if !planted!(ReleasedWaits) => Step::Take,
+        (GatewayRole::Adopter, Phase::Returned) if planted!(AnybodyTakesReturned) => Step::Take,
+        (GatewayRole::Owner | GatewayRole::Adopter, _) if watch.is_abandoned() => Step::Take,
+        (GatewayRole::Owner, _) => Step::AskBack,
+        (GatewayRole::Adopter, Phase::Leaving) => Step::Prefetch,
         (_, Phase::Held) if watch.is_renewed() => Step::DeleteCache,
         _ => Step::Wait,
     }

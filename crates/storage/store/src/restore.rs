@@ -13,7 +13,7 @@ use crate::{
     cache::Area,
     client::Written,
     context::{PARALLEL_REQUESTS, TRANSFER_BYTES, blocking},
-    format::{Change, Checkpoint, CheckpointId},
+    format::{Checkpoint, CheckpointId, FileChange},
     head::Head,
     volume::{Fault, Volume},
 };
@@ -151,31 +151,33 @@ impl Volume {
 
     /// Returns the blocks that must be loaded before a change. Earlier changes needn't be applied yet: what they move
     /// into its way, they have loaded themselves.
-    fn unchecked_under(&self, path: &str, change: Change<'_>) -> Vec<usize> {
+    fn unchecked_under(&self, path: &str, change: FileChange<'_>) -> Vec<usize> {
         let Ok(node) = self.node(path) else {
             return Vec::new();
         };
         let layout = &node.meta.lock().layout;
         layout.unchecked(match change {
-            Change::Write { offset, bytes } => layout.touched_by_write(offset, bytes.len()),
-            Change::Truncate { length } => layout.touched_by_truncation(length),
+            FileChange::Write { offset, bytes } => layout.touched_by_write(offset, bytes.len()),
+            FileChange::Truncate { length } => layout.touched_by_truncation(length),
             // Later changes name the file by its new path.
-            Change::Rename { .. } => 0..layout.length(),
-            Change::Create | Change::Remove => 0..0,
+            FileChange::Rename { .. } => 0..layout.length(),
+            FileChange::Create | FileChange::Remove => 0..0,
         })
     }
 
-    fn apply(&self, path: &str, change: Change<'_>) -> io::Result<()> {
+    fn apply(&self, path: &str, change: FileChange<'_>) -> io::Result<()> {
         match change {
-            Change::Create => self.create(path, 0).map(drop),
-            Change::Write { offset, bytes } => self.write(&self.open_file(path)?, offset, bytes),
-            Change::Truncate { length } => self.truncate(&self.open_file(path)?, length),
-            Change::Rename { to } => self.rename(path, to),
-            Change::Remove => self.remove(path),
+            FileChange::Create => self.create(path, 0).map(drop),
+            FileChange::Write { offset, bytes } => {
+                self.write(&self.open_file(path)?, offset, bytes)
+            }
+            FileChange::Truncate { length } => self.truncate(&self.open_file(path)?, length),
+            FileChange::Rename { to } => self.rename(path, to),
+            FileChange::Remove => self.remove(path),
         }
     }
 }
 
-fn decode<'a>(name: &str, commit: &'a [u8]) -> Result<Vec<(&'a str, Change<'a>)>, Fault> {
-    Change::decode_all(commit).ok_or_else(|| Fault::Damaged(format!("{name} isn't a commit")))
+fn decode<'a>(name: &str, commit: &'a [u8]) -> Result<Vec<(&'a str, FileChange<'a>)>, Fault> {
+    FileChange::decode_all(commit).ok_or_else(|| Fault::Damaged(format!("{name} isn't a commit")))
 }

@@ -22,7 +22,7 @@ use crate::{
     commits::Backlog,
     context::{Context, blocking},
     file::Layout,
-    format::{Change, DataFolder, StoredFile},
+    format::{DataFolder, FileChange, StoredFile},
     head::Head,
 };
 
@@ -252,7 +252,7 @@ impl Volume {
         let node = new_node(path, Layout::empty(self.context.sizes.block_bytes));
         let mut state = self.state.lock();
         state.files.insert(path.to_owned(), Arc::clone(&node));
-        self.note(&mut state.backlog, path, Change::Create);
+        self.note(&mut state.backlog, path, FileChange::Create);
         Ok(OpenFile { node, cached })
     }
 
@@ -278,7 +278,7 @@ impl Volume {
             replaced.meta.lock().path = None;
         }
         node.meta.lock().path = Some(to.to_owned());
-        self.note(&mut state.backlog, from, Change::Rename { to });
+        self.note(&mut state.backlog, from, FileChange::Rename { to });
         Ok(())
     }
 
@@ -291,7 +291,7 @@ impl Volume {
         let mut state = self.state.lock();
         state.files.remove(path);
         node.meta.lock().path = None;
-        self.note(&mut state.backlog, path, Change::Remove);
+        self.note(&mut state.backlog, path, FileChange::Remove);
         Ok(())
     }
 
@@ -312,7 +312,7 @@ impl Volume {
             Err(error) if offset < length => return Err(self.distrust_cache(error).into()),
             Err(error) => return Err(error),
         }
-        self.note_content(file, Change::Write { offset, bytes }, |layout| {
+        self.note_content(file, FileChange::Write { offset, bytes }, |layout| {
             layout.note_write(offset, bytes.len());
         });
         Ok(())
@@ -326,13 +326,18 @@ impl Volume {
         (file.cached.truncate(kept))
             .and_then(|()| file.cached.truncate(length))
             .map_err(|error| self.distrust_cache(error))?;
-        self.note_content(file, Change::Truncate { length }, |layout| {
+        self.note_content(file, FileChange::Truncate { length }, |layout| {
             layout.note_truncation(length);
         });
         Ok(())
     }
 
-    fn note_content(&self, file: &OpenFile, change: Change<'_>, apply: impl FnOnce(&mut Layout)) {
+    fn note_content(
+        &self,
+        file: &OpenFile,
+        change: FileChange<'_>,
+        apply: impl FnOnce(&mut Layout),
+    ) {
         let mut state = self.state.lock();
         let mut meta = file.node.meta.lock();
         apply(&mut meta.layout);

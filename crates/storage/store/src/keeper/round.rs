@@ -13,7 +13,7 @@ use crate::{
     StartError,
     failure::Failure,
     format::{HEADS, head_name, is_plain_name},
-    head::{Head, Standing, Step, Watch, lack_of_room, next_step, objection_to_creating},
+    head::{GatewayRole, Head, Step, Watch, lack_of_room, next_step, objection_to_creating},
     objects::{Listed, Object},
     probe::check_conditions,
 };
@@ -177,21 +177,21 @@ impl Shared {
         let own_tenure = view.journals.get(own).and_then(Journal::tenure);
         let is_fresh = own_tenure.is_some_and(|it| it.lease.is_fresh());
         for name in &round.read {
-            let standing = if name == own {
-                Standing::Owner
+            let role = if name == own {
+                GatewayRole::Owner
             } else if is_fresh || planted!(OutageCountsAsSilence) {
-                Standing::Adopter
+                GatewayRole::Adopter
             } else {
-                Standing::Bystander
+                GatewayRole::Bystander
             };
             let used_bytes = local_bytes.saturating_add(view.held_bytes());
             if let Some(journal) = view.journals.get_mut(name) {
-                self.act_on(name, journal, standing, used_bytes);
+                self.act_on(name, journal, role, used_bytes);
             }
         }
     }
 
-    fn act_on(self: &Arc<Self>, name: &str, journal: &mut Journal, standing: Standing, used: u64) {
+    fn act_on(self: &Arc<Self>, name: &str, journal: &mut Journal, role: GatewayRole, used: u64) {
         let Some(Sighting {
             head: Ok(head),
             object: Some(object),
@@ -200,7 +200,7 @@ impl Shared {
         else {
             return;
         };
-        let step = next_step(head, watch, standing);
+        let step = next_step(head, watch, role);
         let (head, object) = (head.clone(), object.clone());
         if let Some(objection) = self.objection(name, &head) {
             return journal.note_problem(name, objection);
@@ -211,7 +211,7 @@ impl Shared {
         {
             return;
         }
-        if standing != Standing::Owner
+        if role != GatewayRole::Owner
             && matches!(step, Step::Take | Step::Prefetch)
             && let Some(problem) = self.lack_of_room(name, &head, used)
         {

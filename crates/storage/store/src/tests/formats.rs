@@ -10,7 +10,7 @@ use super::{
     wal::{Machine, read},
 };
 use crate::{
-    format::{BLOCK_BYTES, Change},
+    format::{BLOCK_BYTES, FileChange},
     head::{DiskSpace, lack_of_room},
     keys::Keys,
 };
@@ -65,23 +65,23 @@ fn an_object_opens_only_whole_under_its_name_and_with_its_key() {
 #[test]
 fn a_cut_change_is_not_decoded() {
     let changes = [
-        Change::Create,
-        Change::Write {
+        FileChange::Create,
+        FileChange::Write {
             offset: 9,
             bytes: b"abc",
         },
-        Change::Truncate { length: 4 },
-        Change::Rename { to: "journal/b" },
-        Change::Remove,
+        FileChange::Truncate { length: 4 },
+        FileChange::Rename { to: "journal/b" },
+        FileChange::Remove,
     ];
     for change in changes {
         let mut commit = Vec::new();
         change.encode("journal/a", &mut commit);
         assert_eq!(
-            Change::decode_all(&commit),
+            FileChange::decode_all(&commit),
             Some(vec![("journal/a", change)])
         );
-        assert!((1..commit.len()).all(|len| Change::decode_all(&commit[..len]).is_none()));
+        assert!((1..commit.len()).all(|len| FileChange::decode_all(&commit[..len]).is_none()));
     }
 }
 
