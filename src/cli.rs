@@ -61,7 +61,7 @@ pub enum Command {
     Check(check::Args),
     /// Remove old Observations
     Clean(clean::Args),
-    /// Evict a Pod or drain a region, and report what senders noticed
+    /// Evict a Pod or drain a region, and report what senders and a receiver noticed
     Drill(Box<drill::Args>),
     /// Issue the certificates with which cores and gateways identify each other
     Certify(certify::Args),
@@ -94,7 +94,7 @@ pub enum Command {
     Relay,
     /// Print the link to one gateway's web UI, for administrators
     Page(page::Args),
-    /// Show how the work is divided among cores, and what would move
+    /// Show how the work is divided among cores and gateways, and what would move
     Ring(ring::Args),
     /// Print the effective configuration and where each value came from
     Config(config::Args),

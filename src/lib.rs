@@ -131,9 +131,17 @@ pub mod ops {
     };
     pub use base::{disk, tasks, time};
 }
+/// Hands events over to other regions, and takes events from them.
+pub mod region {
+    pub use ::region::{
+        Availability, Dependencies, Error, ForwardedEvent, Handed, OutageTracker, Outcome, Own,
+        Placed, PlacementPlan, Ports, RegionState, Regions, Seen, Standing, Taker, Way,
+        drain_config_map_name, mark,
+    };
+}
 pub mod roles;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
-pub use ::{config, embedded, history, peer, region};
+pub use ::{config, embedded, history, peer};
 pub use ::engine::retention;

@@ -23,6 +23,7 @@ mod process;
 mod regions;
 mod replica;
 mod retirement;
+mod ring;
 mod stacks;
 mod teams;
 

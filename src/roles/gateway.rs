@@ -11,6 +11,7 @@ use super::{
     ingress::{self, AdminTokens, GatewayStack},
     process, regions,
     retirement::{self, GatewayRetirement},
+    ring,
     stacks::{self, Neighbours, PreparedStore, StoredStacks},
     teams,
 };
@@ -96,6 +97,7 @@ async fn start(
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let ingress = GatewayStack::start(gateway, journal, client.clone(), config, &base).await?;
     let ingress = Arc::new(ingress);
+    let ring_routes = ring::join(config, Arc::clone(&credentials), &ingress, &base).await?;
     let choice = store.as_ref().map(|store| &store.choice);
     let served = ingress.serve_journal(config, Arc::clone(&credentials), choice, &base);
     let journal_port = served.await?;
@@ -128,6 +130,7 @@ async fn start(
     let routes = stacks::admin_routes(stacks.as_ref(), &ingress, &tokens, config)
         .merge(retire)
         .merge(status_routes)
+        .merge(ring_routes)
         .merge(region_routes);
     base.routes.attach(routes);
     Ok(Running {

@@ -6,6 +6,7 @@ pub(crate) mod dev;
 mod examples;
 mod forged_requests;
 mod forward;
+mod gateway_ring;
 mod health;
 mod heartbeats;
 mod hooks;

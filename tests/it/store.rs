@@ -8,7 +8,8 @@ mod fleet;
 mod loss;
 mod moves;
 mod outage;
-mod service;
+mod ring;
+pub(crate) mod service;
 mod starts;
 
 use std::sync::{Arc, Weak};

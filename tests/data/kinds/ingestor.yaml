@@ -109,6 +109,28 @@ creates:
     set: { spec: { placement: { regions: [eu], copies: 2 } } }
     refused: spec.placement
     says: two copies need two regions
+  - name: a failover
+    set: { spec: { placement: { failover: { destination: a, after: 10s, returnAfter: 1h } }, output: { destinations: [{ name: a }] } } }
+  - name: a failover by no entry
+    set: { spec: { placement: { failover: { destination: b } }, output: { destinations: [{ name: a }] } } }
+    refused: spec.placement.failover.destination
+    says: must be the name of an entry
+  - name: a failover with two copies
+    set: { spec: { placement: { copies: 2, failover: { destination: a } }, output: { destinations: [{ name: a }] } } }
+    refused: spec.placement
+    says: failover can't stand beside copies
+  - name: a failover beside an ordered entry
+    set: { spec: { placement: { failover: { destination: a } }, output: { destinations: [{ name: a }, { name: b, key: body.id, ordered: true }] } } }
+    refused: spec.placement.failover
+    says: would overtake waiting ones
+  - name: a hasty failover
+    set: { spec: { placement: { failover: { destination: a, after: 9s } }, output: { destinations: [{ name: a }] } } }
+    refused: spec.placement.failover.after
+    says: must be at least 10s and at most 1h
+  - name: a late return
+    set: { spec: { placement: { failover: { destination: a, returnAfter: 61m } }, output: { destinations: [{ name: a }] } } }
+    refused: spec.placement.failover.returnAfter
+    says: must be at least 10s and at most 1h
   - name: a region named twice
     set: { spec: { placement: { regions: [eu, us, eu] } } }
     refused: spec.placement.regions

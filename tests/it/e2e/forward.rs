@@ -3,6 +3,7 @@
 mod backlog;
 mod confirmed;
 mod credentials;
+mod drill_sink;
 mod dropping;
 mod fidelity;
 mod history;
@@ -10,8 +11,10 @@ mod libraries;
 mod listen;
 mod paced;
 mod recorder;
+mod restored;
 mod senders;
 mod shaped;
+mod traced;
 mod visibility;
 
 use std::{

@@ -154,6 +154,14 @@ pub(crate) fn closed_port() -> (String, TcpSocket) {
     (socket.local_addr().unwrap().to_string(), socket)
 }
 
+/// Returns a port for a process to listen on, and the socket that keeps others from taking it over its restarts.
+pub(crate) fn reserved_port() -> (u16, TcpSocket) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    (socket.local_addr().unwrap().port(), socket)
+}
+
 /// A folder with certificates, as `docs/install.md` describes, for gateways and cores that run as processes of their
 /// own on one API server.
 pub(crate) struct Installation {

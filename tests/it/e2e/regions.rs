@@ -1,6 +1,10 @@
 //! Tests two regions, each a `zen-fabric dev` process with its own API, from the view of senders and operators. One
 //! region is drained, and then one is lost.
 
+mod drills;
+
+mod failover;
+
 use std::{fs, path::Path};
 
 use k8s_openapi::api::core::v1::Secret;
@@ -25,6 +29,17 @@ async fn start(dir: &Path, region: &str) -> Dev {
     let region_flag = format!("--region={region}");
     let flags = ["--replicas=1", "--region-port=0", &file, &region_flag];
     Dev::start_with(&dir.join(region), &flags).await
+}
+
+async fn start_both(dir: &Path) -> (Dev, Dev) {
+    // The file is read again once their addresses are known.
+    let (nobody, _socket) = closed_port();
+    write_addresses(dir, [&nobody, &nobody]);
+    let eu = start(dir, "eu").await;
+    let us = start(dir, "us").await;
+    let at = |dev: &Dev| dev.ready.regions.clone().unwrap();
+    write_addresses(dir, [&at(&eu), &at(&us)]);
+    (eu, us)
 }
 
 /// Writes the regions file, which has the addresses of both regions.
@@ -94,19 +109,16 @@ async fn until_status_has(at: &Dev, dir: &Path, wanted: &str) {
 async fn events_fail_over_to_next_region() {
     let dir = tempfile::tempdir().unwrap();
     let path = |region: &str| dir.path().join(region);
-    // The file is read again once their addresses are known.
-    let (nobody, _socket) = closed_port();
-    write_addresses(dir.path(), [&nobody, &nobody]);
-    let eu = start(dir.path(), "eu").await;
-    let us = start(dir.path(), "us").await;
-    let at = |dev: &Dev| dev.ready.regions.clone().unwrap();
-    write_addresses(dir.path(), [&at(&eu), &at(&us)]);
+    let (eu, us) = start_both(dir.path()).await;
     apply(&eu).await;
     apply(&us).await;
     until_status_has(&us, &path("us"), "eu yes").await;
     until_status_has(&eu, &path("eu"), "us yes").await;
     send(&us, "first").await;
     until_observed(&eu, "first").await;
+    let search = "history list --ingestor demo/github --data-dir";
+    let searched = zen_fabric(&format!("{search} {}", path("us").display())).await;
+    searched.complains(0, "its events may be stored in eu");
 
     let drained = eu.run("region drain", "").await.ok();
     assert_contains(&drained, "no events are left of the 1 Ingestors");
@@ -128,6 +140,8 @@ async fn events_fail_over_to_next_region() {
     let out = eu.run(&drill, "").await.ok();
     let report: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(report["kind"], "region");
+    assert_eq!(report["forwarding"]["lost"], 0, "{out}");
+    assert!(report["forwarding"]["acknowledged"].as_u64() > Some(0));
     for part in ["before", "during", "after"] {
         assert!(report[part]["accepted"].as_u64() > Some(0), "{part}: {out}");
     }

@@ -12,13 +12,21 @@ use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{body::Incoming, server::conn::http2, service::service_fn};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use opentelemetry_proto::tonic::{
+    collector::trace::v1::ExportTraceServiceRequest, trace::v1::Span,
+};
+use prost::Message as _;
+use tempfile::TempDir;
 use tokio::net::TcpListener;
 
 use super::dev::Dev;
 use crate::common::{found, tls::tls_acceptor};
 
-/// Bytes that the test's OpenTelemetry collectors have received.
-type Received = Arc<Mutex<Vec<u8>>>;
+/// Spans that the test's OpenTelemetry collectors have received.
+pub(super) type Received = Arc<Mutex<Vec<Span>>>;
+
+/// Bytes in front of a gRPC message: a flag for compression, and the length.
+const GRPC_PREFIX_BYTES: usize = 5;
 
 /// Starts an OpenTelemetry collector for gRPC with TLS, and writes the CA of its certificate to the file `authority`.
 async fn collector(authority: &Path) -> (String, Received) {
@@ -45,26 +53,36 @@ async fn export(
     received: Received,
 ) -> Result<Response<impl hyper::body::Body<Data = Bytes, Error = Infallible>>, Infallible> {
     let body = request.into_body().collect().await.unwrap().to_bytes();
-    received.lock().unwrap().extend_from_slice(&body);
+    let export = ExportTraceServiceRequest::decode(&body[GRPC_PREFIX_BYTES..]).unwrap();
+    let resources = export.resource_spans.into_iter();
+    let scopes = resources.flat_map(|resource| resource.scope_spans);
+    let spans = scopes.flat_map(|scope| scope.spans);
+    received.lock().unwrap().extend(spans);
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
-    let body = Full::new(Bytes::from_static(&[0; 5]));
+    let body = Full::new(Bytes::from_static(&[0; GRPC_PREFIX_BYTES]));
     let mut answer = Response::new(body.with_trailers(async { Some(Ok(trailers)) }));
     let grpc = HeaderValue::from_static("application/grpc");
     answer.headers_mut().insert("content-type", grpc);
     Ok(answer)
 }
 
-#[tokio::test]
-async fn spans_reach_tls_collector() {
+/// Starts `dev` with a collector.
+pub(super) async fn traced_dev() -> (TempDir, Dev, Received) {
     let dir = tempfile::tempdir().unwrap();
     let authority = dir.path().join("authority.pem");
     let (endpoint, received) = collector(&authority).await;
-    let mut dev = Dev::start_as(&dir.path().join("data"), |command| {
+    let dev = Dev::start_as(&dir.path().join("data"), |command| {
         command.env("SSL_CERT_FILE", &authority);
         command.args(["--otlp-endpoint", &endpoint])
     })
     .await;
+    (dir, dev, received)
+}
+
+#[tokio::test]
+async fn spans_reach_tls_collector() {
+    let (_dir, mut dev, received) = traced_dev().await;
     let body = r#"{"repository":{"full_name":"octo/hello"}}"#;
     assert_eq!(dev.push("traced", body).await.status, 202);
     let ingestor = async || dev.ingestor().await.status?.counters;
@@ -76,8 +94,7 @@ async fn spans_reach_tls_collector() {
     dev.stop().await;
     let received = received.lock().unwrap();
     for name in ["request", "append", "decide", "write"] {
-        let field = [&[0x2a, name.len() as u8], name.as_bytes()].concat();
-        let is_there = received.windows(field.len()).any(|window| window == field);
+        let is_there = received.iter().any(|span| span.name == name);
         assert!(is_there, "no span `{name}`");
     }
 }

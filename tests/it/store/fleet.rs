@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     common::{api::Cluster, eventually, found},
-    e2e::process::{Installation, Process, send_signal},
+    e2e::process::{Installation, Process, reserved_port, send_signal},
 };
 
 pub(super) struct Fleet {
@@ -55,9 +55,7 @@ impl Fleet {
         let installation = Installation::new(&cluster.kubeconfig).await;
         let (mut gateways, mut addresses) = (Vec::new(), Vec::new());
         for number in 0..count {
-            let journal_port = TcpSocket::new_v4().unwrap();
-            journal_port.set_reuseaddr(true).unwrap();
-            journal_port.bind(([127, 0, 0, 1], 0).into()).unwrap();
+            let (_, journal_port) = reserved_port();
             addresses.push(journal_port.local_addr().unwrap().to_string());
             let name = format!("gateway-{number}");
             gateways.push(Gateway {

@@ -22,18 +22,18 @@ use crate::common::{
     web::{Answer, Sender},
 };
 
-pub(super) const NAMESPACE: &str = "team-a";
+pub(crate) const NAMESPACE: &str = "team-a";
 
 /// Ingestor whose events all have one key, and are ordered.
-pub(super) const ORDERED: &str = "ordered";
+pub(crate) const ORDERED: &str = "ordered";
 
 /// Ingestor whose events have no order.
-pub(super) const PLAIN: &str = "plain";
+pub(crate) const PLAIN: &str = "plain";
 
 /// Longest pause of a queue whose service was down.
 const LONGEST_BACKOFF: Duration = Duration::from_mins(1);
 
-pub(super) struct Service {
+pub(crate) struct Service {
     state: Arc<Mutex<Received>>,
     _serving: AbortOnDropHandle<()>,
 }
@@ -62,7 +62,7 @@ async fn receive(
 
 impl Service {
     /// Starts the service, and creates its Destination and the two Ingestors that forward to it.
-    pub(super) async fn start(client: &Client) -> Self {
+    pub(crate) async fn start(client: &Client) -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/", listener.local_addr().unwrap());
         let destination = json!({
@@ -86,21 +86,26 @@ impl Service {
         }
     }
 
-    pub(super) fn go_down(&self) {
+    pub(crate) fn go_down(&self) {
         self.state.lock().unwrap().is_down = true;
     }
 
-    pub(super) fn come_back(&self) {
+    pub(crate) fn come_back(&self) {
         self.state.lock().unwrap().is_down = false;
     }
 
     /// Returns how many requests the service has accepted, with repeats.
-    pub(super) fn requests(&self) -> usize {
+    pub(crate) fn requests(&self) -> usize {
         self.state.lock().unwrap().accepted.len()
     }
 
+    pub(crate) fn requests_for(&self, numbers: &[u64]) -> usize {
+        let accepted = &self.state.lock().unwrap().accepted;
+        accepted.iter().filter(|it| numbers.contains(&it.0)).count()
+    }
+
     /// Returns the events in the order of their first arrival. Asserts that each repeat has the same `webhook-id`.
-    pub(super) fn arrivals(&self) -> Vec<u64> {
+    pub(crate) fn arrivals(&self) -> Vec<u64> {
         let accepted = self.state.lock().unwrap().accepted.clone();
         let (mut ids, mut arrivals) = (BTreeMap::new(), Vec::new());
         for (number, id) in accepted {
@@ -113,7 +118,7 @@ impl Service {
     }
 
     /// Waits until these events have arrived, and returns them in the order of their arrival.
-    pub(super) async fn until_it_has(&self, numbers: &[u64]) -> Vec<u64> {
+    pub(crate) async fn until_it_has(&self, numbers: &[u64]) -> Vec<u64> {
         let deadline = tokio::time::Instant::now() + LONGEST_BACKOFF + PATIENCE / 2;
         loop {
             let mut arrived = self.arrivals();
@@ -128,13 +133,13 @@ impl Service {
     }
 
     /// Waits until these events have arrived, and asserts that they came in this order.
-    pub(super) async fn gets_in_order(&self, numbers: &[u64]) {
+    pub(crate) async fn gets_in_order(&self, numbers: &[u64]) {
         assert_eq!(self.until_it_has(numbers).await, numbers);
     }
 }
 
 /// Sends the event with this number to an Ingestor at the gateway with the URL `gateway`.
-pub(super) async fn offer(gateway: &str, ingestor: &str, number: u64) -> Answer {
+pub(crate) async fn offer(gateway: &str, ingestor: &str, number: u64) -> Answer {
     let request = Request::post(format!("{gateway}/hooks/{NAMESPACE}/{ingestor}"))
         .header("content-type", "application/json")
         .header("idempotency-key", number)

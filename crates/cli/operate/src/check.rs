@@ -9,6 +9,7 @@ mod metrics;
 mod objects;
 mod observation_limit;
 mod release;
+mod replaced_namespaces;
 mod store;
 mod team;
 
@@ -19,11 +20,13 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, ResourceExt as _, api::ListParams};
 use serde::Serialize;
 
+use self::replaced_namespaces::ReplacedNamespaces;
 use super::{
     abandon, admin_pods,
+    drill::probe::check_forwarding,
     fleet::{Fleet, FleetClient},
     http as client,
-    journals::Asked,
+    journals::{Asked, LOCAL_SUFFIX},
     replicas,
 };
 use api::{ingestor::Missing, tenant};
@@ -73,6 +76,10 @@ pub struct Args {
     /// `ZEN_FABRIC_ONLY_FLEET=true`]
     #[arg(long)]
     only_fleet: bool,
+    /// Also let each ready gateway forward a test event. This creates and removes the objects of a drill [env:
+    /// `ZEN_FABRIC_FORWARD=true`]
+    #[arg(long)]
+    forward: bool,
     /// Print text or JSON
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     output: Format,
@@ -108,7 +115,7 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let deadline = SystemClock.instant() + args.timeout;
-    let (findings, notes, healthy) = loop {
+    let (mut findings, notes) = loop {
         // Standard error is buffered, so that only the last round's notes are printed. Both handles of standard output,
         // `out` and `told`, are discarded.
         let mut notes = Vec::new();
@@ -121,11 +128,18 @@ pub async fn run(
         let findings = run_checks(args, environment, &mut quiet).await?;
         let healthy = findings.iter().all(|finding| finding.ok);
         if healthy || SystemClock.instant() >= deadline {
-            break (findings, notes, healthy);
+            break (findings, notes);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
     streams.err.write_all(&notes)?;
+    if args.forward || command::variable(environment, "ZEN_FABRIC_FORWARD") == Some("true") {
+        let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
+        let fleet = FleetClient::connect(&args.cluster, namespace, name, environment)?;
+        let runs_in_cluster = args.cluster.access(environment) == Some(ClusterAccess::Pod);
+        findings.extend(Box::pin(check_forwarding(&fleet, runs_in_cluster, streams)).await?);
+    }
+    let healthy = findings.iter().all(|finding| finding.ok);
     match args.output {
         Format::Json => {
             let result = serde_json::json!({ "healthy": healthy, "findings": findings });
@@ -183,15 +197,24 @@ async fn run_checks(
     }
     findings.extend(check_namespace_annotations(client).await);
     findings.extend(observation_limit::check(&fleet_client).await);
-    findings.extend(check_processes(args, environment, &fleet_client, streams).await?);
+    let mut replaced = ReplacedNamespaces::default();
+    let of_processes = check_processes(args, environment, &fleet_client, &mut replaced, streams);
+    findings.extend(of_processes.await?);
+    let (of_replaced, notes) = replaced.judge(only_fleet);
+    findings.extend(of_replaced);
+    for note in notes {
+        writeln!(streams.err, "note: {note}")?;
+    }
     Ok(findings)
 }
 
 /// Checks gateways and cores by their metrics: certificates, journals and clocks. Checks the store, if there is one.
+/// Adds the dead letters of replaced namespaces to `replaced`.
 async fn check_processes(
     args: &Args,
     environment: &Environment,
     fleet_client: &FleetClient,
+    replaced: &mut ReplacedNamespaces,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
     let http = client::Client::for_admin_ports()?;
@@ -202,6 +225,7 @@ async fn check_processes(
             let list = admin_pods::get(&http, url, journals::PATH).await;
             journal_lists.push((url.as_str(), list));
         }
+        replaced.add(answer.as_deref().unwrap_or_default());
         findings.extend(metrics::check(url, answer, args.certificates));
     }
     if !args.metrics_url.is_empty() {
@@ -236,6 +260,7 @@ async fn check_processes(
         if metrics::has_store(&answer) {
             journal_lists.push((pod.name.as_str(), get(pod, journals::PATH).await));
         }
+        replaced.add(answer.as_deref().unwrap_or_default());
         findings.extend(metrics::check(&pod.name, answer, args.certificates));
     }
     findings.extend(store::check(journal_lists, Asked::All));
@@ -302,8 +327,14 @@ fn check_missing_gateways(missing: &[Missing]) -> Vec<Finding> {
     }
     let to_finding = |missing: &Missing| {
         let (gateway, since, events) = (&missing.gateway, &missing.since, missing.events);
+        // Statuses don't say whether there is a store, and a stored journal is named like a gateway without one.
+        let advice = if gateway.ends_with(LOCAL_SUFFIX) {
+            "Bring"
+        } else {
+            "If it is in a store, they are safe until a gateway adopts it. Otherwise bring"
+        };
         Finding::failed(format!(
-            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait on its volume, dead letters included: bring the gateway back with that volume, or give them up (zen-fabric abandon {gateway})"
+            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it, dead letters included. {advice} the gateway back with its volume, or give them up (zen-fabric abandon {gateway})"
         ))
     };
     missing.iter().map(to_finding).collect()
@@ -401,5 +432,21 @@ fn check_same_build(leases: &[MemberRecord]) -> Finding {
         ),
         [build] => Finding::passed(format!("every core runs {build}")),
         builds => Finding::failed(format!("cores run different builds: {}", builds.join(", "))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_local_journal_surely_needs_its_volume() {
+        let missing = ["gw-0", "gw-0-local"].map(|name| Missing {
+            gateway: name.to_owned(),
+            ..Missing::default()
+        });
+        let findings = check_missing_gateways(&missing);
+        assert!(findings[0].text.contains("in a store, they are safe"));
+        assert!(findings[1].text.contains("included. Bring the gateway"));
     }
 }

@@ -1,13 +1,19 @@
 //! `zen-fabric drill`: disturbs a fleet on purpose, and reports what senders saw and whether any event was lost.
 //!
-//! `eviction` lets a Pod go, which `pods` chooses; `region` drains a region. `fixture` makes what events need;
-//! `traffic` sends them and watches; `ledger`, `judge` and `report` are pure, and know nothing of what happens.
+//! `eviction` lets a Pod go, which `pods` chooses, or with `gateway_loss` kills it; `region` drains a region. `fixture`
+//! makes what events need; `traffic` sends them and watches; `receipts` follows them to the sink. `ledger`, `judge`,
+//! `forwarding` and `report` are pure, and know nothing of what happens. `probe` is `check --forward`.
 
 mod eviction;
 mod fixture;
+mod forwarding;
+mod gateway_loss;
+mod gateway_pod;
 mod judge;
 mod ledger;
 mod pods;
+pub(crate) mod probe;
+mod receipts;
 mod region;
 mod report;
 mod traffic;
@@ -18,7 +24,7 @@ use std::{
     time::Duration,
 };
 
-use http::{HeaderValue, Method, Uri};
+use http::Uri;
 use kube::Client;
 use secrecy::SecretString;
 use uuid::Uuid;
@@ -31,27 +37,25 @@ use self::{
     report::Report,
     traffic::Traffic,
 };
-use super::{
-    check::Finding,
-    fleet::FleetClient,
-    http::Client as Http,
-    replicas::duration,
-    send::{deliver::RequestTemplate, sign::Scheme},
-};
+use super::{check::Finding, fleet::FleetClient, http::Client as Http, replicas::duration};
 use base::time::{Clock as _, SystemClock};
-use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags};
+use command::{
+    Environment, Exit, Failure, Streams,
+    connection::{ClusterAccess, ClusterFlags},
+};
 use ops::shutdown::Signals;
 
 /// Interval at which a drill checks whether the fleet has recovered from the disturbance.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Longest time for removing the drill's Ingestor, Secret and Observations.
+/// Longest time for removing the drill's objects.
 const CLEANUP_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The arguments of `zen-fabric drill`.
 #[derive(clap::Args, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Args {
-    /// Disruption to cause: evict a Pod of this kind, or drain the region
+    /// Disruption to cause: evict a Pod of this kind, kill a gateway, or drain the region
     #[arg(long, value_enum)]
     kind: Disturbance,
     /// Only say what the drill would do, and whether that is safe; change nothing
@@ -93,7 +97,7 @@ pub struct Args {
     /// Trust only the certificates of this PEM file when the drill sends events
     #[arg(long, value_name = "FILE", help_heading = "Events")]
     ca: Option<PathBuf>,
-    /// Namespace for the drill's Ingestor, Secret and Observations; gateways must be allowed to read Secrets there
+    /// Namespace for the drill's objects; gateways must be allowed to read Secrets there
     /// [default: the fleet's namespace]
     #[arg(long, value_name = "NAMESPACE", help_heading = "Events")]
     events_namespace: Option<String>,
@@ -103,8 +107,14 @@ pub struct Args {
     /// How long to measure before the disruption, and again when it has recovered; 10m at most
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = parse_calm, help_heading = "Events")]
     calm: Duration,
+    /// Forward the events without `ordered`, so that they pass through the ring of gateways
+    #[arg(long, help_heading = "Events")]
+    unordered: bool,
+    /// Create no Destination, and measure only Observations
+    #[arg(long, conflicts_with_all = ["unordered", "max_pause"], help_heading = "Events")]
+    no_forward: bool,
 
-    /// How long the fleet may take to recover; 30m at most
+    /// How long the fleet may take to recover, and then to forward the last event; 30m at most
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse_timeout, help_heading = "Limits")]
     timeout: Duration,
     /// How many requests may be refused or get no answer before the drill fails [default: 0]
@@ -116,6 +126,9 @@ pub struct Args {
     /// How long it may take from a request to its Observation before the drill fails [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "Limits")]
     max_wait: Option<Duration>,
+    /// Longest allowed time in which events wait and none is forwarded [default: no limit]
+    #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "Limits")]
+    max_pause: Option<Duration>,
 
     /// Also write the drill's report into this folder, as drill-TIME.md and drill-TIME.json
     #[arg(long, value_name = "DIR", help_heading = "Report")]
@@ -134,6 +147,8 @@ enum Disturbance {
     Core,
     /// A gateway is evicted
     Gateway,
+    /// A gateway is killed while events wait in it, after it has left the load balancer
+    GatewayLoss,
     /// The region is drained, and accepts events again
     Region,
 }
@@ -153,6 +168,7 @@ impl Disturbance {
             Self::Leader => "leader",
             Self::Core => "core",
             Self::Gateway => "gateway",
+            Self::GatewayLoss => "gateway-loss",
             Self::Region => "region",
         }
     }
@@ -172,6 +188,8 @@ enum Error {
         "--other-context, --regions and --other-kubeconfig belong to --kind region, and not to --kind {0}"
     )]
     NoRegion(&'static str),
+    #[error("--kind gateway-loss, --unordered and --max-pause need forwarded events, but {0}")]
+    NotForwarding(String),
     #[error("stopped by a signal")]
     Stopped,
     #[error("somebody has removed the drill's Ingestor")]
@@ -238,14 +256,17 @@ async fn drill(
         args,
         fleet_client,
         http,
-        run_id: format!("drill-{}", Uuid::new_v4().simple()),
-        secret: SecretString::from(Uuid::new_v4().to_string()),
+        run_id: new_run_id(),
+        secret: new_secret(),
+        runs_in_cluster: args.cluster.access(environment) == Some(ClusterAccess::Pod),
         started_at: SystemClock.now().0.div_euclid(1_000),
     };
     let outcome = match args.kind {
         Disturbance::Leader => eviction::run(&drill, Kind::Leader, streams).await,
         Disturbance::Core => eviction::run(&drill, Kind::Core, streams).await,
-        Disturbance::Gateway => eviction::run(&drill, Kind::Gateway, streams).await,
+        Disturbance::Gateway | Disturbance::GatewayLoss => {
+            eviction::run(&drill, Kind::Gateway, streams).await
+        }
         Disturbance::Region => region::run(&drill, other_cluster, streams).await,
     };
     let Some(report) = outcome? else {
@@ -253,6 +274,14 @@ async fn drill(
     };
     print_report(args, &report, streams)?;
     Ok(Exit::from_success(report.passed))
+}
+
+fn new_run_id() -> String {
+    format!("drill-{}", Uuid::new_v4().simple())
+}
+
+fn new_secret() -> SecretString {
+    Uuid::new_v4().to_string().into()
 }
 
 /// Prints the report, and with `--report` also writes it into that folder.
@@ -284,6 +313,7 @@ struct Drill<'a> {
     http: Http,
     run_id: String,
     secret: SecretString,
+    runs_in_cluster: bool,
     /// In Unix seconds.
     started_at: i64,
 }
@@ -313,18 +343,20 @@ impl Drill<'_> {
         let uri = endpoint_url(self.args.url.as_ref(), endpoint)?;
         let rate = self.args.rate;
         writeln!(streams.err, "sending {rate} events a second to {uri}")?;
-        let template = RequestTemplate {
-            method: Method::POST,
-            uri,
-            content_type: HeaderValue::from_static("application/json"),
-            headers: Vec::new(),
-            event: Some(HeaderValue::from_static("drill")),
-            wait: None,
-            scheme: Scheme::github(self.secret.clone()),
-            body: r#"{"drill":true}"#.into(),
-        };
-        let traffic = Traffic::new(self.http.clone(), template, &self.run_id);
+        let mut traffic = Traffic::new(self.http.clone(), uri, self.secret.clone(), &self.run_id);
+        traffic.send_first_events().await?;
+        if !self.args.no_forward {
+            Box::pin(self.start_forwarding(&mut traffic, fixtures)).await?;
+        }
         traffic.warm_up(fixtures, rate).await?;
+        receipts::stop_at_older_gateway(&mut traffic, fixtures).await?;
+        let args = self.args;
+        if args.kind == Disturbance::GatewayLoss || args.unordered || args.max_pause.is_some() {
+            traffic
+                .forwarded_from
+                .clone()
+                .map_err(Error::NotForwarding)?;
+        }
         Ok(traffic)
     }
 
@@ -342,6 +374,8 @@ impl Drill<'_> {
         let max_wait = limits.max_wait.unwrap_or(args.timeout);
         traffic.finish(fixtures, max_wait).await?;
         let mut verdict = judge(&traffic.ledger(), timeline, &limits);
+        let (forwarding, findings) = self.judge_forwarding(traffic, fixtures).await?;
+        verdict.checks.extend(findings);
         verdict.checks.extend(recovery_findings);
         let recovery_millis = timeline.recovery_time().map(millis);
         Ok(Report {
@@ -355,6 +389,7 @@ impl Drill<'_> {
             at: jiff::Timestamp::from_second(self.started_at)?.to_string(),
             build: env!("CARGO_PKG_VERSION").to_owned(),
             whole_after: recovery_millis,
+            forwarding,
             verdict,
         })
     }
@@ -398,7 +433,13 @@ async fn clean_up(
         _ = signals.next() => None,
     };
     match removed {
-        Some(Ok(())) => {}
+        Some(Ok(0)) => {}
+        Some(Ok(unsent)) => writeln!(
+            streams.err,
+            "{unsent} test events still wait, and become dead letters in an hour; remove them with `zen-fabric events discard --destination {}/{} --all-gateways`",
+            fixture.namespace,
+            api::drill::NAME
+        )?,
         Some(Err(failure)) => writeln!(streams.err, "{warning}: {failure}")?,
         None => writeln!(streams.err, "{warning}")?,
     }

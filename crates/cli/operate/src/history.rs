@@ -3,6 +3,7 @@
 mod describe;
 mod list;
 mod notes;
+mod regions;
 mod resend;
 mod time;
 
@@ -220,12 +221,12 @@ pub async fn run(
     match &args.command {
         Command::List(list) => {
             let selection = list.filter.selection(gateways, now, streams)?;
-            let clients = clients_for(&selection.ingestor, connecting.await?, streams)?;
+            let clients = clients_for(&selection.ingestor, connecting.await?, streams).await?;
             list::list(&clients, selection, list, streams).await
         }
         Command::Show(show) => {
             let ingestor = gateways.qualified("--ingestor", &show.ingestor)?;
-            let clients = clients_for(&ingestor, connecting.await?, streams)?;
+            let clients = clients_for(&ingestor, connecting.await?, streams).await?;
             list::show(&clients, &ingestor, show, streams).await
         }
         Command::Resend(resend) => {
@@ -239,7 +240,7 @@ pub async fn run(
             // Without an end, the run would send again what comes while it runs.
             let end = selection.since.map(|_| now + Duration::from_millis(1));
             selection.until = selection.until.or(end).min(end);
-            let clients = clients_for(&selection.ingestor, connecting.await?, streams)?;
+            let clients = clients_for(&selection.ingestor, connecting.await?, streams).await?;
             resend::resend(&clients, selection, resend, streams).await
         }
         Command::Erase { .. } if gateways.team().is_some() => Err(Failure::usage(
@@ -249,8 +250,8 @@ pub async fn run(
     }
 }
 
-/// Returns the clients of the journals, and names the skipped ones that may have events of `ingestor`.
-fn clients_for(
+/// Returns the clients of the journals, and names the skipped ones and the regions that may have events of `ingestor`.
+async fn clients_for(
     ingestor: &str,
     journals: Journals,
     streams: &mut Streams<'_>,
@@ -262,6 +263,9 @@ fn clients_for(
             "note: journal {} is left out, since its gateway is absent. It has accepted events of {ingestor}, which its volume has until their keepFor is over",
             history.journal
         )?;
+    }
+    if let Some(note) = regions::note(ingestor, &journals).await {
+        writeln!(streams.err, "note: {note}")?;
     }
     Ok(journals.clients)
 }

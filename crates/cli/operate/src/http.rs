@@ -1,5 +1,7 @@
 //! HTTP client of the subcommands, with limits for the time and the size of an answer.
 
+mod unverified;
+
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -126,6 +128,10 @@ impl Client {
                 tls.with_client_auth_cert(chain, key)?
             }
         };
+        Ok(Self::with_tls(max_idle, tls))
+    }
+
+    fn with_tls(max_idle: usize, tls: ClientConfig) -> Self {
         let mut http = HttpConnector::new();
         http.enforce_http(false);
         http.set_nodelay(true);
@@ -137,10 +143,10 @@ impl Client {
             .wrap_connector(http);
         let mut pool = Pool::builder(TokioExecutor::new());
         pool.pool_timer(TokioTimer::new());
-        Ok(Self {
+        Self {
             pool: pool.pool_max_idle_per_host(max_idle).build(connector),
             timeout: TIMEOUT,
-        })
+        }
     }
 
     /// Returns the client with another time limit than [`TIMEOUT`].

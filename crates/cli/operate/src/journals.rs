@@ -27,7 +27,7 @@ use command::Failure;
 pub(crate) const LOCAL: &str = "local";
 
 /// With a store, a gateway's local journal has the name of its Pod and this.
-const LOCAL_SUFFIX: &str = "-local";
+pub(crate) const LOCAL_SUFFIX: &str = "-local";
 
 /// Stands for all stored journals while no gateway can list them.
 const ALL_STORED: &str = "*";
@@ -55,6 +55,8 @@ pub(crate) struct Journals {
     pub(crate) clients: Vec<Client>,
     /// What the skipped local journals of absent gateways may still have.
     pub(crate) skipped_histories: Vec<History>,
+    /// The cluster's API server. `None`: the journals are those of a data directory.
+    pub(crate) api: Option<kube::Client>,
 }
 
 /// What becomes of a gateway that hasn't answered the survey.
@@ -114,6 +116,7 @@ impl Gateways {
         let is_skipped = |it: &History| pod_of_unasked(&it.journal, &clients, &lists).is_some();
         Journals {
             skipped_histories: histories.into_iter().filter(is_skipped).collect(),
+            api: self.api.clone(),
             clients,
         }
     }

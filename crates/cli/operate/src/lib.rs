@@ -14,6 +14,7 @@ pub mod drain;
 pub mod drill;
 pub mod events;
 mod fleet;
+mod gateway_views;
 mod gateways;
 pub mod history;
 pub mod http;

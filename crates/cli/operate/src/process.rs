@@ -23,6 +23,7 @@ use ops::admin::{
         LiveAnswer, LiveRequest, ResendAnswer, ResendRequest, SearchAnswer, SearchRequest,
         Selection,
     },
+    regions::Region,
     retire::Retirement,
     token::FileError,
     wire::{
@@ -282,6 +283,11 @@ impl Client {
 
     pub async fn gateway_status(&self) -> Result<ops::admin::gateway::Status, Error> {
         self.request(Method::GET, "/gateway", None).await
+    }
+
+    /// Returns the regions that a gateway knows. One without `--regions` lacks the route.
+    pub(crate) async fn regions(&self) -> Result<Vec<Region>, Error> {
+        self.request(Method::GET, "/regions", None).await
     }
 
     /// Returns the Destinations for which events wait in a gateway because of a failure.

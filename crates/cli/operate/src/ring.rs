@@ -2,6 +2,7 @@
 //!
 //! It only reads the `ShardMap`, and in a cluster Leases and Ingestors. It predicts with the leader's code.
 
+mod gateways;
 mod print;
 
 use std::{collections::BTreeMap, path::PathBuf};
@@ -14,7 +15,10 @@ use coordination::{
     preview::{self, FleetChange},
 };
 
-use crate::fleet::{self, FleetClient};
+use crate::{
+    fleet::{self, FleetClient},
+    gateway_views::AdminPorts,
+};
 
 /// The arguments of `zen-fabric ring`.
 #[derive(clap::Args, Debug)]
@@ -49,6 +53,8 @@ pub struct Args {
 enum Command {
     /// Show the cores, the buckets that each owns, and the buckets that move
     Show,
+    /// Show which gateways own deliveries; exits with 1 if they see different members
+    Gateways(AdminPorts),
     /// Say why a core processes the events of an Ingestor
     Explain {
         /// NAMESPACE/NAME of an Ingestor, its UID, or the number of a bucket
@@ -77,7 +83,32 @@ enum Command {
     },
 }
 
-/// Runs a subcommand of `zen-fabric ring` on the `ShardMap` of a cluster or a file. Nothing is changed.
+impl Args {
+    fn connect(&self, environment: &Environment) -> Result<FleetClient, Failure> {
+        let (namespace, name) = (self.namespace.as_deref(), self.fleet.as_deref());
+        Ok(FleetClient::connect(
+            &self.cluster,
+            namespace,
+            name,
+            environment,
+        )?)
+    }
+
+    /// Reads the `ShardMap` of `--file`, or else that of the cluster, whose client is then returned too.
+    async fn read_fleet(
+        &self,
+        environment: &Environment,
+        streams: &mut Streams<'_>,
+    ) -> Result<(fleet::Fleet, Option<FleetClient>), Failure> {
+        if let Some(path) = &self.file {
+            return Ok((fleet::read_file(path, streams)?, None));
+        }
+        let cluster = self.connect(environment)?;
+        Ok((cluster.read(streams).await?, Some(cluster)))
+    }
+}
+
+/// Runs a subcommand of `zen-fabric ring`. Nothing is changed.
 pub async fn run(
     args: &Args,
     environment: &Environment,
@@ -95,16 +126,14 @@ pub async fn run(
         print::diff(&after, &diff, args.output, streams)?;
         return Ok(Exit::Success);
     }
-    let (fleet, cluster) = if let Some(path) = &args.file {
-        (fleet::read_file(path, streams)?, None)
-    } else {
-        let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
-        let cluster = FleetClient::connect(&args.cluster, namespace, name, environment)?;
-        (cluster.read(streams).await?, Some(cluster))
-    };
     match &args.command {
-        Command::Show => print::ownership(&fleet, args.output, streams)?,
+        Command::Gateways(ports) => return gateways::run(args, ports, environment, streams).await,
+        Command::Show => {
+            let (fleet, _) = args.read_fleet(environment, streams).await?;
+            print::ownership(&fleet, args.output, streams)?;
+        }
         Command::Explain { key } => {
+            let (fleet, cluster) = args.read_fleet(environment, streams).await?;
             let lookup = fleet::find_bucket(key, cluster.as_ref()).await?;
             let input = fleet.assignment_input();
             let placement = assign(&input).remove(&lookup.bucket);
@@ -120,6 +149,7 @@ pub async fn run(
             add,
             zone_down,
         } => {
+            let (fleet, _) = args.read_fleet(environment, streams).await?;
             // `clap` has made sure that one of the three is set.
             let change = match (without.as_deref(), zone_down.as_deref()) {
                 (Some(pod), _) => FleetChange::Without(PodName(pod.into())),
@@ -130,6 +160,7 @@ pub async fn run(
             print::diff(&fleet, &diff, args.output, streams)?;
         }
         Command::Diff { old, .. } => {
+            let (fleet, _) = args.read_fleet(environment, streams).await?;
             let current = fleet.current_owners();
             let (before, after) = match old {
                 Some(old) => (fleet::read_file(old, streams)?.current_owners(), current),

@@ -126,7 +126,7 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
     for missing in &status.missing {
         writeln!(
             out,
-            "missing   gateway {} since {}: {} accepted events wait on its volume",
+            "missing   gateway {} since {}: {} accepted events wait in its journal",
             missing.gateway, missing.since, missing.events
         )?;
     }
@@ -279,7 +279,7 @@ fleet     zen, region eu
 leader    core-0#1, term 4
 map       version 9: 1024 of 1024 buckets owned, 0 by nobody, 0 moving
 backlog   1273
-missing   gateway gateway-1 since 2026-01-01T00:00:00Z: 1271 accepted events wait on its volume
+missing   gateway gateway-1 since 2026-01-01T00:00:00Z: 1271 accepted events wait in its journal
 stored    1271 of at most 500000 Observations
 sources   12 inside the cluster, 1 behind
 not ready core-2 waits for fleet: reasons

@@ -132,7 +132,7 @@ impl TeamsPort {
         let probing = timeout(PROBE_TIMEOUT, self.send(&Method::GET, "/v1", "", None));
         let answer = probing.await.unwrap_or_else(|_elapsed| {
             Err(format!(
-                "it doesn't answer within {PROBE_TIMEOUT:?}. If its Pod runs, a firewall may keep the API server from its port {}",
+                "it doesn't answer within {PROBE_TIMEOUT:?}. If its Pod runs, a firewall, a NetworkPolicy or a service mesh may keep the API server from its port {}: see the chart's teams.port and networkPolicy.apiServerPeers",
                 self.port
             ))
         });

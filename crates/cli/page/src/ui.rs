@@ -99,6 +99,7 @@ struct IngestorView {
     /// Name of the first entry of `auth`. `None`: the source is no webhook.
     scheme: Option<String>,
     has_mapping: bool,
+    has_placement: bool,
     /// Names of the entries of `output.destinations`.
     destinations: Vec<String>,
 }
@@ -217,6 +218,7 @@ fn ingestor_view(object: &Value, now: Millis) -> IngestorView {
         keep_for: text_at(object, "/spec/output/keepFor"),
         scheme: auth.and_then(|auth| auth.as_object()?.keys().next().cloned()),
         has_mapping: object.pointer("/spec/normalize").is_some(),
+        has_placement: object.pointer("/spec/placement").is_some(),
         destinations: entries.filter_map(|it| text_at(it, "/name")).collect(),
     }
 }

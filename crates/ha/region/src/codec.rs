@@ -40,6 +40,27 @@ pub struct ForwardedEvent {
     pub body: Bytes,
 }
 
+/// Conditions on which a region gets an event. The digests are those of an Ingestor's outputs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Terms {
+    /// Digest at the gateway that verified the request. `None`: its release sends none.
+    pub output: Option<u64>,
+    /// True if a region must refuse a new event while the Destination in `placement.failover` is down there.
+    pub unless_down: bool,
+    /// Digest that a region must have to take the event in place of its home.
+    pub home_output: Option<u64>,
+}
+
+impl Terms {
+    pub(super) const fn of(head: &pb::Head) -> Self {
+        Self {
+            output: head.output,
+            unless_down: head.unless_down,
+            home_output: head.home_output,
+        }
+    }
+}
+
 /// Result of handing an event over to another region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
@@ -61,17 +82,14 @@ pub enum Outcome {
 #[error("the message is malformed: {0}")]
 pub(super) struct Malformed(pub(super) &'static str);
 
-/// Splits an event into gRPC messages: a head, then chunks of the body. The receiver's last reported uptime is echoed
-/// back in `served`, so that the receiver can detect an event that was delayed too long.
-pub(super) fn split_event(
-    event: &ForwardedEvent,
-    receiver_uptime: u64,
-) -> impl Iterator<Item = pb::Piece> + Send + use<> {
+/// Encodes all of an event but its body. The receiver's last reported uptime is echoed back in `served`, so that the
+/// receiver can detect an event that was delayed too long.
+pub(super) fn encode_head(event: &ForwardedEvent, terms: Terms, receiver_uptime: u64) -> pb::Head {
     let header = |(name, value): &(Box<str>, Box<str>)| pb::Header {
         name: name.as_ref().to_owned(),
         value: value.as_ref().to_owned(),
     };
-    let head = pb::Head {
+    pb::Head {
         namespace: event.namespace.clone(),
         name: event.name.clone(),
         event_id: event.event_id.as_ref().to_owned(),
@@ -83,7 +101,20 @@ pub(super) fn split_event(
         query: event.query.as_ref().to_owned(),
         body_length: u64::try_from(event.body.len()).unwrap_or(u64::MAX),
         served: Some(receiver_uptime),
-    };
+        output: terms.output,
+        unless_down: terms.unless_down,
+        home_output: terms.home_output,
+        ring: None,
+    }
+}
+
+/// Splits an event into gRPC messages: a head, then chunks of the body.
+pub(super) fn split_event(
+    event: &ForwardedEvent,
+    terms: Terms,
+    receiver_uptime: u64,
+) -> impl Iterator<Item = pb::Piece> + Send + use<> {
+    let head = encode_head(event, terms, receiver_uptime);
     let mut body = event.body.clone();
     let first = pb::Piece {
         head: Some(head),
@@ -180,7 +211,7 @@ mod tests {
     use super::*;
 
     fn round_trip(event: &ForwardedEvent) -> ForwardedEvent {
-        let mut pieces = split_event(event, 7);
+        let mut pieces = split_event(event, Terms::default(), 7);
         let first = pieces.next().unwrap();
         let head = first.head.unwrap();
         assert_eq!(head.served, Some(7));
@@ -253,7 +284,10 @@ mod tests {
             query: "q".into(),
             body: "hi".into(),
         };
-        let piece = split_event(&event, 7).next().unwrap().encode_to_vec();
+        let piece = split_event(&event, Terms::default(), 7)
+            .next()
+            .unwrap()
+            .encode_to_vec();
         let head = b"\x0a\x01t\x12\x01g\x1a\x03a/1\x20\x01\x2a\x01p\x32\x06\x0a\x01n\x12\x01v\x3a\x01q\x40\x02\x48\x01\x50\x07";
         assert_eq!(piece, [b"\x0a\x21", &head[..], b"\x12\x02hi"].concat());
         let stand = pb::StandResponse {

@@ -7,12 +7,16 @@
 //! ```
 //!
 //! Regions share nothing. A gateway that has verified a request may hand its event over: a gateway of another
-//! region then stores it before the sender gets an answer. An event that was handed over is never handed on.
+//! region then stores it before the sender gets an answer. It never goes on to a third region. Within one region,
+//! [`ring`] hands events to the gateway that owns them.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 mod codec;
+pub mod compare;
 mod compat;
+pub mod drift;
+pub mod failover;
 mod file;
 mod health;
 mod home;
@@ -20,10 +24,11 @@ mod link;
 mod metrics;
 mod own;
 mod placement;
+pub mod ring;
 mod server;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, HashMap},
     fmt, fs, io,
     path::{Path, PathBuf},
     sync::Arc,
@@ -38,9 +43,9 @@ use tokio::net::TcpListener;
 use tracing::{info, warn};
 
 pub use self::{
-    codec::{ForwardedEvent, Outcome},
+    codec::{ForwardedEvent, Outcome, Terms},
     own::{OutageTracker, RegionState},
-    placement::{Placed, PlacementPlan},
+    placement::{Placed, PlacementPlan, Placing},
 };
 use self::{
     file::RegionsByName, health::RegionHealth, home::Candidate, link::RegionLink, metrics::Metrics,
@@ -92,6 +97,18 @@ pub trait Taker: Send + Sync + fmt::Debug + 'static {
 
     /// Stores an event of another region, even if the future is dropped meanwhile.
     fn take(&self, event: ForwardedEvent) -> BoxFuture<'_, Outcome>;
+
+    /// Stores an event like [`Taker::take`], unless `terms` forbid that. The default ignores them, as older releases do.
+    #[doc(hidden)]
+    fn take_on_terms(&self, event: ForwardedEvent, _terms: Terms) -> BoxFuture<'_, Outcome> {
+        self.take(event)
+    }
+
+    /// Returns the digests of those `ingestors` that are served with a `placement`. `None`: they aren't known yet.
+    #[doc(hidden)]
+    fn digests(&self, _ingestors: Vec<String>) -> Option<HashMap<String, drift::Digests>> {
+        None
+    }
 }
 
 /// Parts of this process that the connections to other regions use.
@@ -259,7 +276,11 @@ impl Regions {
             let outage = order.iter().filter_map(outage).collect();
             home::too_few_regions_for(order.len(), copies, outage)
         });
+        let accepting = order
+            .iter()
+            .filter(|it| health(it) == RegionHealth::Accepting);
         PlacementPlan {
+            accepting_steps: accepting.count(),
             steps: candidates.collect(),
             copies,
             lacking: lacking.flatten().unwrap_or_default(),

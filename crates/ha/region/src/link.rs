@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use arc_swap::ArcSwap;
 use futures::stream;
 use parking_lot::Mutex;
 use tokio::{
@@ -14,8 +15,9 @@ use tracing::{debug, info};
 
 use super::{
     Dependencies,
-    codec::{self, ForwardedEvent, Outcome},
-    health::{HealthTracker, PROBE_INTERVAL, PROBE_TIMEOUT, RegionHealth, hand_over_timeout},
+    codec::{self, ForwardedEvent, Outcome, Terms},
+    compare::Comparison,
+    health::{HealthTracker, PROBE_INTERVAL, PROBE_TIMEOUT, RegionHealth},
     metrics::Metrics,
     pb,
 };
@@ -49,6 +51,7 @@ pub(super) struct RegionLink {
     connection: watch::Sender<Option<Connection>>,
     connection_lost: Notify,
     pending_bytes: FairPool,
+    pub(super) comparison: ArcSwap<Comparison>,
     /// Ends the task [`RegionLink::probe_regularly`].
     pub(super) stop: CancellationToken,
 }
@@ -73,7 +76,7 @@ pub(super) enum HandOverResult {
     NoAnswer,
 }
 
-type AnyError = Box<dyn std::error::Error + Send + Sync>;
+pub(super) type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 impl RegionLink {
     /// Creates the client that probes one remote region and hands events over to it. The first probe connects it.
@@ -93,6 +96,7 @@ impl RegionLink {
             connection: watch::Sender::new(None),
             connection_lost: Notify::new(),
             pending_bytes: FairPool::new(MAX_PENDING_BYTES),
+            comparison: ArcSwap::default(),
             stop: deps.tasks.token().child_token(),
         }
     }
@@ -196,17 +200,27 @@ impl RegionLink {
         })
     }
 
+    pub(super) async fn client(&self) -> Option<pb::region_client::RegionClient<Channel>> {
+        Some(self.wait_for_connection(None).await?.client)
+    }
+
     /// Hands an event over to the region, waits until it is on disk there, and records metrics. `NoAnswer` means a
-    /// timeout, or that the event wasn't sent because too many bytes are in flight.
-    pub(super) async fn hand_over(&self, event: &ForwardedEvent) -> HandOverResult {
+    /// timeout, or that the event wasn't sent because too many bytes are in flight. The time taken is subtracted from
+    /// `time_left`.
+    pub(super) async fn hand_over(
+        &self,
+        event: &ForwardedEvent,
+        terms: Terms,
+        time_left: &mut Duration,
+    ) -> HandOverResult {
         let size = event.body.len().saturating_add(EVENT_OVERHEAD);
         let started_at = self.clock.instant();
         let permits = u32::try_from(size).unwrap_or(u32::MAX);
         let answer = match self.pending_bytes.try_take_in(&event.namespace, permits) {
             None => HandOverResult::NoAnswer,
+            Some(_) if time_left.is_zero() => HandOverResult::NoAnswer,
             Some(_permits) => {
-                let limit = hand_over_timeout(event.body.len());
-                let sent = tokio::time::timeout(limit, self.send(event)).await;
+                let sent = tokio::time::timeout(*time_left, self.send(event, terms)).await;
                 sent.unwrap_or(HandOverResult::NoAnswer)
             }
         };
@@ -225,6 +239,7 @@ impl RegionLink {
         }
         self.metrics.count_handed_over(&self.region.name, outcome);
         let duration = self.clock.instant().saturating_duration_since(started_at);
+        *time_left = time_left.saturating_sub(duration);
         self.metrics
             .hand_over_duration
             .observe(duration.as_secs_f64());
@@ -232,7 +247,7 @@ impl RegionLink {
     }
 
     /// Sends an event to the region. If the connection breaks, the event is sent once more over a new connection.
-    async fn send(&self, event: &ForwardedEvent) -> HandOverResult {
+    async fn send(&self, event: &ForwardedEvent, terms: Terms) -> HandOverResult {
         let mut broken_connection_id = None;
         let mut why = "it can't be reached".to_owned();
         for _ in 0..ATTEMPTS {
@@ -240,7 +255,7 @@ impl RegionLink {
                 break;
             };
             // The receiver's last reported uptime is echoed back, so that it can detect an event that was held up.
-            let chunks = codec::split_event(event, connection.uptime_millis);
+            let chunks = codec::split_event(event, terms, connection.uptime_millis);
             let mut client = connection.client;
             match client.hand_over(stream::iter(chunks)).await {
                 Ok(response) => {
@@ -283,8 +298,8 @@ impl RegionLink {
     }
 }
 
-/// Describes why a region gave no answer, for the operator of this one.
-fn describe_failure(error: &AnyError) -> String {
+/// Describes why another gateway gave no answer to a probe.
+pub(super) fn describe_failure(error: &AnyError) -> String {
     let text = if error.is::<Elapsed>() {
         format!("nothing came within {PROBE_TIMEOUT:?}")
     } else if let Some(status) = error.downcast_ref::<Status>() {
@@ -295,8 +310,8 @@ fn describe_failure(error: &AnyError) -> String {
     codec::printable(&text)
 }
 
-/// Returns whether an error is an answer of the region's gateway, and not a broken connection.
-fn is_gateway_error(status: &Status) -> bool {
+/// Returns whether an error is an answer of the other gateway, and not a broken connection.
+pub(super) fn is_gateway_error(status: &Status) -> bool {
     matches!(
         status.code(),
         Code::InvalidArgument

@@ -10,11 +10,15 @@ use tonic::{Request, Response, Status, Streaming, service::Routes};
 
 use super::{
     Regions, Taker,
-    codec::{self, ForwardedEvent, Malformed, Outcome},
+    codec::{self, ForwardedEvent, Malformed, Outcome, Terms},
+    compare::MAX_INGESTORS,
     health::is_too_late,
     pb,
 };
-use base::pool::{FairPool, Permit};
+use base::{
+    pool::{FairPool, Permit},
+    time::Clock,
+};
 use peer::PeerIdentity;
 
 /// Maximum number of bytes of events that may be on their way from other regions into the journal.
@@ -23,17 +27,53 @@ const MAX_INCOMING_BYTES: u32 = 64 * 1_024 * 1_024;
 /// Maximum time for an event of another region to arrive completely. Its sender gives up before this time is over.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(40);
 
+/// Reason for refusing an event whose caller has stopped waiting, and has stored it elsewhere.
+pub(super) const TOO_LATE: &str = "it came after it was given up";
+
+/// Time for which a port has been open. Probes return it and events echo it, which gives an event's age without
+/// comparing two machines' clocks.
+#[derive(Debug)]
+pub(super) struct Uptime {
+    clock: Arc<dyn Clock>,
+    started_at: Instant,
+}
+
+impl Uptime {
+    pub(super) fn start(clock: &Arc<dyn Clock>) -> Self {
+        Self {
+            clock: Arc::clone(clock),
+            started_at: clock.instant(),
+        }
+    }
+
+    pub(super) fn millis(&self) -> u64 {
+        let uptime = self
+            .clock
+            .instant()
+            .saturating_duration_since(self.started_at);
+        u64::try_from(uptime.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Returns the time since the last probe whose answer the caller had when it sent this event.
+    pub(super) fn age_of(&self, head: &pb::Head) -> Option<Duration> {
+        Some(Duration::from_millis(
+            self.millis().saturating_sub(head.served?),
+        ))
+    }
+}
+
 #[derive(Debug)]
 struct RegionService {
     regions: Arc<Regions>,
     event_sink: Arc<dyn Taker>,
-    started_at: Instant,
+    uptime: Uptime,
     incoming_bytes: FairPool,
 }
 
 /// Event that another region has handed over.
 struct ReceivedEvent {
     event: ForwardedEvent,
+    terms: Terms,
     /// True if the other region's gateway that sent the event has given up waiting for an answer.
     is_too_late: bool,
     /// Reservation of memory for the event, which ends when this is dropped.
@@ -43,7 +83,7 @@ struct ReceivedEvent {
 /// Returns the gRPC service that answers other regions' probes, and passes their events to `event_sink`.
 pub(super) fn routes(regions: Arc<Regions>, event_sink: Arc<dyn Taker>) -> Routes {
     let handler = RegionService {
-        started_at: regions.deps.clock.instant(),
+        uptime: Uptime::start(&regions.deps.clock),
         regions,
         event_sink,
         incoming_bytes: FairPool::new(MAX_INCOMING_BYTES),
@@ -64,12 +104,6 @@ impl RegionService {
         region.ok_or_else(|| Status::permission_denied("this region doesn't know yours"))
     }
 
-    /// Returns how long this gateway's port for other regions has been open.
-    fn uptime(&self) -> Duration {
-        let now = self.regions.deps.clock.instant();
-        now.saturating_duration_since(self.started_at)
-    }
-
     /// Reassembles an event from its chunks (`Piece`s), and reserves memory for it.
     async fn receive_event(
         &self,
@@ -85,13 +119,10 @@ impl RegionService {
         let reservation = reservation
             .ok_or_else(|| Status::resource_exhausted("too many events come at once"))?;
         let body = receive_body(first.body, length, &mut chunks).await?;
-        // uptime| | `served` echoes this gateway's uptime from the sender's last probe. If more time has passed since
-        // than a probe interval plus the sender's timeout, the sender has given up on this event.
-        let age = |uptime| self.uptime().saturating_sub(Duration::from_millis(uptime));
+        let age = self.uptime.age_of(&head);
         Ok(ReceivedEvent {
-            is_too_late: head
-                .served
-                .is_some_and(|uptime| is_too_late(age(uptime), length)),
+            is_too_late: age.is_some_and(|age| is_too_late(age, length)),
+            terms: Terms::of(&head),
             event: codec::decode_event(head, body).map_err(malformed)?,
             _reservation: reservation,
         })
@@ -122,7 +153,7 @@ async fn receive_body(
     }
 }
 
-fn malformed(error: Malformed) -> Status {
+pub(super) fn malformed(error: Malformed) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
@@ -146,8 +177,24 @@ impl pb::region_server::Region for RegionService {
         Ok(Response::new(pb::StandResponse {
             refuses: availability.refuses,
             alone: availability.alone,
-            served: u64::try_from(self.uptime().as_millis()).unwrap_or(u64::MAX),
+            served: self.uptime.millis(),
         }))
+    }
+
+    async fn compare(
+        &self,
+        request: Request<pb::CompareRequest>,
+    ) -> Result<Response<pb::CompareResponse>, Status> {
+        self.authorize_region(&request)?;
+        let names = request.into_inner().ingestors;
+        if names.len() > MAX_INGESTORS {
+            return Err(malformed(Malformed(
+                "a comparison has at most 1,000 Ingestors",
+            )));
+        }
+        let ingestors = self.event_sink.digests(names);
+        let ingestors = ingestors.ok_or_else(|| Status::unavailable("the gateway is starting"))?;
+        Ok(Response::new(pb::CompareResponse { ingestors }))
     }
 
     /// Receives an event that another region hands over in chunks, and stores it unless that region has timed out.
@@ -161,9 +208,11 @@ impl pb::region_server::Region for RegionService {
         let received =
             result.map_err(|_elapsed| Status::deadline_exceeded("the event came too slowly"))??;
         let outcome = if received.is_too_late {
-            Outcome::Refused("it came after it was given up".to_owned())
+            Outcome::Refused(TOO_LATE.to_owned())
         } else {
-            self.event_sink.take(received.event).await
+            self.event_sink
+                .take_on_terms(received.event, received.terms)
+                .await
         };
         self.regions.metrics.count_received(&region, &outcome);
         Ok(Response::new(codec::encode_outcome(outcome)))

@@ -20,7 +20,9 @@
 pub mod client;
 pub mod codec;
 mod compat;
+pub mod gateway_ring;
 pub mod limit;
+pub mod lookup;
 pub mod metrics;
 pub mod resolve;
 pub mod server;

@@ -2,39 +2,27 @@
 //! every answer is a gateway, and names are looked up again and again.
 
 mod gateway;
-mod roster;
+pub(crate) mod roster;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt, io,
-    net::SocketAddr,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 
-use futures::{
-    FutureExt as _,
-    future::{BoxFuture, join_all},
-};
+use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::mpsc;
 use tokio_util::sync::DropGuard;
 use tonic::transport::Channel;
-use tracing::{info, warn};
+use tracing::info;
 
 use self::{
     gateway::{Clients, Gateway},
-    roster::{JournalRoutes, ResolvedAddresses, Route, RouteChange},
+    roster::{JournalRoutes, Route, RouteChange},
 };
-use super::client::Remote;
+use super::{client::Remote, lookup::GatewayNames};
 use base::{LogId, tasks::Tasks};
 use journal::Source;
 use peer::{Credentials, ExpectedPeer, Role};
 
 /// How often a core looks up the names in `--gateways`.
 pub const LOOKUP_INTERVAL: Duration = Duration::from_secs(2);
-
-/// How long the lookup of a gateway's name may take before it counts as failed.
-const LOOKUP_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Maximum number of reports about reachable or lost journals that wait until the core handles them.
 const CHANGE_QUEUE_LENGTH: usize = 64;
@@ -126,13 +114,11 @@ fn start<C: From<RemoteChange> + Send + 'static>(
     let (changes, receiver) = mpsc::channel(CHANGE_QUEUE_LENGTH);
     let stop = tasks.token();
     let resolver = Resolver {
-        entries,
+        names: GatewayNames::new(entries),
         network,
         tasks: tasks.clone(),
         changes,
-        addresses: ResolvedAddresses::default(),
         journals: JournalRoutes::default(),
-        failing_entries: BTreeSet::new(),
         gateways: BTreeMap::new(),
         clients: Arc::default(),
     };
@@ -143,14 +129,11 @@ fn start<C: From<RemoteChange> + Send + 'static>(
 }
 
 struct Resolver<C> {
-    entries: Vec<String>,
+    names: GatewayNames,
     network: Arc<dyn Network>,
     tasks: Tasks,
     changes: mpsc::Sender<C>,
-    addresses: ResolvedAddresses,
     journals: JournalRoutes,
-    /// Entries of `--gateways` whose last lookup failed. Only the first of several failures in a row is logged.
-    failing_entries: BTreeSet<String>,
     /// Dropping an entry ends the tasks of its address, which take their clients away.
     gateways: BTreeMap<SocketAddr, DropGuard>,
     clients: Arc<Clients>,
@@ -173,28 +156,7 @@ impl<C: From<RemoteChange> + Send> Resolver<C> {
 
     /// Resolves all entries of `--gateways`, connects to new addresses, and leaves those that are gone.
     async fn resolve_addresses(&mut self) {
-        let network = &self.network;
-        let lookups = self.entries.iter().map(|entry| async move {
-            let result = tokio::time::timeout(LOOKUP_TIMEOUT, network.look_up(entry)).await;
-            result.unwrap_or_else(|_elapsed| Err(io::ErrorKind::TimedOut.into()))
-        });
-        let results = join_all(lookups).await;
-        let mut answers = Vec::new();
-        for (entry, result) in self.entries.iter().zip(results) {
-            match result {
-                Ok(addresses) => {
-                    self.failing_entries.remove(entry);
-                    answers.push(Some(addresses));
-                }
-                Err(error) => {
-                    if self.failing_entries.insert(entry.clone()) {
-                        warn!(%entry, %error, "a gateway's name can't be looked up; what it stood for stays");
-                    }
-                    answers.push(None);
-                }
-            }
-        }
-        let diff = self.addresses.update(answers);
+        let diff = self.names.look_up(&*self.network).await;
         for address in diff.removed {
             info!(%address, "a gateway's address is gone");
             self.gateways.remove(&address);

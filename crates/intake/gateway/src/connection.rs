@@ -295,6 +295,7 @@ async fn serve_request(
         framing,
         has_unread_body: &activity.has_unread_body,
         lane_state: &lane_state,
+        is_drill_sink: false,
     };
     let is_http2 = request.version() == http::Version::HTTP_2;
     let request = request.map(|body| DrainOnDrop::new(body, is_http2));

@@ -172,6 +172,11 @@ impl ControlLoop {
         for action in changes.actions {
             self.start_journal_call(action);
         }
+        // `hooks` lists every Ingestor that was rebuilt or deleted.
+        for (ingestor, _) in &changes.hooks {
+            let manifest = self.catalog.manifest(ingestor);
+            self.shared.intake.manifests.set(ingestor, manifest);
+        }
         if let Some(table) = changes.table {
             let routes = i64::try_from(table.len()).unwrap_or(i64::MAX);
             self.shared.metrics.routes.set(routes);

@@ -20,7 +20,7 @@ use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
 use journal::{
     changes::{ChangeSet, Changes, Cursor},
-    facts::{FactSource, HistoryState, HookReport, IngestorState, JournalUsage},
+    facts::{FactSource, HistoryState, HookReport, IngestorState, JournalUsage, PlacementReport},
     port::Endpoints,
 };
 
@@ -58,6 +58,7 @@ struct StatusData {
     histories: HashMap<IngestorUid, HistoryState>,
     hooks: HashMap<IngestorUid, HookReport>,
     journal_usages: HashMap<IngestorUid, JournalUsage>,
+    placements: HashMap<IngestorUid, PlacementReport>,
     change_feed: Changes<IngestorUid>,
 }
 
@@ -135,10 +136,23 @@ impl StatusTable {
 
     /// Replaces what all Ingestors use of the journal. One that is left out uses little, and has lost nothing.
     pub(super) fn set_journal_usages(&self, usages: HashMap<IngestorUid, JournalUsage>) {
+        self.replace(|state| &mut state.journal_usages, usages);
+    }
+
+    pub(super) fn set_placement_reports(&self, reports: HashMap<IngestorUid, PlacementReport>) {
+        self.replace(|state| &mut state.placements, reports);
+    }
+
+    /// Replaces one kind of fact of all Ingestors, and wakes the readers if any has changed.
+    fn replace<T: PartialEq>(
+        &self,
+        field: fn(&mut StatusData) -> &mut HashMap<IngestorUid, T>,
+        values: HashMap<IngestorUid, T>,
+    ) {
         let mut state = self.state.write();
-        let before = std::mem::take(&mut state.journal_usages);
-        let has_changed = state.note_differences(&before, &usages);
-        state.journal_usages = usages;
+        let before = std::mem::take(field(&mut state));
+        let has_changed = state.note_differences(&before, &values);
+        *field(&mut state) = values;
         drop(state);
         if has_changed {
             self.notify_change();
@@ -288,6 +302,7 @@ impl FactSource for StatusTable {
             .get(ingestor)
             .copied()
             .unwrap_or_default();
+        facts.placement = state.placements.get(ingestor).cloned().unwrap_or_default();
         facts.handshakes = state.handshakes.get(ingestor).copied().unwrap_or_default();
         let refusals = state.refusals.get(ingestor);
         facts.refused_requests = refusals.map_or_else(Vec::new, |(_, log)| log.requests());

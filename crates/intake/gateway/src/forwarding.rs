@@ -42,6 +42,7 @@ pub(super) fn start(
         fetch: shared.options.fetch.clone(),
         allowed_networks: shared.options.receivers.clone(),
         allowed_brokers: shared.options.allowed_brokers.clone(),
+        drill_sink: Some(shared.common.drill_sink),
         pools: shared.common.forward_pools.clone(),
         has_lease,
     };

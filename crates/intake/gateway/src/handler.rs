@@ -100,6 +100,8 @@ pub(super) struct ConnectionInfo<'a> {
     /// Set when the request's body was not read to its end.
     pub(super) has_unread_body: &'a AtomicBool,
     pub(super) lane_state: &'a SlowLaneState,
+    /// True if the gateway itself forwards to the sink of drills, which it serves even while it drains.
+    pub(super) is_drill_sink: bool,
 }
 
 /// Response to a request that isn't refused.
@@ -191,10 +193,11 @@ impl Shared {
                 drop(pending);
                 let is_last = is_terminating || connection.has_unread_body.load(Ordering::Relaxed);
                 let meta = ResponseMeta::new(request_id, is_last, head.version);
-                let response = match reply {
+                let mut response = match reply {
                     Reply::Accepted(answer) => self.responder.accepted(&answer, meta),
                     Reply::Handshake(handshake) => self.responder.handshake(handshake, meta),
                 };
+                super::drill_sink::announce(head.uri.path(), response.headers_mut());
                 context::record_response(&span, response.status(), None);
                 response
             }
@@ -346,7 +349,7 @@ impl Shared {
     async fn reply(
         &self,
         head: &Parts,
-        route: &Route,
+        route: &Arc<Route>,
         payload: Payload,
         client: IpAddr,
         pending: &mut PendingRequest<'_>,

@@ -1,8 +1,8 @@
 //! Turns a fully read request into an event in the journal. Knows nothing of sockets, TLS, watches or readiness.
 //!
 //! ```text
-//!  handler ──▶ accept: verify, limits ──▶ region: hand over? ──▶ choice ──▶ deliver ──▶ journal
-//!                       another region ──▶ region: limits ───────────┘
+//!  handler ──▶ accept: verify, limits ──▶ region: hand over? ──▶ ring: hand over? ──▶ choice ──▶ deliver ──▶ journal
+//!                       another region ──▶ region: limits ────┘       another gateway ──▶ owner ──┘
 //! ```
 
 mod accept;
@@ -10,11 +10,15 @@ pub(crate) mod choice;
 mod confirm;
 mod copies;
 mod deliver;
+mod detach;
+mod forwarded;
+pub(crate) mod owner;
 pub(crate) mod region;
+pub(crate) mod ring;
 
 use core::net::IpAddr;
 use std::{
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
@@ -22,9 +26,11 @@ use arc_swap::ArcSwap;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
-use super::{facts::StatusTable, metrics::Metrics};
+use super::{
+    facts::StatusTable, manifests::Manifests, metrics::Metrics, placement_watch::PlacementState,
+};
 use ::region::Regions;
-use base::{locks::FairLock, pool::FairPool, tasks::Tasks, time::Clock};
+use base::{LogId, locks::FairLock, pool::FairPool, tasks::Tasks, time::Clock};
 use endpoint::{
     limits::FailureLimiter,
     problem::{Kind, Problem},
@@ -33,7 +39,7 @@ use endpoint::{
 use journal::port::{Letters, Log};
 use ops::recent::Recent;
 
-/// Accepts events: from senders, and from gateways of other regions.
+/// Accepts events: from senders, and from other gateways of this region and of others.
 #[derive(Debug)]
 pub(crate) struct Intake {
     pub(crate) routes: ArcSwap<Table>,
@@ -41,6 +47,11 @@ pub(crate) struct Intake {
     pub(crate) choice: Arc<choice::JournalChoice>,
     pub(crate) limits: IntakeLimits,
     pub(crate) regions: KnownRegions,
+    pub(crate) manifests: Manifests,
+    /// Set for the local stack of a gateway with `--ring`.
+    pub(crate) ring: OnceLock<ring::JoinedRing>,
+    /// Set for the local stack of a gateway with `--regions`.
+    pub(crate) placement: OnceLock<Arc<PlacementState>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) started_at: Instant,
     pub(crate) statuses: Arc<StatusTable>,
@@ -67,6 +78,7 @@ pub(crate) struct IntakeLimits {
 /// Appends events to the journal, and finishes an append even if its sender hangs up.
 #[derive(Debug)]
 pub(crate) struct EventStore {
+    pub(crate) log: LogId,
     pub(crate) journal: Arc<dyn Log>,
     pub(crate) dead_letters: Arc<dyn Letters>,
     /// Newest events, for the page on the admin port.

@@ -1,7 +1,7 @@
-//! Shows how full each Ingestor's share of the journal is, and whose dead letters were evicted: in statuses, metrics
-//! and the log.
+//! Shows how full each Ingestor's share of the journal is, and whose dead letters were evicted or have lost their
+//! namespace: in statuses, metrics and the log.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{cmp::Reverse, collections::HashMap, sync::Arc, time::Duration};
 
 use prometheus::{
     GaugeVec, Opts,
@@ -13,7 +13,11 @@ use tracing::warn;
 use super::{Error, Surroundings, facts::StatusTable};
 use api::decision::Identity;
 use base::{IngestorUid, QueueId, time::Clock};
-use journal::{Journal, facts::JournalUsage, forward::ForwardQueues};
+use journal::{
+    Journal,
+    facts::{FactSource as _, JournalUsage},
+    forward::ForwardQueues,
+};
 use ops::{
     kube::trouble::LogThrottle,
     metrics::{INGESTOR, to_f64},
@@ -35,7 +39,7 @@ struct UsageReader {
     journal: Arc<dyn Journal>,
     queues: Arc<dyn ForwardQueues>,
     statuses: Arc<StatusTable>,
-    descriptions: [GaugeVec; 2],
+    descriptions: [GaugeVec; 3],
 }
 
 pub(super) fn start(statuses: Arc<StatusTable>, process: &Surroundings<'_>) -> Result<(), Error> {
@@ -140,6 +144,36 @@ impl UsageReader {
         }
     }
 
+    /// Counts the dead letters of deleted Ingestors whose namespace has another UID now, as after a restore. No
+    /// status shows them, because they may be another team's. Those of Observations have an empty `destination`.
+    fn count_letters_of_replaced_namespaces(&self, gauges: &GaugeVec) {
+        let mut orphans = self.queues.letter_counts();
+        orphans.retain(|(queue, counts)| {
+            let parts = queue.split_forward_queue();
+            let ingestor = parts.as_ref().map_or(queue, |(ingestor, _)| ingestor);
+            counts.unreplayed > 0 && self.statuses.facts(ingestor).is_none()
+        });
+        if orphans.is_empty() {
+            return;
+        }
+        let ingestors = self.statuses.all().into_iter();
+        let namespace_uids: HashMap<_, _> = ingestors
+            .filter_map(|(ingestor, _)| self.owner_of(&ingestor))
+            .map(|owner| (owner.namespace, owner.namespace_uid))
+            .collect();
+        orphans.sort_by_key(|(_, counts)| Reverse(counts.unreplayed));
+        let replaced = orphans.iter().filter_map(|(queue, counts)| {
+            let owner = self.owner_of(queue)?;
+            let is_replaced = *namespace_uids.get(&owner.namespace)? != owner.namespace_uid;
+            is_replaced.then_some((owner.namespace, queue, counts.unreplayed))
+        });
+        for (namespace, queue, count) in replaced.take(MAX_SERIES) {
+            let destination = queue.split_forward_queue().map_or("", |(_, name)| name);
+            let gauge = gauges.with_label_values(&[namespace.as_str(), destination]);
+            gauge.add(to_f64(count));
+        }
+    }
+
     /// Gives series to the queues with the highest values.
     fn set_highest(&self, gauges: &GaugeVec, mut values: Vec<(f64, IngestorUid)>) {
         values.sort_by(|(one, _), (other, _)| other.total_cmp(one));
@@ -153,7 +187,7 @@ impl UsageReader {
     }
 }
 
-fn empty_gauges() -> prometheus::Result<[GaugeVec; 2]> {
+fn empty_gauges() -> prometheus::Result<[GaugeVec; 3]> {
     let gauges = |name, help| GaugeVec::new(Opts::new(name, help), &["namespace", INGESTOR]);
     Ok([
         gauges(
@@ -164,6 +198,13 @@ fn empty_gauges() -> prometheus::Result<[GaugeVec; 2]> {
             "journal_dead_letter_evicted_timestamp_seconds",
             "When an unreplayed dead letter was last deleted for lack of room, of the 100 latest Ingestors",
         )?,
+        GaugeVec::new(
+            Opts::new(
+                "journal_replaced_namespace_dead_letters",
+                "Dead letters of a namespace that was deleted and created again, of the 100 queues with the most",
+            ),
+            &["namespace", "destination"],
+        )?,
     ])
 }
 
@@ -173,7 +214,7 @@ impl Collector for UsageReader {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let Ok([shares, evictions]) = empty_gauges() else {
+        let Ok([shares, evictions, replaced]) = empty_gauges() else {
             return Vec::new();
         };
         let ratios = self.share_ratios().into_values();
@@ -192,6 +233,7 @@ impl Collector for UsageReader {
                 Some((to_f64(seconds), ingestor))
             });
         self.set_highest(&evictions, evicted.collect());
-        [shares.collect(), evictions.collect()].concat()
+        self.count_letters_of_replaced_namespaces(&replaced);
+        [shares.collect(), evictions.collect(), replaced.collect()].concat()
     }
 }

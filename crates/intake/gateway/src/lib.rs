@@ -21,6 +21,7 @@ pub mod catalog;
 mod compat;
 mod connection;
 mod control;
+mod drill_sink;
 mod facts;
 pub mod final_marks;
 mod forwarding;
@@ -33,13 +34,16 @@ mod journal_usage;
 mod key_fetcher;
 mod listed_backlog;
 mod listener;
+mod manifests;
 mod metrics;
 mod movable;
 pub mod options;
+mod placement_watch;
 mod refusals;
 mod registering;
 mod remainder;
 mod request;
+pub mod ring;
 pub mod secrets;
 mod sender_score;
 mod slots;
@@ -51,7 +55,11 @@ mod watch;
 mod watched_socket;
 
 use core::net::SocketAddr;
-use std::{fmt, io, sync::Arc, time::Duration};
+use std::{
+    fmt, io,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use arc_swap::ArcSwap;
 use tokio::{
@@ -241,6 +249,7 @@ impl PreparedGateway {
         let guarded_client = fetch::SsrfGuard::new(self.options.fetch.clone());
         let recent = ops::recent::Recent::new(self.options.recent_bytes, clock.now());
         let store = EventStore {
+            log: process.journal.log(),
             journal: Arc::<Parts<_>>::clone(journal),
             dead_letters: Arc::<Parts<_>>::clone(journal),
             recent: Arc::new(recent),
@@ -255,6 +264,9 @@ impl PreparedGateway {
             routes: ArcSwap::from_pointee(Table::default()),
             store: Arc::new(store),
             choice: self.choice,
+            manifests: manifests::Manifests::default(),
+            ring: OnceLock::new(),
+            placement: OnceLock::new(),
             limits: IntakeLimits {
                 body_bytes: limits.body_bytes,
                 max_wait: limits.wait,
@@ -319,7 +331,8 @@ impl Gateway {
     ) -> Result<Handle, Error> {
         let (clock, tasks) = (&process.clock, process.tasks);
         let (certificates, history) = (prepared.certificates.clone(), prepared.history.clone());
-        let common = CommonParts::new(Metrics::register(process.registry)?);
+        let (sink_socket, sink_address) = listen(drill_sink::ADDRESS).await?;
+        let common = CommonParts::new(Metrics::register(process.registry)?, sink_address);
         let shared = prepared.into_shared(&process, common);
         gauges::register(&shared, process.registry)?;
         let (socket, address) = listen(shared.options.listen).await?;
@@ -340,11 +353,14 @@ impl Gateway {
         let registrar = Some(registering::registrar(&shared, &process));
         let has_lease = Condition::default();
         let parts = stack::start(&shared, &process, &url, history, has_lease, registrar)?;
+        placement_watch::start(&shared, &process)?;
         if let Some(certificates) = &certificates {
             let reloading = Arc::clone(certificates);
             let reloading = reloading.reload_on_change(shared.metrics.clone(), tasks.token());
             tasks.spawn("gateway-certificates", reloading);
         }
+        let sink = drill_sink::serve(sink_socket, Arc::clone(&shared));
+        tasks.spawn("gateway-drill-sink", sink);
         let ended = channel::Sender::new(false);
         let handle = Handle {
             address,
@@ -372,7 +388,7 @@ impl Gateway {
     }
 }
 
-/// Binds the socket for senders.
+/// Binds a socket, and returns it with its address.
 async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
     let listen_error = |source| Error::Listen { address, source };
     let socket = TcpListener::bind(address).await.map_err(listen_error)?;
@@ -452,7 +468,10 @@ impl Handle {
         self.ready_gate.shut("draining");
         self.shared.draining.cancel();
         let mut ended = self.listener_ended.clone();
-        let waiting = tokio::time::timeout(deadline, ended.wait_for(|ended| *ended));
+        let waiting = tokio::time::timeout(deadline, async {
+            drop(ended.wait_for(|ended| *ended).await);
+            self.shared.intake.finish_ring_writes().await;
+        });
         if waiting.await.is_ok() {
             return;
         }

@@ -198,7 +198,7 @@ fn try_admit(
 
 /// Returns the socket and the client's address of an accepted connection. If the kernel has no resources for
 /// another connection, this waits for [`ACCEPT_BACKOFF`] and returns `None`.
-async fn configure_accepted(
+pub(super) async fn configure_accepted(
     accepted: io::Result<(TcpStream, core::net::SocketAddr)>,
 ) -> Option<(TcpStream, IpAddr)> {
     match accepted {

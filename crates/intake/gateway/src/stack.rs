@@ -3,7 +3,7 @@
 //! The local journal's stack also has the listener and the registrar of hooks. That of a stored journal gets its
 //! requests from the local one, by [`JournalChoice`].
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -28,15 +28,18 @@ pub(super) struct CommonParts {
     pub(super) metrics: Metrics,
     pub(super) large_body_lock: Arc<FairLock>,
     pub(super) forward_pools: Pools,
+    /// Address of the local stack's listener for the sink of drills.
+    pub(super) drill_sink: SocketAddr,
     history_limit: history::SharedLimit,
 }
 
 impl CommonParts {
-    pub(super) fn new(metrics: Metrics) -> Self {
+    pub(super) fn new(metrics: Metrics, drill_sink: SocketAddr) -> Self {
         Self {
             metrics,
             large_body_lock: Arc::default(),
             forward_pools: Pools::default(),
+            drill_sink,
             history_limit: history::SharedLimit::default(),
         }
     }
@@ -122,6 +125,7 @@ impl Handle {
             choice: Arc::default(),
         };
         let shared = prepared.into_shared(process, self.shared.common.clone());
+        self.shared.intake.choice.add_stack(&shared.intake);
         let mut placement = history::Placement::default();
         placement.disk = Some(stored.history_disk);
         if stored.is_adopted {

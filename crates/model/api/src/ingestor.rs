@@ -45,7 +45,7 @@ pub use keys::{
     KeySource, MtlsAuth, PaypalAuth, SnsAuth,
 };
 pub use logs::{LastLine, LoggedLines, Logs};
-pub use placement::Placement;
+pub use placement::{Failover, Placement, placement_conditions};
 pub use recipes::{
     HmacAlgorithm, HmacAuth, HmacEncoding, KeyEncoding, PublicKeyAlgorithm, PublicKeyAuth,
     Separator, TimestampFormat,
@@ -88,6 +88,8 @@ const HAS_HISTORY: &str = "(has(self.spec.output) && has(self.spec.output.keepFo
 
 /// CEL that is true if senders are answered only after a Destination.
 const HAS_AFTER: &str = "(has(self.spec.source.webhook) && has(self.spec.source.webhook.response) && has(self.spec.source.webhook.response.after))";
+
+const HAS_FAILOVER: &str = "(has(self.spec.placement) && has(self.spec.placement.failover))";
 
 /// CEL that is true for the `entry` of `output.destinations` that `response.after` names.
 const IS_AWAITED: &str = "entry.name == self.spec.source.webhook.response.after";
@@ -145,6 +147,12 @@ fn output_count() -> String {
     validation = Rule::new(format!("!{HAS_AFTER} || !has(self.spec.placement)"))
         .message("after can't stand beside placement: another region may store the event, and answers at once")
         .field_path(".spec.source.webhook.response.after"),
+    validation = Rule::new(format!("!{HAS_FAILOVER} || ({DESTINATION_COUNT} > 0 && self.spec.output.destinations.exists(entry, entry.name == self.spec.placement.failover.destination))"))
+        .message("must be the name of an entry of output.destinations")
+        .field_path(".spec.placement.failover.destination"),
+    validation = Rule::new(format!("!{HAS_FAILOVER} || {DESTINATION_COUNT} == 0 || !self.spec.output.destinations.exists(entry, has(entry.ordered) && entry.ordered)"))
+        .message("failover can't stand beside an ordered entry, since moved events would overtake waiting ones: remove one of the two")
+        .field_path(".spec.placement.failover"),
     validation = Rule::new(FENCE).message(FENCED).field_path(".status.owner"),
     printcolumn(
         name = "Ready",
@@ -380,7 +388,7 @@ pub struct IngestorStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub handshakes: Option<i64>,
-    /// Conditions of the types Accepted, Ready and Degraded; Unauthenticated where anybody may send, Protected where events are to have two copies, Silent where `silentAfter` is set, and `HookHealthy` where `register` is.
+    /// Conditions of the types Accepted, Ready and Degraded; Unauthenticated where anybody may send, Protected where events are to have two copies, Silent where `silentAfter` is set, `HookHealthy` where `register` is, and `RegionsAgree` and `FailingOver` with `placement`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,

@@ -11,6 +11,7 @@ pub mod condition;
 mod crds;
 pub mod decision;
 pub mod destination;
+pub mod drill;
 pub mod duration;
 pub mod ingestor;
 mod json_schema;

@@ -29,7 +29,7 @@ mod send_result;
 pub(crate) mod simulation;
 mod supervisor;
 
-use std::{collections::HashMap, fmt, num::NonZeroUsize, sync::Arc};
+use std::{collections::HashMap, fmt, net::SocketAddr, num::NonZeroUsize, sync::Arc};
 
 use ipnet::IpNet;
 use kube::Client;
@@ -41,7 +41,7 @@ use self::{
     broker::BrokerPool, http::HttpClient, metrics::Metrics, pacing::Pacing, supervisor::Supervisor,
 };
 pub use self::{
-    objects::{ObjectCache, ObjectName},
+    objects::{DestinationProbe, ObjectCache, ObjectName},
     pools::Pools,
 };
 use base::{
@@ -158,6 +158,8 @@ pub struct Forwarder {
     pub allowed_networks: Vec<IpNet>,
     /// Kafka brokers and NATS servers that Destinations may name, each as `host:port`.
     pub allowed_brokers: Vec<String>,
+    /// Address of the gateway's listener for the sink of drills. `None`: it has none.
+    pub drill_sink: Option<SocketAddr>,
     pub pools: Pools,
     /// No request begins while this is false: another gateway may have adopted the journal.
     pub has_lease: Condition,

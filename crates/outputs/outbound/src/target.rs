@@ -7,7 +7,7 @@ mod sign;
 
 use std::{
     collections::BTreeMap,
-    net::{Ipv4Addr, Ipv6Addr},
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     time::Duration,
 };
 
@@ -28,6 +28,7 @@ use api::{
     DestinationSpec,
     annotations::DELIVER_TO,
     destination::{DestinationReason, Receiver, ValueRef},
+    drill,
     receiver::ReceiverSpec,
 };
 use journal::outgoing::NotSent;
@@ -68,6 +69,8 @@ pub(crate) struct Target {
     pub(crate) allowed_networks: Vec<IpNet>,
     /// True if the Namespace's annotation lists the receiver. It is then reached without a proxy.
     pub(crate) is_listed: bool,
+    /// The gateway's own listener, if the receiver is the sink of drills.
+    drill_sink: Option<SocketAddr>,
 }
 
 impl Target {
@@ -133,6 +136,7 @@ impl Target {
             other_keys: keys.collect(),
             allowed_networks: Vec::new(),
             is_listed: false,
+            drill_sink: None,
         })
     }
 
@@ -184,6 +188,26 @@ impl Target {
             return Ok(());
         }
         self.check_pager_host()
+    }
+
+    /// Leads the URL of the drills' sink in `namespace` to the gateway's `listener`, and refuses other URLs of its host.
+    pub(crate) fn route_drill_sink(
+        &mut self,
+        listener: Option<SocketAddr>,
+        namespace: &Namespace,
+    ) -> Result<(), NotSent> {
+        if self.uri.host() != Some(drill::SINK_HOST) {
+            return Ok(());
+        }
+        let url = drill::sink_url(&namespace.name_any());
+        if self.uri != *url {
+            let host = drill::SINK_HOST;
+            let message =
+                format!("{host} is reserved for drills: its only URL in this namespace is {url}");
+            return Err(not_sent(DestinationReason::AddressRefused, &message));
+        }
+        self.drill_sink = listener;
+        Ok(())
     }
 
     /// Refuses a PagerDuty URL outside of `pagerduty.com`, so that the integration key isn't sent to another host.

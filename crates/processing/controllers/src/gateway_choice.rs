@@ -10,13 +10,14 @@ use bytes::Bytes;
 use decide::names;
 use feed::{Object, SourceError, tails::Line};
 
-use crate::{Context, Gateway, JournalRole, gateway_ring, sources::cursor};
+use crate::{Context, Gateway, JournalRole, sources::cursor};
 use api::Ingestor;
 use base::{Bucket, IngestorUid, Key, KeyHash, LogId};
 use journal::{
     batch::{Batch, BatchCounts, BatchError, SourceEvent},
     facts::Refusal,
 };
+use remote::gateway_ring;
 
 /// Wait for the current gateway before a failover. Reconnecting to it, or starting this core, takes less.
 const FAILOVER_AFTER: Duration = Duration::from_secs(10);

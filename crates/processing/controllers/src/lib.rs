@@ -10,7 +10,6 @@ mod context;
 pub mod destinations;
 pub mod events;
 mod gateway_choice;
-pub mod gateway_ring;
 pub mod ingestors;
 mod journal_role;
 mod loops;

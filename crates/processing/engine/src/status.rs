@@ -5,6 +5,7 @@ mod history;
 mod journal_usage;
 pub(crate) mod journals;
 pub(crate) mod missing;
+mod placement;
 mod refused;
 pub(crate) mod registration;
 mod silence;
@@ -123,7 +124,10 @@ pub(crate) fn compute_fleet_status(
         (ConditionType::Ready, Some(ready_condition(inputs))),
         (ConditionType::Degraded, Some(degraded)),
         (ConditionType::Unauthenticated, unauthenticated),
-        (ConditionType::Protected, protected_condition(inputs)),
+        (
+            ConditionType::Protected,
+            placement::protected_condition(inputs),
+        ),
         (ConditionType::Silent, silent),
     ];
     let old_conditions = stored_status.map_or(&[][..], |status| status.conditions.as_slice());
@@ -139,6 +143,7 @@ pub(crate) fn compute_fleet_status(
     let own_types = ConditionType::ALL.map(ConditionType::as_str);
     let is_foreign = |condition: &&Condition| !own_types.contains(&condition.type_.as_str());
     conditions.extend(old_conditions.iter().filter(is_foreign).cloned());
+    placement::update_conditions(&mut conditions, inputs);
     let destinations = forward::destinations(inputs);
     let counters = counters(&inputs.tally, stored_status);
     let dead_letters = destinations.iter().map(|entry| entry.dead_lettered);
@@ -421,16 +426,11 @@ fn unauthenticated_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState
     Some(condition_true(Reason::AnyonesToken, message))
 }
 
-/// Returns the condition `Protected`, if the spec asks for two copies: whether the last event reached two regions.
-fn protected_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
-    let placement = inputs.ingestor.spec.placement.as_ref();
-    placement.filter(|placement| placement.copies > 1)?;
-    Some(if inputs.facts.is_some_and(|facts| facts.single) {
-        let message = "only one region accepts events: new events are lost if its disks are lost";
-        condition_false(Reason::SingleCopy, message)
-    } else {
-        condition_true(Reason::AsExpected, "two regions store each event")
-    })
+/// Replaces, adds or removes a condition. It keeps its place, since another order would count as a change.
+fn replace_condition(conditions: &mut Vec<Condition>, kind: &str, condition: Option<Condition>) {
+    let place = conditions.iter().position(|it| it.type_ == kind);
+    let place = place.map_or(conditions.len()..conditions.len(), |at| at..at + 1);
+    conditions.splice(place, condition);
 }
 
 fn condition_true(reason: Reason, message: impl Into<String>) -> ConditionState {

@@ -73,6 +73,9 @@ pub fn environment() -> Vec<(String, String)> {
 /// Prefix of the environment variables that set this program's settings.
 pub const ENV_PREFIX: &str = "ZEN_FABRIC_";
 
+/// Second variable of `--ring`. The chart sets this one, since older images refuse an unknown one with [`ENV_PREFIX`].
+const RING_VARIABLE: &str = "ZEN_RING";
+
 /// Settings that each process needs for itself, such as its data directory. `dev` doesn't pass them on to its cores.
 const PER_PROCESS_SETTINGS: [&str; 5] = [
     "data-dir",
@@ -116,11 +119,14 @@ impl LoadedConfig {
         let mut problems = Vec::new();
         let mut env_vars: BTreeMap<String, String> = environment
             .into_iter()
-            .filter(|(name, _)| name.starts_with(ENV_PREFIX))
+            .filter(|(name, _)| name.starts_with(ENV_PREFIX) || name == RING_VARIABLE)
             .filter(|(name, value)| !is_service_link(name, value))
             .collect();
         for setting in SETTINGS {
-            let variable = setting.variable();
+            let mut variable = setting.variable();
+            if setting.name == "ring" && !env_vars.contains_key(&variable) {
+                RING_VARIABLE.clone_into(&mut variable);
+            }
             let layers = [
                 (Origin::Environment, env_vars.remove(&variable)),
                 (Origin::Flag, flags.get(setting.name).map(str::to_owned)),
@@ -142,6 +148,7 @@ impl LoadedConfig {
                 }
             }
         }
+        env_vars.remove(RING_VARIABLE);
         problems.extend(env_vars.into_keys().map(|variable| Problem {
             place: variable,
             message: "names no setting; `zen-fabric config` lists them all".to_owned(),

@@ -117,6 +117,7 @@ fn check_fleet(config: &Config, problems: &mut Problems) {
     problems.require_within("replicas", fleet.replicas, 1..=25, "");
     for (name, addresses) in [
         ("gateways", &fleet.gateways),
+        ("ring", &config.ring.gateways),
         ("peer-address", &fleet.peer_address),
     ] {
         let mut addresses = addresses.iter().flat_map(|text| text.split(','));
@@ -301,6 +302,8 @@ fn check_ports(config: &Config, problems: &mut Problems) {
     let with_region = |other| fleet.regions.as_ref().and(other);
     let teams = fleet.teams_port;
     let teams = teams.map(|port| ("teams-port", fleet.teams_bind, port));
+    let ring = config.ring.gateways.as_ref();
+    let ring = ring.map(|_| ("ring-port", fleet.journal_bind, config.ring.port));
     // Pairs of sockets that one process may have; `dev` picks free ports for its cores.
     let pairs = [
         (gateway, Some(admin)),
@@ -317,6 +320,10 @@ fn check_ports(config: &Config, problems: &mut Problems) {
         (admin, teams),
         (journal, teams),
         (region, with_region(teams)),
+        (gateway, ring),
+        (admin, ring),
+        (journal, ring),
+        (region, with_region(ring)),
     ];
     for ((name, bind, port), other_socket) in pairs {
         if let Some((other_name, other_bind, other_port)) = other_socket

@@ -354,6 +354,17 @@ settings! {
         "store-journal" GATEWAY "NAME" => journal: Option<String> = None,
     }
 
+    /// Settings of the ring, which gives each delivery one gateway that stores it.
+    #[derive(Clone, Debug)]
+    #[non_exhaustive]
+    pub struct Ring in ring {
+        /// Ring addresses of all gateways, or a headless Service, which is resolved every 2 s. A repeated delivery is
+        /// then recognised at any gateway. The variable `ZEN_RING` sets it too
+        "ring" SERVED "HOST:PORT,…" => gateways: Option<String> = None,
+        /// Port for other gateways of the ring, on --journal-bind
+        "ring-port" SERVED "PORT" => port: u16 = 8088,
+    }
+
     /// Settings of the fleet (all gateways and cores of one installation), and of this process within it.
     #[derive(Clone, Debug)]
     pub struct Fleet in fleet {

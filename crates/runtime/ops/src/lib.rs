@@ -5,6 +5,7 @@
 pub mod admin;
 pub mod clock;
 mod compat;
+pub mod delivery_span;
 pub mod escaped;
 pub mod kube;
 pub mod memory;

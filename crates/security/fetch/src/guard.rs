@@ -47,6 +47,8 @@ pub struct SsrfGuard {
     may_use_proxy: bool,
     /// Settings for TLS instead of those of the trust store.
     tls: Option<Arc<ClientConfig>>,
+    /// A listener of this process that gets every request, whatever its host.
+    own_listener: Option<SocketAddr>,
 }
 
 #[derive(Debug)]
@@ -86,6 +88,7 @@ impl SsrfGuard {
             }),
             may_use_proxy: true,
             tls: None,
+            own_listener: None,
         }
     }
 
@@ -95,6 +98,16 @@ impl SsrfGuard {
         Self {
             may_use_proxy: false,
             ..self.clone()
+        }
+    }
+
+    /// Returns a client that shares this one's limits, and connects only to `listener`. That address isn't checked, so
+    /// it must not come from a user.
+    #[must_use]
+    pub fn to_own_listener(&self, listener: SocketAddr) -> Self {
+        Self {
+            own_listener: Some(listener),
+            ..self.direct()
         }
     }
 
@@ -281,6 +294,9 @@ impl SsrfGuard {
         target: &Target,
         networks: &[IpNet],
     ) -> Result<Vec<SocketAddr>, Error> {
+        if let Some(listener) = self.own_listener {
+            return Ok(vec![listener]);
+        }
         let (host, options) = (target.host.clone(), &self.inner.options);
         let mut addresses = match options.resolver.resolve(&host, target.port).await {
             Ok(addresses) => addresses,

@@ -196,6 +196,14 @@ pub struct JournalUsage {
     pub dead_letters: u64,
 }
 
+/// Reasons and messages of the conditions of an Ingestor with `placement`. `None`: the gateway doesn't judge one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PlacementReport {
+    pub regions_agree: Option<ForwardProblem>,
+    pub failing_over: Option<ForwardProblem>,
+}
+
 /// State of one Ingestor at a gateway, which a core writes into the Ingestor's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(
@@ -241,6 +249,7 @@ pub struct IngestorState {
     /// `None`: the Ingestor has no `register`, or the gateway runs a release that ignores it.
     pub registration: Option<HookReport>,
     pub journal_usage: JournalUsage,
+    pub placement: PlacementReport,
     /// True if the UID is a Destination's. `destinations` then has the queues that deleted Ingestors left for it.
     pub is_of_destination: bool,
 }

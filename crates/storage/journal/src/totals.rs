@@ -64,6 +64,9 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         usage.dead_letters = usage.dead_letters.saturating_add(other_usage.dead_letters);
         usage.last_evicted_at = usage.last_evicted_at.max(other_usage.last_evicted_at);
         merged.handshakes = merged.handshakes.saturating_add(other.handshakes);
+        let placement = &mut merged.placement;
+        keep_worse_condition(&mut placement.regions_agree, other.placement.regions_agree);
+        keep_worse_condition(&mut placement.failing_over, other.placement.failing_over);
         merged.single |= other.single;
         merged.lacks_forwarding |= other.lacks_forwarding;
         merged.lacks_shaping |= other.lacks_shaping;
@@ -87,6 +90,17 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         }
         merged
     })
+}
+
+/// Merges what two gateways say of a condition of `placement`. The result doesn't depend on their order.
+fn keep_worse_condition(kept: &mut Option<ForwardProblem>, other: Option<ForwardProblem>) {
+    let rank = |condition: &ForwardProblem| match &*condition.reason {
+        "AsExpected" => 0,
+        "NotCompared" => 1,
+        _ => 2,
+    };
+    let both = kept.take().into_iter().chain(other);
+    *kept = both.max_by_key(|it| (rank(it), it.message.clone()));
 }
 
 /// Merges the histories of two gateways: all events are there only from the later beginning on. The worse problem

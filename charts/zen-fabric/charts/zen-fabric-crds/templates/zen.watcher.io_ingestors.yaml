@@ -648,6 +648,40 @@ spec:
                     maximum: 2.0
                     minimum: 1.0
                     type: integer
+                  failover:
+                    description: >-
+                      Sends new events to the next region while a Destination is down in the
+                      preferred one. Earlier events wait where they are.
+                    properties:
+                      after:
+                        description: "Time for which deliveries must fail before new events move, from 10s to 1h. Default: `30s`."
+                        maxLength: 22
+                        minLength: 2
+                        pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be at least 10s and at most 1h
+                          rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 10 && s <= 3600)"
+                      destination:
+                        description: >-
+                          Name of an entry of `output.destinations`. It also counts as down while the
+                          Destination is missing or paused.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                      returnAfter:
+                        description: "Time for which deliveries must work again before new events return, from 10s to 1h. Default: `2m`."
+                        maxLength: 22
+                        minLength: 2
+                        pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be at least 10s and at most 1h
+                          rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 10 && s <= 3600)"
+                    required:
+                    - destination
+                    type: object
                   regions:
                     description: "Regions that may store events, the preferred one first. While a region is unavailable, the next one gets them. Empty: all regions. Each Ingestor then prefers a different one, so that the work spreads by the regions' weights."
                     items:
@@ -665,6 +699,8 @@ spec:
                 x-kubernetes-validations:
                 - message: "two copies need two regions: name another one, or none for all"
                   rule: self.copies < 2 || !has(self.regions) || self.regions.size() != 1
+                - message: "failover can't stand beside copies: 2, with which both regions deliver each event: remove one of the two"
+                  rule: self.copies < 2 || !has(self.failover)
               silentAfter:
                 description: "Longest time without an event, 1m to 100d, such as `26h` or `7d`. After that, an Observation of the type `sender_silent` says so, and another one when the next event has come. With it, a request needs no body. Absent: silence isn't reported."
                 maxLength: 22
@@ -2307,7 +2343,8 @@ spec:
                 description: >-
                   Conditions of the types Accepted, Ready and Degraded; Unauthenticated where
                   anybody may send, Protected where events are to have two copies, Silent where
-                  `silentAfter` is set, and `HookHealthy` where `register` is.
+                  `silentAfter` is set, `HookHealthy` where `register` is, and `RegionsAgree` and
+                  `FailingOver` with `placement`.
                 items:
                   description: One aspect of the state.
                   properties:
@@ -3109,6 +3146,12 @@ spec:
         - fieldPath: .spec.source.webhook.response.after
           message: "after can't stand beside placement: another region may store the event, and answers at once"
           rule: "!(has(self.spec.source.webhook) && has(self.spec.source.webhook.response) && has(self.spec.source.webhook.response.after)) || !has(self.spec.placement)"
+        - fieldPath: .spec.placement.failover.destination
+          message: must be the name of an entry of output.destinations
+          rule: "!(has(self.spec.placement) && has(self.spec.placement.failover)) || ((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) > 0 && self.spec.output.destinations.exists(entry, entry.name == self.spec.placement.failover.destination))"
+        - fieldPath: .spec.placement.failover
+          message: "failover can't stand beside an ordered entry, since moved events would overtake waiting ones: remove one of the two"
+          rule: "!(has(self.spec.placement) && has(self.spec.placement.failover)) || (has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) == 0 || !self.spec.output.destinations.exists(entry, has(entry.ordered) && entry.ordered)"
         - fieldPath: .status.owner
           message: "never goes, its epoch never falls, and at the same epoch the holder stays: a later owner has written"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.owner) || (has(self.status) && has(self.status.owner) && (self.status.owner.epoch > oldSelf.status.owner.epoch || (self.status.owner.epoch == oldSelf.status.owner.epoch && self.status.owner.holder == oldSelf.status.owner.holder)))"

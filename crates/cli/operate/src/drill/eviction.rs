@@ -3,8 +3,9 @@
 use std::{slice, time::Duration};
 
 use super::{
-    Drill, Error, POLL_INTERVAL,
+    Disturbance, Drill, Error, POLL_INTERVAL,
     fixture::Fixture,
+    gateway_loss::{self, GatewayLoss},
     judge::{Timeline, format_duration},
     pods::{Kind, Pods, Target},
     report::Report,
@@ -42,6 +43,10 @@ pub(super) async fn run(
     let fleet = &drill.fleet_client;
     let pods = Pods { fleet };
     let target = pods.choose(kind, streams).await?;
+    let is_loss = drill.args.kind == Disturbance::GatewayLoss;
+    if is_loss {
+        gateway_loss::check_guards(fleet).await?;
+    }
     pods.check_evictable(&target).await?;
     if target.peer_count == 0 && !drill.args.accept_outage {
         return Err(match kind {
@@ -49,11 +54,18 @@ pub(super) async fn run(
             Kind::Leader | Kind::Core => Error::OnlyCore(target.name).into(),
         });
     }
+    let plan = if is_loss {
+        gateway_loss::PLAN.to_owned()
+    } else if drill.args.dry_run {
+        format!("{}. It would be evicted.", describe(&target))
+    } else {
+        describe(&target)
+    };
     if drill.args.dry_run {
-        writeln!(streams.out, "{}. It would be evicted.", describe(&target))?;
+        writeln!(streams.out, "{plan}")?;
         return Ok(None);
     }
-    writeln!(streams.err, "{}", describe(&target))?;
+    writeln!(streams.err, "{plan}")?;
     let eviction = Eviction {
         drill,
         pods,
@@ -108,17 +120,31 @@ impl Eviction<'_> {
 
     /// Evicts the target while events are sent, and reports what senders saw.
     async fn measure(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
-        let (drill, args, pod) = (self.drill, self.drill.args, &self.target.name);
+        let (drill, args) = (self.drill, self.drill.args);
         let fixtures = slice::from_ref(&self.fixture);
         let endpoint = self.fixture.open_endpoint().await?;
         let traffic = drill.start_traffic(&endpoint, fixtures, streams).await?;
         let warmed_up_at = traffic.elapsed();
         tokio::time::sleep(args.calm).await;
 
-        let disturbed_at = traffic.elapsed();
-        self.pods.evict(&self.target).await?;
+        let loss = if args.kind == Disturbance::GatewayLoss {
+            writeln!(
+                streams.err,
+                "limiting the rate until a gateway has a backlog"
+            )?;
+            Some(GatewayLoss::prepare(drill, &self.fixture, &self.target).await?)
+        } else {
+            None
+        };
+        let target = loss.as_ref().map_or(&self.target, |loss| &loss.target);
+        let (pod, disturbed_at) = (&target.name, traffic.elapsed());
+        self.pods.evict(target).await?;
         writeln!(streams.err, "{pod} is evicted")?;
-        let recovery = self.await_recovery(&traffic, disturbed_at, streams).await;
+        let recovery = Box::pin(self.await_recovery(target, &traffic, disturbed_at, streams));
+        let recovery = match &loss {
+            Some(loss) => Box::pin(loss.accompany(recovery)).await?,
+            None => recovery.await,
+        };
         let finding = match &recovery {
             Ok(recovered_at) => {
                 let took = format_duration(recovered_at.saturating_sub(disturbed_at));
@@ -140,7 +166,10 @@ impl Eviction<'_> {
             recovered_at: recovery.ok(),
             ended_at: traffic.elapsed(),
         };
-        let summary = format!("The {} {pod} was evicted.", args.kind.as_str());
+        let summary = match &loss {
+            Some(loss) => loss.summary(),
+            None => format!("The {} {pod} was evicted.", args.kind.as_str()),
+        };
         drill
             .conclude(&traffic, fixtures, &timeline, vec![finding], summary)
             .await
@@ -149,6 +178,7 @@ impl Eviction<'_> {
     /// Waits until the fleet has recovered. Returns when that was, or what was still wrong at the timeout.
     async fn await_recovery(
         &self,
+        target: &Target,
         traffic: &Traffic,
         evicted_at: Duration,
         streams: &mut Streams<'_>,
@@ -156,7 +186,7 @@ impl Eviction<'_> {
         loop {
             // The check takes seconds, since it waits for the leader's next renewal.
             let checked_at = traffic.elapsed();
-            let problems = match self.pods.recovery_problems(&self.target, streams).await {
+            let problems = match self.pods.recovery_problems(target, streams).await {
                 Ok(problems) if problems.is_empty() => return Ok(checked_at),
                 Ok(problems) => problems.join("; "),
                 // The API server may be briefly unavailable, so the check is repeated.

@@ -3,25 +3,25 @@
 //! The Ingestor is also the lock: its name is fixed, so a second drill can't begin. A running drill keeps changing an
 //! annotation on it. If that stands still, its drill was killed, and the next one removes the Ingestor.
 
+mod sink;
+
 use std::time::Duration;
 
 use kube::{Client, Resource as _};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::{Value, json};
+use uuid::Uuid;
 
-use api::{Ingestor, Observation, annotations::SOURCE_LABEL};
+use api::{Ingestor, Observation, annotations::SOURCE_LABEL, drill::NAME};
 use command::{
     Streams,
     cluster::{self, escape_query, text_at},
 };
 use ops::kube::failure::Failure;
 
-/// Name of the Ingestor and of the Secret that a drill creates.
-pub(super) const NAME: &str = "zen-fabric-drill";
-
 /// Annotation on a drill's Ingestor: id of the drill that created it.
 const RUN_ANNOTATION: &str = "zen.io/drill";
-/// Annotation on a drill's Ingestor: a number that rises while the drill runs, so that others leave the Ingestor alone.
+/// Annotation on a drill's Ingestor: a value that changes while the drill runs, so that others leave the Ingestor alone.
 const BEAT_ANNOTATION: &str = "zen.io/drill-beat";
 
 const BEAT_INTERVAL: Duration = Duration::from_secs(3);
@@ -48,14 +48,22 @@ pub(super) enum Error {
     )]
     Foreign { namespace: String },
     #[error(
-        "no gateway serves the Ingestor {namespace}/{NAME} after {READY_TIMEOUT:?}: {why}. Gateways read Secrets only where a RoleBinding allows it: apply deploy/rbac/secrets.yaml there, or choose another --events-namespace"
+        "the {0} exists, and isn't from a drill: rename it, or choose another --events-namespace"
     )]
-    NotServed { namespace: String, why: String },
-    #[error("cannot make the Ingestor of the drill")]
+    NameTaken(String),
+    #[error(
+        "no gateway serves the Ingestor {namespace}/{name} after {READY_TIMEOUT:?}: {why}. Gateways read Secrets only where a RoleBinding allows it: apply deploy/rbac/secrets.yaml there, or choose another --events-namespace"
+    )]
+    NotServed {
+        namespace: String,
+        name: &'static str,
+        why: String,
+    },
+    #[error("cannot make the objects of the drill")]
     Call(#[from] Failure),
 }
 
-/// The objects that one drill creates in a cluster: an Ingestor, a Secret and Observations.
+/// The objects that one drill creates in a cluster: an Ingestor, a Secret, Observations, and those of [`sink`].
 pub(super) struct Fixture {
     pub(super) client: Client,
     pub(super) namespace: String,
@@ -71,7 +79,7 @@ impl Fixture {
     pub(super) async fn create_ingestor(&self, streams: &mut Streams<'_>) -> Result<String, Error> {
         loop {
             let uri = self.ingestors_path();
-            let object = self.object_name("ingestor");
+            let object = self.ingestor_name(NAME);
             let ingestor = ingestor_manifest(&self.run_id, &self.regions);
             match cluster::create(&self.client, object, uri, &ingestor).await {
                 Ok(created) => return Ok(text_at(&created, "/metadata/uid").to_owned()),
@@ -85,7 +93,7 @@ impl Fixture {
 
     /// Removes the objects of another drill, if its heartbeat has stopped. Fails if it still runs.
     async fn remove_stale(&self, streams: &mut Streams<'_>) -> Result<(), Error> {
-        let Some(before) = self.stored_ingestor().await? else {
+        let Some(before) = self.stored_ingestor(NAME).await? else {
             return Ok(());
         };
         let namespace = self.namespace.clone();
@@ -97,19 +105,21 @@ impl Fixture {
             "there is an Ingestor of another drill: looking for {STALE_AFTER:?} whether that one still lives"
         ));
         tokio::time::sleep(STALE_AFTER).await;
-        let Some(after) = self.stored_ingestor().await? else {
+        let Some(after) = self.stored_ingestor(NAME).await? else {
             return Ok(());
         };
-        if run_id(&after) != run_id(&before) || beat_count(&after) != beat_count(&before) {
+        if run_id(&after) != run_id(&before) || last_beat(&after) != last_beat(&before) {
             return Err(Error::Running { namespace });
         }
         report("it was killed: removing what it has left");
-        Ok(self.remove_all().await?)
+        // Its unsent events go to the sink of this drill, which ignores them.
+        self.remove_dependents().await?;
+        Ok(self.delete_ingestor().await?)
     }
 
     pub(super) async fn delete_ingestor(&self) -> Result<(), Failure> {
         let uri = format!("{}/{NAME}", self.ingestors_path());
-        cluster::delete(&self.client, self.object_name("ingestor"), uri).await
+        cluster::delete(&self.client, self.ingestor_name(NAME), uri).await
     }
 
     /// Creates the drill's Secret, and waits until its Ingestor's endpoint accepts events. Returns the URL.
@@ -122,10 +132,15 @@ impl Fixture {
         self.remove_secret().await?;
         let uri = self.secrets_path();
         cluster::create(&self.client, self.object_name("secret"), uri, &secret).await?;
+        self.await_served(NAME).await
+    }
+
+    /// Waits until gateways serve the current spec of an Ingestor. Returns its URL.
+    pub(super) async fn await_served(&self, name: &'static str) -> Result<String, Error> {
         let mut why = "it has no status".to_owned();
         let polling = async {
             loop {
-                let stored = self.stored_ingestor().await?.unwrap_or_default();
+                let stored = self.stored_ingestor(name).await?.unwrap_or_default();
                 match served_url(&stored) {
                     Ok(url) => return Ok::<_, Error>(url),
                     Err(reason) => why = reason,
@@ -135,18 +150,22 @@ impl Fixture {
         };
         let url = tokio::time::timeout(READY_TIMEOUT, polling).await;
         let namespace = self.namespace.clone();
-        url.map_err(|_elapsed| Error::NotServed { namespace, why })?
+        url.map_err(|_elapsed| Error::NotServed {
+            namespace,
+            name,
+            why,
+        })?
     }
 
-    /// Keeps raising a counter in an annotation of the Ingestor, which shows other drills that this one is alive.
+    /// Keeps changing an annotation of the Ingestor, which shows other drills that this one is alive.
     /// Returns only when the Ingestor was deleted; other errors are ignored.
     pub(super) async fn heartbeat_until_deleted(&self) {
         let uri = format!("{}/{NAME}", self.ingestors_path());
-        for number in 1_u64.. {
+        loop {
             tokio::time::sleep(BEAT_INTERVAL).await;
-            let annotations = json!({ BEAT_ANNOTATION: number.to_string() });
+            let annotations = json!({ BEAT_ANNOTATION: Uuid::new_v4().to_string() });
             let body = json!({ "metadata": { "annotations": annotations } });
-            let object = self.object_name("ingestor");
+            let object = self.ingestor_name(NAME);
             let patched = cluster::merge_patch(&self.client, object, uri.clone(), &body).await;
             if patched.is_err_and(|failure| failure.cause.code() == Some(404)) {
                 return;
@@ -162,31 +181,53 @@ impl Fixture {
             Some((uid.to_owned(), id.as_str()?.to_owned()))
         };
         let object = self.object_name("observations of");
-        cluster::list(&self.client, &object, &self.observations_path(), parse).await
+        cluster::list(&self.client, &object, &self.observations_path(NAME), parse).await
     }
 
-    /// Removes all objects with the drill's name, if this drill has created them.
-    pub(super) async fn remove_if_ours(&self) -> Result<(), Failure> {
-        match self.stored_ingestor().await? {
-            Some(stored) if run_id(&stored) == self.run_id => self.remove_all().await,
-            Some(_) | None => Ok(()),
+    /// Removes all objects with the drill's name, if this drill has created them. Returns the number of unsent events.
+    pub(super) async fn remove_if_ours(&self) -> Result<i64, Failure> {
+        let stored = self.stored_ingestor(NAME).await?;
+        if stored.is_none_or(|stored| run_id(&stored) != self.run_id) {
+            return Ok(0);
         }
+        let removing = async {
+            let unsent = self.await_empty_queue().await;
+            self.remove_dependents().await.map(|()| unsent)
+        };
+        // This can take longer than `STALE_AFTER`, so the heartbeat goes on.
+        let unsent = tokio::select! {
+            removed = Box::pin(removing) => removed?,
+            () = self.heartbeat_until_deleted() => return Ok(0),
+        };
+        self.delete_ingestor().await?;
+        unsent
     }
 
-    /// Deletes the drill's Secret, Observations and Ingestor. The deletion of Observations is repeated while more
-    /// arrive.
-    async fn remove_all(&self) -> Result<(), Failure> {
-        // The Ingestor goes last: as long as it is there, the next drill knows that something is left.
+    /// Deletes the drill's Secret, sink and Observations. The Ingestor goes last: as long as it is there, the next
+    /// drill knows that something is left.
+    async fn remove_dependents(&self) -> Result<(), Failure> {
         self.remove_secret().await?;
+        if self.has_destination().await? {
+            self.remove_sink().await?;
+        }
+        self.remove_observations(NAME).await
+    }
+
+    /// Deletes the Observations of an Ingestor, and repeats that while more arrive.
+    async fn remove_observations(&self, ingestor: &str) -> Result<(), Failure> {
+        let (object, path) = (
+            self.object_name("observations of"),
+            self.observations_path(ingestor),
+        );
         for _ in 0..MAX_SWEEPS {
-            let object = self.object_name("observations of");
-            cluster::delete(&self.client, object, self.observations_path()).await?;
+            cluster::delete(&self.client, object.clone(), path.clone()).await?;
             tokio::time::sleep(SWEEP_INTERVAL).await;
-            if self.list_observations().await?.is_empty() {
+            let remaining = cluster::list(&self.client, &object, &path, |_| Some(())).await?;
+            if remaining.is_empty() {
                 break;
             }
         }
-        self.delete_ingestor().await
+        Ok(())
     }
 
     async fn remove_secret(&self) -> Result<(), Failure> {
@@ -194,9 +235,13 @@ impl Fixture {
         cluster::delete(&self.client, self.object_name("secret"), uri).await
     }
 
-    async fn stored_ingestor(&self) -> Result<Option<Value>, Failure> {
-        let uri = format!("{}/{NAME}", self.ingestors_path());
-        cluster::get_optional(&self.client, self.object_name("ingestor"), uri).await
+    async fn stored_ingestor(&self, name: &str) -> Result<Option<Value>, Failure> {
+        let uri = format!("{}/{name}", self.ingestors_path());
+        cluster::get_optional(&self.client, self.ingestor_name(name), uri).await
+    }
+
+    fn ingestor_name(&self, name: &str) -> String {
+        format!("ingestor {}/{name}", self.namespace)
     }
 
     fn object_name(&self, kind: &str) -> String {
@@ -211,9 +256,12 @@ impl Fixture {
         format!("/api/v1/namespaces/{}/secrets", self.namespace)
     }
 
-    fn observations_path(&self) -> String {
+    fn observations_path(&self, ingestor: &str) -> String {
         let collection = Observation::url_path(&(), Some(&self.namespace));
-        format!("{collection}?labelSelector={}", escape_query(&selector()))
+        format!(
+            "{collection}?labelSelector={}",
+            escape_query(&selector(ingestor))
+        )
     }
 }
 
@@ -244,16 +292,21 @@ fn ingestor_manifest(drill_id: &str, regions: &[String]) -> Value {
     ingestor
 }
 
-/// Returns the label selector for the Observations of the drill's events.
-pub(super) fn selector() -> String {
-    format!("{SOURCE_LABEL}={NAME}")
+/// Returns the label selector for the Observations of an Ingestor.
+pub(super) fn selector(ingestor: &str) -> String {
+    format!("{SOURCE_LABEL}={ingestor}")
+}
+
+/// Returns the number in the id of an event. `None`: the event isn't one of the drill `run_id`.
+pub(super) fn event_number(run_id: &str, id: &str) -> Option<usize> {
+    id.strip_prefix(run_id)?.strip_prefix('-')?.parse().ok()
 }
 
 fn run_id(ingestor: &Value) -> &str {
     text_at(ingestor, "/metadata/annotations/zen.io~1drill")
 }
 
-fn beat_count(ingestor: &Value) -> &str {
+fn last_beat(ingestor: &Value) -> &str {
     text_at(ingestor, "/metadata/annotations/zen.io~1drill-beat")
 }
 
@@ -269,6 +322,9 @@ fn served_url(ingestor: &Value) -> Result<String, String> {
         if condition["status"] != "True" {
             return Err(text_at(condition, "/message").to_owned());
         }
+    }
+    if ingestor.pointer("/status/observedGeneration") != ingestor.pointer("/metadata/generation") {
+        return Err("no core has reported on its last change".to_owned());
     }
     match text_at(ingestor, "/status/endpoint") {
         "" => Err("its status has no endpoint".to_owned()),

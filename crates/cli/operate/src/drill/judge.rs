@@ -199,7 +199,11 @@ fn check_max_latency(verdict: &Verdict, limit: Option<Duration>) -> Finding {
 }
 
 /// Compares a time in milliseconds with its limit. `subject` begins the sentence about it.
-fn check_limit(subject: &str, measured: Option<f64>, limit: Option<Duration>) -> Finding {
+pub(super) fn check_limit(
+    subject: &str,
+    measured: Option<f64>,
+    limit: Option<Duration>,
+) -> Finding {
     let Some(measured) = measured else {
         return Finding::failed(format!("{subject} nothing that could be measured"));
     };

@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::{Value, json};
 
+use super::gateway_pod::GatewayPod;
 use crate::{
     check,
     fleet::{Fleet, FleetClient},
@@ -11,14 +12,10 @@ use crate::{
 use base::Bucket;
 use command::{
     Failure as CommandFailure, Streams,
-    cluster::{self, escape_query, text_at},
+    cluster::{self, text_at},
 };
 use coordination::{names::PodName, records::MemberState};
 use ops::kube::failure::Failure;
-
-/// Label selector of the gateways' Pods, as the chart sets the labels.
-const GATEWAY_SELECTOR: &str =
-    "app.kubernetes.io/name=zen-fabric,app.kubernetes.io/component=gateway";
 
 /// Longest time that the leader gets to renew its Lease, which it does every 2 s.
 const LEASE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,7 +39,9 @@ pub(super) struct Target {
     pub(super) kind: Kind,
     pub(super) name: String,
     /// UID of the Pod, since another Pod may come under the same name.
-    uid: String,
+    pub(super) uid: String,
+    /// Time from SIGTERM to SIGKILL. `None`: what the Pod's spec says.
+    pub(super) grace_period: Option<Duration>,
     /// Number of working Pods of the same kind, which take over when the Pod is evicted.
     pub(super) peer_count: usize,
     /// Buckets that the Pod owns; a gateway has none.
@@ -110,6 +109,7 @@ impl Pods<'_> {
             kind,
             name: name.0.to_string(),
             uid: uid(&pod),
+            grace_period: None,
             peer_count: active_cores(&fleet).filter(|pod| **pod != name).count(),
             buckets: owned.map(|(bucket, _)| *bucket).collect(),
         })
@@ -124,6 +124,7 @@ impl Pods<'_> {
             kind: Kind::Gateway,
             name,
             uid,
+            grace_period: None,
             peer_count: ready.len(),
             buckets: BTreeSet::new(),
         })
@@ -131,15 +132,9 @@ impl Pods<'_> {
 
     /// Returns the name and UID of each gateway that is Ready and not terminating.
     async fn ready_gateways(&self) -> Result<BTreeSet<(String, String)>, Failure> {
-        let ready = |pod: &Value| is_ready(pod).then(|| (name(pod), uid(pod)));
-        let object = format!("pods {}/{GATEWAY_SELECTOR}", self.fleet.namespace());
-        let selector = escape_query(GATEWAY_SELECTOR);
-        let uri = format!("{}?labelSelector={selector}", self.collection_path());
-        match cluster::list(&self.fleet.client, &object, &uri, ready).await {
-            // An API without Pods, such as that of `dev`.
-            Err(failure) if failure.cause.code() == Some(404) => Ok(BTreeSet::new()),
-            listed => Ok(listed?.into_iter().collect()),
-        }
+        let pods = GatewayPod::list(self.fleet).await?;
+        let identify = |pod: &GatewayPod| (pod.name().to_owned(), pod.uid().to_owned());
+        Ok(pods.iter().map(identify).collect())
     }
 
     async fn get_pod(&self, pod: &str) -> Result<Option<Value>, Failure> {
@@ -158,7 +153,10 @@ impl Pods<'_> {
         let body = json!({
             "apiVersion": "policy/v1", "kind": "Eviction",
             "metadata": { "name": pod, "namespace": self.fleet.namespace() },
-            "deleteOptions": { "preconditions": { "uid": target.uid } },
+            "deleteOptions": {
+                "preconditions": { "uid": target.uid },
+                "gracePeriodSeconds": target.grace_period.map(|period| period.as_secs()),
+            },
         });
         let query = if dry_run { "?dryRun=All" } else { "" };
         let uri = format!("{}/{pod}/eviction{query}", self.collection_path());
@@ -195,14 +193,19 @@ impl Pods<'_> {
         outcome.map_err(|failure| eviction_error(target, failure))
     }
 
+    /// Returns whether the Pod has ended. Another one may have its name by now.
+    pub(super) async fn is_gone(&self, target: &Target) -> Result<bool, Failure> {
+        let pod = self.get_pod(&target.name).await?;
+        Ok(pod.is_none_or(|pod| uid(&pod) != target.uid))
+    }
+
     /// Returns what is still wrong after the eviction; nothing if the fleet has recovered.
     pub(super) async fn recovery_problems(
         &self,
         target: &Target,
         streams: &mut Streams<'_>,
     ) -> Result<Vec<String>, CommandFailure> {
-        let pod = self.get_pod(&target.name).await?;
-        if pod.is_some_and(|pod| uid(&pod) == target.uid) {
+        if !self.is_gone(target).await? {
             return Ok(vec![format!("{} is still ending", target.name)]);
         }
         let (state, ready) = match target.kind {
@@ -249,16 +252,12 @@ fn choose_core(fleet: &Fleet, kind: Kind, leader: Option<&PodName>) -> Option<Po
     others.max_by_key(|pod| bucket_count(pod)).cloned()
 }
 
-fn name(pod: &Value) -> String {
-    text_at(pod, "/metadata/name").to_owned()
-}
-
 fn uid(pod: &Value) -> String {
     text_at(pod, "/metadata/uid").to_owned()
 }
 
 /// Returns whether a Pod is Ready and not terminating.
-fn is_ready(pod: &Value) -> bool {
+pub(super) fn is_ready(pod: &Value) -> bool {
     let conditions = pod.pointer("/status/conditions").and_then(Value::as_array);
     let says_ready =
         |entry: &Value| text_at(entry, "/type") == "Ready" && entry["status"] == "True";

@@ -4,7 +4,10 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::judge::{PhaseStats, Verdict, format_millis};
+use super::{
+    forwarding::Forwarding,
+    judge::{PhaseStats, Verdict, format_millis},
+};
 
 /// Report of a drill: what was done to the fleet, and how the fleet did.
 #[derive(Clone, Debug, Serialize)]
@@ -27,6 +30,8 @@ pub(super) struct Report {
     pub(super) build: String,
     /// Time from the disturbance until the fleet had recovered, in milliseconds. `None`: it didn't recover in time.
     pub(super) whole_after: Option<f64>,
+    /// `None`: forwarding was not measured, and a check says why.
+    pub(super) forwarding: Option<Forwarding>,
     #[serde(flatten)]
     pub(super) verdict: Verdict,
 }
@@ -44,6 +49,9 @@ impl fmt::Display for Report {
             writeln!(f, "- {sign}: {}", escape_markdown(&check.text))?;
         }
         write_table(&self.verdict, f)?;
+        if let Some(forwarding) = &self.forwarding {
+            write_forwarding(forwarding, f)?;
+        }
         writeln!(
             f,
             "\n{} events a second went to {}, from {} on, by zen-fabric {}.",
@@ -66,6 +74,15 @@ fn write_table(verdict: &Verdict, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "| {name} | {} |", cells.join(" | "))?;
     }
     Ok(())
+}
+
+fn write_forwarding(figures: &Forwarding, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    writeln!(f, "\n| what the receiver saw | whole drill |\n|---|---:|")?;
+    writeln!(f, "| events lost | {} |", figures.lost)?;
+    writeln!(f, "| duplicated | {} |", figures.duplicated)?;
+    writeln!(f, "| overtaken | {} |", figures.overtaken)?;
+    let pause = millis_or_dash(figures.longest_pause);
+    writeln!(f, "| longest pause of delivery | {pause} |")
 }
 
 type Row = (&'static str, fn(&PhaseStats) -> String);
@@ -143,6 +160,7 @@ mod tests {
             at: "2026-01-02T03:04:05Z".to_owned(),
             build: "0.1.0".to_owned(),
             whole_after: None,
+            forwarding: None,
             verdict: Verdict {
                 before: part(10, BTreeMap::new()),
                 during: part(20, refused),

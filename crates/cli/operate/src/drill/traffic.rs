@@ -2,12 +2,17 @@
 
 use std::{
     collections::BTreeMap,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use futures::StreamExt as _;
-use http::StatusCode;
+use http::{HeaderValue, Request, StatusCode, Uri};
+use http_body_util::Full;
 use kube::{
     Api, Client, ResourceExt as _,
     core::PartialObjectMeta,
@@ -17,17 +22,23 @@ use kube::{
     },
 };
 use parking_lot::Mutex;
+use secrecy::SecretString;
+use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     fixture::{self, Fixture},
+    forwarding::KEYS,
     ledger::Ledger,
 };
 use crate::{
     http::{Client as Http, Error as NoAnswer},
-    send::deliver::{self, RequestTemplate},
+    send::{
+        deliver::{self, RequestTemplate},
+        sign::Scheme,
+    },
 };
-use api::{Observation, annotations::EVENT_ID};
+use api::{Observation, annotations::EVENT_ID, drill};
 use base::{
     tasks::Tasks,
     time::{Clock as _, SystemClock},
@@ -36,13 +47,16 @@ use command::{Failure, output::printable};
 use ops::kube::{client, waits::WatchBackoff};
 
 /// How long the drill waits for the answer to an event, as GitHub does.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the gateways may take, after the first of them, to accept events for the drill's Ingestor.
 const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Length of the time without any refused event that must pass before the drill's measurement begins.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Events by which a drill looks for an older gateway. One of three is missed once in 3,000 drills.
+const FIRST_EVENTS: usize = 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
@@ -69,11 +83,14 @@ pub(super) struct Traffic {
     shared: Arc<Shared>,
     tasks: Tasks,
     stop_sending: CancellationToken,
+    /// Number of the first event that must reach the sink, or why forwarding isn't measured.
+    pub(super) forwarded_from: Result<usize, String>,
 }
 
 struct Shared {
     http: Http,
-    template: RequestTemplate,
+    uri: Uri,
+    secret: SecretString,
     /// Prefix of the ids of the drill's events.
     run_id: String,
     started_at: Instant,
@@ -82,6 +99,25 @@ struct Shared {
     newest_observed: Mutex<BTreeMap<usize, usize>>,
     /// Reason why the watch for Observations last broke off. `None`: it never did.
     watch_error: Mutex<Option<String>>,
+    /// True once an event was accepted without the header `zen-drill`.
+    has_met_older_gateway: AtomicBool,
+}
+
+/// Returns the signed request for an event. Its id is also in the body, which is how the sink learns it.
+pub(super) fn event_request(
+    uri: &Uri,
+    secret: &SecretString,
+    run_id: &str,
+    number: usize,
+) -> Result<Request<Full<Bytes>>, Failure> {
+    let id = format!("{run_id}-{number}");
+    let body = json!({ "drill": true, "event": id, "key": (number % KEYS).to_string() });
+    let template = RequestTemplate {
+        event: Some(HeaderValue::from_static("drill")),
+        body: body.to_string().into(),
+        ..RequestTemplate::post(uri.clone(), Scheme::github(secret.clone()))
+    };
+    template.request(&id, SystemClock.now().0.div_euclid(1_000))
 }
 
 impl Shared {
@@ -95,9 +131,7 @@ impl Shared {
     /// timed out, or couldn't be built.
     async fn send(&self) -> Result<(StatusCode, String), Option<NoAnswer>> {
         let number = self.ledger.lock().record_request(self.elapsed());
-        let id = format!("{}-{number}", self.run_id);
-        let seconds = SystemClock.now().0.div_euclid(1_000);
-        let Ok(request) = self.template.request(&id, seconds) else {
+        let Ok(request) = event_request(&self.uri, &self.secret, &self.run_id, number) else {
             // This doesn't happen: the drill's ids and signatures are valid header values.
             return Err(None);
         };
@@ -105,6 +139,9 @@ impl Shared {
         let (outcome, refusal) = match answer {
             Ok(Ok(answer)) => {
                 let status = answer.status();
+                if status.is_success() && !answer.headers().contains_key(drill::HEADER) {
+                    self.has_met_older_gateway.store(true, Ordering::Relaxed);
+                }
                 let refusal = (!status.is_success()).then(|| deliver::status_text(status));
                 let text = String::from_utf8_lossy(answer.body()).into_owned();
                 (Ok((status, text)), refusal)
@@ -127,8 +164,7 @@ impl Shared {
     /// Returns the number of an event by its id, if it is one of this drill. `None`: it is another event.
     fn event_number(&self, event_id: &str) -> Option<usize> {
         let (_, id) = event_id.rsplit_once('/')?;
-        let number = id.strip_prefix(self.run_id.as_str())?.strip_prefix('-')?;
-        number.parse().ok()
+        fixture::event_number(&self.run_id, id)
     }
 
     fn record_observation(&self, event_id: &str, uid: &str) {
@@ -163,7 +199,7 @@ impl Shared {
     /// Watches the drill's Observations in the cluster with the index `cluster`, and records when each is first seen.
     async fn watch(self: Arc<Self>, cluster: usize, client: Client, namespace: String) {
         let api: Api<PartialObjectMeta<Observation>> = Api::namespaced(client, &namespace);
-        let config = client::watch_config().labels(&fixture::selector());
+        let config = client::watch_config().labels(&fixture::selector(drill::NAME));
         let mut stream = std::pin::pin!(watcher(api, config).backoff(WatchBackoff::default()));
         while let Some(event) = stream.next().await {
             match event {
@@ -195,18 +231,21 @@ fn error_kind(error: &NoAnswer) -> &'static str {
 
 impl Traffic {
     /// Creates the sender, which sends nothing yet. The events' ids will begin with `run_id`.
-    pub(super) fn new(http: Http, template: RequestTemplate, run_id: &str) -> Self {
+    pub(super) fn new(http: Http, uri: Uri, secret: SecretString, run_id: &str) -> Self {
         Self {
             stop_sending: CancellationToken::new(),
             shared: Arc::new(Shared {
                 http,
-                template,
+                uri,
+                secret,
                 run_id: run_id.to_owned(),
                 started_at: SystemClock.instant(),
                 ledger: Mutex::default(),
                 newest_observed: Mutex::default(),
                 watch_error: Mutex::default(),
+                has_met_older_gateway: AtomicBool::new(false),
             }),
+            forwarded_from: Err("--no-forward is set".to_owned()),
             tasks: Tasks::new(),
         }
     }
@@ -217,7 +256,7 @@ impl Traffic {
     }
 
     pub(super) fn url(&self) -> String {
-        self.shared.template.uri.to_string()
+        self.shared.uri.to_string()
     }
 
     /// Returns a copy of the record of all events that the drill has sent so far.
@@ -251,6 +290,22 @@ impl Traffic {
         }
     }
 
+    /// Sends a few events one after the other, which show whether the gateways can forward to a sink.
+    pub(super) async fn send_first_events(&self) -> Result<(), Error> {
+        self.send_until_accepted().await?;
+        // Refusals are left to the warm-up, which tolerates them for a while.
+        for _ in 1..FIRST_EVENTS {
+            if self.shared.send().await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn has_met_older_gateway(&self) -> bool {
+        self.shared.has_met_older_gateway.load(Ordering::Relaxed)
+    }
+
     /// Starts to send events and to watch for their Observations. Each fixture is the drill's test Ingestor in one
     /// cluster. Returns once Observations appear and no event has been refused for [`QUIET_PERIOD`].
     pub(super) async fn warm_up(&self, fixtures: &[Fixture], per_second: u32) -> Result<(), Error> {
@@ -261,13 +316,14 @@ impl Traffic {
                 stop.run_until_cancelled(watching).await;
             });
         }
-        self.send_until_accepted().await?;
         let (shared, stop) = (Arc::clone(&self.shared), self.stop_sending.clone());
         let sending = shared.send_at_rate(per_second, self.tasks.clone());
         self.tasks.spawn("senders", async move {
             stop.run_until_cancelled(sending).await;
         });
         let deadline = self.elapsed() + WARM_UP_TIMEOUT;
+        // The time since the first events, in which none was sent, doesn't count as quiet.
+        tokio::time::sleep(QUIET_PERIOD).await;
         while self.elapsed() < deadline {
             tokio::time::sleep(POLL_INTERVAL).await;
             let ledger = self.shared.ledger.lock();

@@ -3,6 +3,8 @@
 //! People remove a region when this command calls it empty. So it does that only if the statuses show no events, cores
 //! are running to write these statuses, and no gateway contradicts them.
 
+mod summary;
+
 use std::{
     collections::BTreeMap,
     sync::Arc,
@@ -128,7 +130,10 @@ pub(super) async fn run(
         }
         match progress {
             Progress::Empty(ingestors) => {
-                print_summary(&ingestors, streams)?;
+                let statuses = gateways::all_statuses(fleet).await;
+                for line in summary::lines(&ingestors, statuses.as_deref()) {
+                    writeln!(streams.out, "{line}")?;
+                }
                 return Ok(Exit::Success);
             }
             _ if now < deadline => tokio::time::sleep(POLL_INTERVAL).await,
@@ -136,27 +141,6 @@ pub(super) async fn run(
             Progress::Unknown(doubts) => return Err(Error::Unknown(timeout, doubts).into()),
         }
     }
-}
-
-/// Prints that the region is empty, and names the Ingestors whose events no other region may store.
-fn print_summary(ingestors: &[IngestorEvents], streams: &mut Streams<'_>) -> Result<(), Failure> {
-    let (movable, pinned): (Vec<_>, Vec<_>) =
-        ingestors.iter().partition(|events| events.can_fail_over);
-    writeln!(
-        streams.out,
-        "no events are left of the {} Ingestors that other regions serve; `zen-fabric region undrain` ends the drain",
-        movable.len()
-    )?;
-    if !pinned.is_empty() {
-        let names: Vec<_> = pinned.iter().map(|events| events.name.clone()).collect();
-        writeln!(
-            streams.out,
-            "events of {} Ingestors still come here, since spec.placement gives them no other region, or too few for two copies: {}",
-            names.len(),
-            abbreviated(&names)
-        )?;
-    }
-    Ok(())
 }
 
 /// The region that is drained, and what was known of its fleet before the drain.
@@ -273,6 +257,9 @@ struct IngestorEvents {
     accepted: i64,
     /// Events that wait for a core, and copies that wait for Destinations.
     backlog: i64,
+    /// Dead letters that nobody has replayed.
+    dead_letters: i64,
+    history_bytes: i64,
     /// Says for each failing Destination that it is one, as in ` (Destination billing: Unreachable)`.
     failing_destinations: String,
 }
@@ -308,6 +295,12 @@ fn ingestor_events(
         let (name, reason) = (entry.get("name")?.as_str()?, entry.get("reason")?.as_str()?);
         Some(format!(" (Destination {name}: {reason})"))
     });
+    let journals = object.pointer("/status/journals").and_then(Value::as_array);
+    let dead_letters = journals
+        .into_iter()
+        .flatten()
+        .filter(|journal| journal.get("abandoned") != Some(&Value::Bool(true)))
+        .filter_map(|journal| journal.get("deadLetters")?.as_i64());
     Some(IngestorEvents {
         name: format!("{namespace}/{name}"),
         can_fail_over: others.is_some_and(|others| others >= copies),
@@ -316,6 +309,8 @@ fn ingestor_events(
             .into_iter()
             .filter_map(number)
             .sum(),
+        dead_letters: dead_letters.sum(),
+        history_bytes: number("/status/history/bytes").unwrap_or(0),
         failing_destinations: failing.collect(),
     })
 }

@@ -1,37 +1,29 @@
 //! Asks gateways what they know of the regions: at their admin ports, and in a cluster through its API server.
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::future::join_all;
-use http::Request;
-use http_body_util::Full;
-use kube::Client;
 
 use super::{DrainMarker, FleetFlags};
 use crate::{
-    admin_pods::{self, AdminPod},
+    admin_pods,
     fleet::FleetClient,
-    http as web,
+    gateway_views::{self, AdminPorts, Views},
     journals::{Asked, Lists},
-    replicas, terminal,
+    terminal,
 };
 use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::{
-    admin::{gateway::Status, regions::Region, token::URL_FILE},
-    kube::failure::{Cause, Failure as ApiFailure, Verb},
+    admin::{gateway::Status, regions::Region},
+    kube::failure::Failure as ApiFailure,
 };
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
     #[command(flatten)]
     flags: FleetFlags,
-    /// Ask the gateway with this data directory, such as that of `dev`, instead of a cluster's gateways
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["kubeconfig", "context", "namespace", "fleet"])]
-    data_dir: Option<PathBuf>,
-    /// Ask the gateway at this admin URL; may be given several times
-    #[arg(long, value_name = "URL", conflicts_with_all = ["kubeconfig", "context", "namespace", "fleet", "data_dir"])]
-    admin_url: Vec<String>,
+    #[command(flatten)]
+    ports: AdminPorts,
     /// Print text or JSON
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     output: Format,
@@ -40,27 +32,17 @@ pub(super) struct Args {
 #[derive(Debug, thiserror::Error)]
 enum Error {
     #[error(transparent)]
-    Failed(#[from] ApiFailure),
-    #[error(
-        "no gateway runs in namespace {0}: they are found by the labels app.kubernetes.io/name=zen-fabric and app.kubernetes.io/component=gateway. --data-dir asks the one of `dev`, and --admin-url any other"
-    )]
-    NoGateway(String),
-    #[error(
-        "no gateway can be asked through the API server, which needs the right to get pods/proxy. Use `kubectl port-forward` and --admin-url instead"
-    )]
-    NoProxy(#[source] ApiFailure),
+    NotAsked(#[from] gateway_views::Error),
     #[error(
         "the gateway {0} knows no regions: it runs without --regions, or its release is too old"
     )]
     NoRegions(String),
-    #[error("the gateway {0} answered {1}")]
-    Status(String, http::StatusCode),
-    #[error("cannot read {}: does the gateway run?", .0.display())]
-    Url(PathBuf, #[source] std::io::Error),
 }
 
+const ROUTE: &str = "/regions";
+
 /// Regions that each gateway knows, by its name or URL; none if it was started without `--regions`.
-pub(super) type RegionsByGateway = BTreeMap<String, Vec<Region>>;
+pub(super) type RegionsByGateway = Views<Region>;
 
 /// Prints which regions accept events. Succeeds only if every gateway answers, and says that all regions do.
 pub(super) async fn status(
@@ -68,7 +50,7 @@ pub(super) async fn status(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let (known, failures) = if args.admin_url.is_empty() && args.data_dir.is_none() {
+    let (known, failures) = if args.ports.is_empty() {
         match ask_pods(&args.flags.connect(environment)?).await {
             Err(Error::NoRegions(gateway)) => {
                 (RegionsByGateway::from([(gateway, Vec::new())]), Vec::new())
@@ -76,7 +58,7 @@ pub(super) async fn status(
             asked => asked?,
         }
     } else {
-        (ask_urls(args, environment).await?, Vec::new())
+        (args.ports.ask(ROUTE, environment).await?, Vec::new())
     };
     match args.output {
         Format::Json => streams.print_json(&known)?,
@@ -129,11 +111,10 @@ pub(super) async fn signs_of_events_left(
     let gateways = admin_pods::list_running(fleet, "gateway").await;
     let gateways = gateways.unwrap_or_default();
     let requests = gateways.iter().map(|gateway| async move {
-        let regions = fetch_regions(&fleet.client, gateway)
+        let regions = gateway_views::fetch::<Region>(&fleet.client, gateway, ROUTE)
             .await
             .unwrap_or_default();
-        let status = gateway.get_via_proxy(&fleet.client, "/gateway").await.ok();
-        (gateway, regions, status)
+        (gateway, regions, fetch_status(&fleet.client, gateway).await)
     });
     let (mut doubts, mut backlog, mut lists) = (Vec::new(), 0, Vec::new());
     for (gateway, regions, status) in join_all(requests).await {
@@ -145,7 +126,6 @@ pub(super) async fn signs_of_events_left(
                 DrainMarker { fleet }.object_name()
             ));
         }
-        let status = status.and_then(|text| serde_json::from_slice::<Status>(&text).ok());
         backlog += status.as_ref().map_or(0, |status| status.waiting);
         lists.push(status.and_then(|status| status.store));
     }
@@ -160,76 +140,13 @@ pub(super) async fn signs_of_events_left(
     doubts
 }
 
-/// Asks the gateways of `--admin-url`, or else the one of the data directory, which regions they know.
-async fn ask_urls(args: &Args, environment: &Environment) -> Result<RegionsByGateway, Failure> {
-    let mut urls = args.admin_url.clone();
-    if urls.is_empty() {
-        let path = replicas::data_dir(args.data_dir.as_deref(), environment)?.join(URL_FILE);
-        let url = std::fs::read_to_string(&path);
-        urls.push(url.map_err(|source| Error::Url(path, source))?);
-    }
-    let client = web::Client::for_admin_ports()?;
-    let mut known = RegionsByGateway::new();
-    for url in urls {
-        let gateway = url.trim().trim_end_matches('/').to_owned();
-        let request = Request::get(format!("{gateway}/regions")).body(Full::new(Bytes::new()))?;
-        let answer = client.send(request).await?;
-        let regions = match answer.status() {
-            http::StatusCode::OK => serde_json::from_slice(answer.body())?,
-            http::StatusCode::NOT_FOUND => Vec::new(),
-            status => return Err(Error::Status(gateway, status).into()),
-        };
-        known.insert(gateway, regions);
-    }
-    Ok(known)
-}
-
 /// Asks the fleet's gateways which regions they know. Returns the answers, at least one, and the others' failures.
 async fn ask_pods(fleet: &FleetClient) -> Result<(RegionsByGateway, Vec<ApiFailure>), Error> {
-    let gateways = match admin_pods::list_running(fleet, "gateway").await {
-        // The API of `dev` has no Pods.
-        Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
-        listed => listed?,
-    };
-    let (mut known, mut failures) = (RegionsByGateway::new(), Vec::new());
-    // The requests run concurrently, because each silent gateway costs a timeout of seconds.
-    let answers = join_all(
-        gateways
-            .iter()
-            .map(|gateway| fetch_regions(&fleet.client, gateway)),
-    )
-    .await;
-    for (gateway, answer) in gateways.into_iter().zip(answers) {
-        match answer {
-            Ok(regions) => {
-                known.insert(gateway.name, regions);
-            }
-            Err(failure) if is_without_regions(&failure) => {
-                return Err(Error::NoRegions(gateway.name));
-            }
-            Err(failure) => failures.push(failure),
-        }
-    }
-    if known.is_empty() {
-        let no_gateway = || Error::NoGateway(fleet.namespace().to_owned());
-        return Err(failures.pop().map_or_else(no_gateway, Error::NoProxy));
+    let (known, failures) = gateway_views::ask_pods(fleet, ROUTE).await?;
+    if let Some((gateway, _)) = known.iter().find(|(_, regions)| regions.is_empty()) {
+        return Err(Error::NoRegions(gateway.clone()));
     }
     Ok((known, failures))
-}
-
-async fn fetch_regions(client: &Client, gateway: &AdminPod) -> Result<Vec<Region>, ApiFailure> {
-    let text = gateway.get_via_proxy(client, "/regions").await?;
-    serde_json::from_slice(&text).map_err(|error| ApiFailure {
-        verb: Verb::Get,
-        object: format!("the regions that {} knows", gateway.name),
-        cause: Cause::Garbled(error.to_string()),
-    })
-}
-
-/// Returns whether a 404 for `/regions` comes from the gateway, which then runs without `--regions`. A 404 of the API
-/// server, for a missing Pod, has a `reason`.
-fn is_without_regions(failure: &ApiFailure) -> bool {
-    matches!(&failure.cause, Cause::Refused { code: 404, reason, .. } if reason.is_empty())
 }
 
 /// Formats a row for each gateway and region: whether that region accepts ("takes") events, or why not.

@@ -23,7 +23,7 @@ use command::{
 use decide::forward;
 use verify::Outgoing;
 
-const GITHUB_DELIVERY: &str = "x-github-delivery";
+pub(crate) const GITHUB_DELIVERY: &str = "x-github-delivery";
 
 /// Maximum number of unanswered events: enough to hold a rate against a distant endpoint, few enough to be polite.
 const MAX_IN_FLIGHT: usize = 32;

@@ -74,9 +74,11 @@ const drawRow = ({ id, acceptedAt, type, eventId, deliveries }) =>
  * @param {Search} search
  */
 const coverage = ({ progress, ingestor }) => {
-  const searched = context.isAdminPort
+  const sources = context.isAdminPort
     ? `Searched only ${context.gateways.join(', ')}.`
     : `Searched ${progress.length} of ${count(context.gateways.length, sourceNoun())}.`;
+  const hasPlacement = ingestors.some(it => it.name === ingestor && it.hasPlacement);
+  const searched = hasPlacement ? `${sources} Events that other regions have stored are only listed there.` : sources;
   if (progress.some(it => it.incomplete))
     return `${searched} ${ingestor} has no history, so these are only recent events.`;
   const since = Math.max(...progress.map(it => Date.parse(it.completeSince)));

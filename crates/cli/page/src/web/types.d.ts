@@ -59,6 +59,7 @@ export interface Ingestor extends Health {
   keepFor: string | null;
   scheme: string | null;
   hasMapping: boolean;
+  hasPlacement: boolean;
   destinations: string[];
 }
 

@@ -6,7 +6,7 @@ use journal::{
     ItemTally, Tally,
     facts::{
         ForwardProblem, ForwardState, HistoryState, HookReport, IngestorState, JournalUsage,
-        Refusal, RefusedRequests, SecretState, Unused,
+        PlacementReport, Refusal, RefusedRequests, SecretState, Unused,
     },
 };
 
@@ -99,8 +99,12 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
     journal_usage.evicted_dead_letters = state.evicted_dead_letters;
     journal_usage.dead_letters = state.dead_letters;
     journal_usage.last_evicted_at = state.last_evicted_at.map(Millis);
+    let mut placement = PlacementReport::default();
+    placement.regions_agree = state.regions_agree.map(parse_problem);
+    placement.failing_over = state.failing_over.map(parse_problem);
     Ok(IngestorState {
         journal_usage,
+        placement,
         is_of_destination: state.is_of_destination,
         generation: state.generation,
         serving: state.serving,
@@ -258,6 +262,8 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
             .collect(),
         can_forward: !state.lacks_forwarding,
         can_shape: !state.lacks_shaping,
+        regions_agree: state.placement.regions_agree.clone().map(encode_problem),
+        failing_over: state.placement.failing_over.clone().map(encode_problem),
         handshakes: state.handshakes,
         history: state.history.clone().map(|history| pb::History {
             since: history.since.map(|at| at.0),

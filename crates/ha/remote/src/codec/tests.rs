@@ -148,6 +148,14 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
             lacks_forwarding: share_full,
             lacks_shaping: serving,
             handshakes: 4,
+            placement: {
+                let mut placement = journal::facts::PlacementReport::default();
+                placement.failing_over = Some(journal::facts::ForwardProblem {
+                    reason: "DestinationDown".to_owned(),
+                    message: "billing is paused".to_owned(),
+                });
+                placement
+            },
             keep_for: None,
             registration: serving.then(|| journal::facts::HookReport {
                 generation: Some(3),

@@ -13,21 +13,21 @@ use base::LogId;
 
 /// Addresses that the last successful lookup of each entry of `--gateways` returned.
 #[derive(Debug, Default)]
-pub(super) struct ResolvedAddresses {
+pub(crate) struct ResolvedAddresses {
     by_entry: BTreeMap<usize, BTreeSet<SocketAddr>>,
 }
 
 /// Addresses of gateways that are new or gone since the last lookup of all entries of `--gateways`.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Diff {
-    pub(super) added: Vec<SocketAddr>,
-    pub(super) removed: Vec<SocketAddr>,
+pub struct Diff {
+    pub added: Vec<SocketAddr>,
+    pub removed: Vec<SocketAddr>,
 }
 
 impl ResolvedAddresses {
     /// Stores the results of looking up each entry of `--gateways`, and returns which addresses are new or gone.
     /// `None`: the lookup failed, and the entry keeps its addresses.
-    pub(super) fn update(&mut self, answers: Vec<Option<Vec<SocketAddr>>>) -> Diff {
+    pub(crate) fn update(&mut self, answers: Vec<Option<Vec<SocketAddr>>>) -> Diff {
         let before = self.addresses();
         for (entry, answer) in answers.into_iter().enumerate() {
             if let Some(addresses) = answer {

@@ -1,5 +1,7 @@
 //! Keeps one Ingestor of the gateway's catalog with its decision specs, and computes the route to its endpoint.
 
+mod manifest;
+
 use std::sync::{
     Arc,
     atomic::{AtomicBool, Ordering},
@@ -18,7 +20,7 @@ use crate::secrets::KeySource;
 use api::{
     DecisionSpec, Ingestor,
     condition::Reason,
-    ingestor::{Handshake, SecretRef, Strategy},
+    ingestor::{Filter, Handshake, SecretRef, Strategy},
 };
 use base::{IngestorUid, SpecDigest};
 use decide::pipeline::Compiled;
@@ -53,6 +55,9 @@ pub(super) struct Entry {
     active_spec: Option<Spec>,
     /// Newer decision spec, which is used as soon as the journal has stored it.
     pub(super) pending_spec: Option<Spec>,
+    /// The filters of these two specs.
+    active_filters: Vec<Filter>,
+    pending_filters: Vec<Filter>,
     spec_refusal: Option<Refusal>,
     queue_specs: QueueSpecs,
     /// The entries of `output.destinations`, without counts.
@@ -69,6 +74,8 @@ impl Entry {
     /// The empty `path` and the `Err` in `endpoint` are placeholders that `set_ingestor` replaces.
     pub(super) fn new(uid: IngestorUid, watched: WatchedIngestor, keeps_history: bool) -> Self {
         let queue_specs = QueueSpecs::new(&watched.queues_in_force, keeps_history);
+        let stored = watched.in_force.as_ref();
+        let stored = stored.and_then(|it| serde_json::from_str::<DecisionSpec>(&it.text).ok());
         let mut entry = Self {
             uid,
             path: Arc::from(""),
@@ -85,6 +92,8 @@ impl Entry {
                 .in_force
                 .map(|stored| spec_from_text(stored.digest, &stored.text)),
             pending_spec: None,
+            active_filters: stored.map(|spec| spec.filters).unwrap_or_default(),
+            pending_filters: Vec::new(),
             spec_refusal: None,
             lacks_queues: !queue_specs.entries(&watched.ingestor).is_empty(),
             queue_specs,
@@ -189,6 +198,7 @@ impl Entry {
             self.lacks_queues = false;
             return None;
         };
+        self.pending_filters.clone_from(&self.ingestor.spec.filters);
         self.pending_spec = Some(Spec {
             forward_queues,
             ..spec_from_text(SpecDigest::of(&text), &text)
@@ -243,6 +253,7 @@ impl Entry {
         let pending = self.pending_spec.take();
         if let Some(spec) = pending.filter(|spec| stored_digest == Some(spec.digest)) {
             (self.active_spec, self.lacks_queues) = (Some(spec), false);
+            self.active_filters = std::mem::take(&mut self.pending_filters);
         }
     }
 

@@ -11,6 +11,7 @@ use api::{condition::Reason, ingestor::forward_reasons::EVENTS_DROPPED};
 use base::{DestinationUid, IngestorUid, QueueId};
 use journal::facts::{ForwardProblem, ForwardState, IngestorState};
 use outbound::forward::{EntryOrder, EntryPolicy, EntryState, ForwardStates, IngestorTable};
+use region::failover::QueueSample;
 
 /// Time for which a status shows a dead letter or a failed expression, as it does for those of Observations.
 const PROBLEM_SHOWN_FOR: Duration = Duration::from_mins(10);
@@ -66,6 +67,24 @@ impl ForwardFacts {
 impl StatusTable {
     pub(crate) fn mark_ingestors_listed(&self) {
         self.state.write().forwards.are_ingestors_listed = true;
+    }
+
+    /// Returns the progress of a queue, as of its last report.
+    pub(crate) fn queue_sample(&self, ingestor: &IngestorUid, destination: &str) -> QueueSample {
+        let state = self.state.read();
+        let mut queues = state
+            .forwards
+            .by_ingestor
+            .get(ingestor)
+            .into_iter()
+            .flatten();
+        let queue = queues.find(|queue| queue.name == destination);
+        queue.map_or_else(QueueSample::default, |queue| QueueSample {
+            journal: None,
+            behind_for: queue.behind_since.map(|at| self.clock.now().since(at)),
+            queued: queue.queued,
+            sent: queue.sent,
+        })
     }
 
     /// Returns the queues whose events wait because of a failure, each with the reason.

@@ -43,7 +43,7 @@ impl Shared {
     ) -> Result<Arc<Route>, Refusal> {
         self.check_header_size(head)?;
         check_framing(head, connection.framing)?;
-        if self.draining.is_cancelled() {
+        if self.draining.is_cancelled() && !connection.is_drill_sink {
             let problem = Kind::Draining.because("the gateway is shutting down; try again");
             return Err(problem.into());
         }

@@ -1,7 +1,10 @@
 //! Verifies a request whose body was read, checks the rate limits, stores the event in the journal, and responds.
 
 use core::net::IpAddr;
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use http::{StatusCode, header::CONTENT_ENCODING, request::Parts};
@@ -13,7 +16,8 @@ use super::{
     choice::Stored,
     confirm,
     deliver::{StoreOutcome, VerifiedRequest},
-    region,
+    region::{self, RegionChoice},
+    ring::Holder,
 };
 use crate::{
     answer::{Answer, ResponseFormat},
@@ -27,7 +31,7 @@ use endpoint::{
     encoding, handshake, media, prefer,
     problem::{Kind, Problem},
     replay,
-    routes::{Route, State, location},
+    routes::{Route, Spec, State, location},
 };
 use journal::{AppendError, OutcomeKind, port::Log};
 use ops::telemetry::context;
@@ -37,13 +41,35 @@ use verify::{Accepted, Rejected, Rejection};
 /// tenth or so. A few bytes that unpack to megabytes are an attack, and cost the gateway more than the attacker.
 const MAX_UNVERIFIED_DECOMPRESSION_RATIO: usize = 100;
 
+impl Stored {
+    /// Returns the answer for a sender that waits for nothing more.
+    pub(super) fn answer(&self, route: &Route, spec: &Spec, format: ResponseFormat) -> Answer {
+        let (id, location) = match &self.delivered.outcome {
+            StoreOutcome::Stored(_, id) => (id, spec.location(id)),
+            StoreOutcome::Repeated(earlier) => {
+                // `named`: the Observation of the earlier delivery is named after the event's id.
+                let location = earlier.named.then(|| spec.observation(&earlier.event_id));
+                (&earlier.event_id, location.flatten())
+            }
+        };
+        Answer {
+            status: route.endpoint.accepted,
+            id: Arc::clone(id),
+            location,
+            is_replay: !self.delivered.is_new(),
+            wait_seconds: None,
+            format,
+        }
+    }
+}
+
 impl Intake {
-    /// Verifies a request, applies the rate limits, and stores the event in another region or in this gateway. The
+    /// Verifies a request, applies the rate limits, and stores the event in this gateway or in another. The
     /// answer has the endpoint's success status (`accepted`), and the API path of the future Observation if known.
     pub(crate) async fn accept(
-        &self,
+        self: &Arc<Self>,
         head: &Parts,
-        route: &Route,
+        route: &Arc<Route>,
         mut payload: Payload,
         client: IpAddr,
         pending: &mut PendingRequest<'_>,
@@ -57,50 +83,67 @@ impl Intake {
         let check = || self.check_request(head, route, &mut payload, client, &pending.span);
         let mut verified = run_blocking_if(is_slow_to_verify, check)?;
         verified.request_id = Some(pending.id);
-        if let Some(answer) = self
-            .hand_over_to_regions(head, route, spec, &verified)
-            .await?
-        {
-            pending.is_counted = true;
-            return Ok(answer);
-        }
-        let format = verified.format;
+        let admission = match self.choose_region(head, route, spec, &verified).await? {
+            RegionChoice::Here(admission) => admission,
+            RegionChoice::Elsewhere(answer) => {
+                pending.is_counted = true;
+                return Ok(answer);
+            }
+        };
         let started_at = self.clock.instant();
         // From here on, `deliver`, which writes to the journal, counts the request even if the sender hangs up.
         pending.is_counted = true;
-        let reservation = payload.memory;
-        let appending = self.store_request(head, (route, spec), &verified, reservation);
-        let stored = appending.instrument(context::append_span()).await;
+        let appending =
+            self.store_in_region(head, (route, spec), &verified, admission, payload.memory);
+        let holder = appending.instrument(context::append_span()).await;
         let elapsed = self.clock.instant().saturating_duration_since(started_at);
         self.metrics.append_seconds.observe(elapsed.as_secs_f64());
-        let Stored { delivered, store } = stored?;
-        let journal = &*store.journal;
-        let (record, id, location, is_replay) = match delivered.outcome {
-            StoreOutcome::Stored(record, id) => {
-                let location = spec.location(&id);
-                (record, id, location, false)
+        match holder? {
+            Holder::ThisGateway(stored) => {
+                let answer = stored.answer(route, spec, verified.format);
+                self.wait_as_asked(
+                    route,
+                    &stored,
+                    answer,
+                    self.preferred_wait(head),
+                    Duration::ZERO,
+                )
+                .await
             }
-            StoreOutcome::Repeated(earlier) => {
-                // `named`: the Observation of the earlier delivery is named after the event's id.
-                let location = earlier.named.then(|| spec.observation(&earlier.event_id));
-                (earlier.record, earlier.event_id, location.flatten(), true)
+            Holder::Owner(answer, None) => Ok(answer),
+            Holder::Owner(answer, Some(later)) => {
+                Box::pin(self.wait_for_owner(head, (route, spec), &verified, answer, later)).await
             }
-        };
-        let mut answer = Answer {
-            status: route.endpoint.accepted,
-            id,
-            location,
-            is_replay,
-            wait_seconds: None,
-            format,
-        };
-        let (namespace, max) = (&route.endpoint.namespace, self.limits.max_wait.as_secs());
+        }
+    }
+
+    /// Returns the seconds of `Prefer: wait`, within the gateway's limit.
+    pub(super) fn preferred_wait(&self, head: &Parts) -> Option<u64> {
+        prefer::wait_seconds(&head.headers, self.limits.max_wait.as_secs())
+    }
+
+    /// Holds an answer back for `response.after`, or else for `Prefer: wait`. `waited` is the part of the former's
+    /// timeout that is over already.
+    pub(super) async fn wait_as_asked(
+        &self,
+        route: &Route,
+        stored: &Stored,
+        mut answer: Answer,
+        preferred_seconds: Option<u64>,
+        waited: Duration,
+    ) -> Result<Answer, Problem> {
+        let (namespace, journal) = (&route.endpoint.namespace, &*stored.store.journal);
         if let Some(after) = &route.endpoint.after {
-            if let Some(copy) = delivered.awaited_copy {
+            if let Some(copy) = stored.delivered.awaited_copy {
                 // This future is boxed, so that it doesn't enlarge that of every request.
-                Box::pin(self.wait_until_accepted(namespace, after, (journal, copy))).await?;
+                Box::pin(self.wait_until_accepted(namespace, after, (journal, copy), waited))
+                    .await?;
             }
-        } else if let Some(seconds) = prefer::wait_seconds(&head.headers, max) {
+        } else if let Some(seconds) = preferred_seconds {
+            let record = match &stored.delivered.outcome {
+                StoreOutcome::Stored(record, _) => *record,
+                StoreOutcome::Repeated(earlier) => earlier.record,
+            };
             self.wait_until_processed(&mut answer, namespace, (journal, record), seconds)
                 .await;
         }

@@ -5,7 +5,7 @@
 
 use std::{
     sync::{
-        Arc, OnceLock,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -13,22 +13,27 @@ use std::{
 
 use arc_swap::ArcSwapOption;
 use http::request::Parts;
+use parking_lot::RwLock;
 
 use super::{
     EventStore, Intake, closed_problem, confirm,
     deliver::{Delivered, VerifiedRequest},
 };
 use crate::body::BodyMemory;
-use base::{IngestorUid, KeyHash, Millis, condition::Condition};
+use base::{IngestorUid, condition::Condition};
 use config::StoreMode;
 use endpoint::{
     problem::{Kind, Problem},
+    replay::Changed,
     routes::{Route, Spec, State},
 };
 use journal::AppendError;
 
 /// Time after its verification for which a request waits for the store. GitHub waits 10 s for the answer.
 const STORE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Time for another journal to confirm a repeat: half of what the ring gives an owner, which may have to store it yet.
+const REPEAT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Interval at which a request looks whether the stored journal is back, or has recorded a new Ingestor.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -42,6 +47,8 @@ pub struct JournalChoice {
     own: ArcSwapOption<OwnJournal>,
     /// Holds while the store works, so that an unavailable journal is expected back within seconds.
     is_returning: OnceLock<Condition>,
+    /// The stacks of all stored journals, adopted ones too.
+    stored_stacks: RwLock<Vec<Weak<Intake>>>,
 }
 
 #[derive(Debug)]
@@ -90,6 +97,12 @@ impl JournalChoice {
         self.is_returning.get_or_init(|| is_returning);
     }
 
+    pub(crate) fn add_stack(&self, intake: &Arc<Intake>) {
+        let mut stacks = self.stored_stacks.write();
+        stacks.retain(|stack| stack.strong_count() > 0);
+        stacks.push(Arc::downgrade(intake));
+    }
+
     /// Takes the offer back, before that stack closes.
     pub fn withdraw(&self) {
         self.own.store(None);
@@ -125,7 +138,7 @@ impl JournalChoice {
         }
     }
 
-    fn stored_intake(&self) -> Option<Arc<Intake>> {
+    pub(crate) fn stored_intake(&self) -> Option<Arc<Intake>> {
         self.mode.filter(|mode| *mode != StoreMode::Drain)?;
         let own = self.own.load();
         let own = own.as_ref().filter(|own| own.is_available.holds())?;
@@ -160,10 +173,55 @@ impl JournalChoice {
 }
 
 impl Intake {
-    /// Returns whether a journal into which this gateway accepts events has the delivery with this key.
-    pub(super) fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool {
-        let remembers = |intake: &Self| intake.store.journal.remembers(ingestor, key, now);
-        remembers(self) || self.choice.stored_intake().is_some_and(|it| remembers(&it))
+    /// Returns the stack whose journal stands for this gateway in the ring. `None`: it has a store, and can't use it.
+    pub(super) fn ring_stack(self: &Arc<Self>) -> Option<Arc<Self>> {
+        match self.choice.mode {
+            None => Some(Arc::clone(self)),
+            Some(_) => self.choice.stored_intake(),
+        }
+    }
+
+    /// Returns the stack of this gateway whose journal has an earlier delivery with the request's key.
+    pub(super) fn remembering_stack(
+        self: &Arc<Self>,
+        route: &Route,
+        verified: &VerifiedRequest<'_>,
+    ) -> Option<Arc<Self>> {
+        let (key, now) = (verified.delivery.key?, verified.verified_at);
+        let stored = self.choice.stored_stacks.read();
+        let open = stored
+            .iter()
+            .filter_map(Weak::upgrade)
+            .filter(|it| !it.draining.is_cancelled());
+        let mut stacks = open.chain([Arc::clone(self)]);
+        stacks.find(|it| it.store.journal.remembers(&route.ingestor, &key, now))
+    }
+
+    /// Gives a repeated delivery to the adopted or local journal that remembers it, since the gateway's own stored
+    /// journal would take it for new. `None`: the request must be stored as usual.
+    pub(super) async fn repeat_in_other_journal(
+        self: &Arc<Self>,
+        head: &Parts,
+        route: &Route,
+        verified: &VerifiedRequest<'_>,
+    ) -> Option<Result<Stored, NotStored>> {
+        let own = self.choice.stored_intake()?;
+        let other = self
+            .remembering_stack(route, verified)
+            .filter(|it| !Arc::ptr_eq(it, &own))?;
+        // Such a journal must get no new event, which another body is for some senders.
+        let may_be_new = verified.on_changed_body == Changed::Other;
+        let mut repeat = verified.clone();
+        if may_be_new {
+            repeat.on_changed_body = Changed::Conflict;
+        }
+        let mut no_memory = None;
+        let storing = Box::pin(other.store_by_own_route(head, route, &repeat, &mut no_memory));
+        match tokio::time::timeout(REPEAT_TIMEOUT, storing).await.ok()? {
+            Ok(stored) => Some(Ok(stored)),
+            Err(NotStored::Conflict) if !may_be_new => Some(Err(NotStored::Conflict)),
+            Err(_) => None,
+        }
     }
 
     /// Stores a verified request. One that the store doesn't take in time may reach both journals.
@@ -202,7 +260,7 @@ impl Intake {
         verified: &VerifiedRequest<'_>,
         memory: &mut Option<BodyMemory>,
     ) -> Result<Stored, NotStored> {
-        let route = self.wait_for_route(head, verifying).await;
+        let route = self.wait_for_route(verifying).await;
         let State::Open { spec, .. } = &route.state else {
             return Err(NotStored::Refused(closed_problem(Kind::Closed)));
         };
@@ -222,20 +280,12 @@ impl Intake {
     }
 
     /// Waits until this stack serves the same Ingestor as `verifying`, with the queue for which its senders wait.
-    async fn wait_for_route(&self, head: &Parts, verifying: &Route) -> Arc<Route> {
-        let endpoint = &verifying.endpoint;
+    async fn wait_for_route(&self, verifying: &Route) -> Arc<Route> {
         let is_current = |route: &Arc<Route>| match &route.state {
-            State::Open { spec, .. } if route.ingestor == verifying.ingestor => {
-                confirm::check_queue_exists(verifying, spec).is_ok()
-            }
-            State::Open { .. } | State::Closed(_) => false,
+            State::Open { spec, .. } => confirm::check_queue_exists(verifying, spec).is_ok(),
+            State::Closed(_) => false,
         };
-        let find = || {
-            let table = self.routes.load();
-            // An event from another region has no path.
-            let by_name = || table.find_by_ingestor(&endpoint.namespace, &endpoint.name);
-            table.find(head.uri.path()).ok().or_else(by_name).cloned()
-        };
+        let find = || Some(Arc::clone(&self.manifests.get(&verifying.ingestor)?.route));
         loop {
             if let Some(route) = find().filter(is_current) {
                 return route;
@@ -245,7 +295,7 @@ impl Intake {
     }
 
     /// Notes in the Ingestor's status whether its share of this stack's journal is full.
-    fn conclude(
+    pub(super) fn conclude(
         &self,
         route: &Route,
         result: Result<Delivered, AppendError>,

@@ -106,6 +106,11 @@ pub(super) fn check_queue_exists(route: &Route, spec: &Spec) -> Result<(), Probl
     }
 }
 
+pub(super) fn not_delivered_problem(operator_note: String) -> Problem {
+    let problem = Kind::NotDelivered.because("the event isn't delivered yet; try again");
+    problem.with_operator_note(operator_note)
+}
+
 impl Intake {
     /// Waits until a Destination has accepted the copy of an event. Any other end gives the sender a 503.
     pub(super) async fn wait_until_accepted(
@@ -113,10 +118,10 @@ impl Intake {
         namespace: &str,
         (destination, timeout): &(String, Duration),
         (journal, copy): (&dyn Log, RecordId),
+        waited: Duration,
     ) -> Result<(), Problem> {
         let not_delivered = |why: &str| {
-            let problem = Kind::NotDelivered.because("the event isn't delivered yet; try again");
-            problem.with_operator_note(format!(
+            not_delivered_problem(format!(
                 "response.after waits for the Destination {destination}, {why}"
             ))
         };
@@ -131,7 +136,7 @@ impl Intake {
             () = self.draining.cancelled() => {
                 return Err(not_delivered("and the gateway is shutting down; the event is still sent"));
             }
-            () = tokio::time::sleep(*timeout) => {
+            () = tokio::time::sleep(timeout.saturating_sub(waited)) => {
                 return Err(not_delivered(&format!(
                     "which hasn't accepted the event within {timeout:?}: status.destinations says why; the event is still sent"
                 )));

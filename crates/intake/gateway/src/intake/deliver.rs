@@ -1,13 +1,6 @@
 //! Stores a verified request in the journal as a new event. A repeated delivery reprocesses the event's dead letters.
 
-use std::{
-    borrow::Cow,
-    future::Future,
-    net::IpAddr,
-    pin::Pin,
-    sync::Arc,
-    task::{Context, Poll},
-};
+use std::{borrow::Cow, net::IpAddr, sync::Arc};
 
 use bytes::Bytes;
 use decide::{
@@ -28,7 +21,6 @@ use base::{
 };
 use endpoint::{
     encoding, media,
-    problem::Kind,
     replay::{self, Changed, Delivery},
     routes::{Route, Spec},
 };
@@ -43,7 +35,7 @@ use ops::{
 const MAX_SINGLE_REPLAYS: usize = 16;
 
 /// A verified request, ready to be stored in the journal as an event.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct VerifiedRequest<'a> {
     pub(super) delivery: Delivery,
     /// Meaning of a reused id with another body: the same event, another event, or a sender's mistake.
@@ -83,6 +75,11 @@ impl Delivered {
 }
 
 impl VerifiedRequest<'_> {
+    /// Replaces the only part that is borrowed, so that the rest can outlive the sender's connection.
+    pub(super) fn with_request_id(self, request_id: Option<&str>) -> VerifiedRequest<'_> {
+        VerifiedRequest { request_id, ..self }
+    }
+
     /// Returns the headers of the request that are stored in the journal.
     pub(super) fn headers<'a>(head: &'a Parts, route: &Route) -> Vec<(&'a str, Cow<'a, str>)> {
         let mut headers = stored_headers(&head.headers, route);
@@ -233,11 +230,8 @@ impl EventStore {
             };
             (delivered, memory)
         });
-        DetachOnDrop {
-            store: self,
-            appending: Some(appending),
-        }
-        .await
+        self.despite_hang_up(appending, |(result, _)| result.is_err())
+            .await
     }
 
     /// Counts a delivery. Returns its record, and whether it is a repeated one.
@@ -329,49 +323,6 @@ impl EventStore {
 }
 
 type AppendOutcome = (Result<Delivered, AppendError>, Option<BodyMemory>);
-type Appending = Pin<Box<dyn Future<Output = AppendOutcome> + Send>>;
-
-/// Future that appends an event to the journal. If it is dropped before the append is done, because the sender has
-/// hung up, the append continues in a task of its own.
-struct DetachOnDrop<'a> {
-    store: &'a EventStore,
-    appending: Option<Appending>,
-}
-
-impl Future for DetachOnDrop<'_> {
-    type Output = AppendOutcome;
-
-    /// Polls the append, which yields its result and the body's memory reservation. A finished append is cleared, so
-    /// that `drop` doesn't move it to a task. Polling again after that gives an error instead of a panic.
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Some(appending) = &mut self.appending else {
-            return Poll::Ready((Err(AppendError::Closing), None));
-        };
-        let appended = std::task::ready!(appending.as_mut().poll(cx));
-        self.appending = None;
-        Poll::Ready(appended)
-    }
-}
-
-impl Drop for DetachOnDrop<'_> {
-    /// Finishes the append in a background task, whose panic is only logged, if the sender has hung up early.
-    fn drop(&mut self) {
-        if let Some(appending) = self.appending.take() {
-            let metrics = self.store.metrics.clone();
-            metrics.hung_up.inc();
-            // The connection may be on the low-priority runtime for often refused senders. The append must outlive that
-            // runtime, so it is spawned on the main one.
-            let _runtime = self.store.runtime.enter();
-            let tasks = &self.store.tasks;
-            tasks.spawn_contained("gateway-append", async move {
-                let (appended, _memory) = appending.await;
-                if appended.is_err() {
-                    metrics.count_rejected(Kind::Aborted);
-                }
-            });
-        }
-    }
-}
 
 /// Returns the headers of a request that are stored in the journal: all except those with credentials.
 fn stored_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Vec<(&'a str, Cow<'a, str>)> {

@@ -1,29 +1,29 @@
 //! Forwards events to the regions that must store them, and stores the events that other regions forward.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
 use http::request::Parts;
-use sha2::{Digest as _, Sha256};
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    choice::NotStored,
-    deliver::{StoreOutcome, VerifiedRequest},
-};
-use crate::{
-    answer::{Answer, ResponseFormat},
-    intake::Intake,
-};
+use super::{choice::NotStored, deliver::VerifiedRequest, ring::Holder};
+use crate::{answer::Answer, intake::Intake};
 use api::ingestor::Placement;
-use base::{Event, PayloadDigest};
 use endpoint::{
     problem::{Kind, Problem},
-    replay::{self, Changed},
     routes::{Route, Spec, State},
 };
-use journal::port::owned;
-use region::{Availability, ForwardedEvent, Outcome, Placed, Taker};
+use region::{
+    Availability, ForwardedEvent, Outcome, Placed, PlacementPlan, Placing, Taker, Terms,
+    drift::Digests, failover::Admission,
+};
+
+/// The region that stores a request's event.
+pub(super) enum RegionChoice {
+    Here(Admission),
+    /// Another region has stored it, and the sender gets this answer.
+    Elsewhere(Answer),
+}
 
 /// Accepts events that other regions hand over to this gateway.
 #[derive(Debug)]
@@ -45,44 +45,60 @@ impl Taker for ForwardedEventSink {
     }
 
     fn take(&self, event: ForwardedEvent) -> BoxFuture<'_, Outcome> {
-        self.intake.store_forwarded(event).boxed()
+        self.take_on_terms(event, Terms::default())
+    }
+
+    fn take_on_terms(&self, event: ForwardedEvent, terms: Terms) -> BoxFuture<'_, Outcome> {
+        let storing = self.intake.store_forwarded(event, terms);
+        storing
+            .map(|result| result.unwrap_or_else(Outcome::Refused))
+            .boxed()
+    }
+
+    fn digests(&self, ingestors: Vec<String>) -> Option<HashMap<String, Digests>> {
+        let routes = self.intake.routes.load();
+        let with_digests = |ingestor: String| {
+            let (namespace, name) = ingestor.split_once('/')?;
+            let route = routes.find_by_ingestor(namespace, name)?;
+            Some((
+                ingestor,
+                self.intake.manifests.get(&route.ingestor)?.digests,
+            ))
+        };
+        routes
+            .is_synced()
+            .then(|| ingestors.into_iter().filter_map(with_digests).collect())
     }
 }
 
 impl Intake {
-    /// Forwards the event to other regions if `spec.placement` says so, and returns the response for the sender, with
-    /// the endpoint's success status (`accepted`). `None`: this region must store the event.
-    pub(super) async fn hand_over_to_regions(
-        &self,
+    /// Hands the event to other regions if `spec.placement` says so.
+    pub(super) async fn choose_region(
+        self: &Arc<Self>,
         head: &Parts,
         route: &Route,
         spec: &Spec,
         verified: &VerifiedRequest<'_>,
-    ) -> Result<Option<Answer>, Problem> {
+    ) -> Result<RegionChoice, Problem> {
         let endpoint = &route.endpoint;
         let Some(placement) = &endpoint.placement else {
-            return Ok(None);
+            return Ok(RegionChoice::Here(Admission::Up));
         };
         let Some(regions) = &self.regions.others else {
             self.check_local_placement(route, placement)?;
-            return Ok(None);
+            return Ok(RegionChoice::Here(Admission::Up));
         };
         let plan = regions.plan_placement(placement, &endpoint.namespace, &endpoint.name);
-        let delivery = &verified.delivery;
-        let is_stored_here = |key| self.remembers(&route.ingestor, &key, verified.verified_at);
         // A repeated delivery stays in the region that has stored it, even if another region is preferred now. With two
         // copies it is still handed over: another region's gateway may have sent its copy here, and died before it
         // stored its own.
-        let stays_here = placement.copies == 1 && delivery.key.is_some_and(is_stored_here);
-        if plan.is_here() || stays_here {
-            return Ok(None);
+        let stays_here =
+            || placement.copies == 1 && self.remembering_stack(route, verified).is_some();
+        if (plan.is_here() && placement.failover.is_none()) || stays_here() {
+            return Ok(RegionChoice::Here(Admission::Up));
         }
-        let event = Event {
-            headers: owned(&VerifiedRequest::headers(head, route)),
-            ..verified.event(delivery, head, route, spec)
-        };
-        let event = to_forwarded(event, route, verified.on_changed_body);
-        let placed = Box::pin(plan.hand_over(&event)).await;
+        let event = verified.to_forwarded(head, route, spec);
+        let (placed, admission) = Box::pin(self.place(&plan, &event, route, placement)).await;
         // `whole`: all wanted copies exist. `lacking`: for how long too few regions have been available. `again`
         // (below): the other region had this delivery already.
         if let Placed::Here { whole } | Placed::There { whole, .. } = placed
@@ -91,12 +107,12 @@ impl Intake {
             self.check_copies(route, whole, plan.lacking)?;
         }
         match placed {
-            Placed::Here { .. } => Ok(None),
+            Placed::Here { .. } => Ok(RegionChoice::Here(admission)),
             Placed::There {
                 event_id, again, ..
             } => {
                 self.metrics.forwarded_to_region.inc();
-                Ok(Some(Answer {
+                Ok(RegionChoice::Elsewhere(Answer {
                     status: endpoint.accepted,
                     id: event_id,
                     location: None,
@@ -111,6 +127,37 @@ impl Intake {
                 Err(no_region_problem().with_operator_reason(NO_REGION, why))
             }
         }
+    }
+
+    /// Offers an event to the regions whose Destination is up, and then to all of the plan.
+    async fn place(
+        &self,
+        plan: &PlacementPlan,
+        event: &ForwardedEvent,
+        route: &Route,
+        placement: &Placement,
+    ) -> (Placed, Admission) {
+        let output = self
+            .manifests
+            .get(&route.ingestor)
+            .map(|it| it.digests.output);
+        let mut placing = Placing::new(plan, event, output);
+        let mut admission = Admission::Up;
+        if let Some(state) = self
+            .placement
+            .get()
+            .filter(|_| placement.failover.is_some())
+        {
+            let is_up_here = || {
+                admission = state.admit(route, self.clock.instant());
+                admission != Admission::Down
+            };
+            if let Some(placed) = placing.fail_over(is_up_here).await {
+                state.failovers.inc_by(placing.has_left_home().into());
+                return (placed, admission);
+            }
+        }
+        (placing.store_copies().await, admission)
     }
 
     /// Checks `spec.placement` on a gateway that knows no other region. The placement must allow this region.
@@ -161,72 +208,72 @@ impl Intake {
         Ok(())
     }
 
-    /// Stores an event that another region has verified and forwarded. `again` in the result marks a duplicate.
-    async fn store_forwarded(&self, event: ForwardedEvent) -> Outcome {
-        let refused = |why: &str| Outcome::Refused(why.to_owned());
-        if self.draining.is_cancelled() {
-            return refused("the gateway is shutting down");
-        }
-        let (namespace, name) = (&event.namespace, &event.name);
-        let Some(route) = self
-            .routes
-            .load()
-            .find_by_ingestor(namespace, name)
-            .cloned()
-        else {
-            return refused("no Ingestor of this name is served that has spec.placement");
+    /// Stores an event that another region has verified and forwarded, or returns the reason for refusing it.
+    async fn store_forwarded(
+        self: &Arc<Self>,
+        event: ForwardedEvent,
+        terms: Terms,
+    ) -> Result<Outcome, String> {
+        let _write = self.begin_ring_write();
+        let route = self.route_for_forwarded(&event)?;
+        let manifest = self.manifests.get(&route.ingestor).ok_or(CLOSED)?;
+        let (route, output) = (&manifest.route, manifest.digests.output);
+        let State::Open { spec, .. } = &route.state else {
+            return Err(CLOSED.to_owned());
         };
+        if terms.home_output.is_some_and(|home| home != output) {
+            return Err("its outputs differ from those of the event's home".to_owned());
+        }
+        let (head, verified) = VerifiedRequest::of_forwarded(event, route, self.clock.now())?;
+        let state = self.placement.get();
+        let may_refuse = terms.unless_down && self.remembering_stack(route, &verified).is_none();
+        let admission = match state {
+            Some(state) if may_refuse => state.admit(route, self.clock.instant()),
+            Some(_) | None => Admission::Up,
+        };
+        if admission == Admission::Down {
+            return Err("the Destination in placement.failover is down".to_owned());
+        }
+        self.spend_rate_limits(route).map_err(|it| it.detail)?;
+        // The body needs no memory reservation, because the server for other regions holds its own.
+        let answer = match self
+            .store_in_region(&head, (route, spec), &verified, admission, None)
+            .await
+        {
+            Ok(Holder::ThisGateway(stored)) => stored.answer(route, spec, verified.format),
+            Ok(Holder::Owner(answer, _)) => answer,
+            Err(NotStored::Conflict) => return Ok(Outcome::Conflict),
+            Err(not_stored) => return Err(Problem::from(not_stored).detail.into()),
+        };
+        let has_drifted = !answer.is_replay && terms.output.is_some_and(|theirs| theirs != output);
+        if let Some(state) = state.filter(|_| has_drifted) {
+            state.drifted_events.inc();
+        }
+        Ok(Outcome::Stored {
+            event_id: answer.id,
+            again: answer.is_replay,
+        })
+    }
+
+    fn route_for_forwarded(&self, event: &ForwardedEvent) -> Result<Arc<Route>, &'static str> {
+        if self.draining.is_cancelled() {
+            return Err("the gateway is shutting down");
+        }
+        let routes = self.routes.load();
+        let route = routes.find_by_ingestor(&event.namespace, &event.name);
+        let route = route.ok_or("no Ingestor of this name is served that has spec.placement")?;
         let placement = route.endpoint.placement.as_ref();
         if !placement.is_some_and(|placement| placement.allows_region(&self.regions.own_name)) {
-            return refused("spec.placement doesn't name this region");
+            return Err("spec.placement doesn't name this region");
         }
-        let State::Open { spec, .. } = &route.state else {
-            return refused("the endpoint is closed");
-        };
-        if event.body.len() > self.max_body(&route) {
-            return refused("its body is larger than maxBodyBytes");
+        if event.body.len() > self.max_body(route) {
+            return Err("its body is larger than maxBodyBytes");
         }
-        if let Err(problem) = self.spend_rate_limits(&route) {
-            return refused(&problem.detail);
-        }
-        let Some(head) = rebuild_head(&event) else {
-            return refused("its header can't be read");
-        };
-        let payload = PayloadDigest(Sha256::digest(&event.body).into());
-        let uid = &route.ingestor;
-        // The flags say what a reused id with another body is: a duplicate (`rewritten`) or a new event (`apart`).
-        let on_changed_body = match (event.rewritten, event.apart) {
-            (true, _) => Changed::Same,
-            (false, true) => Changed::Other,
-            (false, false) => Changed::Conflict,
-        };
-        let verified = VerifiedRequest {
-            delivery: replay::handed_over_delivery(uid, &event.event_id, &head.headers),
-            on_changed_body,
-            digest: payload,
-            verified_at: self.clock.now(),
-            client: None,
-            request_id: None,
-            traceparent: event.traceparent,
-            format: ResponseFormat::Json,
-            body: event.body,
-        };
-        // The body needs no memory reservation, because the server for other regions holds its own.
-        let appending = self.store_request(&head, (&route, spec), &verified, None);
-        match appending.await.map(|stored| stored.delivered.outcome) {
-            Ok(StoreOutcome::Stored(_, event_id)) => Outcome::Stored {
-                event_id,
-                again: false,
-            },
-            Ok(StoreOutcome::Repeated(earlier)) => Outcome::Stored {
-                event_id: earlier.event_id,
-                again: true,
-            },
-            Err(NotStored::Conflict) => Outcome::Conflict,
-            Err(not_stored) => refused(&Problem::from(not_stored).detail),
-        }
+        Ok(Arc::clone(route))
     }
 }
+
+const CLOSED: &str = "the endpoint is closed";
 
 /// Reason in the log and in the Ingestor's status if no region accepts an event.
 const NO_REGION: &str = "no_region";
@@ -239,35 +286,3 @@ fn no_region_problem() -> Problem {
 
 pub(super) const KEY_CONFLICT_DETAIL: &str =
     "this idempotency key came before with another payload";
-
-/// Converts an event for forwarding to another region. Two flags encode what a reused id with a different body means: a
-/// new event (`apart`, from `Other`), a duplicate (`rewritten`, from `Same`), or a conflict (neither).
-fn to_forwarded(event: Event, route: &Route, on_changed_body: Changed) -> ForwardedEvent {
-    ForwardedEvent {
-        namespace: route.endpoint.namespace.clone(),
-        name: route.endpoint.name.clone(),
-        event_id: event.event_id,
-        apart: on_changed_body == Changed::Other,
-        rewritten: on_changed_body == Changed::Same,
-        traceparent: event.traceparent,
-        headers: event.headers,
-        query: event.query,
-        body: event.body,
-    }
-}
-
-/// Rebuilds the request head (method, query and headers) of an event from another region. `None`: they aren't valid HTTP.
-fn rebuild_head(event: &ForwardedEvent) -> Option<Parts> {
-    let method = event
-        .headers
-        .iter()
-        .find(|(name, _)| **name == *decide::forward::METHOD_HEADER);
-    let request = http::Request::builder()
-        .method(method.map_or("POST", |(_, method)| &**method))
-        .uri(format!("/?{}", event.query));
-    let headers = event.headers.iter();
-    let request = headers.fold(request, |request, (name, value)| {
-        request.header(name.as_ref(), &*decide::forward::original_value(value))
-    });
-    Some(request.body(()).ok()?.into_parts().0)
-}

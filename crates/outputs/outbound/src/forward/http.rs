@@ -51,6 +51,7 @@ use delivery::{
     shares::Limit,
 };
 use journal::facts::ForwardProblem;
+use ops::delivery_span::DeliverySpan;
 
 /// Maximum number of connections of all queues that stay open between two requests. Others are closed.
 pub(super) const MAX_IDLE_CONNECTIONS: u32 = 1_024;
@@ -140,6 +141,9 @@ impl HttpReceiver {
             .target
             .allow_networks(&shared.gateway.allowed_networks, &namespace);
         allowed.map_err(|error| problem_of(&error))?;
+        let listener = shared.gateway.drill_sink;
+        let routed = self.target.route_drill_sink(listener, &namespace);
+        routed.map_err(|error| problem_of(&error))?;
         self.namespace = Some(namespace);
         self.renew_token(shared).await?;
         Ok(self)
@@ -177,6 +181,7 @@ impl HttpReceiver {
         copy: Event,
         now: Millis,
         line: Option<&mut AttemptLine>,
+        span: Option<&DeliverySpan>,
     ) -> SendResult {
         let (signed, token) = match self.signed_request(copy, now).await {
             Ok(prepared) => prepared,
@@ -186,6 +191,9 @@ impl HttpReceiver {
             Ok(response) => response,
             Err(error) => return self.result_without_response(&error),
         };
+        if let Some(span) = span {
+            span.record_status(response.status());
+        }
         if let Some(line) = line {
             line.status = Some(response.status().as_u16());
             let has_text = !response.body().is_empty();

@@ -3,6 +3,7 @@
 //! The gateway's control loop watches Namespaces and Secrets anyway, and reports their changes here.
 
 mod destinations;
+mod probe;
 #[cfg(test)]
 mod tests;
 
@@ -23,6 +24,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 pub(super) use self::destinations::watch_destinations;
+pub use self::probe::DestinationProbe;
 use crate::target::RELOAD_EVERY;
 use api::Destination;
 use base::time::Clock;
@@ -213,10 +215,24 @@ pub(super) struct ObjectReader<'a> {
 
 impl<'a> ObjectReader<'a> {
     pub(super) fn new(gateway: &'a super::Forwarder, namespace: &'a str) -> Self {
+        Self::of_cache(
+            &gateway.objects,
+            &gateway.client,
+            &*gateway.clock,
+            namespace,
+        )
+    }
+
+    fn of_cache(
+        cache: &'a ObjectCache,
+        client: &'a Client,
+        clock: &'a dyn Clock,
+        namespace: &'a str,
+    ) -> Self {
         Self {
-            cache: &gateway.objects,
-            client: &gateway.client,
-            clock: &*gateway.clock,
+            cache,
+            client,
+            clock,
             namespace,
             used: UsedObjects::default(),
             versions: Vec::new(),

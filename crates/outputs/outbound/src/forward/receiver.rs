@@ -11,6 +11,7 @@ use super::{
 };
 use base::{Event, Millis};
 use delivery::attempts::AttemptLine;
+use ops::delivery_span::DeliverySpan;
 
 #[derive(Clone)]
 pub(super) enum Receiver {
@@ -59,16 +60,17 @@ impl Receiver {
         }
     }
 
-    /// Sends an event, and writes a service's status and answer into the attempt's `line`, if it has one.
+    /// Sends an event, and records a service's answer in the attempt's `line` and `span`, if it has them.
     pub(super) async fn send(
         &self,
         copy: Event,
         now: Millis,
         line: Option<&mut AttemptLine>,
+        span: Option<&DeliverySpan>,
     ) -> SendResult {
         match self {
             // Thousands of events are under way to a broker, and each would have room for this larger future.
-            Self::Http(http) => Box::pin(http.send(copy, now, line)).await,
+            Self::Http(http) => Box::pin(http.send(copy, now, line, span)).await,
             Self::Broker(broker) => broker.send(copy, now).await,
         }
     }

@@ -43,7 +43,10 @@ impl Target {
         if let Some(services) = crate::forward::simulation::Services::of_this_thread() {
             return services.respond(request, bounds.time).await;
         }
-        let direct = self.is_listed.then(|| guard.direct());
+        let direct = match self.drill_sink {
+            Some(listener) => Some(guard.to_own_listener(listener)),
+            None => self.is_listed.then(|| guard.direct()),
+        };
         let guard = direct.as_ref().unwrap_or(guard);
         let sending = guard.send(request, bounds, &self.allowed_networks, connection);
         sending.await

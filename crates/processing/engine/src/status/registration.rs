@@ -6,8 +6,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde_json::Value;
 
 use super::{
-    ConditionState, condition_unknown, saturating_i64, silence::notification_spec, to_timestamp,
-    waiting::UNSERVED,
+    ConditionState, condition_unknown, replace_condition, saturating_i64,
+    silence::notification_spec, to_timestamp, waiting::UNSERVED,
 };
 use api::{
     Ingestor, IngestorStatus,
@@ -15,8 +15,8 @@ use api::{
     ingestor::{HOOK_HEALTHY, HookProvider, Register, RegistrationStatus},
 };
 use base::{LogId, Millis};
-use controllers::gateway_ring;
 use journal::facts::HookReport;
+use remote::gateway_ring;
 
 /// What a core knows of the gateways, by the ids of their journals.
 #[derive(Debug, Default)]
@@ -174,12 +174,8 @@ fn find_condition(status: &IngestorStatus) -> Option<&Condition> {
     status.conditions.iter().find(|it| it.type_ == HOOK_HEALTHY)
 }
 
-/// Replaces, adds or removes the condition. It keeps its place, since another order would count as a change.
 fn set_condition(status: &mut IngestorStatus, condition: Option<Condition>) {
-    let conditions = &mut status.conditions;
-    let place = conditions.iter().position(|it| it.type_ == HOOK_HEALTHY);
-    let place = place.map_or(conditions.len()..conditions.len(), |at| at..at + 1);
-    conditions.splice(place, condition);
+    replace_condition(&mut status.conditions, HOOK_HEALTHY, condition);
 }
 
 #[cfg(test)]

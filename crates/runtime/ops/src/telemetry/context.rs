@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!  sender ──▶ request ──▶ append        the record carries the request's context on
+//!                 ├─────▶ deliver       one for each attempt to forward the event (`delivery_span`)
 //!                 ├─────▶ decide
 //!                 └─────▶ write         one a batch; linked to the others whose items are in it
 //! ```
@@ -118,7 +119,7 @@ pub fn traceparent_to_store(span: &Span, traceparent: Option<&str>) -> Option<St
 }
 
 /// Makes `span` a child of the span that a W3C `traceparent` names. Ignores a missing or malformed one.
-fn set_parent(span: &Span, traceparent: Option<&str>) {
+pub(crate) fn set_parent(span: &Span, traceparent: Option<&str>) {
     if let Some(parent) = traceparent.and_then(parse_traceparent)
         && let Err(error) = span.set_parent(Context::new().with_remote_span_context(parent))
     {
@@ -153,7 +154,7 @@ pub fn parse_traceparent(text: &str) -> Option<SpanContext> {
     context.is_valid().then_some(context)
 }
 
-fn format_traceparent(context: &SpanContext) -> String {
+pub(crate) fn format_traceparent(context: &SpanContext) -> String {
     let (trace, span) = (context.trace_id(), context.span_id());
     format!("00-{trace}-{span}-{:02x}", context.trace_flags().to_u8())
 }

@@ -10,6 +10,7 @@ use api::{
     ingestor::{
         Auth, Counters, DEAD_LETTERS_EVICTED, DETAILS_TRUNCATED, ForwardTotals, HOOK_HEALTHY,
         UNSIGNED_BODY_WARNING, history_reasons, hook_reasons,
+        placement_conditions::{FAILING_OVER, REGIONS_AGREE},
     },
 };
 use base::Millis;
@@ -100,9 +101,18 @@ struct Spec {
     enabled: Option<bool>,
     #[serde(default)]
     source: serde_json::Value,
+    #[serde(default)]
+    placement: serde_json::Value,
+    #[serde(default)]
+    output: serde_json::Value,
 }
 
 impl Spec {
+    fn forwards_in_two_regions(&self) -> bool {
+        self.placement.get("copies").is_some_and(|it| *it == 2)
+            && self.output.pointer("/destinations/0").is_some()
+    }
+
     /// Returns whether an entry of an Ingestor's `auth` has `allowUnsignedBody`.
     fn allows_unsigned_body(&self) -> bool {
         let entries = self
@@ -179,10 +189,15 @@ impl Object {
                 UNSIGNED_BODY_WARNING,
             )
         });
+        let doubled = self.spec.forwards_in_two_regions().then(|| {
+            let advice = "with placement.copies: 2 both regions deliver each event, rateLimit doubles, and ordered doesn't hold. To deliver once, use placement.failover instead";
+            problem((Level::Warning, "forwards each event twice"), "TwoCopies", advice)
+        });
         skipped
             .into_iter()
             .chain(judged)
             .chain(unsigned)
+            .chain(doubled)
             .min_by_key(|it| it.level)
     }
 
@@ -245,6 +260,12 @@ impl Condition {
                 Some((Level::Warning, "has missed deliveries"))
             }
             (HOOK_HEALTHY, false) => Some((Level::Failure, "can't manage its hook")),
+            (REGIONS_AGREE, false) if is_pending => {
+                Some((Level::Warning, "can't be compared with another region's"))
+            }
+            (REGIONS_AGREE, false) => Some((Level::Warning, "differs between regions")),
+            (FAILING_OVER, true) => Some((Level::Warning, "is failing over")),
+            (FAILING_OVER, false) if is_pending => Some((Level::Warning, "can't fail over")),
             ("Silent", true) => Some((Level::Warning, "gets no events")),
             ("Protected", false) => Some((Level::Warning, "stores only one copy")),
             ("Accepted" | "Ready", true) if self.reason == "ExpressionErrors" => {
@@ -308,6 +329,18 @@ mod tests {
                 "Failure DestinationBehind",
             ),
             ("Degraded=True DetailsTruncated", "Warning DetailsTruncated"),
+            (
+                "RegionsAgree=False ManifestsDiffer",
+                "Warning ManifestsDiffer",
+            ),
+            (
+                "FailingOver=True DestinationDown",
+                "Warning DestinationDown",
+            ),
+            (
+                "RegionsAgree=True AsExpected, FailingOver=False AsExpected",
+                "",
+            ),
             ("Silent=True EventOverdue", "Warning EventOverdue"),
             ("Accepted=True ExpressionErrors", "Warning ExpressionErrors"),
             (
@@ -320,6 +353,15 @@ mod tests {
             object["spec"] = json!({ "enabled": false });
             assert_eq!(judge(&object, 0), "");
         }
+    }
+
+    #[test]
+    fn two_copies_get_a_note_only_beside_destinations() {
+        let mut object = object("Ready=True AsExpected");
+        object["spec"] = json!({ "placement": { "copies": 2 } });
+        assert_eq!(judge(&object, 0), "");
+        object["spec"]["output"] = json!({ "destinations": [{ "name": "billing" }] });
+        assert_eq!(judge(&object, 0), "Warning TwoCopies");
     }
 
     #[test]

@@ -1,10 +1,12 @@
-//! Describes a queue's attempts for the history.
+//! Describes a queue's attempts for the history and for traces.
 
 use super::steps::Queue;
+use crate::forward::receiver::Receiver;
 use base::{Event, Origin, Position};
 use decide::forward::{WEBHOOK_ID_HEADER, header};
 use delivery::attempts::{AttemptLine, stored_event_id};
 use journal::facts::ForwardProblem;
+use ops::delivery_span::DeliverySpan;
 
 impl Queue {
     pub(super) fn keeps_attempts(&self) -> bool {
@@ -26,6 +28,22 @@ impl Queue {
             resent: matches!(copy.origin, Origin::Replay { .. }),
             ..AttemptLine::default()
         })
+    }
+
+    /// Returns the span of an attempt that begins now, which the copy's `traceparent` then names.
+    pub(super) fn begin_span(
+        &self,
+        copy: &mut Event,
+        number: u32,
+        receiver: &Receiver,
+    ) -> Option<DeliverySpan> {
+        let span = DeliverySpan::start(copy)?;
+        let spec = &self.link.spec;
+        let destination = format!("{}/{}", spec.ingestor.namespace, spec.forward.destination);
+        let webhook_id = header(copy, WEBHOOK_ID_HEADER).unwrap_or_default();
+        span.record_attempt(destination, webhook_id.to_owned(), number);
+        span.record_server(&receiver.host());
+        Some(span)
     }
 
     /// Returns the line of an event that is given up without a request, so that its outcome outlasts its dead letter.

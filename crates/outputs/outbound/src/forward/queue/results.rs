@@ -132,14 +132,14 @@ impl QueueTask {
                 );
             }
             (ReadEvent::Copy(copy, permit), Route::Open(receiver)) if has_lease => {
-                let line =
-                    keeps_attempts.then(|| self.queue.begin_line(&copy, self.number_of(&attempt)));
+                let number = self.number_of(&attempt);
+                let line = keeps_attempts.then(|| self.queue.begin_line(&copy, number));
                 if let Some(ordered) = &mut self.ordered {
                     ordered.note_id(attempt.journal_position, &copy);
                 }
                 let held = (permit, self.admission.next_ticket());
-                let sending =
-                    Arc::clone(&self.queue).send(receiver.clone(), attempt, copy, line, held);
+                let queue = Arc::clone(&self.queue);
+                let sending = queue.send(receiver.clone(), (attempt, number), copy, line, held);
                 return self.steps.push(sending.boxed());
             }
             (ReadEvent::Copy(..), _) => AttemptEnd::Postponed(Duration::ZERO),

@@ -174,15 +174,21 @@ impl Queue {
     pub(super) async fn send(
         self: Arc<Self>,
         receiver: Receiver,
-        attempt: Attempt,
-        copy: Event,
+        (attempt, number): (Attempt, u32),
+        mut copy: Event,
         mut line: Option<Box<AttemptLine>>,
         _held: (Permit, Option<Ticket>),
     ) -> Step {
         let (clock, metrics) = (&self.shared.gateway.clock, &self.shared.metrics);
         let accepted_at = (copy.origin == Origin::Request).then_some(copy.accepted_at);
         let (began_at, wall_time) = (clock.instant(), clock.now());
-        let result = receiver.send(copy, wall_time, line.as_deref_mut()).await;
+        let span = self.begin_span(&mut copy, number, &receiver);
+        let result = receiver
+            .send(copy, wall_time, line.as_deref_mut(), span.as_ref())
+            .await;
+        if let Some((span, problem)) = span.zip(result.problem()) {
+            span.record_failure(&problem.reason);
+        }
         if !matches!(result, SendResult::Held(_)) {
             let took = clock.instant().saturating_duration_since(began_at);
             let (series, is_sent) = (

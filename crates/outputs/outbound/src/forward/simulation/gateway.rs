@@ -141,6 +141,7 @@ impl Gateway {
             tasks: tasks.clone(),
             fetch: fetch::Options::default(),
             allowed_networks: Vec::new(),
+            drill_sink: None,
             allowed_brokers: Vec::new(),
             pools: Pools::with_bytes(MAX_REQUESTS * request_cost(0)),
             has_lease: Condition::new(move || lease.load(Relaxed)),

@@ -1,0 +1,136 @@
+//! Reads a list from an open route of each gateway's admin port: directly, or in a cluster through its API server.
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use bytes::Bytes;
+use futures::future::join_all;
+use http::Request;
+use http_body_util::Full;
+use kube::Client;
+use serde::de::DeserializeOwned;
+
+use crate::{
+    admin_pods::{self, AdminPod},
+    fleet::FleetClient,
+    http as web, replicas,
+};
+use command::{Environment, Failure};
+use ops::{
+    admin::token::URL_FILE,
+    kube::failure::{Cause, Failure as ApiFailure, Verb},
+};
+
+/// Each gateway's list, by its name or URL. It is empty if the gateway lacks the route.
+pub(crate) type Views<T> = BTreeMap<String, Vec<T>>;
+
+#[derive(clap::Args, Debug)]
+pub(crate) struct AdminPorts {
+    /// Ask the gateway with this data directory, such as that of `dev`, instead of a cluster's gateways
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["kubeconfig", "context", "namespace", "fleet"])]
+    data_dir: Option<PathBuf>,
+    /// Ask the gateway at this admin URL; may be given several times
+    #[arg(long, value_name = "URL", conflicts_with_all = ["kubeconfig", "context", "namespace", "fleet", "data_dir"])]
+    admin_url: Vec<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error(transparent)]
+    Failed(#[from] ApiFailure),
+    #[error(
+        "no gateway runs in namespace {0}: they are found by the labels app.kubernetes.io/name=zen-fabric and app.kubernetes.io/component=gateway. --data-dir asks the one of `dev`, and --admin-url any other"
+    )]
+    NoGateway(String),
+    #[error(
+        "no gateway can be asked through the API server, which needs the right to get pods/proxy. Use `kubectl port-forward` and --admin-url instead"
+    )]
+    NoProxy(#[source] ApiFailure),
+    #[error("the gateway {0} answered {1}")]
+    Status(String, http::StatusCode),
+    #[error("cannot read {}: does the gateway run?", .0.display())]
+    Url(PathBuf, #[source] std::io::Error),
+}
+
+impl AdminPorts {
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.admin_url.is_empty() && self.data_dir.is_none()
+    }
+
+    /// Asks the gateways of `--admin-url`, or else the one of the data directory.
+    pub(crate) async fn ask<T: DeserializeOwned>(
+        &self,
+        route: &str,
+        environment: &Environment,
+    ) -> Result<Views<T>, Failure> {
+        let mut urls = self.admin_url.clone();
+        if urls.is_empty() {
+            let path = replicas::data_dir(self.data_dir.as_deref(), environment)?.join(URL_FILE);
+            let url = std::fs::read_to_string(&path);
+            urls.push(url.map_err(|source| Error::Url(path, source))?);
+        }
+        let client = web::Client::for_admin_ports()?;
+        let mut views = Views::new();
+        for url in urls {
+            let gateway = url.trim().trim_end_matches('/').to_owned();
+            let request =
+                Request::get(format!("{gateway}{route}")).body(Full::new(Bytes::new()))?;
+            let answer = client.send(request).await?;
+            let view = match answer.status() {
+                http::StatusCode::OK => serde_json::from_slice(answer.body())?,
+                http::StatusCode::NOT_FOUND => Vec::new(),
+                status => return Err(Error::Status(gateway, status).into()),
+            };
+            views.insert(gateway, view);
+        }
+        Ok(views)
+    }
+}
+
+/// Asks the fleet's gateways. Returns the answers, at least one, and the others' failures.
+pub(crate) async fn ask_pods<T: DeserializeOwned>(
+    fleet: &FleetClient,
+    route: &str,
+) -> Result<(Views<T>, Vec<ApiFailure>), Error> {
+    let gateways = match admin_pods::list_running(fleet, "gateway").await {
+        // The API of `dev` has no Pods.
+        Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
+        listed => listed?,
+    };
+    let (mut views, mut failures) = (Views::new(), Vec::new());
+    // The requests run concurrently, because each silent gateway costs a timeout of seconds.
+    let answers = join_all(gateways.iter().map(|it| fetch(&fleet.client, it, route))).await;
+    for (gateway, answer) in gateways.into_iter().zip(answers) {
+        match answer {
+            Ok(view) => {
+                views.insert(gateway.name, view);
+            }
+            Err(failure) => failures.push(failure),
+        }
+    }
+    if views.is_empty() {
+        let no_gateway = || Error::NoGateway(fleet.namespace().to_owned());
+        return Err(failures.pop().map_or_else(no_gateway, Error::NoProxy));
+    }
+    Ok((views, failures))
+}
+
+pub(crate) async fn fetch<T: DeserializeOwned>(
+    client: &Client,
+    gateway: &AdminPod,
+    route: &str,
+) -> Result<Vec<T>, ApiFailure> {
+    let text = match gateway.get_via_proxy(client, route).await {
+        Err(failure) if lacks_route(&failure) => return Ok(Vec::new()),
+        answer => answer?,
+    };
+    serde_json::from_slice(&text).map_err(|error| ApiFailure {
+        verb: Verb::Get,
+        object: format!("{route} of {}", gateway.name),
+        cause: Cause::Garbled(error.to_string()),
+    })
+}
+
+/// Returns whether a 404 comes from the gateway. That of the API server, for a missing Pod, has a `reason`.
+fn lacks_route(failure: &ApiFailure) -> bool {
+    matches!(&failure.cause, Cause::Refused { code: 404, reason, .. } if reason.is_empty())
+}

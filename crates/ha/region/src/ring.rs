@@ -1,0 +1,218 @@
+//! Finds the members of the ring, which gives each delivery one gateway of this fleet: its owner.
+//!
+//! ```text
+//!  --ring ──every 2 s──▶ a Peer for each address ──Stand──▶ members ──▶ owner of a key
+//!                                                ──Store──▶ server ──▶ RingHost: the gateway there
+//! ```
+//!
+//! Nobody votes. Gateways whose views differ store a repeated delivery twice, and lose nothing.
+
+mod event;
+mod peer;
+mod server;
+
+use std::{collections::BTreeMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
+
+use arc_swap::ArcSwap;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use prometheus::{IntGauge, Registry};
+use serde::{Deserialize, Serialize};
+use tokio::net::TcpListener;
+use tracing::info;
+
+pub use self::{
+    event::{LaterAnswer, OwnerOutcome, RingEvent},
+    peer::Peer,
+};
+use super::{Dependencies, health::PROBE_INTERVAL};
+use ::peer::{Bounds, ExpectedPeer, Role};
+use base::{KeyHash, LogId, pool::FairPool};
+use ops::metrics::Registrar;
+pub use proto::region::SenderAnswer;
+use remote::{
+    gateway_ring::GatewayRing,
+    lookup::GatewayNames,
+    resolve::{LOOKUP_INTERVAL, Peers},
+};
+
+/// Time for which a gateway waits for the owner before it stores an event itself. Slack waits 3 s for its answer.
+pub const STORE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Largest body that is handed over, in bytes. A larger one would hold up the other events on its connection.
+pub const MAX_BODY_BYTES: usize = 1_024 * 1_024;
+
+/// Maximum bytes of events that are under way, in each direction. Further events stay where they arrived.
+const MAX_PENDING_BYTES: u32 = 64 * 1_024 * 1_024;
+
+/// The gateway in which the ring runs.
+pub trait RingHost: Send + Sync + fmt::Debug + 'static {
+    /// Returns the id of the journal that takes this gateway's new events, or why it is no member.
+    fn membership(&self) -> Result<LogId, String>;
+
+    /// Stores an event that this gateway owns, even if the future is dropped meanwhile.
+    fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome>;
+}
+
+/// An entry of the admin route `GET /ring`, which lists the answering gateway first.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct RingEntry {
+    /// The gateway's name, or its address if it has never answered.
+    pub gateway: String,
+    /// `None`: it is no member, and `problem` says why.
+    pub journal: Option<String>,
+    /// Part of all deliveries that it owns, from 0 to 1.
+    pub share: f64,
+    pub problem: Option<String>,
+}
+
+/// One gateway's view of the ring.
+#[derive(Debug)]
+pub struct Ring {
+    name: String,
+    /// Random, so that the gateway recognises its own address.
+    process: u64,
+    deps: Dependencies,
+    roster: Mutex<Roster>,
+    members: ArcSwap<Members>,
+    outgoing_bytes: FairPool,
+    member_count: IntGauge,
+}
+
+#[derive(Debug)]
+struct Roster {
+    own: Result<LogId, String>,
+    peers: BTreeMap<SocketAddr, Arc<Peer>>,
+}
+
+#[derive(Debug, Default)]
+struct Members {
+    /// `None` stands for this gateway.
+    by_journal: BTreeMap<LogId, Option<Arc<Peer>>>,
+    owners: Arc<GatewayRing>,
+}
+
+impl Ring {
+    /// Serves the other gateways on `listener`, and begins to look for them at `entries` (`host:port`).
+    pub fn start(
+        name: String,
+        entries: Vec<String>,
+        listener: TcpListener,
+        host: Arc<dyn RingHost>,
+        deps: Dependencies,
+        registry: &Registry,
+    ) -> prometheus::Result<Arc<Self>> {
+        let help =
+            "Members of the ring as this gateway sees it, itself included; 0 while it is none";
+        let ring = Arc::new(Self {
+            name,
+            process: rand::random(),
+            deps,
+            roster: Mutex::new(Roster {
+                own: host.membership(),
+                peers: BTreeMap::new(),
+            }),
+            members: ArcSwap::default(),
+            outgoing_bytes: FairPool::new(MAX_PENDING_BYTES),
+            member_count: Registrar(registry).gauge("gateway_ring_members", help)?,
+        });
+        let tasks = &ring.deps.tasks;
+        ::peer::serve(
+            listener,
+            Arc::clone(&ring.deps.credentials),
+            ExpectedPeer::role(Role::Gateway),
+            server::routes(&ring, Arc::clone(&host)),
+            tasks,
+            Bounds::default(),
+        );
+        let (stop, running) = (tasks.token(), Arc::clone(&ring));
+        tasks.spawn("ring", async move {
+            tokio::select! {
+                () = stop.cancelled() => {}
+                never = running.follow_addresses(entries) => never,
+                never = running.follow_own_membership(&*host) => never,
+            }
+        });
+        Ok(ring)
+    }
+
+    /// Returns the other gateway that owns a delivery. `None`: this one does, or the ring has no member.
+    pub fn owner(&self, key: &KeyHash) -> Option<Arc<Peer>> {
+        let members = self.members.load();
+        members.by_journal.get(&members.owners.owner(key)?)?.clone()
+    }
+
+    pub fn view(&self) -> Vec<RingEntry> {
+        let roster = self.roster.lock();
+        let mut gateways = vec![(self.name.clone(), roster.own.clone())];
+        gateways.extend(
+            roster
+                .peers
+                .values()
+                .filter_map(|peer| peer.membership(self)),
+        );
+        drop(roster);
+        let members = self.members.load();
+        let entry = |(gateway, membership): (String, Result<LogId, String>)| RingEntry {
+            gateway,
+            journal: membership.as_ref().ok().map(ToString::to_string),
+            share: membership
+                .as_ref()
+                .map_or(0.0, |it| members.owners.share_of(*it)),
+            problem: membership.err(),
+        };
+        gateways.into_iter().map(entry).collect()
+    }
+
+    async fn follow_addresses(self: &Arc<Self>, entries: Vec<String>) -> ! {
+        let network = Peers::new(Arc::clone(&self.deps.credentials));
+        let mut names = GatewayNames::new(entries);
+        loop {
+            let diff = names.look_up(&network).await;
+            for address in diff.removed {
+                if let Some(peer) = self.roster.lock().peers.remove(&address) {
+                    peer.stop.cancel();
+                }
+            }
+            for address in diff.added {
+                let peer = Peer::start(address, self);
+                self.roster.lock().peers.insert(address, peer);
+            }
+            self.update_members();
+            tokio::time::sleep(LOOKUP_INTERVAL).await;
+        }
+    }
+
+    async fn follow_own_membership(&self, host: &dyn RingHost) -> ! {
+        loop {
+            let own = host.membership();
+            self.roster.lock().own = own;
+            self.update_members();
+            tokio::time::sleep(PROBE_INTERVAL).await;
+        }
+    }
+
+    /// Publishes the current members. The lock is held throughout, so that no older list replaces a newer one.
+    fn update_members(&self) {
+        let roster = self.roster.lock();
+        let mut by_journal = BTreeMap::new();
+        for peer in roster.peers.values() {
+            if let Some((_, Ok(journal))) = peer.membership(self) {
+                by_journal.insert(journal, Some(Arc::clone(peer)));
+            }
+        }
+        by_journal.extend(roster.own.iter().map(|journal| (*journal, None)));
+        let before = self.members.load();
+        let owners = if before.by_journal.keys().eq(by_journal.keys()) {
+            Arc::clone(&before.owners)
+        } else {
+            info!(journals = ?by_journal.keys(), "the members of the ring have changed");
+            Arc::new(GatewayRing::new(by_journal.keys().copied()))
+        };
+        // A gateway that is out on purpose, or whose store is down, must not look like a split ring.
+        let count = roster.own.as_ref().map_or(0, |_| by_journal.len());
+        self.member_count
+            .set(i64::try_from(count).unwrap_or(i64::MAX));
+        self.members.store(Arc::new(Members { by_journal, owners }));
+    }
+}

@@ -1,0 +1,34 @@
+//! Computes the digests of the route that an entry serves.
+
+use std::sync::Arc;
+
+use crate::{catalog::Catalog, manifests::Manifest};
+use base::{HISTORY_QUEUE, IngestorUid};
+use endpoint::routes::State;
+use region::drift::{self, OutputsInForce};
+
+impl Catalog {
+    /// Returns an Ingestor's manifest as of the last [`Catalog::reconcile`]. `None`: it has no open endpoint.
+    pub(crate) fn manifest(&self, ingestor: &IngestorUid) -> Option<Manifest> {
+        let entry = self.entries.get(self.by_uid.get(ingestor)?)?;
+        let (route, wanted) = (entry.route.as_ref()?, &entry.ingestor.spec);
+        let State::Open { spec, .. } = &route.state else {
+            return None;
+        };
+        let queues = spec.forward_queues.iter().map(|it| &it.spec().forward);
+        let (history, entries): (Vec<_>, _) =
+            queues.partition(|it| it.destination == HISTORY_QUEUE);
+        let outputs = OutputsInForce {
+            entries,
+            filters: (!spec.only_forwards).then_some(&entry.active_filters),
+            // A gateway without a history has no queue for it, which is no difference of manifests.
+            has_keep_for: !history.is_empty()
+                || (!self.keeps_history && wanted.output.keep_for.is_some()),
+        };
+        Some(Manifest {
+            route: Arc::clone(route),
+            digests: drift::digests(wanted, outputs),
+            has_ordered_entry: wanted.output.destinations.iter().any(|it| it.ordered),
+        })
+    }
+}

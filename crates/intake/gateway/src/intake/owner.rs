@@ -1,0 +1,156 @@
+//! Stores the events that other gateways of the ring hand to this one, and does the waiting for their senders.
+//!
+//! The caller has verified the request and spent its rate limits. After any refusal it stores the event itself.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::{FutureExt as _, future::BoxFuture};
+use http::StatusCode;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Intake,
+    choice::{NotStored, Stored},
+    confirm,
+    deliver::VerifiedRequest,
+};
+use crate::answer::Answer;
+use base::LogId;
+use endpoint::{
+    problem::Problem,
+    routes::{Route, State},
+};
+use ops::ready::Readiness;
+use region::ring::{LaterAnswer, OwnerOutcome, RingEvent, RingHost, SenderAnswer};
+
+const OTHER_MANIFEST: &str = "it has another version of the Ingestor";
+
+#[derive(Debug)]
+pub(crate) struct RingOwner {
+    pub(crate) intake: Arc<Intake>,
+    pub(crate) readiness: Readiness,
+    pub(crate) terminating: CancellationToken,
+}
+
+impl RingHost for RingOwner {
+    fn membership(&self) -> Result<LogId, String> {
+        let stack = self.accepting_stack()?;
+        match self.readiness.failing_checks().first() {
+            Some((check, _)) => Err(format!("its readiness check `{check}` fails")),
+            None => Ok(stack.store.log),
+        }
+    }
+
+    fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome> {
+        let storing = self.store_or_refuse(event);
+        storing
+            .map(|result| result.unwrap_or_else(OwnerOutcome::Refused))
+            .boxed()
+    }
+}
+
+impl RingOwner {
+    fn accepting_stack(&self) -> Result<Arc<Intake>, &'static str> {
+        if self.terminating.is_cancelled() || self.intake.draining.is_cancelled() {
+            return Err("it is stopping or retired");
+        }
+        self.intake
+            .ring_stack()
+            .ok_or("its journal in the store takes no events")
+    }
+
+    async fn store_or_refuse(&self, event: RingEvent) -> Result<OwnerOutcome, String> {
+        let _write = self.intake.begin_ring_write();
+        let stack = self.accepting_stack()?;
+        let route = matching_route(&stack, &event)?;
+        let State::Open { spec, .. } = &route.state else {
+            return Err(OTHER_MANIFEST.to_owned());
+        };
+        confirm::check_queue_exists(&route, spec).or(Err(OTHER_MANIFEST))?;
+        let waiters = &self.intake.limits.awaiting_senders;
+        if event.after.is_some() && waiters.try_take_in(&route.endpoint.namespace, 1).is_none() {
+            return Err("too many senders wait there".to_owned());
+        }
+        let has_waiting_sender = event.has_waiting_sender();
+        let (head, mut verified) =
+            VerifiedRequest::of_forwarded(event.event, &route, stack.clock.now())?;
+        verified.delivery.key = Some(event.key);
+        verified.client = event.client;
+        verified.request_id = event.request_id.as_deref();
+        let result = match self
+            .intake
+            .repeat_in_other_journal(&head, &route, &verified)
+            .await
+        {
+            Some(repeated) => repeated,
+            // The body needs no reservation of memory, because the ring's server holds its own.
+            None => stack.conclude(
+                &route,
+                stack
+                    .store
+                    .deliver(&head, &route, spec, &verified, None)
+                    .await,
+            ),
+        };
+        let stored = match result {
+            Ok(stored) => stored,
+            Err(NotStored::Conflict) => return Ok(OwnerOutcome::Conflict),
+            Err(not_stored) => return Err(Problem::from(not_stored).explained().1.to_owned()),
+        };
+        let answer = stored.answer(&route, spec, verified.format);
+        let first = for_caller(&answer);
+        let later =
+            has_waiting_sender.then(|| self.wait(stack, route, stored, answer, event.wait_seconds));
+        Ok(OwnerOutcome::Stored(first, later))
+    }
+
+    fn wait(
+        &self,
+        stack: Arc<Intake>,
+        route: Arc<Route>,
+        stored: Stored,
+        answer: Answer,
+        seconds: Option<u64>,
+    ) -> LaterAnswer {
+        let intake = Arc::clone(&self.intake);
+        LaterAnswer(Box::pin(async move {
+            match intake
+                .wait_as_asked(&route, &stored, answer, seconds, Duration::ZERO)
+                .await
+            {
+                Ok(answer) => Some(Ok(for_caller(&answer))),
+                // The gateway stops, or its journal moves. The caller can still deliver the event in time.
+                Err(_) if intake.draining.is_cancelled() || stack.draining.is_cancelled() => None,
+                Err(problem) => Some(Err(problem.explained().1.to_owned())),
+            }
+        }))
+    }
+}
+
+/// Returns the stack's route for an event, if that gives it the outputs and the wait that the caller's would.
+fn matching_route(stack: &Intake, event: &RingEvent) -> Result<Arc<Route>, &'static str> {
+    let manifest = stack.manifests.get(&event.ingestor).ok_or(OTHER_MANIFEST)?;
+    let after = manifest.route.endpoint.after.as_ref().map(|(name, _)| name);
+    if manifest.digests.output != event.output
+        || manifest.has_ordered_entry
+        || after != event.after.as_ref()
+    {
+        return Err(OTHER_MANIFEST);
+    }
+    // Otherwise each retry of the sender would wait in the same blocked queue.
+    let queue = after.map(|it| stack.statuses.queue_sample(&event.ingestor, it));
+    if queue.is_some_and(|it| it.behind_for.is_some()) {
+        return Err("its queue for response.after is blocked");
+    }
+    Ok(Arc::clone(&manifest.route))
+}
+
+fn for_caller(answer: &Answer) -> SenderAnswer {
+    SenderAnswer {
+        event_id: answer.id.as_ref().to_owned(),
+        again: answer.is_replay,
+        location: answer.location.clone(),
+        created: answer.status == StatusCode::CREATED,
+        wait_seconds: answer.wait_seconds,
+    }
+}

@@ -1,0 +1,19 @@
+//! Defines the names on which `zen-fabric drill` and gateways agree. Processes of different releases rely on them.
+
+/// Name of the Ingestor, the Destination and the Secret that a drill creates.
+pub const NAME: &str = "zen-fabric-drill";
+
+/// Name of the Ingestor that receives what a drill forwards. Its Observations are the receipts.
+pub const SINK: &str = "zen-fabric-drill-sink";
+
+/// Host that stands for the sending gateway itself. RFC 6761 keeps `.invalid` out of the DNS.
+pub const SINK_HOST: &str = "drill.invalid";
+
+/// Header of the answers for a drill's Ingestor, by which a gateway says that it knows [`SINK_HOST`].
+pub const HEADER: &str = "zen-drill";
+
+/// Returns the only URL at [`SINK_HOST`] that a Destination of `namespace` may have.
+#[must_use]
+pub fn sink_url(namespace: &str) -> String {
+    format!("http://{SINK_HOST}/hooks/{namespace}/{SINK}")
+}
