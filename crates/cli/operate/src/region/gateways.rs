@@ -101,6 +101,19 @@ pub(super) fn region_count(known: &RegionsByGateway) -> usize {
     known.values().map(Vec::len).max().unwrap_or(0)
 }
 
+/// Returns the statuses of all running gateways. `None`: there is none, or one can't be asked.
+pub(super) async fn all_statuses(fleet: &FleetClient) -> Option<Vec<Status>> {
+    let gateways = admin_pods::list_running(fleet, "gateway").await;
+    let gateways = gateways.ok().filter(|all| !all.is_empty())?;
+    let requests = gateways.iter().map(|it| fetch_status(&fleet.client, it));
+    join_all(requests).await.into_iter().collect()
+}
+
+async fn fetch_status(client: &Client, gateway: &AdminPod) -> Option<Status> {
+    let text = gateway.get_via_proxy(client, "/gateway").await.ok()?;
+    serde_json::from_slice(&text).ok()
+}
+
 /// Returns signs that the drained region isn't empty: a gateway still accepts events, a stored journal isn't served, or
 /// the gateways' backlogs exceed `expected_backlog`, that of Ingestors that can't fail over (`None`: unknown).
 /// Unreachable gateways are skipped.
