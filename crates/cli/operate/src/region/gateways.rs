@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use futures::future::join_all;
+use kube::Client;
 
 use super::{DrainMarker, FleetFlags};
 use crate::{
-    admin_pods,
+    admin_pods::{self, AdminPod},
     fleet::FleetClient,
     gateway_views::{self, AdminPorts, Views},
     journals::{Asked, Lists},
