@@ -11,6 +11,8 @@ gateway:
   service: { type: LoadBalancer }
 core:
   autoscaling: { enabled: true }
+tests:
+  forward: true
 monitoring:
   podMonitor: { enabled: true }
   rules: { enabled: true }

@@ -55,7 +55,7 @@ check() { # region
         --values fleet.yaml --values handover.yaml --values "$1.yaml" --show-only templates/tests/check.yaml |
         "${kubectl[@]}" apply --filename - >/dev/null
     until [[ $phase == Succeeded || $phase == Failed ]]; do
-        ((++tries <= 120)) || die "$1: the Pod zen-fabric-check doesn't end: ${phase:-unknown}"
+        ((++tries <= 240)) || die "$1: the Pod zen-fabric-check doesn't end: ${phase:-unknown}"
         phase=$("${kubectl[@]}" get pod zen-fabric-check --output 'jsonpath={.status.phase}')
         [[ $phase == Succeeded || $phase == Failed ]] || sleep 1
     done
@@ -73,7 +73,7 @@ compare() { # region wave
 }
 
 promote() { # wave core gateway
-    local wave=$1 role=core version=$2 minutes=${MINUTES:-} region minute
+    local wave=$1 role=core version=$2 minutes=${MINUTES:-} region deadline
     [[ $wave =~ ^[0-9]+$ && (-z $2 || -z $3) && -n $2$3 ]] || die "want WAVE=2 and either CORE=0.4.0 or GATEWAY=0.4.0"
     [[ -n $2 ]] || role=gateway version=$3
     [[ $version =~ ^[A-Za-z0-9_][A-Za-z0-9_.-]*$ ]] || die "'$version' is no tag of an image"
@@ -87,13 +87,15 @@ promote() { # wave core gateway
     # The first wave is watched for an hour: it meets what no test has shown.
     [[ -n $minutes ]] || minutes=$((wave == 2 ? 60 : 15))
     if [[ -n $(regions -lt "$wave") ]]; then
-        for ((minute = 0; minute <= minutes; minute++)); do
-            ((minute == 0)) || sleep 60
+        deadline=$((SECONDS + minutes * 60))
+        while true; do
             for region in $(regions -lt "$wave"); do
                 check "$region" || die "$region isn't healthy, so wave $wave stays as it is"
                 [[ -z ${PROMETHEUS:-} ]] || compare "$region" "$wave"
                 [[ -z ${PROBE:-} ]] || REGION=$region bash -c "$PROBE" || die "$region: the probe failed, so wave $wave stays as it is"
             done
+            ((SECONDS < deadline)) || break
+            sleep 60
         done
     fi
     for region in $(regions -eq "$wave"); do
