@@ -1,4 +1,4 @@
-# For production: two gateways on different nodes, cores that follow the load, monitoring, network policies.
+# For production: a ring of two gateways on different nodes, cores that follow the load, monitoring, network policies.
 #
 #   helm upgrade --install … -f charts/zen-fabric/values-ha.yaml \
 #     --set 'networkPolicy.apiServer={10.0.0.10/32}'
@@ -6,6 +6,7 @@
 # networkPolicy.apiServer is required; without it, Helm's error says how to find the addresses.
 gateway:
   replicas: 2
+  ring: { enabled: true }
   secretsByName: true
   keepRemovedHistory: true
   resources:
@@ -43,6 +44,8 @@ networkPolicy:
   #     ports: [{ protocol: TCP, port: 443 }]
   #   - to: [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: billing } } }]
   #     ports: [{ protocol: TCP, port: 8080 }]
+tests:
+  forward: true
 monitoring:
   # Where the cluster has the Prometheus operator. Give `podMonitor` and `rules` the labels that your Prometheus selects by.
   podMonitor: { enabled: auto }

@@ -61,8 +61,10 @@ aggregateClusterRoles: true
 # Teams see and resend the events of their own namespaces, with `zen-fabric history -n` and `events -n`
 # (docs/tenants.md).
 teams:
-  # Whether gateways serve the port 8087, which the API server must reach.
+  # Whether gateways serve the port for teams, which the API server must reach.
   enabled: false
+  # Number of that port in the Pods. The firewalls of many managed clusters already let the API server reach 10250.
+  port: 8087
   # Who may reach that port, as in a RoleBinding, such as [{kind: Group, name: developers}]; required if enabled. What
   # they see there depends on their roles in each namespace.
   subjects: []
@@ -71,6 +73,10 @@ gateway:
   # At least 1, and with a store at most 8. Without one, each gateway keeps accepted events on its own volume: run
   # `zen-fabric retire` in a Pod before you scale down (docs/install.md). With autoscaling, it is only the initial number.
   replicas: 1
+  ring:
+    # Whether gateways hand each event to the one that owns its delivery id, so that a sender's retry is delivered once,
+    # whichever gateway it reaches. It costs CPU, and traffic between gateways on the port 8088 (docs/ring.md).
+    enabled: false
   # Object storage for the gateways' journals. If a gateway is lost with its volume, another one sends its events
   # (docs/store.md).
   store:
@@ -312,6 +318,10 @@ networkPolicy:
   apiServer: []
   # Ports of the API server: of the Service and of the Pods behind it, because plugins differ.
   apiServerPorts: [443, 6443]
+  # Further NetworkPolicy peers from which the API server's requests to Pods come, such as the konnectivity agents of
+  # GKE and AKS. They may reach the port for teams and the metrics. []: only `apiServer`.
+  apiServerPeers:
+    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
   # Peers that answer DNS queries. For a cache on each node, add its address as {ipBlock: {cidr: …}}.
   dns:
     - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
@@ -329,13 +339,18 @@ networkPolicy:
   #      ports: [{ protocol: TCP, port: 443 }] }]
   gatewayEgress: []
 
-# CronJob that evicts a Pod and reports what senders noticed (docs/operations.md). To start a drill at once:
+tests:
+  # `helm test` lets each gateway forward an event (docs/drills.md). Its Pod may then create Ingestors, Destinations
+  # and Secrets in this namespace.
+  forward: false
+
+# CronJob that evicts a Pod and reports what senders and a receiver noticed (docs/drills.md). To start a drill at once:
 #   kubectl create job drill --from=cronjob/zen-fabric-drill
 drill:
   enabled: false
   # Such as "0 10 * * 2". Empty: only on demand.
   schedule: ""
-  # leader, core or gateway.
+  # leader, core, gateway or gateway-loss.
   kind: leader
   # Additional flags, such as --url=http://zen-fabric-gateway; `zen-fabric drill --help` lists them.
   extraArgs: []

@@ -1,6 +1,6 @@
 # Made from charts/zen-fabric/templates/drill/rbac.yaml by `make charts`; do not edit.
-# What `zen-fabric drill` does: it reads the fleet, evicts one of its Pods, and makes and removes an Ingestor
-# with its Secret and Observations, here and in no other namespace.
+# What `zen-fabric drill` does: it reads the fleet, evicts one of its Pods, and makes and removes two Ingestors
+# with their Destination, Secret and Observations, here and in no other namespace.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -69,6 +69,18 @@ rules:
   - apiGroups: [zen.watcher.io]
     resources: [observations]
     verbs: [list, watch, deletecollection]
+  # Its events are forwarded to a second Ingestor.
+  - apiGroups: [zen.watcher.io]
+    resources: [ingestors]
+    resourceNames: [zen-fabric-drill-sink]
+    verbs: [get, delete]
+  - apiGroups: [zen.watcher.io]
+    resources: [destinations]
+    verbs: [create]
+  - apiGroups: [zen.watcher.io]
+    resources: [destinations]
+    resourceNames: [zen-fabric-drill]
+    verbs: [get, patch, delete]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

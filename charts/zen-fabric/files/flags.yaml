@@ -42,9 +42,11 @@ drill:
   - --kind
   - --kubeconfig
   - --max-gap
+  - --max-pause
   - --max-refused
   - --max-wait
   - --namespace
+  - --no-forward
   - --other-context
   - --other-kubeconfig
   - --output
@@ -52,6 +54,7 @@ drill:
   - --regions
   - --report
   - --timeout
+  - --unordered
   - --url
 gateway:
   - --address-failures-burst
@@ -112,6 +115,8 @@ gateway:
   - --region-bind
   - --region-port
   - --regions
+  - --ring
+  - --ring-port
   - --secrets-by-name
   - --shutdown-delay
   - --store

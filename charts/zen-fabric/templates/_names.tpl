@@ -118,3 +118,14 @@ segments that are written while others are trimmed.
 {{- $there := (index . 0).Capabilities.APIVersions.Has "monitoring.coreos.com/v1" -}}
 {{- if or (eq $wanted "true") (and (eq $wanted "auto") $there) }}true{{ end -}}
 {{- end }}
+
+{{/*
+The names by which all gateways are found, each with a port: (list . 8084). There are two, because musl ignores search
+lists of 255 characters and more, and not every cluster has the domain that it is told.
+*/}}
+{{- define "zen-fabric.gatewayAddresses" -}}
+{{- $ := index . 0 -}}
+{{- $port := index . 1 -}}
+{{- $journal := printf "%s-journal" (include "zen-fabric.fullname" $) -}}
+{{ $journal }}:{{ $port }},{{ $journal }}.{{ $.Release.Namespace }}.svc.{{ $.Values.clusterDomain }}.:{{ $port }}
+{{- end }}

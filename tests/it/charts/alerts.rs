@@ -303,6 +303,59 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
         ("region", "us"),
     ),
     (
+        "ZenFabricRingSplit",
+        &[
+            r#"ready{pod="gateway-0",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-0"} 3x15"#,
+            r#"ready{pod="gateway-1",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-1"} 2x15"#,
+            r#"ready{pod="gateway-2",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-2"} 3x15"#,
+        ],
+        ("", ""),
+    ),
+    (
+        "ZenFabricRingSplit",
+        &[
+            r#"ready{pod="gateway-0",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-0"} 1x15"#,
+            r#"ready{pod="gateway-1",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-1"} 1x15"#,
+            r#"ready{pod="gateway-2",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-2"} 0x15"#,
+        ],
+        ("", ""),
+    ),
+    // An older gateway has no ring.
+    (
+        "ZenFabricRingSplit",
+        &[
+            r#"ready{pod="gateway-0",gate="gateway"} 1x15"#,
+            r#"ready{pod="gateway-1",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-1"} 1x15"#,
+        ],
+        ("", ""),
+    ),
+    // The gateway that noticed it first was replaced.
+    (
+        "ZenFabricRegionsDiffer",
+        &[
+            r#"region_drift{pod="gateway-0",exported_namespace="shop",ingestor="a"} 1x8 stale"#,
+            r#"region_drift{pod="gateway-1",exported_namespace="shop",ingestor="a"} _x5 1x11"#,
+        ],
+        ("exported_namespace", "shop"),
+    ),
+    (
+        "ZenFabricRegionsDiffer",
+        &[r#"region_drifted_events_total{pod="gateway-0"} 0x30 1"#],
+        ("", ""),
+    ),
+    (
+        "ZenFabricRegionsDiffer",
+        &[r#"region_drifted_events_total{pod="gateway-0"} _x30 2"#],
+        ("", ""),
+    ),
+    (
         "ZenFabricSingleCopies",
         &[r#"gateway_single_copies_total{pod="gateway-0"} 0x5 1+1x5"#],
         ("", ""),
@@ -356,6 +409,51 @@ const SLOW_BURN: &[&str] = &[
 
 /// Alerts with metrics for which they must not fire.
 const SILENT: &[(&str, &[&str])] = &[
+    (
+        "ZenFabricRingSplit",
+        &[
+            r#"ready{pod="gateway-0",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-0"} 2x15"#,
+            r#"ready{pod="gateway-1",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-1"} 2x15"#,
+        ],
+    ),
+    // The store is down or in the mode `drain`: for one gateway, and for all.
+    (
+        "ZenFabricRingSplit",
+        &[
+            r#"ready{pod="gateway-0",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-0"} 2x15"#,
+            r#"ready{pod="gateway-1",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-1"} 2x15"#,
+            r#"ready{pod="gateway-2",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-2"} 0x15"#,
+        ],
+    ),
+    (
+        "ZenFabricRingSplit",
+        &[
+            r#"ready{pod="gateway-0",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-0"} 0x15"#,
+            r#"ready{pod="gateway-1",gate="gateway"} 1x15"#,
+            r#"gateway_ring_members{pod="gateway-1"} 0x15"#,
+        ],
+    ),
+    // A rollout that has taken ten minutes so far, and one that is over.
+    (
+        "ZenFabricRegionsDiffer",
+        &[
+            r#"region_drift{pod="gateway-0",exported_namespace="shop",ingestor="a"} _x20 1x10"#,
+            r#"region_drifted_events_total{pod="gateway-0"} 0x30"#,
+        ],
+    ),
+    (
+        "ZenFabricRegionsDiffer",
+        &[
+            r#"region_drift{pod="gateway-0",exported_namespace="shop",ingestor="a"} 1x27 stale"#,
+            r#"region_drifted_events_total{pod="gateway-0"} 0x5 4x24"#,
+        ],
+    ),
     // Only the gateway that has lost the store takes the journal for unserved.
     (
         "ZenFabricJournalUnserved",
@@ -469,6 +567,71 @@ fn assert_nothing_found(queries: &[Value]) {
 /// An empty result lets the upgrade continue in further regions, and any other stops it.
 const WORSE: &[(&[&str], &str)] = &[
     (HEALTHY, ""),
+    // A service that has failed all along, and a drill.
+    (
+        &[
+            r#"forward_destination_attempts_total{destination="a",result="sent"} 0+10x90"#,
+            r#"forward_destination_attempts_total{destination="a",result="failed"} 0+10x90"#,
+            r#"forward_destination_attempts_total{destination="zen-fabric-drill",result="failed"} 0x80 500x9"#,
+            r#"forward_dead_letters_total{pod="gateway-0"} 0+1x90"#,
+            r#"forward_backlog{pod="gateway-0"} 0+10x90"#,
+        ],
+        "",
+    ),
+    // What a failed drill has left.
+    (
+        &[
+            r#"forward_dead_letters_total{pod="gateway-0"} 0x80 3x9"#,
+            r#"forward_destination_dead_letters_total{destination="zen-fabric-drill"} 0x80 3x9"#,
+            r#"forward_backlog{pod="gateway-0"} 0x80 50x9"#,
+            r#"forward_destination_backlog{destination="zen-fabric-drill"} _x81 50x9"#,
+        ],
+        "",
+    ),
+    // The share of events that take over 100 ms goes from 4 % to 7 %.
+    (
+        &[
+            r#"forward_destination_delivery_seconds_bucket{le="0.1"} 0+96x75 7293+93x14"#,
+            r#"forward_destination_delivery_seconds_bucket{le="0.5"} 0+100x90"#,
+            r#"forward_destination_delivery_seconds_bucket{le="+Inf"} 0+100x90"#,
+        ],
+        "",
+    ),
+    // A few failures, and a short burst.
+    (
+        &[
+            r#"forward_destination_attempts_total{destination="a",result="failed"} 0x80 3x9"#,
+            r#"forward_backlog{pod="gateway-0"} 0x88 900 400"#,
+        ],
+        "",
+    ),
+    (
+        &[r#"forward_dead_letters_total{pod="gateway-0"} 0x80 3x9"#],
+        "forwarded events become dead letters",
+    ),
+    (
+        &[
+            r#"forward_destination_attempts_total{destination="a",result="sent"} 0+10x90"#,
+            r#"forward_destination_attempts_total{destination="a",result="failed"} 0x80 2+2x9"#,
+        ],
+        "failed attempts",
+    ),
+    (
+        &[r#"forward_destination_attempts_total{destination="a",result="failed"} 0x80 2+2x9"#],
+        "failed attempts",
+    ),
+    (
+        &[
+            r#"forward_destination_delivery_seconds_bucket{le="0.1"} 0+10x75 750x14"#,
+            r#"forward_destination_delivery_seconds_bucket{le="2.5"} 0+10x90"#,
+            r#"forward_destination_delivery_seconds_bucket{le="+Inf"} 0+10x90"#,
+        ],
+        "to arrive",
+    ),
+    (
+        &[r#"forward_backlog{pod="gateway-0"} 1x80 5+5x9"#],
+        "wait to be forwarded",
+    ),
     (
         &[r#"events_ended{pod="gateway-0",end="dead_lettered"} 0x80 1x10"#],
         "dead letters",

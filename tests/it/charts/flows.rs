@@ -23,6 +23,7 @@ const CERTIFY: End = End::Pod("zen-system", "certify");
 const DRILL: End = End::Pod("zen-system", "drill");
 const PROMETHEUS: End = End::Pod("monitoring", "prometheus");
 const DNS: End = End::Pod("kube-system", "dns");
+const KONNECTIVITY: End = End::Pod("kube-system", "konnectivity-agent");
 const STRANGER: End = End::Pod("zen-system", "stranger");
 const API: End = End::Address([10, 0, 0, 10]);
 const OUTSIDE: End = End::Address([203, 0, 113, 7]);
@@ -64,6 +65,13 @@ const FLOWS: &[(End, End, u16, bool)] = &[
     (API, GATEWAY, 8087, true),
     (STRANGER, GATEWAY, 8087, false),
     (OUTSIDE, GATEWAY, 8087, false),
+    (KONNECTIVITY, GATEWAY, 8087, true),
+    (KONNECTIVITY, GATEWAY, 8084, false),
+    (GATEWAY, GATEWAY, 8088, true),
+    (GATEWAY, OUTSIDE, 8088, false),
+    (CORE, GATEWAY, 8088, false),
+    (STRANGER, GATEWAY, 8088, false),
+    (OUTSIDE, GATEWAY, 8088, false),
     (PROMETHEUS, GATEWAY, 8081, true),
     (PROMETHEUS, GATEWAY, 8084, false),
     (PROMETHEUS, CORE, 8083, false),
@@ -151,6 +159,7 @@ fn policies_allow_only_needed_flows() {
         "--set=networkPolicy.enabled=true",
         "--set=networkPolicy.apiServer={10.0.0.10/32}",
         "--set=drill.enabled=true",
+        "--set=gateway.ring.enabled=true",
         "--set=teams.enabled=true,teams.subjects[0].kind=Group,teams.subjects[0].name=developers",
         "--set=regions.all.local.address=local.example.com:8085",
         "--set=regions.all.us.address=us.example.com:9443,regions.all.us.ca=x",
@@ -162,5 +171,50 @@ fn policies_allow_only_needed_flows() {
         let allowed = allows(&policies, "Egress", from, to, port)
             && allows(&policies, "Ingress", to, from, port);
         assert_eq!(allowed, works, "{from:?} → {to:?}, port {port}");
+    }
+}
+
+/// `null` stands for `helm upgrade --reuse-values` from a release without that value.
+#[test]
+#[ignore = "needs helm: make test-all"]
+fn peers_of_the_api_server_reach_metrics_and_the_chosen_port_for_teams() {
+    for (peers, admits_kube_system) in [("null", true), ("[]", false)] {
+        let text = render(&[
+            "--set=networkPolicy.enabled=true,networkPolicy.apiServer={10.0.0.10/32}",
+            "--set=networkPolicy.monitoring[0].ipBlock.cidr=192.0.2.1/32",
+            &format!("--set-json=networkPolicy.apiServerPeers={peers}"),
+            "--set=teams.enabled=true,teams.port=10250",
+            "--set=teams.subjects[0].kind=Group,teams.subjects[0].name=developers",
+        ]);
+        assert!(!text.contains("8087") && text.contains("--teams-port=10250"));
+        let mut policies = objects(&text);
+        policies.retain(|object| object["kind"] == "NetworkPolicy");
+        for (to, port) in [(GATEWAY, 10250), (GATEWAY, 8081), (CORE, 8081)] {
+            let admits = |from| allows(&policies, "Ingress", to, from, port);
+            assert!(admits(API) && !admits(STRANGER), "{to:?}, port {port}");
+            assert_eq!(admits(KONNECTIVITY), admits_kube_system, "{peers}");
+        }
+    }
+}
+
+#[test]
+#[ignore = "needs helm: make test-all"]
+fn test_pod_and_drill_reach_gateways_that_admit_few_others() {
+    for forwards in [true, false] {
+        let mut policies = objects(&render(&[
+            "--set=networkPolicy.enabled=true,networkPolicy.apiServer={10.0.0.10/32}",
+            "--set=networkPolicy.senders[0].ipBlock.cidr=203.0.113.0/24",
+            "--set=networkPolicy.monitoring[0].ipBlock.cidr=203.0.113.0/24",
+            &format!("--set=drill.enabled=true,tests.forward={forwards}"),
+        ]));
+        policies.retain(|object| object["kind"] == "NetworkPolicy");
+        for (from, port, works) in [
+            (CHECK, 8080, forwards),
+            (CERTIFY, 8080, false),
+            (DRILL, 8081, true),
+        ] {
+            assert_eq!(allows(&policies, "Egress", from, GATEWAY, port), works);
+            assert_eq!(allows(&policies, "Ingress", GATEWAY, from, port), works);
+        }
     }
 }

@@ -74,18 +74,20 @@ pub(super) fn are_those_that_the_page_names(world: &World) {
         "--show-only=templates/core/accounts.yaml",
         "--show-only=templates/core/remediation.yaml",
         "--show-only=templates/drill/rbac.yaml",
+        "--show-only=templates/tests/forward.yaml",
         "--show-only=templates/teams/rbac.yaml",
         "--show-only=templates/peers/renewal.yaml",
         "--set=peerTls.builtin.gatewaySecret=true",
         "--set=teams.enabled=true,teams.subjects[0].kind=Group,teams.subjects[0].name=developers",
         "--set=gateway.secretNamespaces={team-a}",
-        "--set=drill.enabled=true,remediation.enabled=true",
+        "--set=drill.enabled=true,remediation.enabled=true,tests.forward=true",
         "--set-json=remediation.grants=[{\"namespace\":\"team-a\",\"resources\":[\"nodes\",\"pods\"],\"allNamespaces\":true}]",
     ];
     world.create(&render(&open));
     let in_own_namespace = [
         "its own namespace",
         "its own namespace, with `allNamespaces`",
+        "its own namespace, with `tests.forward`",
     ];
     let own = [&EVERYWHERE[..], &in_own_namespace].concat();
     let gateway_own = ["everywhere", WITH_TEAMS, "its own namespace"];

@@ -128,3 +128,12 @@ fn mistake_is_explained() {
     // A chart that includes this one passes its global values on.
     render(&["--set=global.region=eu"]);
 }
+
+#[test]
+#[ignore = "needs helm: make test-all"]
+fn the_port_for_teams_is_unprivileged_and_unused() {
+    let teams = "teams.enabled=true,teams.subjects[0].kind=Group,teams.subjects[0].name=developers";
+    for port in [443, 8081, 8088] {
+        assert_refused(&format!("--set={teams},teams.port={port}"), &["teams.port"]);
+    }
+}

@@ -52,9 +52,7 @@ spec:
             {{- if .Values.observations.max }}
             - --max-observations={{ int64 .Values.observations.max }}
             {{- end }}
-            # musl ignores search lists of 255 characters and more, and not every cluster has the domain that it is told.
-            {{- $journal := printf "%s-journal" (include "zen-fabric.fullname" .) }}
-            - --gateways={{ $journal }}:8084,{{ $journal }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}.:8084
+            - --gateways={{ include "zen-fabric.gatewayAddresses" (list . 8084) }}
             {{- with include "zen-fabric.extraArgs" (list . "core" $core.extraArgs) }}
             {{- . | nindent 12 }}
             {{- end }}

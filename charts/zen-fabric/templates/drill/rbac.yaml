@@ -1,7 +1,7 @@
 {{- if .Values.drill.enabled }}
 {{- $name := printf "%s-drill" (include "zen-fabric.fullname" .) }}
-# What `zen-fabric drill` does: it reads the fleet, evicts one of its Pods, and makes and removes an Ingestor
-# with its Secret and Observations, here and in no other namespace.
+# What `zen-fabric drill` does: it reads the fleet, evicts one of its Pods, and makes and removes two Ingestors
+# with their Destination, Secret and Observations, here and in no other namespace.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -56,24 +56,7 @@ rules:
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
-  # What the drill makes. A role can't limit the names of what is created.
-  - apiGroups: [zen.watcher.io]
-    resources: [ingestors]
-    verbs: [create]
-  - apiGroups: [""]
-    resources: [secrets]
-    verbs: [create]
-  - apiGroups: [zen.watcher.io]
-    resources: [ingestors]
-    resourceNames: [zen-fabric-drill]
-    verbs: [get, patch, delete]
-  - apiGroups: [""]
-    resources: [secrets]
-    resourceNames: [zen-fabric-drill]
-    verbs: [delete]
-  - apiGroups: [zen.watcher.io]
-    resources: [observations]
-    verbs: [list, watch, deletecollection]
+  {{- include "zen-fabric.drillRules" . | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

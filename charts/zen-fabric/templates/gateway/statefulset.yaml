@@ -10,6 +10,7 @@
 {{- end }}
 {{- include "zen-fabric.checkStore" . }}
 {{- $hasStore := include "zen-fabric.hasStore" . }}
+{{- $hasRing := ($gateway.ring).enabled }}
 {{- /* After its last answer, a gateway needs up to 10 s to hand its stored journals over. */}}
 {{- $gracePeriod := add $gateway.preStopSeconds $gateway.gracePeriodSeconds (ternary 10 0 (not (empty $hasStore))) }}
 apiVersion: apps/v1
@@ -123,13 +124,20 @@ spec:
             {{- end }}
             {{- if include "zen-fabric.hasTeams" . }}
             - "--teams-bind={{ .Values.bindAddress }}"
-            - --teams-port=8087
+            - --teams-port={{ include "zen-fabric.teamsPort" . }}
             {{- end }}
             {{- with include "zen-fabric.extraArgs" (list . "gateway" $gateway.extraArgs) }}
             {{- . | nindent 12 }}
             {{- end }}
-          {{- with $gateway.extraEnv }}
-          env: {{- toYaml . | nindent 12 }}
+          {{- if or $hasRing $gateway.extraEnv }}
+          env:
+            {{- if $hasRing }}
+            # Sets --ring. During an upgrade, older images ignore this variable, but would refuse the flag.
+            - { name: ZEN_RING, value: {{ include "zen-fabric.gatewayAddresses" (list . 8088) | quote }} }
+            {{- end }}
+            {{- with $gateway.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           {{- end }}
           {{- with ($gateway.store).credentialsSecret }}
           envFrom:
@@ -143,7 +151,10 @@ spec:
             - { name: regions, containerPort: 8086 }
             {{- end }}
             {{- if include "zen-fabric.hasTeams" . }}
-            - { name: teams, containerPort: 8087 }
+            - { name: teams, containerPort: {{ include "zen-fabric.teamsPort" . }} }
+            {{- end }}
+            {{- if $hasRing }}
+            - { name: ring, containerPort: 8088 }
             {{- end }}
           {{- include "zen-fabric.probes" . | nindent 10 }}
           securityContext: {{- include "zen-fabric.containerSecurity" . | nindent 12 }}

@@ -234,6 +234,36 @@ spec:
           annotations:
             summary: Events that should be stored in two regions are stored in one.
             runbook_url: {{ $rules.runbookUrl }}#zenfabricsinglecopies
+        - alert: ZenFabricRegionsDiffer
+          # Manifests may differ for 15 minutes of a rollout, unless an event is stored by one that differs. A new
+          # series can begin above 0, which is no increase.
+          expr: |-
+            count_over_time(max by (exported_namespace, ingestor) (zen_fabric_region_drift{ {{- $here -}} })[15m:30s]) >= 30
+            or sum(
+              increase(zen_fabric_region_drifted_events_total{ {{- $here -}} }[15m]) > 0
+                or zen_fabric_region_drifted_events_total{ {{- $here -}} } > 0
+                  unless max_over_time(zen_fabric_region_drifted_events_total{ {{- $here -}} }[1h] offset 15m)
+            )
+          labels: { severity: warning, {{ $about }} }
+          annotations:
+            summary: "{{`{{ if $labels.ingestor }}The Ingestor {{ $labels.exported_namespace }}/{{ $labels.ingestor }} differs between regions{{ else }}Events were handed to a region whose Ingestor has other outputs{{ end }}, so a Destination may miss events.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricregionsdiffer
+        - alert: ZenFabricRingSplit
+          # A gateway reports 0 while it is no member: it is unready, or its store is down or in the mode drain.
+          # One that is older or lacks --ring reports nothing.
+          expr: |-
+            min(zen_fabric_gateway_ring_members{ {{- $here -}} } > 0)
+              < count(
+                min by (pod) (zen_fabric_ready{ {{- $here -}} }) == 1
+                  and on (pod) zen_fabric_ready{ {{- $here -}} ,gate="gateway"}
+                  unless on (pod) zen_fabric_gateway_ring_members{ {{- $here -}} } == 0
+                  unless on (pod) zen_fabric_store_available{ {{- $here -}} } == 0
+              )
+          for: 10m
+          labels: { severity: warning, {{ $about }} }
+          annotations:
+            summary: "{{`A gateway has only {{ $value }} of the ready gateways in its ring, so a sender's retry can be delivered again.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricringsplit
         - alert: ZenFabricForwardingBlocked
           # No label `reason`: it differs between gateways and attempts, and each one would be a new alert.
           expr: |-

@@ -21,6 +21,18 @@
     {{- end }}
 {{- end }}
 
+{{/* Where the API server's requests to Pods come from. Values that an earlier release has stored get the default. */}}
+{{- define "zen-fabric.apiServerPeers" -}}
+{{- $network := .Values.networkPolicy -}}
+{{- $peers := list -}}
+{{- range $network.apiServer -}}
+{{- $peers = append $peers (dict "ipBlock" (dict "cidr" .)) -}}
+{{- end -}}
+{{- $kubeSystem := dict "namespaceSelector" (dict "matchLabels" (dict "kubernetes.io/metadata.name" "kube-system")) -}}
+{{- $further := kindIs "slice" $network.apiServerPeers | ternary $network.apiServerPeers (list $kubeSystem) -}}
+{{- concat $peers $further | toYaml -}}
+{{- end }}
+
 {{/*
 Who may read metrics: Prometheus, the Pod that checks the fleet, and the API server, which passes on what
 `zen-fabric check` and `region status` ask from outside.
@@ -34,9 +46,7 @@ Who may read metrics: Prometheus, the Pod that checks the fleet, and the API ser
     {{- else }}
     - namespaceSelector: {}
     {{- end }}
-    {{- range .Values.networkPolicy.apiServer }}
-    - ipBlock: { cidr: {{ . | quote }} }
-    {{- end }}
+    {{- include "zen-fabric.apiServerPeers" . | nindent 4 }}
   ports:
     - { protocol: TCP, port: 8081 }
 {{- end }}

@@ -17,6 +17,7 @@ spec:
             matchLabels: {{- include "zen-fabric.selector" (list . "gateway") | nindent 14 }}
       ports:
         - { protocol: TCP, port: 8080 }
+        - { protocol: TCP, port: 8081 }
     {{- include "zen-fabric.commonEgress" . | nindent 4 }}
     {{- with .Values.networkPolicy.extraEgress }}
     {{- toYaml . | nindent 4 }}

@@ -19,7 +19,19 @@ spec:
         - podSelector:
             matchLabels: {{- include "zen-fabric.selector" (list $ "drill") | nindent 14 }}
         {{- end }}
+        {{- if include "zen-fabric.testsForward" $ }}
+        - podSelector:
+            matchLabels: {{- include "zen-fabric.selector" (list $ "check") | nindent 14 }}
+        {{- end }}
       {{- end }}
+    {{- if .Values.drill.enabled }}
+    # A drill asks who has adopted a journal.
+    - from:
+        - podSelector:
+            matchLabels: {{- include "zen-fabric.selector" (list . "drill") | nindent 14 }}
+      ports:
+        - { protocol: TCP, port: 8081 }
+    {{- end }}
     - from:
         - podSelector:
             matchLabels: {{- include "zen-fabric.selector" (list . "core") | nindent 14 }}
@@ -33,13 +45,18 @@ spec:
     {{- if include "zen-fabric.hasTeams" . }}
     # The API server passes on what teams ask.
     - from:
-        {{- range .Values.networkPolicy.apiServer }}
-        - ipBlock: { cidr: {{ . | quote }} }
-        {{- end }}
+        {{- include "zen-fabric.apiServerPeers" . | nindent 8 }}
       ports:
-        - { protocol: TCP, port: 8087 }
+        - { protocol: TCP, port: {{ include "zen-fabric.teamsPort" . }} }
     {{- end }}
     {{- include "zen-fabric.metricsIngress" . | nindent 4 }}
+    {{- if (.Values.gateway.ring).enabled }}
+    - from:
+        - podSelector:
+            matchLabels: {{- include "zen-fabric.selector" (list . "gateway") | nindent 14 }}
+      ports:
+        - { protocol: TCP, port: 8088 }
+    {{- end }}
   egress:
     {{- include "zen-fabric.commonEgress" . | nindent 4 }}
     {{- if .Values.regions.all }}
@@ -51,6 +68,13 @@ spec:
         {{- range $port, $_ := $ports }}
         - { protocol: TCP, port: {{ $port }} }
         {{- end }}
+    {{- end }}
+    {{- if (.Values.gateway.ring).enabled }}
+    - to:
+        - podSelector:
+            matchLabels: {{- include "zen-fabric.selector" (list . "gateway") | nindent 14 }}
+      ports:
+        - { protocol: TCP, port: 8088 }
     {{- end }}
     {{- with concat (.Values.networkPolicy.extraEgress | default list) (.Values.networkPolicy.gatewayEgress | default list) }}
     {{- toYaml . | nindent 4 }}

@@ -8,3 +8,12 @@
 true
 {{- end -}}
 {{- end }}
+
+{{/* The gateways' port for teams. Values that an earlier release has stored don't name it. */}}
+{{- define "zen-fabric.teamsPort" -}}
+{{- $port := .Values.teams.port | default 8087 | int -}}
+{{- if has $port (list 8080 8081 8084 8085 8086 8088) -}}
+{{- fail (printf "teams.port: the gateways' Pods use %d for something else; choose another, such as 8087 or 10250" $port) -}}
+{{- end -}}
+{{ $port }}
+{{- end }}

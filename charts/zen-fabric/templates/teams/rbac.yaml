@@ -109,7 +109,7 @@ metadata:
 data:
   pods: {{ join "," $pods | quote }}
   furtherPods: {{ join "," $furtherPods | quote }}
-  port: "8087"
+  port: {{ include "zen-fabric.teamsPort" . | quote }}
 ---
 # The way to the gateways' port for teams, and to no other. It shows nothing without a session.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -129,7 +129,7 @@ rules:
     resources: [pods/proxy]
     resourceNames:
       {{- range . }}
-      - "https:{{ . }}:8087"
+      - "https:{{ . }}:{{ include "zen-fabric.teamsPort" $ }}"
       {{- end }}
     verbs: [get, create]
   {{- end }}

@@ -31,6 +31,9 @@ spec:
       env:
         # One team's broken object must not stop a rollout. A variable, since an older image refuses unknown flags.
         - { name: ZEN_FABRIC_ONLY_FLEET, value: "true" }
+        {{- if include "zen-fabric.testsForward" . }}
+        - { name: ZEN_FABRIC_FORWARD, value: "true" }
+        {{- end }}
       securityContext: {{- include "zen-fabric.containerSecurity" . | nindent 8 }}
       resources:
         requests: { cpu: 10m, memory: 32Mi }

@@ -117,7 +117,6 @@ spec:
             - --zone=$(ZONE)
             - "--peer-bind=0.0.0.0"
             - --peer-address=$(POD_IP):8083
-            # musl ignores search lists of 255 characters and more, and not every cluster has the domain that it is told.
             - --gateways=zen-fabric-journal:8084,zen-fabric-journal.zen-system.svc.cluster.local.:8084
           env:
             - name: POD_NAME

@@ -1,0 +1,4 @@
+clusterDomain: example.internal
+gateway:
+  ring: { enabled: true }
+  extraEnv: [{ name: TZ, value: UTC }]
