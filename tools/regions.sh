@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Starts two small regions on this machine, each with an API, a gateway and a core of its own, and prints
+# Starts two small regions on this machine, each with an API, a gateway, a core and a service of its own, and prints
 # what to do. `make run-regions` calls it. Needs curl.
 #
 #   tools/regions.sh PROGRAM DIR [PORT]   the regions' data lies in DIR; ports from PORT on (default 8180) are used
@@ -51,6 +51,19 @@ create() { # region path object: leaves an object that is there already as it is
     [[ $code == 201 || $code == 409 ]] || { echo "$1: $2 answered $code" >&2; exit 1; }
 }
 
+apply() { # region resource name object: creates an object in payments, or updates that of an earlier start
+    local path=/apis/zen.watcher.io/v1/namespaces/payments/$2
+    create "$1" "$path" "$4"
+    api "$1" "$path/$3" --fail --output /dev/null --request PATCH --header 'Content-Type: application/merge-patch+json' --data "$4"
+}
+
+announce() { # region: reads its log, and prints a line for each request that its service gets
+    local line
+    while read -r line; do
+        if [[ $line == *'webhook-id: '* ]]; then echo "The service in $1 got the event ${line##* }."; fi
+    done
+}
+
 for region in "${regions[@]}"; do start "$region"; done
 for region in "${regions[@]}"; do
     until [[ -e $dir/$region.json ]]; do
@@ -63,7 +76,8 @@ done
 [[ -e $dir/secret ]] || (umask 077 && od -An -N20 -tx1 /dev/urandom | tr -d ' \n' >"$dir/secret")
 secret=$(<"$dir/secret")
 ingestor='{"apiVersion":"zen.watcher.io/v1","kind":"Ingestor","metadata":{"name":"github"},"spec":{
-    "placement":{"regions":["eu","us"]},
+    "placement":{"regions":["eu","us"],"failover":{"destination":"billing","after":"10s","returnAfter":"10s"}},
+    "output":{"destinations":[{"name":"billing"}]},
     "source":{"webhook":{"auth":[{"github":{"secretRef":{"name":"github-webhook"}}}]}},
     "normalize":{"category":{"value":"operations"},"severity":{"value":"info"},
         "eventType":{"expression":"'\''github_'\'' + headers['\''x-github-event'\'']"}}}}'
@@ -71,13 +85,21 @@ for region in "${regions[@]}"; do
     create "$region" /api/v1/namespaces '{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"payments"}}'
     create "$region" /api/v1/namespaces/payments/secrets \
         '{"apiVersion":"v1","kind":"Secret","metadata":{"name":"github-webhook"},"stringData":{"secret":"'"$secret"'"}}'
-    create "$region" /apis/zen.watcher.io/v1/namespaces/payments/ingestors "$ingestor"
+    # Each `dev` has a service that prints its requests, on another port at each start.
+    service=$(grep -o -m 1 'http://[0-9.:]*/printed-by-dev' "$dir/$region.log") ||
+        { echo "$region: its log names no service, as when the sample was deleted: remove $dir" >&2; exit 1; }
+    apply "$region" destinations billing \
+        '{"apiVersion":"zen.watcher.io/v1","kind":"Destination","metadata":{"name":"billing"},"spec":{"http":{"url":"'"$service"'"}}}'
+    apply "$region" ingestors github "$ingestor"
+    tail -n 0 -f "$dir/$region.log" > >(announce "$region") &
+    pids+=($!)
 done
 
 cat <<TEXT
 Two regions run, eu and us. Both have the Ingestor payments/github, whose spec.placement prefers eu.
+It forwards to the Destination billing, a service in each region. What these get is shown below.
 
-Send an event to us:
+Send an event to us, and the service in eu gets it:
 
   $program send --url http://127.0.0.1:$(first us)/hooks/payments/github --scheme github --secret $secret --event push
 
@@ -85,7 +107,11 @@ See its Observation in eu:
 
   kubectl --kubeconfig $dir/eu/kubeconfig --namespace payments get observations
 
-Kill eu, and send again: the next Observations are in us.
+Pause the Destination in eu, and send again: the service in us gets the event. With true, events return to eu.
+
+  kubectl --kubeconfig $dir/eu/kubeconfig --namespace payments patch destination billing --type merge --patch '{"spec":{"enabled":false}}'
+
+Kill eu, and send again: the next events and their Observations are in us.
 
   kill -9 ${pid[eu]}
 
@@ -95,4 +121,4 @@ Which regions take events, as us knows:
 
 The logs are $dir/eu.log and $dir/us.log. Ctrl-C stops both regions; started again, everything is still there.
 TEXT
-wait
+wait "${pid[@]}" || true
