@@ -3,10 +3,14 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use harness::{
-    clock::Moment,
-    ledger::{Entry, Ledger},
-    receiver::Received,
+    clock::{Moment, millis},
+    ledger::{Entry, Ledger, SharedLedger},
+    objects::eventually,
+    receiver::{Received, Receiver},
+    report::Bar,
 };
+
+use crate::figures::Figures;
 
 /// Time from an event's answer after which a later event must not overtake it.
 const MARGIN: Duration = Duration::from_millis(2);
@@ -21,12 +25,63 @@ pub fn missing(ledger: &Ledger, received: &Received) -> Vec<u64> {
         .collect()
 }
 
-/// Returns for each event that has arrived whether it came before one of its key that was answered before it was
-/// sent, as a text that names both. An event's key is its number modulo `keys`.
+/// Waits until each event that is acknowledged by now has reached one of the receivers. Returns how many haven't after
+/// `timeout`, as a text.
+pub async fn overdue(
+    ledger: &SharedLedger,
+    receivers: &[&Receiver],
+    timeout: Duration,
+) -> Option<String> {
+    let mut awaited = missing(&ledger.lock(), &Received::default());
+    let arrived = eventually("the events arrive", timeout, || {
+        for receiver in receivers {
+            let received = receiver.received.lock();
+            awaited.retain(|number| !received.arrivals.contains_key(number));
+        }
+        std::future::ready(Ok(awaited.is_empty()))
+    });
+    let is_late = arrived.await.is_err();
+    is_late.then(|| format!("{} are missing", awaited.len()))
+}
+
+/// Reports the events that were lost or repeated, as the receiver has counted them. A lost one fails the scenario.
+pub fn report_lost_and_repeated(figures: &mut Figures, ledger: &Ledger, received: &Received) {
+    let acknowledged = ledger.acknowledged();
+    let idle = (acknowledged == 0).then(|| format!("{:?}", ledger.rejections));
+    figures.check("some events are acknowledged", idle);
+    let what = "acknowledged events that never arrive";
+    figures.add_count(what, missing(ledger, received).len());
+    figures.require(what, "", Bar::max(0.0));
+
+    for (number, arrival) in &received.arrivals {
+        let changed = arrival.has_changed_id.then(|| format!("event {number}"));
+        figures.check("a repeat has the same webhook-id", changed);
+    }
+    let repeated = received.arrivals.values().filter(|it| it.times > 1);
+    let what = "events that arrive again";
+    figures.add_count(what, repeated.count());
+    figures.goal(what, &format!("of {acknowledged}"), Bar::NONE);
+}
+
+/// Returns the milliseconds from the sending of each of these events to its first arrival.
+pub fn delays<'a>(events: impl Iterator<Item = (u64, &'a Entry)>, received: &Received) -> Vec<f64> {
+    let delays = events.filter_map(|(number, entry)| {
+        let arrival = received.arrivals.get(&number)?;
+        Some(millis(arrival.first_at.since(entry.sent)))
+    });
+    delays.collect()
+}
+
+/// Returns for each of these events that has arrived whether it came before one of its key that was answered
+/// before it was sent, as a text that names both. An event's key is its number modulo `keys`.
 #[must_use]
-pub fn overtakings(ledger: &Ledger, received: &Received, keys: u64) -> Vec<Option<String>> {
+pub fn overtakings<'a>(
+    events: impl Iterator<Item = (u64, &'a Entry)>,
+    received: &Received,
+    keys: u64,
+) -> Vec<Option<String>> {
     let mut by_key: BTreeMap<u64, Vec<(u64, &Entry, Moment)>> = BTreeMap::new();
-    for (number, entry) in ledger.since(0) {
+    for (number, entry) in events {
         if let Some(arrival) = received.arrivals.get(&number) {
             let events = by_key.entry(number % keys).or_default();
             events.push((number, entry, arrival.first_at));
@@ -74,7 +129,33 @@ pub fn most_within(times: &[Moment], span: Duration) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use harness::{receiver::HEALTHY, sender::HttpClient};
+
     use super::*;
+
+    #[tokio::test]
+    async fn loss_and_repeats_are_counted_over_all_receivers() {
+        let mut ledger = Ledger::default();
+        for number in 0..4 {
+            ledger.send(Moment(0));
+            ledger.answer(number, Moment(1), None);
+        }
+        let mut received = Received::default();
+        for numbers in [[0, 1], [1, 2]] {
+            let receiver = Receiver::start(HEALTHY).unwrap();
+            for number in numbers {
+                assert_eq!(
+                    HttpClient::default().send(&receiver.url(), number).await,
+                    None
+                );
+            }
+            received.merge(&receiver.received.lock());
+        }
+        let mut figures = Figures::new("test");
+        report_lost_and_repeated(&mut figures, &ledger, &received);
+        let results: Vec<_> = figures.results().into_iter().map(|it| it.result).collect();
+        assert_eq!(results, ["1", "1 of 4", "2 of 3 checks pass"]);
+    }
 
     #[test]
     fn pauses_include_both_ends_and_spans_exclude_their_end() {

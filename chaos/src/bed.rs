@@ -3,9 +3,10 @@
 
 pub mod clock;
 pub mod fleet;
+pub mod forwarding;
 pub mod identity;
 pub mod links;
-pub mod stored;
+pub mod ring;
 
 use std::{
     fs,
@@ -31,6 +32,9 @@ pub const SYSTEM: &str = "zen-system";
 
 /// Name of the fleet, the group of cores and gateways, that a chaos test starts.
 pub const FLEET: &str = "zen";
+
+/// API path of the CRDs.
+pub const CRDS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 
 /// Longest wait until the API server serves a new custom resource or enforces a new policy. It takes a second,
 /// longer on a busy machine.
@@ -75,8 +79,7 @@ impl Bed {
     async fn install(&self) -> Result<()> {
         for crd in crds() {
             let crd = serde_json::to_value(crd).attempt("write down a kind")?;
-            let path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
-            self.system.ensure(path, &crd).await?;
+            self.system.ensure(CRDS, &crd).await?;
         }
         self.system.create_namespace().await?;
         self.load.create_namespace().await?;

@@ -118,9 +118,12 @@ impl Figures {
             let [lost, doubled, stale] = [NONE_LOST, NONE_DOUBLED, NONE_STALE]
                 .map(|rule| sum(rule, |check| check.violations));
             rules.result = format!(
-                "{}; of {events} acknowledged events, {lost} lost and {doubled} with a second Observation; {stale} stale writes",
+                "{}; of {events} acknowledged events, {lost} lost and {doubled} with a second Observation",
                 rules.result
             );
+            if self.checks.iter().any(|check| check.rule == NONE_STALE) {
+                rules.result = format!("{}; {stale} stale writes", rules.result);
+            }
         }
         self.measured.iter().cloned().chain([rules]).collect()
     }

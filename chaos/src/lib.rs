@@ -9,6 +9,7 @@
 pub mod arrivals;
 pub mod bed;
 pub mod check;
+pub mod command;
 pub mod figures;
 pub mod history;
 pub mod proxy;

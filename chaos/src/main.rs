@@ -5,7 +5,7 @@ use std::{path::PathBuf, process::ExitCode};
 
 use chaos::{
     run::TAKEOVER,
-    scenario::{ALL, Options, PAUSE_AFTER_LOSS, SENDERS_WAIT, Scenario},
+    scenario::{ALL, EVENTS_MOVE, Options, PAUSE_AFTER_LOSS, SENDERS_WAIT, Scenario},
 };
 use clap::{Parser, Subcommand};
 use harness::{
@@ -29,7 +29,7 @@ struct Cli {
         default_value = "target/debug/zen-fabric"
     )]
     dynamic_binary: PathBuf,
-    /// An older release of the program for the first region; the figures then stay out of the report
+    /// An older release of the program for the first region, and for the scenario upgrade to start from; then the figures of upgrade go into the report, and no others
     #[arg(long, global = true, value_name = "BINARY")]
     older: Option<PathBuf>,
     /// Folder for the logs of all runs
@@ -38,7 +38,7 @@ struct Cli {
     /// Run each scenario in a minute or two, to test its steps; only failed checks count, and the figures stay out of the report
     #[arg(long, global = true)]
     short: bool,
-    /// Make the faults of partition, isolate, gossip-blocked, gossip, clock, electors and store-away too strong, and run gateway-loss without a store, to see these scenarios fail
+    /// Make the faults of partition, isolate, gossip-blocked, gossip, clock, electors and store-away too strong, and run gateway-loss without a store and ring without a ring, to see these scenarios fail
     #[arg(long, global = true)]
     too_strong: bool,
     #[command(subcommand)]
@@ -108,6 +108,11 @@ const HEADLINES: &[Headline] = &[
         what: "a sender's wait when the home region is lost",
     },
     Headline {
+        question: "The home region's service is down, with `after: 10s`: time until events move",
+        name: "region-failover",
+        what: EVENTS_MOVE,
+    },
+    Headline {
         question: "A gateway is killed 50 times under load: what becomes of the Observations",
         name: "crash",
         what: "checks",
@@ -118,21 +123,25 @@ fn main() -> ExitCode {
     program::main(run(&Cli::parse()))
 }
 
-/// Runs the command; returns whether all rules hold and all goals are met.
-async fn run(cli: &Cli) -> Result<bool> {
-    let docs = if cli.short || cli.too_strong || cli.older.is_some() {
+/// Returns the published report, or one in the scratch folder if the run differs from the published method.
+fn report(cli: &Cli, needs_older: bool) -> Report {
+    let docs = if cli.short || cli.too_strong || cli.older.is_some() != needs_older {
         cli.scratch.join("short")
     } else {
         PathBuf::from("docs/dev")
     };
-    let report = Report {
+    Report {
         data: docs.join("data/failover.json"),
         page: docs.join("failover.md"),
         around: [INTRODUCTION, MORE],
         command: "make chaos S=",
         names: ALL.iter().map(|it| it.name.to_owned()).collect(),
         headlines: HEADLINES,
-    };
+    }
+}
+
+/// Runs the command; returns whether all rules hold and all goals are met.
+async fn run(cli: &Cli) -> Result<bool> {
     match &cli.command {
         Command::List => {
             for scenario in ALL {
@@ -140,12 +149,12 @@ async fn run(cli: &Cli) -> Result<bool> {
             }
             Ok(true)
         }
-        Command::Render => report.write().map(|()| true),
-        Command::Run { names } => run_scenarios(cli, &report, names).await,
+        Command::Render => report(cli, false).write().map(|()| true),
+        Command::Run { names } => run_scenarios(cli, names).await,
     }
 }
 
-async fn run_scenarios(cli: &Cli, report: &Report, names: &[String]) -> Result<bool> {
+async fn run_scenarios(cli: &Cli, names: &[String]) -> Result<bool> {
     let known = |name: &String| ALL.iter().any(|scenario| scenario.name == name);
     if let Some(name) = names.iter().find(|name| !known(name)) {
         let text = format!("find the scenario `{name}`: `chaos list` tells which there are");
@@ -171,6 +180,7 @@ async fn run_scenarios(cli: &Cli, report: &Report, names: &[String]) -> Result<b
             Ok(figures) => {
                 let mut results = Results::default();
                 results.add(figures.results())?;
+                let report = report(cli, scenario.name == "upgrade");
                 let meets_goals = report.publish(scenario.name, results.all())?;
                 met &= if cli.short {
                     figures.checks.iter().all(RuleCheck::holds)

@@ -1,5 +1,5 @@
-//! Starts two regions on this machine, each a `zen-fabric dev --replicas 1` with its own API and disk. The other
-//! region reaches a region through a proxy, which can delay or interrupt the connections.
+//! Starts two regions on this machine, each a `zen-fabric dev --replicas 1` with its own API, disk and
+//! receiver. The other region reaches a region through a proxy, which can delay or interrupt the connections.
 
 use std::{
     fs,
@@ -13,15 +13,22 @@ use harness::{
     error::{Attempt as _, Error, Result},
     judge::ObservationCounts,
     ledger::{Dedup, Ledger, SharedLedger, Target},
-    objects::{INGESTORS, Objects, eventually, is_ready},
+    objects::{DESTINATIONS, INGESTORS, Objects, eventually, is_ready},
     process::{Node, flag},
+    receiver::{Behavior, HEALTHY, Received, Receiver},
     sender::{HttpClient, Load},
 };
+use http::StatusCode;
 use serde_json::{Value, json};
-use tokio::process::Command;
 use zen_fabric::{kube::client::from_kubeconfig, ops::tasks::Tasks};
 
 use crate::{
+    arrivals::{overdue, report_lost_and_repeated},
+    bed::{
+        fleet::hooks_of,
+        forwarding::{DESTINATION, unordered},
+    },
+    command,
     figures::Figures,
     proxy::{Mode, Proxy},
     scenario::Options,
@@ -31,6 +38,16 @@ use crate::{
 pub const HOME: usize = 0;
 pub const OTHER: usize = 1;
 const NAMES: [&str; 2] = ["eu", "us"];
+
+pub const INGESTOR: &str = "key-0";
+
+/// Number of the only event that the receivers refuse. No load gets that far.
+pub const BAD_EVENT: u64 = 1 << 40;
+
+const REFUSES_BAD_EVENT: Behavior = |number| match number {
+    BAD_EVENT => Some(StatusCode::INTERNAL_SERVER_ERROR),
+    _ => HEALTHY(number),
+};
 
 /// Simulated network delay between the regions in each direction, as between two continents.
 pub const INTERCONTINENTAL: Mode = Mode::Delay(Duration::from_millis(40));
@@ -54,6 +71,8 @@ struct Region {
     /// Proxy in front of the port on which the other region reaches this one.
     link: Proxy,
     data: PathBuf,
+    /// The service to which this region forwards. It survives the region.
+    receiver: Receiver,
 }
 
 /// Both regions under test, with the record of the events that were sent to them.
@@ -83,7 +102,7 @@ impl Regions {
         let file = dir.join("regions.yaml");
         fs::write(&file, lines.join("\n")).attempt(format!("write {}", file.display()))?;
         let key = Target {
-            name: "key-0".to_owned(),
+            name: INGESTOR.to_owned(),
             uid: String::new(),
             dedup: Dedup::PerEvent,
         };
@@ -109,7 +128,13 @@ impl Regions {
             args.push(format!("--region={name}").into());
             args.extend([flag("data-dir", &data), flag("regions", &file)]);
             let node = Node::new(None, program, &dir, name, args)?;
-            regions.all.push(Region { node, link, data });
+            let receiver = Receiver::start(REFUSES_BAD_EVENT)?;
+            regions.all.push(Region {
+                node,
+                link,
+                data,
+                receiver,
+            });
         }
         for index in [HOME, OTHER] {
             regions.start_region(index).await?;
@@ -124,6 +149,10 @@ impl Regions {
     fn region(&mut self, index: usize) -> Result<&mut Region> {
         let region = self.all.get_mut(index);
         region.ok_or_else(|| Error::new("find a region"))
+    }
+
+    pub fn receiver(&mut self, index: usize) -> Result<&mut Receiver> {
+        Ok(&mut self.region(index)?.receiver)
     }
 
     /// Starts a region, also after it was killed, and waits until it accepts events.
@@ -151,23 +180,26 @@ impl Regions {
         }
     }
 
-    /// Creates the objects that are the same in every region: namespace, Secret and Ingestor.
+    /// Creates a region's namespace, Secret, Destination and Ingestor. Only the Destination's URL differs.
     async fn apply(&mut self, index: usize, copies: u32) -> Result<()> {
         let objects = self.objects(index).await?;
         objects.create_namespace().await?;
         create_secret(&objects).await?;
-        let mut ingestor = ingestor("key-0", Dedup::PerEvent);
+        let destination = self.receiver(index)?.destination(DESTINATION);
+        objects.create(DESTINATIONS, &destination).await?;
+        let mut ingestor = ingestor(INGESTOR, Dedup::PerEvent);
+        ingestor["spec"]["output"] = unordered();
         ingestor["spec"]["placement"] = json!({ "regions": NAMES, "copies": copies });
         objects.create(INGESTORS, &ingestor).await?;
         eventually("a region serves its Ingestor", SERVED_WITHIN, async || {
             // A failed read says nothing about the Ingestor.
-            let ingestor = objects.get(INGESTORS, "key-0").await.ok().flatten();
+            let ingestor = objects.get(INGESTORS, INGESTOR).await.ok().flatten();
             Ok(ingestor.as_ref().is_some_and(is_ready))
         })
         .await
     }
 
-    async fn objects(&mut self, index: usize) -> Result<Objects> {
+    pub async fn objects(&mut self, index: usize) -> Result<Objects> {
         let kubeconfig = self.region(index)?.node.kubeconfig();
         let client = from_kubeconfig(&kubeconfig).await;
         let (client, _) = client.attempt("log in to a region")?;
@@ -191,22 +223,19 @@ impl Regions {
 
     /// Starts to send events to a region.
     pub fn send(&mut self, index: usize, per_second: u32) -> Result<Load> {
-        let gateway = self.region(index)?.node.ready_field("gateway")?.to_owned();
-        let hooks = format!("{gateway}/hooks/{LOAD}/");
-        Ok(Load::start(&hooks, &self.ledger, per_second))
+        Ok(Load::start(&self.hooks(index)?, &self.ledger, per_second))
+    }
+
+    /// Returns the URL in a region to which senders append the name of an Ingestor.
+    pub fn hooks(&mut self, index: usize) -> Result<String> {
+        hooks_of(&self.region(index)?.node)
     }
 
     /// Runs an operator's command for a region, such as `zen-fabric region drain`.
     pub async fn operate(&mut self, index: usize, binary: &Path, command: &str) -> Result<()> {
         self.figures.note(command);
-        let mut operator = Command::new(binary);
-        operator.args(["region", command, "--kubeconfig"]);
-        operator.arg(self.region(index)?.node.kubeconfig());
-        let output = operator.output().await;
-        let output = output.attempt("run an operator's command")?;
-        if !output.status.success() {
-            return Err(Error::new(String::from_utf8_lossy(&output.stderr)));
-        }
+        let flags = [flag("kubeconfig", &self.region(index)?.node.kubeconfig())];
+        command::run(binary, &format!("region {command}"), &flags).await?;
         Ok(())
     }
 
@@ -218,8 +247,8 @@ impl Regions {
         self.figures.add(what, waits);
     }
 
-    /// Waits until each acknowledged event has an Observation in some running region, and checks that; returns the
-    /// Observations of all of them.
+    /// Waits until each acknowledged event has an Observation in some running region, and has reached some receiver,
+    /// and checks that; returns the Observations of all regions.
     pub async fn finish(&mut self) -> Result<ObservationCounts> {
         let accepted: Vec<u64> = {
             let ledger = self.ledger.lock();
@@ -251,7 +280,20 @@ impl Regions {
         let violation = (lost > 0).then(|| format!("{lost} of {} did not", accepted.len()));
         self.figures
             .check("each accepted event becomes an Observation", violation);
+        self.check_arrived().await;
+        let mut received = Received::default();
+        for region in &self.all {
+            received.merge(&region.receiver.received.lock());
+        }
+        report_lost_and_repeated(&mut self.figures, &self.ledger.lock(), &received);
         Ok(found)
+    }
+
+    /// Waits until each event that is acknowledged by now has reached some receiver, and checks that.
+    pub async fn check_arrived(&mut self) {
+        let receivers: Vec<_> = self.all.iter().map(|region| &region.receiver).collect();
+        let stuck = overdue(&self.ledger, &receivers, DONE_WITHIN).await;
+        self.figures.check("delivery catches up by itself", stuck);
     }
 
     /// Checks that no event was refused. The region to which senders sent events was available all the time.

@@ -17,17 +17,24 @@ mod pause;
 mod quiet;
 mod region_copies;
 mod region_drain;
+mod region_failover;
 mod region_loss;
+mod ring;
 mod rolling;
 mod scale;
 mod store;
+mod upgrade;
+mod world;
 
 use std::path::PathBuf;
 
 use futures::future::BoxFuture;
 use harness::error::Result;
 
-pub use self::store::{PAUSE_AFTER_LOSS, SENDERS_WAIT};
+pub use self::{
+    region_failover::EVENTS_MOVE,
+    store::{PAUSE_AFTER_LOSS, SENDERS_WAIT},
+};
 use crate::figures::Figures;
 
 /// Command-line options that all chaos scenarios share.
@@ -37,7 +44,7 @@ pub struct Options {
     pub binary: PathBuf,
     /// A dynamically linked `zen-fabric` program, for cores with a wrong clock.
     pub dynamic_binary: PathBuf,
-    /// An older `zen-fabric` program for the first region; `None` if all regions run the same release.
+    /// An older `zen-fabric` program for the first region, and for `upgrade` to start from; `None` for only one release.
     pub older: Option<PathBuf>,
     /// Folder in which each scenario creates a folder for its logs and other files.
     pub scratch: PathBuf,
@@ -99,6 +106,12 @@ pub const ALL: &[Scenario] = scenarios! {
         "With a store, gateways that are lost with their disks or freeze lose no event, and order and rate limit hold"
     "store-away" store::store_away:
         "While the store is away, every sender gets 2xx within 4 s, and no journal moves"
+    "ring" ring::ring:
+        "A delivery that reaches all gateways arrives once, and a killed, frozen or retiring gateway causes no refusal or loss"
+    "ring-store" store::with_ring:
+        "With a ring and a store, lost gateways lose no event of an ordered and an unordered Ingestor that share a rate limit"
+    "upgrade" upgrade::upgrade:
+        "An upgrade from the program of --older and a rollback, with two gateways and a ring, refuse and lose no event"
     "order" order::order:
         "With three gateways, no event overtakes an earlier one of its key while gateways, cores and the receiver are killed"
     "rate-limit" order::rate_limit:
@@ -135,4 +148,6 @@ pub const ALL: &[Scenario] = scenarios! {
         "A drained region finishes what it has and hands new events over, and no sender notices it"
     "regions-copies" region_copies::wipe_home:
         "A sender gets its answer when two regions have stored the event, so one of them can be lost with its disk"
+    "region-failover" region_failover::fail_over:
+        "New events go to the other region while the service at home is down, and both regions report different manifests"
 };

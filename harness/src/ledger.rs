@@ -71,13 +71,19 @@ impl Ledger {
     pub fn send(&mut self, now: Moment) -> (u64, String) {
         let number = self.entries.len();
         let key = number.checked_rem(self.targets.len()).unwrap_or_default();
+        self.send_to(key, now)
+    }
+
+    /// Like [`Ledger::send`], for the Ingestor with this index in [`Ledger::targets`].
+    pub fn send_to(&mut self, target: usize, now: Moment) -> (u64, String) {
+        let number = self.sent();
         self.entries.push(Entry {
-            target: key,
+            target,
             sent: now,
             acknowledged: None,
         });
-        let name = self.targets.get(key).map(|key| key.name.clone());
-        (count(number), name.unwrap_or_default())
+        let name = self.targets.get(target).map(|it| it.name.clone());
+        (number, name.unwrap_or_default())
     }
 
     /// Records the answer to an event: `rejection` is the HTTP status or the error, or `None` if a gateway

@@ -234,9 +234,14 @@ fn plural(kind: &str) -> String {
 /// Returns whether an object has the condition `Ready`.
 #[must_use]
 pub fn is_ready(object: &Value) -> bool {
-    let conditions = object.pointer("/status/conditions");
-    let mut conditions = conditions.and_then(Value::as_array).into_iter().flatten();
-    conditions.any(|it| text(it, "/type") == "Ready" && text(it, "/status") == "True")
+    condition(object, "Ready").is_some_and(|it| text(it, "/status") == "True")
+}
+
+/// Returns an object's condition of this type.
+#[must_use]
+pub fn condition<'v>(object: &'v Value, name: &str) -> Option<&'v Value> {
+    let conditions = object.pointer("/status/conditions")?.as_array()?;
+    conditions.iter().find(|it| text(it, "/type") == name)
 }
 
 /// Waits until `condition` holds. Fails after `timeout`.

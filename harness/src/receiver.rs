@@ -40,6 +40,23 @@ pub struct Received {
     pub arrivals: HashMap<u64, Arrival>,
 }
 
+impl Received {
+    /// Adds what another receiver has got. An event that both have got counts as repeated.
+    pub fn merge(&mut self, other: &Self) {
+        self.requests += other.requests;
+        self.request_times.extend(&other.request_times);
+        self.request_times.sort_unstable();
+        for (number, theirs) in &other.arrivals {
+            let entry = self.arrivals.entry(*number).and_modify(|own| {
+                own.first_at = own.first_at.min(theirs.first_at);
+                own.times += theirs.times;
+                own.has_changed_id |= theirs.has_changed_id || own.webhook_id != theirs.webhook_id;
+            });
+            entry.or_insert_with(|| theirs.clone());
+        }
+    }
+}
+
 /// HTTP server on a thread of its own, so that it can end with all its connections, as a killed process does.
 #[derive(Debug)]
 pub struct Receiver {

@@ -53,7 +53,8 @@ impl HttpClient {
         self.send_body(url, number, Bytes::from_static(BODY)).await
     }
 
-    async fn send_body(&self, url: &str, number: u64, body: Bytes) -> Option<String> {
+    /// Like [`HttpClient::send`], with another body.
+    pub async fn send_body(&self, url: &str, number: u64, body: Bytes) -> Option<String> {
         let request = Request::post(url)
             .header(header::CONTENT_TYPE, "application/json")
             .header("x-github-event", "push")
@@ -95,6 +96,13 @@ impl HttpClient {
         let answer = tokio::time::timeout(TIMEOUT, answer).await;
         let answer = answer.attempt(format!("wait for an answer of {url}"))?;
         answer.attempt(format!("ask {url}")).map(|(_, text)| text)
+    }
+
+    /// Returns the value of a series, such as `name{label="value"}`, at an admin port; `None` if it has no such series.
+    pub async fn metric(&self, admin_url: &str, series: &str) -> Result<Option<u64>> {
+        let metrics = self.get(&format!("{admin_url}/metrics")).await?;
+        let value = |line: &str| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok();
+        Ok(metrics.lines().find_map(value))
     }
 
     /// Sends an HTTP request and reads the complete answer, because only then can the connection be used again.

@@ -86,7 +86,7 @@ pub(crate) struct Outcome {
 /// Sender of events to one Ingestor. Its ledger has all that it has ever sent.
 #[derive(Debug)]
 pub(crate) struct Sender {
-    gateway: SocketAddr,
+    pub(crate) gateway: SocketAddr,
     /// `None`: plain HTTP.
     pub(crate) tls: Option<Arc<rustls::ClientConfig>>,
     /// The only status that acknowledges an event.

@@ -40,6 +40,9 @@ struct Cli {
     /// Events in one turn of the rows kafka and nats
     #[arg(long, default_value_t = 100_000)]
     broker_events: u64,
+    /// Events in one turn of the row ring
+    #[arg(long, default_value_t = 90_000)]
+    ring_events: u64,
     /// Events in one turn of the row store-cpu
     #[arg(long, default_value_t = 120_000)]
     store_events: u64,
@@ -141,6 +144,7 @@ async fn run(cli: &Cli) -> Result<bool> {
         binary: cli.binary.clone(),
         scratch: cli.scratch.clone(),
         broker_events: cli.broker_events,
+        ring_events: cli.ring_events,
         store_events: cli.store_events,
         store_mib: cli.store_mib,
     };

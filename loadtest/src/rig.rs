@@ -39,6 +39,8 @@ pub(crate) struct Bench {
     pub(crate) scratch: PathBuf,
     /// Number of events in one turn of the benchmarks of brokers.
     pub(crate) broker_events: u64,
+    /// Number of events in one turn of the benchmark of the ring.
+    pub(crate) ring_events: u64,
     /// Number of events in one turn of the benchmark of the store's CPU.
     pub(crate) store_events: u64,
     /// Size of the backlog or of the history in the benchmarks of journals that move.

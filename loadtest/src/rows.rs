@@ -4,12 +4,12 @@ mod accepted;
 mod destinations;
 mod footprint;
 mod forward;
+mod gateways;
 mod ingestors;
 mod neighbours;
 mod objects;
 mod peers;
 mod sources;
-mod store;
 mod verification;
 mod visible;
 
@@ -48,6 +48,8 @@ pub(crate) enum Row {
     Kafka,
     /// Forwarding to NATS: CPU and events a second
     Nats,
+    /// CPU for an event with a ring of three gateways, against none
+    Ring,
     /// CPU for an event with a store, against none
     StoreCpu,
     /// Time from a request to a service, with a store that takes 50 ms longer for each PUT
@@ -83,11 +85,12 @@ impl Row {
             Self::History => forward::history::measure(bench, results).await,
             Self::Kafka => forward::brokers::measure(bench, Kind::Kafka, results).await,
             Self::Nats => forward::brokers::measure(bench, Kind::Nats, results).await,
-            Self::StoreCpu => results.add([Box::pin(store::cost::cpu(bench)).await?]),
-            Self::StoreLatency => results.add([store::cost::latency(bench).await?]),
-            Self::StoreLoss => results.add([store::moves::lost_disk(bench).await?]),
-            Self::StoreRolling => results.add(store::moves::rolling(bench).await?),
-            Self::StoreMemory => results.add(store::moves::memory(bench).await?),
+            Self::Ring => results.add([Box::pin(gateways::cost::ring_cpu(bench)).await?]),
+            Self::StoreCpu => results.add([Box::pin(gateways::cost::store_cpu(bench)).await?]),
+            Self::StoreLatency => results.add([gateways::cost::store_latency(bench).await?]),
+            Self::StoreLoss => results.add([gateways::moves::lost_disk(bench).await?]),
+            Self::StoreRolling => results.add(gateways::moves::rolling(bench).await?),
+            Self::StoreMemory => results.add(gateways::moves::memory(bench).await?),
         }
     }
 }

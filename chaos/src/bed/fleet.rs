@@ -2,6 +2,7 @@
 
 use std::{
     ffi::OsString,
+    net::SocketAddr,
     path::{Path, PathBuf},
 };
 
@@ -16,7 +17,7 @@ use zen_fabric::{
     testing::store,
 };
 
-use super::{Bed, FLEET, SYSTEM, clock::WrongClock, identity::Identity, links::Links};
+use super::{Bed, FLEET, SYSTEM, clock::WrongClock, identity::Identity, links::Links, ring};
 
 /// Means for faults that must be there from a core's start.
 #[derive(Debug, Default)]
@@ -29,6 +30,8 @@ pub struct Wiring {
     pub gateway_flags: Vec<String>,
     /// If set, each gateway has a stored journal with its Pod's name.
     pub store_flags: Option<Vec<String>>,
+    /// Address of each gateway in the ring; empty for a fleet without one.
+    pub ring: Vec<SocketAddr>,
 }
 
 /// Gateway and cores of one chaos test. They end when the test cluster ([`Bed`]) is dropped.
@@ -195,13 +198,20 @@ async fn start_gateway(
     args.push(format!("--journal-port={}", free_port()?).into());
     args.push("--receiver-networks=127.0.0.1/32".into());
     args.extend(wiring.gateway_flags.iter().map(OsString::from));
-    let mut program = binary;
+    let mut variables = Vec::new();
+    if let Some(address) = wiring.ring.get(number) {
+        args.push(format!("--journal-bind={}", address.ip()).into());
+        variables.push(ring::variable(&wiring.ring));
+    }
     if let Some(flags) = &wiring.store_flags {
         args.extend(flags.iter().map(OsString::from));
         args.push(format!("--store-journal={}", identity.pod).into());
-        args = [store::variables(), vec![binary.into()], args].concat();
-        program = Path::new("env");
+        variables.extend(store::variables());
     }
+    let (program, args) = (
+        Path::new("env"),
+        [variables, vec![binary.into()], args].concat(),
+    );
     let mut gateway = Node::new(Some(&bed.cluster), program, &bed.dir, &identity.pod, args)?;
     gateway.start()?;
     gateway.ready().await?;

@@ -12,6 +12,7 @@ use serde_json::Value;
 
 use super::Options;
 use crate::{
+    arrivals::{overdue, report_lost_and_repeated},
     figures::Figures,
     run::{Run, Setup},
 };
@@ -63,13 +64,16 @@ pub(super) async fn forward(options: &Options) -> Result<Figures> {
         receiver.restart()?;
         check_round(&mut run, &receiver).await?;
     }
-    let rule = "a repeat has the webhook-id of the first request";
-    check_arrivals(&mut run, &receiver, rule, |it| !it.has_changed_id);
 
     run.until_settled().await?;
     run.load.stop().await;
     check_round(&mut run, &receiver).await?;
     check_all_sent(&mut run, &receiver).await?;
+    report_lost_and_repeated(
+        &mut run.figures,
+        &run.ledger.lock(),
+        &receiver.received.lock(),
+    );
     run.finish().await
 }
 
@@ -88,18 +92,7 @@ fn random_pause() -> Duration {
 
 /// Checks that the events acknowledged so far arrive, and that the counts of each status add up.
 async fn check_round(run: &mut Run, receiver: &Receiver) -> Result<()> {
-    let mut missing: Vec<u64> = {
-        let ledger = run.ledger.lock();
-        let acknowledged = ledger.since(0).filter(|(_, it)| it.acknowledged.is_some());
-        acknowledged.map(|(number, _)| number).collect()
-    };
-    let arrived = eventually("the events arrive", SENT_WITHIN, || {
-        let received = receiver.received.lock();
-        missing.retain(|number| !received.arrivals.contains_key(number));
-        std::future::ready(Ok(missing.is_empty()))
-    });
-    let lost = arrived.await.is_err();
-    let lost = lost.then(|| format!("{} are missing", missing.len()));
+    let lost = overdue(&run.ledger, &[receiver], SENT_WITHIN).await;
     run.figures.check("every acknowledged event arrives", lost);
 
     // While a gateway or an owner changes, a status may for a moment mix old and new counts.

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use super::Options;
 use crate::{
+    arrivals::report_lost_and_repeated,
     bed::{
         Bed,
         fleet::{Fleet, Wiring},
@@ -75,10 +76,7 @@ pub(super) async fn lose_volumes(options: &Options) -> Result<Figures> {
     load.stop().await;
 
     let (ledger, received) = (ledger.lock(), receiver.received.lock());
-    for (number, _) in ledger.since(0).filter(|(_, it)| it.acknowledged.is_some()) {
-        let lost = (!received.arrivals.contains_key(&number)).then(|| format!("event {number}"));
-        figures.check("every acknowledged event has arrived", lost);
-    }
+    report_lost_and_repeated(&mut figures, &ledger, &received);
     let (acknowledged, sent, refusals) = (ledger.acknowledged(), ledger.sent(), &ledger.rejections);
     figures.note(format!(
         "{acknowledged} of {sent} events acknowledged; the others: {refusals:?}"

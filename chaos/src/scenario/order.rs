@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness::{
-    clock::{Moment, millis},
+    clock::Moment,
     endpoints::create_ingestors,
     error::{Error, Result},
     ledger::{Ledger, SharedLedger, count},
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::Options;
 use crate::{
-    arrivals::{missing, overtakings},
+    arrivals::{delays, overdue, overtakings, report_lost_and_repeated},
     bed::{
         Bed,
         fleet::{Fleet, Wiring, hooks_of},
@@ -90,23 +90,14 @@ impl World {
 
     /// Waits until the receiver has the events that are acknowledged by now.
     async fn until_arrived(&mut self) {
-        let mut missing = missing(&self.ledger.lock(), &self.receiver.received.lock());
-        let arrived = eventually("the events arrive", SENT_WITHIN, || {
-            let received = self.receiver.received.lock();
-            missing.retain(|number| !received.arrivals.contains_key(number));
-            std::future::ready(Ok(missing.is_empty()))
-        });
-        let lost = arrived
-            .await
-            .is_err()
-            .then(|| format!("{} are missing", missing.len()));
+        let lost = overdue(&self.ledger, &[&self.receiver], SENT_WITHIN).await;
         self.figures.check("every acknowledged event arrives", lost);
     }
 
     /// Checks each event against the earlier ones of its Ingestor, whose events all have one key.
     fn check_order(&mut self) {
         let (ledger, received) = (self.ledger.lock(), self.receiver.received.lock());
-        for overtaken in overtakings(&ledger, &received, count(ledger.targets.len())) {
+        for overtaken in overtakings(ledger.since(0), &received, count(ledger.targets.len())) {
             self.figures.check(
                 "no event overtakes one that was answered before it was sent",
                 overtaken,
@@ -117,12 +108,7 @@ impl World {
     /// Returns the delays of the events from this number on, in milliseconds.
     fn delays_since(&self, number: u64) -> Vec<f64> {
         let (ledger, received) = (self.ledger.lock(), self.receiver.received.lock());
-        let delay = |(number, entry): (u64, &harness::ledger::Entry)| {
-            Some(millis(
-                received.arrivals.get(&number)?.first_at.since(entry.sent),
-            ))
-        };
-        ledger.since(number).filter_map(delay).collect()
+        delays(ledger.since(number), &received)
     }
 }
 
@@ -163,6 +149,11 @@ pub(super) async fn order(options: &Options) -> Result<Figures> {
     }
     world.until_arrived().await;
     world.check_order();
+    report_lost_and_repeated(
+        &mut world.figures,
+        &world.ledger.lock(),
+        &world.receiver.received.lock(),
+    );
     Ok(world.figures)
 }
 

@@ -51,10 +51,7 @@ pub(super) fn forwarder(name: &str, destinations: &[&str]) -> Value {
         .iter()
         .map(|it| json!({ "name": it }))
         .collect();
-    let mut ingestor = webhook(name, None);
-    let source = ingestor["spec"]["source"].take();
-    ingestor["spec"] = json!({ "source": source, "output": { "destinations": entries } });
-    ingestor
+    chaos::bed::forwarding::forwarder(name, json!({ "destinations": entries }))
 }
 
 /// Returns the floor: an Ingestor whose filter drops all events.

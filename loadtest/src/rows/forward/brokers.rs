@@ -57,11 +57,10 @@ async fn create_way(rig: &Rig, name: &str, spec: Value) -> Result<Sender> {
 
 /// Returns the number of events that the broker has acknowledged to the gateway.
 async fn acknowledged(rig: &Rig, client: &HttpClient) -> Result<u64> {
-    let url = format!("{}/metrics", rig.node.ready_field("admin")?);
-    let metrics = client.get(&url).await?;
-    let name = "zen_fabric_forward_attempts_total{result=\"sent\"} ";
-    let count = metrics.lines().find_map(|line| line.strip_prefix(name));
-    let count = count.and_then(|count| count.parse().ok());
+    let series = "zen_fabric_forward_attempts_total{result=\"sent\"}";
+    let count = client
+        .metric(rig.node.ready_field("admin")?, series)
+        .await?;
     count.ok_or_else(|| Error::new("find the number of sent events in the metrics"))
 }
 

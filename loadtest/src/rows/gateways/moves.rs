@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use chaos::{
     arrivals::{longest_pause, missing, overtakings},
-    bed::stored::{DESTINATION, KEYS, Setup},
+    bed::forwarding::{DESTINATION, KEYS, Setup, unordered},
 };
 use harness::{
     clock::{Moment, millis},
@@ -17,7 +17,7 @@ use harness::{
 };
 use serde_json::json;
 
-use super::{BACKLOG_TIMEOUT, GATEWAYS, Rig, forwarding};
+use super::{BACKLOG_TIMEOUT, GATEWAYS, Rig};
 use crate::rig::{Bench, TIMEOUT, float};
 
 /// Number of parts in which a history is filled. Its size is read after each.
@@ -37,13 +37,15 @@ impl Rig {
     /// Creates an Ingestor whose events wait, since its Destination is disabled.
     async fn create_waiting(&mut self) -> Result<Target> {
         let disabled = json!({ "enabled": false });
-        self.stored.change_destination(disabled).await?;
-        self.stored.create_ingestor("backlog", forwarding()).await
+        self.forwarding.change_destination(disabled).await?;
+        self.forwarding
+            .create_ingestor("backlog", unordered())
+            .await
     }
 
     async fn enable_destination(&self) -> Result<()> {
         let enabled = json!({ "enabled": true });
-        self.stored.change_destination(enabled).await
+        self.forwarding.change_destination(enabled).await
     }
 }
 
@@ -52,13 +54,14 @@ pub(crate) async fn lost_disk(bench: &Bench) -> Result<Measured> {
     let target = rig.create_waiting().await?;
     let events = bench.store_mib * 1_024;
     rig.fill(&target, 0, events).await?;
-    let journal_mib = rig.stored.status(0).await?.used_bytes >> 20;
+    let journal_mib = rig.forwarding.status(0).await?.used_bytes >> 20;
 
-    let lost_at = rig.stored.destroy(0)?;
+    let lost_at = rig.forwarding.destroy(0)?;
     rig.enable_destination().await?;
     rig.until_requests(1).await?;
     let resumed = millis(lost_at.elapsed());
-    let has_all = async || Ok(count(rig.stored.receiver.received.lock().arrivals.len()) == events);
+    let has_all =
+        async || Ok(count(rig.forwarding.receiver.received.lock().arrivals.len()) == events);
     eventually("the whole backlog has arrived", BACKLOG_TIMEOUT, has_all).await?;
 
     let size = bench.store_mib;
@@ -82,30 +85,30 @@ pub(crate) async fn rolling(bench: &Bench) -> Result<Vec<Measured>> {
     let history_mib = fill_history(&mut rig, bench.store_mib).await?;
     let entry = json!({ "name": DESTINATION, "key": "body.key", "ordered": true });
     let output = json!({ "destinations": [entry], "keepFor": "1h" });
-    let target = rig.stored.create_ingestor("ordered", output).await?;
+    let target = rig.forwarding.create_ingestor("ordered", output).await?;
     let ledger = SharedLedger::new(Ledger::new(vec![target]).into());
     let mut loads = Vec::new();
     for gateway in 0..GATEWAYS {
-        loads.push(rig.stored.send_to(gateway, &ledger, ORDERED_RATE)?);
+        loads.push(rig.forwarding.send_to(gateway, &ledger, ORDERED_RATE)?);
     }
     rig.until_requests(100).await?;
 
     let began_at = Moment::now();
     for gateway in (0..GATEWAYS).rev() {
-        rig.stored.gateway(gateway)?.drain(TIMEOUT).await?;
-        rig.stored.restart(gateway).await?;
-        rig.stored.until_available(gateway).await?;
+        rig.forwarding.gateway(gateway)?.drain(TIMEOUT).await?;
+        rig.forwarding.restart(gateway).await?;
+        rig.forwarding.until_available(gateway).await?;
     }
     // The last pause ends only with a request.
     rig.until_requests(rig.requests() + 100).await?;
     let ended_at = Moment::now();
     futures::future::join_all(loads.iter().map(Load::stop)).await;
-    let received = &rig.stored.receiver.received;
+    let received = &rig.forwarding.receiver.received;
     let has_all = async || Ok(missing(&ledger.lock(), &received.lock()).is_empty());
     eventually("every acknowledged event has arrived", TIMEOUT, has_all).await?;
 
     let (ledger, received) = (ledger.lock(), received.lock());
-    if let Some(wrong) = overtakings(&ledger, &received, KEYS)
+    if let Some(wrong) = overtakings(ledger.since(0), &received, KEYS)
         .into_iter()
         .flatten()
         .next()
@@ -133,11 +136,14 @@ async fn fill_history(rig: &mut Rig, mib: u64) -> Result<u64> {
     // Each step has an Ingestor of its own, since a sender's delivery ids begin with 0.
     for step in 0..2 * STEPS {
         let name = format!("kept-{step}");
-        let target = rig.stored.create_ingestor(&name, output.clone()).await?;
+        let target = rig
+            .forwarding
+            .create_ingestor(&name, output.clone())
+            .await?;
         rig.fill(&target, 0, mib * 1_024 / STEPS).await?;
         // The history is written once a second.
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let size = rig.stored.status(0).await?.history_bytes >> 20;
+        let size = rig.forwarding.status(0).await?.history_bytes >> 20;
         if size >= mib {
             return Ok(size);
         }
@@ -157,16 +163,16 @@ pub(crate) async fn memory(bench: &Bench) -> Result<Vec<Measured>> {
         rig.fill(&target, gateway, each).await?;
     }
     let peak_mib = |node: &Node| float(node.pid().map_or(0, |pid| memory_of(pid).peak) >> 20);
-    let with_one = peak_mib(&rig.stored.fleet.gateway);
+    let with_one = peak_mib(&rig.forwarding.fleet.gateway);
 
     for gateway in 1..MAX_REPLICAS {
-        rig.stored.destroy(gateway)?;
+        rig.forwarding.destroy(gateway)?;
     }
-    rig.stored.until_adopted(0, MAX_REPLICAS - 1).await?;
+    rig.forwarding.until_adopted(0, MAX_REPLICAS - 1).await?;
     rig.enable_destination().await?;
     rig.until_requests(each * count(MAX_REPLICAS)).await?;
 
-    let fleet = &rig.stored.fleet;
+    let fleet = &rig.forwarding.fleet;
     let core = fleet.cores.iter().map(peak_mib).fold(0.0, f64::max);
     let journals = format!(
         "{MAX_REPLICAS} journals with {} MiB of backlog",

@@ -1,17 +1,16 @@
-//! Measures gateways that keep their journals in a store: what that costs, and how long a journal's move takes.
+//! Measures fleets of several gateways: what a store or a ring costs, and how long a stored journal's move takes.
 
 pub(super) mod cost;
 pub(super) mod moves;
 
 use std::time::Duration;
 
-use chaos::bed::stored::{DESTINATION, Setup, StoredFleet};
+use chaos::bed::forwarding::{ForwardingFleet, Setup};
 use harness::{
     error::{Attempt as _, Error, Result},
     ledger::Target,
     objects::eventually,
 };
-use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::{
@@ -29,7 +28,7 @@ const BACKLOG_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A running fleet, and its folder.
 struct Rig {
-    stored: StoredFleet,
+    forwarding: ForwardingFleet,
     _dir: TempDir,
 }
 
@@ -42,13 +41,16 @@ impl Rig {
         setup
             .flags
             .push(format!("--max-connections={}", 32 * CONNECTIONS));
-        let stored = StoredFleet::start(dir.path(), bench.binary.clone(), setup).await?;
-        Ok(Self { stored, _dir: dir })
+        let forwarding = ForwardingFleet::start(dir.path(), bench.binary.clone(), setup).await?;
+        Ok(Self {
+            forwarding,
+            _dir: dir,
+        })
     }
 
     /// Returns a sender to an Ingestor at one gateway.
     fn sender(&mut self, target: &Target, gateway: usize) -> Result<Sender> {
-        let address = self.stored.gateway(gateway)?.address("gateway")?;
+        let address = self.forwarding.gateway(gateway)?.address("gateway")?;
         let requests = Requests::github(&path_of(&target.name));
         Ok(Sender::new(address, CONNECTIONS, &target.uid, requests))
     }
@@ -61,7 +63,7 @@ impl Rig {
             let window = Window::events(events - sender.ledger.sent());
             require_no_errors(&sender.send(Pace::Closed, window)?)?;
         }
-        let store = self.stored.status(gateway).await?.store;
+        let store = self.forwarding.status(gateway).await?.store;
         match store.map_or(0, |it| it.local_waiting) {
             0 => Ok(()),
             local => Err(Error::new(format!(
@@ -71,18 +73,13 @@ impl Rig {
     }
 
     fn requests(&self) -> u64 {
-        self.stored.receiver.received.lock().requests
+        self.forwarding.receiver.received.lock().requests
     }
 
     async fn until_requests(&self, requests: u64) -> Result<()> {
         let has_them = async || Ok(self.requests() >= requests);
         eventually("the receiver has the events", BACKLOG_TIMEOUT, has_them).await
     }
-}
-
-/// Returns the `output` of an Ingestor that forwards to the receiver.
-fn forwarding() -> Value {
-    json!({ "destinations": [{ "name": DESTINATION }] })
 }
 
 fn require_no_errors(outcome: &Outcome) -> Result<()> {

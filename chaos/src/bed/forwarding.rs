@@ -1,4 +1,4 @@
-//! Starts gateways that keep their journals in an S3 server, with two cores and a receiver. The load tests use it too.
+//! Starts gateways, optionally with a store or a ring, and two cores and a receiver. The load tests use it too.
 
 use std::{
     collections::BTreeMap,
@@ -28,6 +28,7 @@ use zen_fabric::testing::store::{Link, Store};
 use super::{
     Bed,
     fleet::{Fleet, Wiring, hooks_of},
+    ring,
 };
 
 /// Name of the Destination that leads to the receiver.
@@ -48,8 +49,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub gateways: usize,
-    /// False for the same fleet with local journals only, to compare with.
+    /// False for a fleet with local journals only.
     pub has_store: bool,
+    pub has_ring: bool,
     /// Further flags of each gateway.
     pub flags: Vec<String>,
 }
@@ -59,6 +61,7 @@ impl Default for Setup {
         Self {
             gateways: 3,
             has_store: true,
+            has_ring: false,
             flags: Vec::new(),
         }
     }
@@ -66,46 +69,64 @@ impl Default for Setup {
 
 /// The fields end in this order: the fleet before its store, and both before the API server.
 #[derive(Debug)]
-pub struct StoredFleet {
+pub struct ForwardingFleet {
     pub fleet: Fleet,
-    /// The way of all gateways to the store.
-    pub link: Link,
-    _store: Store,
+    store: Option<(Link, Store)>,
     pub receiver: Receiver,
     pub bed: Bed,
 }
 
-impl StoredFleet {
+impl ForwardingFleet {
     /// Starts everything with its files in `dir`, and creates the Destination.
     pub async fn start(dir: &Path, binary: PathBuf, setup: Setup) -> Result<Self> {
         std::fs::create_dir_all(dir).attempt(format!("make {}", dir.display()))?;
-        let (bed, store) = tokio::join!(Bed::start(dir), Store::start(dir));
-        let (bed, store) = (bed?, store.attempt("start SeaweedFS")?);
-        let link = store.link().await.attempt("start the store's proxy")?;
+        let store = async {
+            if !setup.has_store {
+                return Ok(None);
+            }
+            let store = Store::start(dir).await.attempt("start SeaweedFS")?;
+            let link = store.link().await.attempt("start the store's proxy")?;
+            Ok(Some((link, store)))
+        };
+        let (bed, store) = tokio::try_join!(Box::pin(Bed::start(dir)), store)?;
         let receiver = Receiver::start(HEALTHY)?;
         let destination = receiver.destination(DESTINATION);
         bed.load.create(DESTINATIONS, &destination).await?;
+        let ring_size = if setup.has_ring { setup.gateways } else { 0 };
         let wiring = Wiring {
             more_gateways: setup.gateways.saturating_sub(1),
             gateway_flags: setup.flags,
-            store_flags: setup.has_store.then(|| store.flags(&link, "fleet")),
+            store_flags: store
+                .as_ref()
+                .map(|(link, store)| store.flags(link, "fleet")),
+            ring: (0..ring_size)
+                .map(|_| ring::free_address())
+                .collect::<Result<_>>()?,
             ..Wiring::default()
         };
         Ok(Self {
             fleet: Fleet::start(&bed, binary, 2, wiring).await?,
-            link,
-            _store: store,
+            store,
             receiver,
             bed,
         })
     }
 
-    /// Creates an Ingestor with this `output` that makes no Observations, and waits until all gateways serve it.
+    /// Returns the way of all gateways to the store.
+    pub fn link(&self) -> Result<&Link> {
+        let link = self.store.as_ref().map(|(link, _)| link);
+        link.ok_or_else(|| Error::new("find the store's proxy: the fleet has no store"))
+    }
+
+    /// Creates a [`forwarder`], and waits until all gateways serve it.
     pub async fn create_ingestor(&mut self, name: &str, output: Value) -> Result<Target> {
-        let mut object = ingestor(name, Dedup::PerEvent);
-        let source = object["spec"]["source"].take();
-        object["spec"] = json!({ "source": source, "output": output });
-        let created = self.bed.load.create(INGESTORS, &object).await?;
+        self.create_from(&forwarder(name, output)).await
+    }
+
+    /// Creates the Ingestor of a manifest, and waits until all gateways serve it.
+    pub async fn create_from(&mut self, manifest: &Value) -> Result<Target> {
+        let name = text(manifest, "/metadata/name");
+        let created = self.bed.load.create(INGESTORS, manifest).await?;
         let http = HttpClient::default();
         for gateway in self.fleet.gateways() {
             let url = format!("{}{name}", hooks_of(gateway)?);
@@ -148,10 +169,15 @@ impl StoredFleet {
         ))
     }
 
+    /// Returns a gateway's data directory.
+    pub fn volume(&self, number: usize) -> PathBuf {
+        self.bed.dir.join(name_of(number))
+    }
+
     /// Kills a gateway and deletes its volume; returns the time of the kill.
     pub fn destroy(&mut self, number: usize) -> Result<Moment> {
         let killed_at = self.gateway(number)?.kill()?;
-        let volume = self.bed.dir.join(name_of(number));
+        let volume = self.volume(number);
         std::fs::remove_dir_all(&volume).attempt(format!("delete {}", volume.display()))?;
         Ok(killed_at)
     }
@@ -165,7 +191,7 @@ impl StoredFleet {
 
     pub async fn status(&self, number: usize) -> Result<Status> {
         let name = name_of(number);
-        let admin = Client::new(&self.bed.dir.join(&name), None);
+        let admin = Client::new(&self.volume(number), None);
         let admin = admin.attempt(format!("find the admin port of {name}"))?;
         admin.gateway_status().await.attempt(format!("ask {name}"))
     }
@@ -217,8 +243,26 @@ impl StoredFleet {
     }
 }
 
-fn body(key: u64) -> Vec<u8> {
-    let frame = |filling: &str| format!(r#"{{"key":"{key}","filling":"{filling}"}}"#);
+/// Returns the manifest of an Ingestor with this `output` that makes no Observations.
+#[must_use]
+pub fn forwarder(name: &str, output: Value) -> Value {
+    let mut object = ingestor(name, Dedup::PerEvent);
+    let source = object["spec"]["source"].take();
+    object["spec"] = json!({ "source": source, "output": output });
+    object
+}
+
+/// Returns the `output` of an Ingestor that forwards to the receiver in any order.
+#[must_use]
+pub fn unordered() -> Value {
+    json!({ "destinations": [{ "name": DESTINATION }] })
+}
+
+/// Returns a body of 1 KiB with this `key`.
+#[must_use]
+pub fn body(key: u64) -> Vec<u8> {
+    let fields = format!(r#""key":"{key}","repository":{{"full_name":"load/repository"}}"#);
+    let frame = |filling: &str| format!(r#"{{{fields},"filling":"{filling}"}}"#);
     frame(&"x".repeat(BODY_BYTES - frame("").len())).into_bytes()
 }
 

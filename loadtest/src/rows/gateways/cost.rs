@@ -1,0 +1,181 @@
+//! Measures what a store or a ring costs while nothing fails: CPU, and the time to the service.
+
+use std::{ops::Range, time::Duration};
+
+use chaos::{
+    arrivals::delays,
+    bed::forwarding::{Setup, unordered},
+};
+use harness::{
+    clock::{Moment, millis},
+    error::{Error, Result},
+    ledger::{Ledger, SharedLedger, count},
+    report::{Bar, Measured, format_number, percentile},
+    sender::Load,
+};
+
+use super::{GATEWAYS, Rig, require_no_errors};
+use crate::{
+    generator::{Pace, Sender, Window},
+    rig::{Bench, float},
+};
+
+const TURNS: usize = 3;
+
+const PUT_DELAY: Duration = Duration::from_millis(50);
+
+/// Events a second for each of the three gateways: 200 together.
+const RATES: [u32; GATEWAYS] = [67, 67, 66];
+
+/// Share of the events that three gateways hand over: two thirds, less a few timeouts.
+const HANDED_OVER: Range<f64> = 0.64..0.70;
+
+/// A fleet that takes turns, and its sums over them.
+struct Contender {
+    rig: Rig,
+    /// The same for all gateways, since a ring would drop the repeated delivery ids of several senders.
+    sender: Sender,
+    events: u64,
+    seconds: f64,
+    cpu_seconds: f64,
+}
+
+impl Contender {
+    async fn start(bench: &Bench, setup: Setup) -> Result<Self> {
+        let has_ring = setup.has_ring;
+        let mut rig = Rig::start(bench, setup).await?;
+        let target = rig.forwarding.create_ingestor("cost", unordered()).await?;
+        if has_ring {
+            rig.forwarding.fleet.until_ring_is_complete().await?;
+        }
+        Ok(Self {
+            sender: rig.sender(&target, 0)?,
+            rig,
+            events: 0,
+            seconds: 0.0,
+            cpu_seconds: 0.0,
+        })
+    }
+
+    /// Returns the CPU seconds of all gateways and cores.
+    fn cpu(&mut self) -> f64 {
+        let fleet = &mut self.rig.forwarding.fleet;
+        fleet.gateways().map(|it| it.cpu()).sum::<f64>() + fleet.cpu()
+    }
+
+    /// Sends `events` at full speed to one gateway after the other, and counts until the receiver has them.
+    async fn take_turn(&mut self, events: u64) -> Result<()> {
+        let (cpu_before, start) = (self.cpu(), Moment::now());
+        let each = events / count(GATEWAYS);
+        for gateway in self.rig.forwarding.fleet.gateways() {
+            self.sender.gateway = gateway.address("gateway")?;
+            require_no_errors(&self.sender.send(Pace::Closed, Window::events(each))?)?;
+        }
+        self.events = self.sender.ledger.sent();
+        self.rig.until_requests(self.events).await?;
+        self.seconds += start.elapsed().as_secs_f64();
+        self.cpu_seconds += self.cpu() - cpu_before;
+        Ok(())
+    }
+
+    fn micros(&self) -> f64 {
+        1e6 * self.cpu_seconds / float(self.events)
+    }
+
+    fn text(&self) -> String {
+        let per_second = float(self.events) / self.seconds;
+        format!("{:.0} µs, {per_second:.0}/s", self.micros())
+    }
+}
+
+/// Returns the setup of a fleet with neither store nor ring.
+fn plain() -> Setup {
+    Setup {
+        has_store: false,
+        ..Setup::default()
+    }
+}
+
+/// Lets a plain fleet and one with `setup` take turns of so many events; returns them in this order.
+async fn compare(bench: &Bench, setup: Setup, events: u64) -> Result<(Contender, Contender)> {
+    let (mut without, mut with) = tokio::try_join!(
+        Box::pin(Contender::start(bench, plain())),
+        Box::pin(Contender::start(bench, setup))
+    )?;
+    for _ in 0..TURNS {
+        without.take_turn(events).await?;
+        with.take_turn(events).await?;
+    }
+    Ok((without, with))
+}
+
+pub(crate) async fn ring_cpu(bench: &Bench) -> Result<Measured> {
+    let setup = Setup {
+        has_ring: true,
+        ..plain()
+    };
+    let (without, mut with) = compare(bench, setup, bench.ring_events).await?;
+    let fleet = &mut with.rig.forwarding.fleet;
+    let handed_over = fleet.ring_events("handed_over").await?;
+    let fallbacks = fleet.ring_events("fallback").await?;
+    let counts = format!(
+        "{handed_over} of {} events, with {fallbacks} fallbacks",
+        with.events
+    );
+    if !HANDED_OVER.contains(&(float(handed_over) / float(with.events))) {
+        let text = format!("measure the ring: it should hand over two thirds, but did {counts}");
+        return Err(Error::new(text));
+    }
+    let what = "CPU of a forwarded event with a ring of three gateways, against none";
+    let ratio = with.micros() / without.micros();
+    let measured = Measured::from_value("ring", what, "×", ratio, &Bar::max(1.8));
+    Ok(measured
+        .with("with", with.text())
+        .with("without", without.text())
+        .with("handed over", counts))
+}
+
+pub(crate) async fn store_cpu(bench: &Bench) -> Result<Measured> {
+    let (without, with) = compare(bench, Setup::default(), bench.store_events).await?;
+    let what = "CPU of a forwarded event with a store, against none";
+    let ratio = with.micros() / without.micros();
+    let measured = Measured::from_value("store-cpu", what, "×", ratio, &Bar::max(1.3));
+    Ok(measured
+        .with("with", with.text())
+        .with("without", without.text()))
+}
+
+pub(crate) async fn store_latency(bench: &Bench) -> Result<Measured> {
+    let mut rig = Rig::start(bench, Setup::default()).await?;
+    let target = rig
+        .forwarding
+        .create_ingestor("latency", unordered())
+        .await?;
+    rig.forwarding.link()?.delay_puts(PUT_DELAY);
+    let ledger = SharedLedger::new(Ledger::new(vec![target]).into());
+    let mut loads = Vec::new();
+    for (gateway, rate) in RATES.into_iter().enumerate() {
+        loads.push(rig.forwarding.send_to(gateway, &ledger, rate)?);
+    }
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    futures::future::join_all(loads.iter().map(Load::stop)).await;
+    let acknowledged = count(ledger.lock().acknowledged());
+    rig.until_requests(acknowledged).await?;
+
+    let (ledger, received) = (ledger.lock(), rig.forwarding.receiver.received.lock());
+    let waits = delays(ledger.since(0), &received);
+    let answers = ledger.since(0);
+    let answers = answers.filter_map(|(_, it)| Some(millis(it.acknowledged?.since(it.sent))));
+    let answer = format_number(percentile(&answers.collect(), 95));
+    let what = "request to its arrival at a service at 200/s, with 50 ms added to each PUT";
+    let bar = Bar::p95(250.0);
+    let measured = Measured::from_samples(
+        "store-latency",
+        what,
+        "ms",
+        &waits.into_iter().collect(),
+        &bar,
+    );
+    let measured = measured.with("the 202", format!("p95 {answer} ms"));
+    Ok(measured.without_errors(&ledger.rejections))
+}
