@@ -104,7 +104,7 @@ async fn run(cli: &Cli) -> Result<ExitCode> {
     }
     if let Some(Command::List) = cli.command {
         for (name, what) in trial::ALL {
-            print_line(&format!("{name:<8} {what}"));
+            print_line(&format!("{name:<12} {what}"));
         }
         return Ok(ExitCode::SUCCESS);
     }

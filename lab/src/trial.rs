@@ -1,5 +1,6 @@
 //! Trials of the Helm charts, such as an upgrade under load. Each runs on its own test cluster.
 
+mod drills;
 mod install;
 mod release;
 mod scale;
@@ -33,7 +34,7 @@ use zen_fabric::testing::{
 use crate::{cluster::Cluster, print_line};
 
 /// Names and descriptions of all trials.
-pub(crate) const ALL: [(&str, &str); 6] = [
+pub(crate) const ALL: [(&str, &str); 8] = [
     (
         "install",
         "install with default values, and send a first event",
@@ -50,6 +51,14 @@ pub(crate) const ALL: [(&str, &str); 6] = [
     (
         "store",
         "lose a gateway with its volume, and let the autoscaler add and remove one",
+    ),
+    (
+        "drills",
+        "run helm test and the drills, also while nothing is forwarded",
+    ),
+    (
+        "drills-store",
+        "run the drill gateway-loss with a store, and helm test with TLS",
     ),
     (
         "release",
@@ -97,6 +106,8 @@ pub(crate) async fn run(cluster: Cluster, name: &str) -> Result<bool> {
         "upgrade" => trial.upgrade().await,
         "scale" => trial.scale().await,
         "store" => trial.store().await,
+        "drills" => trial.drills().await,
+        "drills-store" => trial.drills_with_store().await,
         "release" => trial.release().await,
         _ => Err(Error::new(format!("find the trial {name}"))),
     }?;

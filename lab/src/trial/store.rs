@@ -28,7 +28,7 @@ const STATEFUL_SETS: Kind = ("apps/v1", "statefulsets");
 
 /// Address of the store and the receiver, in the part of the Services' range that the API server assigns last. The
 /// node's address won't do: gateways forward plain HTTP only to private ones.
-const SERVERS_IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 11);
+pub(super) const SERVERS_IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 11);
 
 /// Number of gateways at the start, and the autoscaler's minimum.
 const FEWEST: u64 = 2;
@@ -52,7 +52,7 @@ impl Trial {
     }
 
     /// Creates the Secrets with the store's credentials and key; returns Helm's flag with the chart's values.
-    async fn prepare_store(&self, store: &Store, link: &Link) -> Result<String> {
+    pub(super) async fn prepare_store(&self, store: &Store, link: &Link) -> Result<String> {
         let flags = store.flags(link, "lab");
         let flag = |start: &str| {
             let value = flags.iter().find_map(|flag| flag.strip_prefix(start));

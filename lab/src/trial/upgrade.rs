@@ -15,7 +15,7 @@ use super::{INGESTORS, RATE, Trial};
 const AROUND: Duration = Duration::from_secs(15);
 
 /// Values for production, with the API server's address, which each user must set.
-const PRODUCTION: [&str; 2] = [
+pub(super) const PRODUCTION: [&str; 2] = [
     "--values=charts/zen-fabric/values-ha.yaml",
     "--set=networkPolicy.apiServer={10.0.0.1/32}",
 ];
