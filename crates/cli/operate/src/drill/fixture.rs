@@ -17,7 +17,7 @@ use command::{
     Streams,
     cluster::{self, escape_query, text_at},
 };
-use ops::kube::failure::Failure;
+use ops::kube::failure::{Cause, Failure};
 
 /// Annotation on a drill's Ingestor: id of the drill that created it.
 const RUN_ANNOTATION: &str = "zen.io/drill";
@@ -113,7 +113,7 @@ impl Fixture {
         }
         report("it was killed: removing what it has left");
         // Its unsent events go to the sink of this drill, which ignores them.
-        self.remove_dependents().await?;
+        Box::pin(self.remove_dependents()).await?;
         Ok(self.delete_ingestor().await?)
     }
 
@@ -192,7 +192,8 @@ impl Fixture {
         }
         let removing = async {
             let unsent = self.await_empty_queue().await;
-            self.remove_dependents().await.map(|()| unsent)
+            self.remove_dependents().await?;
+            Ok::<_, Failure>(unsent)
         };
         // This can take longer than `STALE_AFTER`, so the heartbeat goes on.
         let unsent = tokio::select! {
@@ -207,10 +208,11 @@ impl Fixture {
     /// drill knows that something is left.
     async fn remove_dependents(&self) -> Result<(), Failure> {
         self.remove_secret().await?;
-        if self.has_destination().await? {
-            self.remove_sink().await?;
+        if !self.has_destination().await? {
+            return self.remove_observations(NAME).await;
         }
-        self.remove_observations(NAME).await
+        tokio::try_join!(self.remove_sink(), self.remove_observations(NAME))?;
+        Ok(())
     }
 
     /// Deletes the Observations of an Ingestor, and repeats that while more arrive.
@@ -220,7 +222,11 @@ impl Fixture {
             self.observations_path(ingestor),
         );
         for _ in 0..MAX_SWEEPS {
-            cluster::delete(&self.client, object.clone(), path.clone()).await?;
+            match cluster::delete(&self.client, object.clone(), path.clone()).await {
+                // The API server deletes one object at a time, and the next sweep finds fewer.
+                Err(failure) if matches!(failure.cause, Cause::TimedOut(_)) => {}
+                deleted => deleted?,
+            }
             tokio::time::sleep(SWEEP_INTERVAL).await;
             let remaining = cluster::list(&self.client, &object, &path, |_| Some(())).await?;
             if remaining.is_empty() {
