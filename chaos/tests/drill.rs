@@ -24,13 +24,14 @@ use chaos::bed::{
 };
 use harness::{
     error::Result,
-    objects::{INGESTORS, Kind, OBSERVATIONS, Objects, eventually},
+    objects::{DESTINATIONS, INGESTORS, Kind, OBSERVATIONS, Objects, eventually},
     process::binary_of_tests,
 };
 use serde_json::{Value, json};
 use tokio::process::Command;
 
 const PODS: Kind = ("v1", "pods");
+const ROLES: Kind = ("rbac.authorization.k8s.io/v1", "roles");
 const SECRETS: Kind = ("v1", "secrets");
 
 /// Longest wait for steps of the drill test that take moments on an idle machine.
@@ -84,11 +85,13 @@ async fn replace_evicted_core(bed: &Bed, fleet: &mut Fleet) -> Result<String> {
     }
 }
 
-/// Returns the Ingestors, Secrets and Observations that `zen-fabric drill` has left in the cluster.
+/// Returns the objects that `zen-fabric drill` has left in the cluster.
 async fn leftovers(objects: &Objects) -> Result<Vec<Value>> {
     let mut leftovers = Vec::new();
     for (kind, name) in [
         (INGESTORS, "zen-fabric-drill"),
+        (INGESTORS, "zen-fabric-drill-sink"),
+        (DESTINATIONS, "zen-fabric-drill"),
         (SECRETS, "zen-fabric-drill"),
     ] {
         leftovers.extend(objects.get(kind, name).await?);
@@ -155,11 +158,35 @@ async fn drills(scratch: &Path) -> Result<()> {
     );
     let report: Value = serde_json::from_str(&report).expect("the report is JSON");
     assert_eq!(report["passed"], true, "{report:#}");
+    assert_eq!(report["forwarding"]["lost"], 0, "{report:#}");
     for part in ["before", "during", "after"] {
         let sent = report[part]["sent"].as_u64();
         assert!(sent > Some(0), "{part}: {report:#}");
         assert_eq!(report[part]["accepted"].as_u64(), sent, "{part}");
     }
+    assert_eq!(leftovers(&bed.system).await?, Vec::<Value>::new());
+    check_earlier_role(&bed, &mut fleet, &account).await
+}
+
+/// Checks that a drill whose role has no rights for forwarding measures the rest, and leaves nothing.
+async fn check_earlier_role(bed: &Bed, fleet: &mut Fleet, account: &Identity) -> Result<()> {
+    let role = bed.system.get(ROLES, "zen-fabric-drill").await?;
+    let mut rules = role.expect("the drill has a role")["rules"].take();
+    rules.as_array_mut().expect("it has rules").retain(|rule| {
+        rule["resources"][0] != "destinations"
+            && rule["resourceNames"][0] != "zen-fabric-drill-sink"
+    });
+    let patch = json!({ "rules": rules });
+    bed.system.merge(ROLES, "zen-fabric-drill", &patch).await?;
+    let mut holding = drill(account, &["--kind=core", "--calm=1s"]);
+    let replacing = tokio::time::timeout(2 * PATIENCE, replace_evicted_core(bed, fleet));
+    let (output, _gone) = tokio::join!(holding.output(), replacing);
+    let (code, report, progress) = exit_and_output(&output.expect("the drill runs"));
+    assert_eq!(code, Some(0), "{report}\n{progress}");
+    assert!(
+        report.contains("forwarding was not measured: the drill needs"),
+        "{report}"
+    );
     assert_eq!(leftovers(&bed.system).await?, Vec::<Value>::new());
     Ok(())
 }
@@ -191,9 +218,11 @@ async fn check_guards(bed: &Bed, account: &Identity) -> Result<()> {
 async fn check_interruption(bed: &Bed, account: &Identity) -> Result<()> {
     let holding = drill(account, &["--kind=core", "--calm=10m"]).spawn();
     let mut holding = holding.expect("the drill runs");
-    let sends = eventually("the drill sends events", PATIENCE, async || {
+    let sends = eventually("the drill forwards events", PATIENCE, async || {
         let seen = bed.system.list(OBSERVATIONS).await?;
-        Ok(seen.len() > 3)
+        Ok(seen
+            .iter()
+            .any(|it| it["metadata"]["labels"]["zen.io/source"] == "zen-fabric-drill-sink"))
     });
     if let Err(error) = sends.await {
         drop(holding.start_kill());
