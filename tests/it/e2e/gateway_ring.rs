@@ -1,7 +1,7 @@
 //! Tests the ring with two gateways as processes of their own.
 //!
 //! On a busy machine an owner can miss its second, and then a repeat is rightly stored again. So a test that expects
-//! repeats to be recognised tries new ids until a whole round of them is.
+//! a repeat to be recognised tries new ids until one is. `make chaos S=ring` counts the repeats of 10,000.
 
 use std::{
     fs,
@@ -125,22 +125,22 @@ impl Bed {
         first..first + ROUND
     }
 
-    /// Sends a round of new ids to `first` and then to `second`, until the latter recognises all. Returns that round.
-    async fn until_repeats_are_recognised(
+    /// Sends a new id to `first` and then to `second`, until one is stored only once. Returns that id.
+    async fn until_repeat_is_recognised(
         &self,
         ingestor: &str,
         first: &Gateway,
         second: &Gateway,
-    ) -> Vec<u64> {
-        found("all repeats of a round are recognised", async || {
+    ) -> u64 {
+        found("a repeat is recognised", async || {
             first.until_members(2).await;
             second.until_members(2).await;
-            let ids = self.new_ids();
+            let id = self.new_ids().start;
             let before = first.accepted().await + second.accepted().await;
-            assert_eq!(first.repeats_among(ingestor, ids.clone()).await, 0);
-            let repeats = second.repeats_among(ingestor, ids.clone()).await;
+            assert!(!offer(&first.url, ingestor, id).await.is_replay());
+            let repeat = offer(&second.url, ingestor, id).await;
             let stored = first.accepted().await + second.accepted().await - before;
-            (repeats == ROUND && stored == ROUND).then(|| ids.collect())
+            (repeat.is_replay() && stored == 1).then_some(id)
         })
         .await
     }
@@ -220,9 +220,9 @@ async fn repeat_is_recognised_at_any_gateway() {
     let bed = Bed::new().await;
     let (a, b) = (bed.member(0, "").await, bed.member(1, "").await);
     for ingestor in [PLAIN, AWAITED] {
-        let ids = bed.until_repeats_are_recognised(ingestor, &a, &b).await;
-        bed.service.until_it_has(&ids).await;
-        assert_eq!(bed.service.requests_for(&ids), ids.len());
+        let id = bed.until_repeat_is_recognised(ingestor, &a, &b).await;
+        bed.service.until_it_has(&[id]).await;
+        assert_eq!(bed.service.requests_for(&[id]), 1);
     }
     eventually(
         "the owner waits as preferred, and refuses another body",
@@ -373,12 +373,12 @@ async fn only_the_own_full_share_causes_429() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn owner_without_the_ingestor_leaves_its_events_to_the_caller() {
-    let bed = Bed::new().await;
-    let (a, blind) = (
-        bed.member(0, "").await,
-        bed.member(1, "--watch-namespaces=team-b").await,
-    );
+async fn owner_with_another_ingestor_of_that_name_leaves_its_events_to_the_caller() {
+    let (mut bed, other_cluster) = (Bed::new().await, Cluster::new().await);
+    let _other_service = Service::start(&other_cluster.client).await;
+    let a = bed.member(0, "").await;
+    bed.installation.kubeconfig = other_cluster.kubeconfig.as_str().into();
+    let stale = bed.member(1, "").await;
     eventually("the owner has refused an event", async || {
         let ids = bed.new_ids();
         assert_eq!(a.repeats_among(PLAIN, ids.clone()).await, 0);
@@ -386,5 +386,5 @@ async fn owner_without_the_ingestor_leaves_its_events_to_the_caller() {
         a.events("fallback").await > 0
     })
     .await;
-    assert_eq!(blind.accepted().await, 0);
+    assert_eq!(stale.accepted().await, 0);
 }

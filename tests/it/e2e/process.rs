@@ -166,7 +166,7 @@ pub(crate) fn reserved_port() -> (u16, TcpSocket) {
 /// own on one API server.
 pub(crate) struct Installation {
     dir: TempDir,
-    kubeconfig: PathBuf,
+    pub(crate) kubeconfig: PathBuf,
 }
 
 impl Installation {

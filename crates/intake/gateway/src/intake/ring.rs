@@ -195,11 +195,11 @@ impl Intake {
     ) -> Result<Answer, Problem> {
         let (after, started_at) = (route.endpoint.after.as_ref(), self.clock.instant());
         let preferred = Duration::from_secs(self.preferred_wait(head).unwrap_or_default());
-        let limit = after.map_or(preferred, |(_, timeout)| *timeout) + STORE_TIMEOUT;
+        let timeout = after.map_or(preferred, |(_, timeout)| *timeout);
         let ended = tokio::select! {
             biased;
             ended = later.0 => ended,
-            () = tokio::time::sleep(limit) => None,
+            () = tokio::time::sleep(timeout + STORE_TIMEOUT) => None,
             () = self.draining.cancelled() => Some(Err(
                 "response.after waits at another gateway, and this one is shutting down; the event is still sent".to_owned()
             )),
@@ -213,6 +213,8 @@ impl Intake {
                     .store_request(head, (route, spec), verified, None)
                     .await?;
                 let waited = self.clock.instant().saturating_duration_since(started_at);
+                // Noticing a frozen owner takes up to 2 s, which is all of the default timeout.
+                let waited = waited.min(timeout.saturating_sub(STORE_TIMEOUT));
                 self.wait_as_asked(route, &stored, stored_answer, None, waited)
                     .await
             }
