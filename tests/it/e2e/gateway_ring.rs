@@ -278,6 +278,9 @@ async fn frozen_or_killed_owner_causes_no_refusal() {
         a.until_members(1).await;
         b.signal(Signal::CONT);
     }
+    let shown = ring_gateways(&a, &b).await;
+    shown.prints(1, "100%");
+    shown.complains(1, "a gateway doesn't answer");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

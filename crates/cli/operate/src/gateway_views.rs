@@ -1,6 +1,6 @@
 //! Reads a list from an open route of each gateway's admin port: directly, or in a cluster through its API server.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -19,6 +19,9 @@ use ops::{
     admin::token::URL_FILE,
     kube::failure::{Cause, Failure as ApiFailure, Verb},
 };
+
+/// Time for a gateway's answer, which comes from its memory. People ask when a gateway hangs.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Each gateway's list, by its name or URL. It is empty if the gateway lacks the route.
 pub(crate) type Views<T> = BTreeMap<String, Vec<T>>;
@@ -45,6 +48,8 @@ pub(crate) enum Error {
         "no gateway can be asked through the API server, which needs the right to get pods/proxy. Use `kubectl port-forward` and --admin-url instead"
     )]
     NoProxy(#[source] ApiFailure),
+    #[error("--admin-url {0} is no URL: write it like http://127.0.0.1:8081")]
+    InvalidUrl(String, #[source] http::Error),
     #[error("the gateway {0} answered {1}")]
     Status(String, http::StatusCode),
     #[error("cannot read {}: does the gateway run?", .0.display())]
@@ -56,62 +61,78 @@ impl AdminPorts {
         self.admin_url.is_empty() && self.data_dir.is_none()
     }
 
-    /// Asks the gateways of `--admin-url`, or else the one of the data directory.
+    /// Asks the gateways of `--admin-url`, or else the one of the data directory. Returns what [`ask_pods`] does.
     pub(crate) async fn ask<T: DeserializeOwned>(
         &self,
         route: &str,
         environment: &Environment,
-    ) -> Result<Views<T>, Failure> {
+    ) -> Result<(Views<T>, Vec<Failure>), Failure> {
         let mut urls = self.admin_url.clone();
         if urls.is_empty() {
             let path = replicas::data_dir(self.data_dir.as_deref(), environment)?.join(URL_FILE);
             let url = std::fs::read_to_string(&path);
             urls.push(url.map_err(|source| Error::Url(path, source))?);
         }
-        let client = web::Client::for_admin_ports()?;
-        let mut views = Views::new();
-        for url in urls {
-            let gateway = url.trim().trim_end_matches('/').to_owned();
-            let request =
-                Request::get(format!("{gateway}{route}")).body(Full::new(Bytes::new()))?;
-            let answer = client.send(request).await?;
-            let view = match answer.status() {
-                http::StatusCode::OK => serde_json::from_slice(answer.body())?,
-                http::StatusCode::NOT_FOUND => Vec::new(),
-                status => return Err(Error::Status(gateway, status).into()),
-            };
-            views.insert(gateway, view);
+        let client = web::Client::for_admin_ports()?.waiting_for(TIMEOUT);
+        let urls = urls.iter().map(|url| url.trim().trim_end_matches('/'));
+        let answers = join_all(urls.clone().map(|url| fetch_url(&client, url, route))).await;
+        let (views, mut failures) = sort_answers(urls.map(str::to_owned).zip(answers));
+        match failures.pop_if(|_| views.is_empty()) {
+            Some(failure) => Err(failure),
+            None => Ok((views, failures)),
         }
-        Ok(views)
     }
+}
+
+async fn fetch_url<T: DeserializeOwned>(
+    client: &web::Client,
+    url: &str,
+    route: &str,
+) -> Result<Vec<T>, Failure> {
+    let request = Request::get(format!("{url}{route}")).body(Full::new(Bytes::new()));
+    let request = request.map_err(|source| Error::InvalidUrl(url.to_owned(), source))?;
+    let answer = client.send(request).await?;
+    match answer.status() {
+        http::StatusCode::OK => Ok(serde_json::from_slice(answer.body())?),
+        // `dev` asks for its token at every path that it doesn't know.
+        http::StatusCode::NOT_FOUND | http::StatusCode::UNAUTHORIZED => Ok(Vec::new()),
+        status => Err(Error::Status(url.to_owned(), status).into()),
+    }
+}
+
+fn sort_answers<T, E>(
+    answers: impl Iterator<Item = (String, Result<Vec<T>, E>)>,
+) -> (Views<T>, Vec<E>) {
+    let (mut views, mut failures) = (Views::new(), Vec::new());
+    for (gateway, answer) in answers {
+        match answer {
+            Ok(view) => {
+                views.insert(gateway, view);
+            }
+            Err(failure) => failures.push(failure),
+        }
+    }
+    (views, failures)
 }
 
 /// Asks the fleet's gateways. Returns the answers, at least one, and the others' failures.
 pub(crate) async fn ask_pods<T: DeserializeOwned>(
     fleet: &FleetClient,
     route: &str,
-) -> Result<(Views<T>, Vec<ApiFailure>), Error> {
+) -> Result<(Views<T>, Vec<Failure>), Error> {
     let gateways = match admin_pods::list_running(fleet, "gateway").await {
         // The API of `dev` has no Pods.
         Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
         listed => listed?,
     };
-    let (mut views, mut failures) = (Views::new(), Vec::new());
     // The requests run concurrently, because each silent gateway costs a timeout of seconds.
     let answers = join_all(gateways.iter().map(|it| fetch(&fleet.client, it, route))).await;
-    for (gateway, answer) in gateways.into_iter().zip(answers) {
-        match answer {
-            Ok(view) => {
-                views.insert(gateway.name, view);
-            }
-            Err(failure) => failures.push(failure),
-        }
-    }
+    let (views, mut failures) = sort_answers(gateways.into_iter().map(|it| it.name).zip(answers));
     if views.is_empty() {
         let no_gateway = || Error::NoGateway(fleet.namespace().to_owned());
         return Err(failures.pop().map_or_else(no_gateway, Error::NoProxy));
     }
-    Ok((views, failures))
+    Ok((views, failures.into_iter().map(Failure::from).collect()))
 }
 
 pub(crate) async fn fetch<T: DeserializeOwned>(

@@ -14,10 +14,7 @@ use crate::{
     terminal,
 };
 use command::{Environment, Exit, Failure, Streams, output::Format};
-use ops::{
-    admin::{gateway::Status, regions::Region},
-    kube::failure::Failure as ApiFailure,
-};
+use ops::admin::{gateway::Status, regions::Region};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
@@ -59,7 +56,7 @@ pub(super) async fn status(
             asked => asked?,
         }
     } else {
-        (args.ports.ask(ROUTE, environment).await?, Vec::new())
+        args.ports.ask(ROUTE, environment).await?
     };
     match args.output {
         Format::Json => streams.print_json(&known)?,
@@ -155,7 +152,7 @@ pub(super) async fn signs_of_events_left(
 }
 
 /// Asks the fleet's gateways which regions they know. Returns the answers, at least one, and the others' failures.
-async fn ask_pods(fleet: &FleetClient) -> Result<(RegionsByGateway, Vec<ApiFailure>), Error> {
+async fn ask_pods(fleet: &FleetClient) -> Result<(RegionsByGateway, Vec<Failure>), Error> {
     let (known, failures) = gateway_views::ask_pods(fleet, ROUTE).await?;
     if let Some((gateway, _)) = known.iter().find(|(_, regions)| regions.is_empty()) {
         return Err(Error::NoRegions(gateway.clone()));

@@ -22,7 +22,7 @@ pub(super) async fn run(
     let (views, failures) = if ports.is_empty() {
         gateway_views::ask_pods(&args.connect(environment)?, ROUTE).await?
     } else {
-        (ports.ask(ROUTE, environment).await?, Vec::new())
+        ports.ask(ROUTE, environment).await?
     };
     match args.output {
         Format::Json => streams.print_json(&views)?,
@@ -51,7 +51,7 @@ fn is_split(views: &Views<RingEntry>) -> bool {
 /// Formats a row for each gateway, and further rows for one on which the views differ.
 fn table(views: &Views<RingEntry>) -> String {
     if views.values().all(Vec::is_empty) {
-        return "the ring is off: the gateways run without --ring, which the chart's gateway.ring.enabled sets\n".to_owned();
+        return "no gateway reports a ring: they run without --ring (the chart's gateway.ring.enabled), or the URL isn't that of an admin port\n".to_owned();
     }
     let mut shares = BTreeMap::<_, Vec<f64>>::new();
     for (gateway, view) in views {

@@ -10,7 +10,7 @@ use api::{
     ingestor::{
         Auth, Counters, DEAD_LETTERS_EVICTED, DETAILS_TRUNCATED, ForwardTotals, HOOK_HEALTHY,
         UNSIGNED_BODY_WARNING, history_reasons, hook_reasons,
-        placement_conditions::{FAILING_OVER, REGIONS_AGREE},
+        placement_conditions::{DESTINATION_DOWN, FAILING_OVER, REGIONS_AGREE},
     },
 };
 use base::Millis;
@@ -198,7 +198,8 @@ impl Object {
             .chain(judged)
             .chain(unsigned)
             .chain(doubled)
-            .min_by_key(|it| it.level)
+            // Drift can prevent the failover, so it must not hide behind it.
+            .min_by_key(|it| (it.level, it.reason == DESTINATION_DOWN))
     }
 
     pub(super) fn summary(&self, kind: &str, now: Millis) -> ObjectSummary {
@@ -264,7 +265,7 @@ impl Condition {
                 Some((Level::Warning, "can't be compared with another region's"))
             }
             (REGIONS_AGREE, false) => Some((Level::Warning, "differs between regions")),
-            (FAILING_OVER, true) => Some((Level::Warning, "is failing over")),
+            (FAILING_OVER, true) => Some((Level::Warning, "offers new events to other regions")),
             (FAILING_OVER, false) if is_pending => Some((Level::Warning, "can't fail over")),
             ("Silent", true) => Some((Level::Warning, "gets no events")),
             ("Protected", false) => Some((Level::Warning, "stores only one copy")),
@@ -340,6 +341,10 @@ mod tests {
             (
                 "RegionsAgree=True AsExpected, FailingOver=False AsExpected",
                 "",
+            ),
+            (
+                "FailingOver=True DestinationDown, RegionsAgree=False ManifestsDiffer",
+                "Warning ManifestsDiffer",
             ),
             ("Silent=True EventOverdue", "Warning EventOverdue"),
             ("Accepted=True ExpressionErrors", "Warning ExpressionErrors"),
