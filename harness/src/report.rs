@@ -10,6 +10,9 @@ use zen_fabric::ops::samples::Samples;
 pub use self::page::{Headline, Report};
 use crate::{error::Result, judge::RuleCheck, program};
 
+/// The p99 of fewer samples is only their maximum, so a result shows their range instead.
+const SAMPLES_FOR_P99: usize = 100;
+
 /// Result of a measurement, as it is kept for the report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -169,6 +172,13 @@ impl Measured {
         let result = match samples.summary() {
             None => "nothing".to_owned(),
             Some(one) if one.count == 1 => format!("{} {unit}", format_number(one.max)),
+            Some(few) if few.count < SAMPLES_FOR_P99 => format!(
+                "p50 {}, {p95}range {} to {} {unit} (n = {})",
+                format_number(few.p50),
+                format_number(few.min),
+                format_number(few.max),
+                few.count
+            ),
             Some(all) => format!(
                 "p50 {}, {p95}p99 {}, max {} {unit} (n = {})",
                 format_number(all.p50),
@@ -289,6 +299,17 @@ mod tests {
 
     fn met(values: &[f64], bar: Bar) -> Option<bool> {
         Measured::from_samples("", "", "ms", &values.iter().copied().collect(), &bar).met
+    }
+
+    #[test]
+    fn few_values_show_their_range_and_no_p99() {
+        let result = |count: u32| {
+            let samples = (1..=count).map(f64::from).collect();
+            Measured::from_samples("", "", "ms", &samples, &Bar::NONE).result
+        };
+        assert_eq!(result(1), "1 ms");
+        assert_eq!(result(99), "p50 50, range 1 to 99 ms (n = 99)");
+        assert_eq!(result(100), "p50 50, p99 99, max 100 ms (n = 100)");
     }
 
     #[test]

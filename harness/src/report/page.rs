@@ -205,9 +205,9 @@ mod tests {
             rows.collect::<Vec<_>>(),
             [
                 "| what | measured | command |",
-                "| How long? | p50 100, p99 250, max 250 ms (n = 2) (goal **missed**) | `make chaos S=kill` |",
+                "| How long? | p50 100, range 100 to 250 ms (n = 2) (goal **missed**) | `make chaos S=kill` |",
                 "| `make chaos S=…` | what | goal | measured | goal met? |",
-                "| `kill` | wait | ≤ 250 ms | p50 100, p99 250, max 250 ms (n = 2) | **missed** |",
+                "| `kill` | wait | ≤ 250 ms | p50 100, range 100 to 250 ms (n = 2) | **missed** |",
                 "| `kill` | checks at the end | all pass | 0 of 1 checks pass | **missed** |",
                 "| `pause` | wait | ≤ 250 ms | 7 ms | met |",
             ]
