@@ -120,7 +120,7 @@ Build a backlog of 90 events in gateway-1:
 
   for n in \$(seq 90); do curl -so /dev/null -H 'Content-Type: application/json' -d "{\\"order\\":\$n}" http://127.0.0.1:$((port + 1))/hooks/demo/orders; done
 
-Destroy that gateway with its data. After a pause, the next event arrives:
+Destroy that gateway with its data. After 10 to 20 seconds, the remaining events arrive, still one a second:
 
   kill -9 ${pid[gateway-1]}; rm -r $dir/gateway-1
 
