@@ -224,7 +224,7 @@ async fn the_example_of_the_readme_reaches_the_service_with_stripes_signature() 
     let (send, mut number) = (send.replace(secret, rotated), 1);
     found("an event has the new signature", async || {
         number += 1;
-        zen_fabric(&send.replace("evt_1", &format!("evt_{number}"))).await;
+        zen_fabric(&send.replace("evt_0", &format!("evt_{number}"))).await;
         service
             .accepted()
             .pop()
