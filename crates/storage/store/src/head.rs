@@ -253,9 +253,12 @@ pub(crate) fn lack_of_room(bytes: u64, used: u64, limit: u64, disk: DiskSpace) -
             "its {bytes} bytes don't fit beside the {used} bytes of this gateway's journals: raise --journal-total-bytes, or add a gateway"
         ));
     }
-    (disk.free.saturating_sub(bytes) < disk.total / 5).then(|| {
+    // Room for new events and for compaction. On a volume that is sized for `limit`, both terms are about equal. The
+    // second is for a large disk that is shared, as with a node's local volumes: others may well fill four fifths of it.
+    let reserve = (disk.total / 5).min(limit / 4);
+    (disk.free.saturating_sub(bytes) < reserve).then(|| {
         format!(
-            "its {bytes} bytes would leave less than a fifth of this gateway's disk free: enlarge the volume, or add a gateway"
+            "its {bytes} bytes would leave less than {reserve} bytes of this gateway's disk free: make room on the volume, enlarge it, or add a gateway"
         )
     })
 }

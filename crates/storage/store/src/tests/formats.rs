@@ -91,6 +91,20 @@ fn a_fifth_of_the_disk_stays_free() {
         total: 1_000,
         free: 300,
     };
-    assert_eq!(lack_of_room(100, 0, 500, disk), None);
-    assert!(lack_of_room(101, 0, 500, disk).unwrap().contains("a fifth"));
+    // The limit that the chart derives from such a volume.
+    let limit = 833;
+    assert_eq!(lack_of_room(100, 0, limit, disk), None);
+    let problem = lack_of_room(101, 0, limit, disk).unwrap();
+    assert!(problem.contains("less than 200 bytes"), "{problem}");
+}
+
+#[test]
+fn a_large_disk_that_others_have_filled_needs_only_a_quarter_of_the_limit_free() {
+    let disk = DiskSpace {
+        total: 100_000,
+        free: 300,
+    };
+    assert_eq!(lack_of_room(100, 0, 800, disk), None);
+    let problem = lack_of_room(101, 0, 800, disk).unwrap();
+    assert!(problem.contains("less than 200 bytes"), "{problem}");
 }
