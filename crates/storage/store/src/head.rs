@@ -253,12 +253,14 @@ pub(crate) fn lack_of_room(bytes: u64, used: u64, limit: u64, disk: DiskSpace) -
             "its {bytes} bytes don't fit beside the {used} bytes of this gateway's journals: raise --journal-total-bytes, or add a gateway"
         ));
     }
-    // Room for new events and for compaction. On a volume that is sized for `limit`, both terms are about equal. The
-    // second is for a large disk that is shared, as with a node's local volumes: others may well fill four fifths of it.
-    let reserve = (disk.total / 5).min(limit / 4);
-    (disk.free.saturating_sub(bytes) < reserve).then(|| {
+    // Until compaction, the journal's files may hold as many finished bytes as live ones. The quarter is for new events.
+    let wanted = bytes.saturating_add(limit / 4);
+    // A fifth alone would be too much of a large disk that is shared, as with a node's local volumes.
+    let reserve = wanted.min(disk.total / 5);
+    let free = disk.free;
+    (free.saturating_sub(bytes) < reserve).then(|| {
         format!(
-            "its {bytes} bytes would leave less than {reserve} bytes of this gateway's disk free: make room on the volume, enlarge it, or add a gateway"
+            "its {bytes} bytes and a reserve of {reserve} don't fit into the {free} free bytes of this gateway's disk: free some space, enlarge the volume, or add a gateway"
         )
     })
 }

@@ -91,20 +91,22 @@ fn a_fifth_of_the_disk_stays_free() {
         total: 1_000,
         free: 300,
     };
-    // The limit that the chart derives from such a volume.
-    let limit = 833;
-    assert_eq!(lack_of_room(100, 0, limit, disk), None);
-    let problem = lack_of_room(101, 0, limit, disk).unwrap();
-    assert!(problem.contains("less than 200 bytes"), "{problem}");
+    assert_eq!(lack_of_room(100, 0, 500, disk), None);
+    let problem = lack_of_room(101, 0, 500, disk).unwrap();
+    assert!(problem.contains("a reserve of 200 "), "{problem}");
 }
 
 #[test]
-fn a_large_disk_that_others_have_filled_needs_only_a_quarter_of_the_limit_free() {
+fn on_a_large_disk_that_others_have_filled_the_reserve_follows_the_journal_and_the_limit() {
     let disk = DiskSpace {
         total: 100_000,
-        free: 300,
+        free: 400,
     };
+    assert_eq!(lack_of_room(0, 0, 800, disk), None);
     assert_eq!(lack_of_room(100, 0, 800, disk), None);
     let problem = lack_of_room(101, 0, 800, disk).unwrap();
-    assert!(problem.contains("less than 200 bytes"), "{problem}");
+    assert!(
+        problem.contains("101 bytes and a reserve of 301 don't fit into the 400 free bytes"),
+        "{problem}"
+    );
 }
