@@ -54,6 +54,8 @@ takes_objects() {
 } &
 
 # 64 volumes of 1 GiB hold the largest benchmark, with the objects that are deleted but not yet compacted.
+# By default it takes no more objects when less than 1 % of the disk is free, which can be many gigabytes.
 exec env -i HOME="$PWD" "$weed" server -dir=. -ip=127.0.0.1 -master.telemetry=false \
-    -master.volumeSizeLimitMB=1024 -volume.max=64 -volume.preStopSeconds=0 -filer.localSocket=filer.sock \
+    -master.volumeSizeLimitMB=1024 -volume.max=64 -volume.minFreeSpace=256MiB \
+    -volume.preStopSeconds=0 -filer.localSocket=filer.sock \
     -s3 -s3.config=s3.json -s3.localSocket=s3.sock -s3.port.iceberg=0 "${flags[@]}"
