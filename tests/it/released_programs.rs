@@ -4,3 +4,5 @@
 
 mod b26f93dd;
 mod next;
+#[path = "released_programs/033c0f6d.rs"]
+mod release_033c0f6d;
