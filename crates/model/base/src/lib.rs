@@ -6,6 +6,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod backoff;
+pub mod blocking;
 mod compat;
 pub mod condition;
 pub mod disk;
@@ -13,6 +14,7 @@ mod event;
 mod headers;
 mod ids;
 pub mod locks;
+pub mod mistakes;
 pub mod pace;
 pub mod pool;
 pub mod replica;

@@ -82,6 +82,8 @@ impl Tasks {
         task: impl Future<Output = ()> + Send + 'static,
         on_panic: impl FnOnce() + Send + 'static,
     ) {
+        #[cfg(any(test, feature = "testing"))]
+        let task = crate::testing::simulation::inherit(task);
         let runtime = self.runtime.clone().unwrap_or_else(Handle::current);
         let handle = runtime.spawn(task.instrument(info_span!("task", name)));
         let supervisor = async move {

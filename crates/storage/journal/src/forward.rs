@@ -8,7 +8,10 @@ use std::{fmt, num::NonZeroUsize, sync::Arc};
 use futures::{FutureExt as _, future::BoxFuture};
 
 use crate::{LetterSummary, SubscriptionError, Tally};
-use base::{Event, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId, packed};
+use base::{
+    Event, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId, locks::FairGuard,
+    packed,
+};
 
 /// A copy of an event that waits in a forward queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -121,6 +124,13 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         _letter: &Letter,
     ) -> bool {
         false
+    }
+
+    /// Waits until the queue's namespace may add a large write of its own to the journal's next commit, as the history
+    /// does. The turn must be kept until that commit is durable. `None`: this journal has no such turns.
+    #[doc(hidden)]
+    fn wait_for_large_turn<'a>(&'a self, _queue: &'a QueueId) -> BoxFuture<'a, Option<FairGuard>> {
+        async { None }.boxed()
     }
 
     /// Returns whether a waiting copy was queued by a replay or a resend.

@@ -36,6 +36,8 @@ mod recover;
 mod scan;
 mod segments;
 mod sharing;
+#[cfg(feature = "testing")]
+pub mod simulated;
 mod stage;
 mod stats;
 mod subscription;
@@ -67,6 +69,7 @@ use base::{disk, time::Clock};
 pub use options::Mutant;
 pub use options::{Durability, Options, OptionsError};
 pub use recover::RecoverError;
+pub use stage::shares::COMMIT_SHARE_BYTES;
 
 /// An open journal. Dropping it syncs what waits to be written, and releases its directory.
 pub struct Wal {
@@ -231,7 +234,7 @@ impl Wal {
         let encoded = EncodedEvent::new(&event, may_replay_again, max_bytes)?;
         // Free the event: what follows needs only its encoded form.
         drop(event);
-        let attempt = self.engine.admit(&[], &encoded)?;
+        let attempt = self.engine.admit(&[], &encoded, None)?;
         self.finish_append(&[], &encoded, attempt).await
     }
 
@@ -244,6 +247,7 @@ impl Wal {
         encoded: &EncodedEvent,
         mut attempt: StageResult,
     ) -> Result<Appended, AppendError> {
+        let mut large_turn = None;
         loop {
             match attempt {
                 StageResult::Staged(commit, id) => {
@@ -252,6 +256,10 @@ impl Wal {
                 }
                 // The commit's result is ignored: the next attempt looks up the idempotency key again.
                 StageResult::RetryAfter(commit) => drop(commit.wait().await),
+                StageResult::NeedsTurn => {
+                    let waiting = self.engine.wait_for_large_turn(&encoded.ingestor);
+                    large_turn = Some(waiting.await);
+                }
                 StageResult::KnownKey {
                     known_key,
                     is_same_payload,
@@ -261,7 +269,7 @@ impl Wal {
                     None => {}
                 },
             }
-            attempt = self.engine.admit(copies, encoded)?;
+            attempt = self.engine.admit(copies, encoded, large_turn.as_ref())?;
         }
     }
 

@@ -39,6 +39,9 @@ use ops::queue_requests::Inbox;
 /// Wait after the journal has failed, or has had no room for a dead letter.
 const JOURNAL_RETRY: Duration = Duration::from_secs(5);
 
+/// Number of events that a queue without a Destination gives up at once, so that they share a commit.
+const LETTERS_PER_COMMIT: usize = 64;
+
 /// Interval at which a queue whose journal has no lease looks whether it is back.
 const LEASE_POLL: Duration = Duration::from_millis(200);
 
@@ -226,8 +229,7 @@ impl QueueTask {
         let (concurrency, give_up_after) = match &self.routes.route {
             _ if self.order == EntryOrder::Unknown => (0, Duration::MAX),
             Route::Open(receiver) => receiver.limits(),
-            // The journal stores dead letters one by one.
-            Route::Gone(_) => (1, Duration::MAX),
+            Route::Gone(_) => (LETTERS_PER_COMMIT, Duration::MAX),
             Route::Unread | Route::Held(_) => (0, Duration::MAX),
         };
         let all_failing = self

@@ -115,7 +115,7 @@ impl State {
                     reply,
                 } => {
                     let result = self.check_epoch(ingestor, epoch);
-                    self.unreserve_outcomes([outcome.as_ref()]);
+                    self.unreserve_letters(ingestor, &outcome, location.len);
                     if result.is_ok() {
                         let items = outcome.letters.iter().map(|letter| (letter.index, false));
                         let dead_letters = DeadLetters {

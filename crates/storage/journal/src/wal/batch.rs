@@ -51,10 +51,15 @@ async fn stage_events(
             }
             encoded => encoded?,
         };
+        let mut large_turn = None;
         loop {
-            match engine.admit(&[], &encoded)? {
+            match engine.admit(&[], &encoded, large_turn.as_ref())? {
                 StageResult::Staged(commit, _) => {
                     counts.accepted += 1;
+                    if large_turn.is_some() {
+                        // The caller gets its result from `commits`.
+                        drop(commit.wait().await);
+                    }
                     let last = commits.last();
                     if last.is_none_or(|last| !Arc::ptr_eq(last, &commit)) {
                         commits.push(commit);
@@ -63,6 +68,9 @@ async fn stage_events(
                 }
                 // The commit's result is ignored: the next attempt looks up the idempotency key again.
                 StageResult::RetryAfter(commit) => drop(commit.wait().await),
+                StageResult::NeedsTurn => {
+                    large_turn = Some(engine.wait_for_large_turn(&batch.ingestor).await);
+                }
                 StageResult::KnownKey { .. } => {
                     counts.known += 1;
                     break;

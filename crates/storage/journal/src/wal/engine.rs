@@ -32,7 +32,7 @@ use super::{
     trim::TrimProgress,
 };
 use crate::EventOutcome;
-use base::{LogId, Millis, Position, RecordId, time::Clock};
+use base::{LogId, Millis, Position, RecordId, locks::FairLock, time::Clock};
 
 #[cfg(feature = "testing")]
 use super::options::Mutant;
@@ -58,6 +58,10 @@ pub(super) struct Engine {
     writer: Mutex<WriterState>,
     /// Wakes the thread that writes the journal when something waits to be written.
     pub(super) work_added: Condvar,
+    /// Held by the one large write that may be under way.
+    pub(super) large_turn: FairLock,
+    #[cfg(feature = "testing")]
+    pub(super) simulated: super::simulated::Committer,
 }
 
 /// State that only the thread that writes the journal uses.
@@ -144,6 +148,9 @@ impl Engine {
             }),
             state: Mutex::new(State::new(recovered, Cache::new(options.cache_bytes))),
             work_added: Condvar::new(),
+            large_turn: FairLock::default(),
+            #[cfg(feature = "testing")]
+            simulated: super::simulated::Committer::default(),
             options,
         };
         // This creates the first segment. The journal opens even if that fails, so that cores can read its events.
@@ -163,6 +170,10 @@ impl Engine {
     /// Does one group commit: makes everything durable that waits to be written, applies it and answers the
     /// callers. Calls run one at a time; what is added meanwhile belongs to the next one.
     pub(super) fn commit_round(&self) -> NextStep {
+        #[cfg(feature = "testing")]
+        if self.simulated.is_syncing() {
+            return NextStep::Idle;
+        }
         let mut writer = lock(&self.writer);
         let now = self.clock.now();
         // `abs_diff` also counts a clock that was set back as elapsed time, so that these retries aren't delayed.
@@ -221,7 +232,7 @@ impl Engine {
     }
 
     /// Makes the journal refuse new events until a new segment file can be opened.
-    fn refuse_appends(&self, failure: &CommitFailure) {
+    pub(super) fn refuse_appends(&self, failure: &CommitFailure) {
         let mut state = self.state();
         if state.write_failure.is_none() {
             warn!(?failure, "the journal refuses appends");
@@ -318,6 +329,10 @@ impl Engine {
                 writer.churn_bytes += write_offset - durable_len;
                 self.record_written(writer, active, write_offset);
                 self.state().syncs += 1;
+                #[cfg(feature = "testing")]
+                if self.simulated.holds_back(staged, &mut copies) {
+                    return;
+                }
                 self.apply_in_steps(staged, copies, now);
             }
             Err(error) => {
@@ -384,7 +399,12 @@ impl Engine {
 
     /// Applies a durable commit to the index: compaction's `copies`, the control entries (outcomes, claims, specs), and
     /// then the events. The lock is released in between, so that appends don't wait long. Appends are answered last.
-    fn apply_in_steps(&self, staged: &mut StagedCommit, copies: StagedCommit, now: Millis) {
+    pub(super) fn apply_in_steps(
+        &self,
+        staged: &mut StagedCommit,
+        copies: StagedCommit,
+        now: Millis,
+    ) {
         const EVENTS_PER_LOCK: usize = 64;
         self.state().apply_copies(copies);
         let mut events = std::mem::take(&mut staged.events);

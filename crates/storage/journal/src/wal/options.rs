@@ -138,7 +138,7 @@ impl Options {
         Ok(())
     }
 
-    /// Returns how many bytes of events one group commit takes; further events wait. Half a segment keeps a segment
+    /// Returns how many bytes of events and dead letters one group commit takes. Half a segment keeps a segment
     /// from growing much beyond its size, and the cap of 16 MiB bounds memory.
     pub(super) fn max_staged_bytes(&self) -> usize {
         usize::try_from((self.segment_bytes / 2).min(16 * MIB)).unwrap_or(usize::MAX)

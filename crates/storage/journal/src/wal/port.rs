@@ -37,7 +37,7 @@ impl Wal {
     ) -> BoxFuture<'static, Result<Appended, AppendError>> {
         let staging = copies.and_then(|copies| {
             let event = event?;
-            let attempt = self.engine.admit(&copies, &event)?;
+            let attempt = self.engine.admit(&copies, &event, None)?;
             Ok((copies, event, attempt))
         });
         match staging {

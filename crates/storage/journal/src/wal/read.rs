@@ -131,10 +131,7 @@ fn read_adjacent(
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    match tokio::runtime::Handle::try_current() {
-        Ok(runtime) => runtime.spawn_blocking(work).await.ok(),
-        Err(_) => Some(work()),
-    }
+    base::blocking::run(work).await.ok()
 }
 
 /// Reads entries of the journal, on a blocking thread unless all are cached.

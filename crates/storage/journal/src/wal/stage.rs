@@ -3,6 +3,7 @@
 //! The index knows only what is durable. Pending entries are counted here, and taken back if their commit fails.
 
 mod admit;
+pub(super) mod shares;
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -13,6 +14,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 pub(super) use self::admit::{EncodedEvent, StageResult};
+use self::shares::CommitShares;
 use super::{
     cache::{Cache, CachedBatch},
     claims::Subscribers,
@@ -204,6 +206,7 @@ pub(super) struct StagedCommit {
     /// another segment, events fail, but other entries may succeed.
     pub(super) events_result: Arc<CommitResult>,
     pub(super) control_result: Arc<CommitResult>,
+    shares: CommitShares,
 }
 
 impl StagedCommit {
@@ -229,6 +232,8 @@ pub(super) struct State {
     pending_total_bytes: u64,
     pending_replays: HashSet<LetterId>,
     pending_outcomes: HashMap<u64, Arc<CommitResult>>,
+    /// Bytes of the dead letters that are being written, by Ingestor or queue.
+    pub(super) pending_letter_bytes: FastMap<u32, u64>,
     pub(super) next_position: u64,
     last_epoch: u64,
     pub(super) files: BTreeMap<SegmentId, Arc<dyn DiskFile>>,
@@ -270,6 +275,7 @@ impl State {
             pending_total_bytes: 0,
             pending_replays: HashSet::new(),
             pending_outcomes: HashMap::new(),
+            pending_letter_bytes: FastMap::default(),
             next_position: recovered.next_position,
             last_epoch: 0,
             files: recovered.files,
@@ -293,6 +299,7 @@ impl State {
     /// Returns everything that waits to be written, for a group commit. Later additions belong to the next commit.
     pub(super) fn take_staged(&mut self) -> StagedCommit {
         self.last_commit_events = self.staged.events.entries.len();
+        self.staged.shares = CommitShares::default();
         if self.staged.is_empty() {
             return StagedCommit::default();
         }
@@ -369,7 +376,7 @@ impl State {
     /// Fails a whole group commit: every caller that waits for it gets the error, and nothing of it is applied.
     pub(super) fn fail_commit(&mut self, staged: &mut StagedCommit, failure: &CommitFailure) {
         self.fail_events(staged, failure);
-        for (_, entry) in staged.control.take_entries() {
+        for (location, entry) in staged.control.take_entries() {
             match entry.effect {
                 Effect::Commit {
                     reply, outcomes, ..
@@ -377,8 +384,13 @@ impl State {
                     self.unreserve_outcomes(&outcomes);
                     send_reply(reply, Err(failure.clone().into()));
                 }
-                Effect::DeadLetters { reply, outcome, .. } => {
-                    self.unreserve_outcomes([outcome.as_ref()]);
+                Effect::DeadLetters {
+                    ingestor,
+                    reply,
+                    outcome,
+                    ..
+                } => {
+                    self.unreserve_letters(ingestor, &outcome, location.len);
                     send_reply(reply, Err(failure.clone().into()));
                 }
                 Effect::Claim { reply, .. } => send_reply(reply, Err(failure.clone().into())),
@@ -418,6 +430,17 @@ impl State {
     ) {
         for outcome in outcomes {
             self.pending_outcomes.remove(&outcome.position.0);
+        }
+    }
+
+    /// Releases the outcome and the `bytes` of an event's dead letters, after their write has succeeded or failed.
+    pub(super) fn unreserve_letters(&mut self, ingestor: u32, outcome: &EventOutcome, bytes: u32) {
+        self.unreserve_outcomes([outcome]);
+        if let Some(pending) = self.pending_letter_bytes.get_mut(&ingestor) {
+            *pending = pending.saturating_sub(bytes.into());
+            if *pending == 0 {
+                self.pending_letter_bytes.remove(&ingestor);
+            }
         }
     }
 

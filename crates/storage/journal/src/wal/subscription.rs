@@ -29,6 +29,8 @@ pub(super) struct WalSubscription {
     id: u64,
     /// Lets one large event at a time be on its way to this core.
     large_fetch: ReadBudget,
+    /// Held while a dead letter is read and staged, so that those of one caller are stored in their order.
+    letter_order: tokio::sync::Mutex<()>,
     /// True for the journal's own gateway. It gets the forward queues without a claim, and cores get all others.
     is_forwarder: bool,
 }
@@ -48,6 +50,7 @@ pub(super) fn subscribe(
         engine,
         id,
         large_fetch: ReadBudget::new(1),
+        letter_order: tokio::sync::Mutex::default(),
         is_forwarder: false,
     }))
 }

@@ -1,10 +1,10 @@
 //! Describes a queue's attempts for the history and for traces.
 
 use super::steps::Queue;
-use crate::forward::receiver::Receiver;
-use base::{PackedEvent, Position};
+use crate::forward::{budget::request_cost, receiver::Receiver};
+use base::PackedEvent;
 use decide::forward::{WEBHOOK_ID_HEADER, header};
-use delivery::attempts::AttemptLine;
+use delivery::{attempts::AttemptLine, schedule::Attempt};
 use journal::facts::ForwardProblem;
 use ops::delivery_span::DeliverySpan;
 
@@ -40,13 +40,15 @@ impl Queue {
     /// Returns the line of an event that is given up without a request, so that its outcome outlasts its dead letter.
     pub(super) async fn line_without_request(
         &self,
-        position: Position,
+        attempt: &Attempt,
         number: u32,
         letter: &ForwardProblem,
     ) -> Option<Box<AttemptLine>> {
         if !self.keeps_attempts() {
             return None;
         }
+        let position = attempt.journal_position;
+        let _memory = self.budget.take(request_cost(attempt.event.bytes)).await;
         let copies = self
             .shared
             .gateway

@@ -310,10 +310,7 @@ impl Queue {
     ) -> Step {
         let has_made_request = request.is_some();
         let mut line = match request {
-            None => {
-                self.line_without_request(attempt.journal_position, number, &letter)
-                    .await
-            }
+            None => self.line_without_request(&attempt, number, &letter).await,
             request => request,
         };
         let queues = &self.shared.gateway.queues;

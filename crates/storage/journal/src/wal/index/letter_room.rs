@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{DeadLetters, Index, to_u64};
+use super::{DeadLetters, FastMap, Index, to_u64};
 use base::Millis;
 
 /// Time of the failure and position of an event with dead letters. The oldest sorts first.
@@ -78,8 +78,18 @@ impl Index {
 
     /// Returns whether a forward queue may store a dead letter of `bytes`. Its namespace gets half of what others
     /// leave, or one dead letter. Its own evictable ones count as room, and those of a namespace that has more.
-    pub(in crate::wal) fn has_room_for_letter(&self, queue_id: u32, bytes: u64) -> bool {
+    /// `pending` has the bytes of the dead letters that are being written, by queue.
+    pub(in crate::wal) fn has_room_for_letter(
+        &self,
+        queue_id: u32,
+        bytes: u64,
+        pending: &FastMap<u32, u64>,
+    ) -> bool {
         let mut usages = self.letter_usage_by_namespace();
+        for (id, bytes) in pending {
+            let usage = usages.entry(self.tenants.tenant_of(*id)).or_default();
+            usage.forwarded_bytes += bytes;
+        }
         let own = usages.remove(&self.tenants.tenant_of(queue_id));
         let own = own.unwrap_or_default();
         let forwarded_bytes = own.forwarded_bytes + bytes;

@@ -49,6 +49,10 @@ impl Tenants {
         self.by_ingestor.get(&ingestor).map(|tenant| &**tenant)
     }
 
+    pub(in crate::wal) fn shared_name_of(&self, ingestor: u32) -> Option<Arc<str>> {
+        self.by_ingestor.get(&ingestor).cloned()
+    }
+
     /// Returns how many tenants have an Ingestor.
     pub(in crate::wal) fn len(&self) -> usize {
         self.members.len()

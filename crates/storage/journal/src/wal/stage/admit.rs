@@ -4,7 +4,7 @@ use std::{cell::RefCell, sync::Arc};
 
 use bytes::Bytes;
 
-use super::{Effect, StagedEntry, State, filtered};
+use super::{Effect, StagedEntry, State, filtered, shares::is_large};
 use crate::{
     AppendError,
     wal::{
@@ -16,7 +16,10 @@ use crate::{
         recover::digest_prefix,
     },
 };
-use base::{Epoch, EventWith, Headers, IngestorUid, KeyHash, Millis, Origin, RecordId, SpecDigest};
+use base::{
+    Epoch, EventWith, Headers, IngestorUid, KeyHash, Millis, Origin, RecordId, SpecDigest,
+    locks::FairGuard,
+};
 
 /// Largest buffer, in bytes, that a thread keeps to encode its next event. Most events are smaller.
 const MAX_SPARE_BUFFER: usize = 16 * 1_024;
@@ -53,7 +56,7 @@ fn give_buffer_back(buffer: Vec<u8>) {
 /// An event that is ready for the next group commit: encoded and checksummed without holding the journal's lock.
 #[derive(Debug)]
 pub(in crate::wal) struct EncodedEvent {
-    ingestor: IngestorUid,
+    pub(in crate::wal) ingestor: IngestorUid,
     spec: SpecDigest,
     accepted_at: Millis,
     origin: StoredOrigin,
@@ -72,8 +75,10 @@ pub(in crate::wal) struct EncodedEvent {
 pub(in crate::wal) enum StageResult {
     /// The event is accepted, and waits for this group commit.
     Staged(Arc<CommitResult>, RecordId),
-    /// This group commit writes the same idempotency key, or is full.
+    /// This group commit writes the same idempotency key, or has no room for the event's namespace.
     RetryAfter(Arc<CommitResult>),
+    /// The event is a large write, so its caller must first get [`Engine::wait_for_large_turn`].
+    NeedsTurn,
     /// The event's idempotency key is remembered.
     KnownKey {
         known_key: KeySlot,
@@ -142,6 +147,7 @@ impl Engine {
         &self,
         copies: &[EncodedEvent],
         encoded: &EncodedEvent,
+        large_turn: Option<&FairGuard>,
     ) -> Result<StageResult, AppendError> {
         let group = || copies.iter().chain([encoded]);
         let len: usize = group().map(|it| it.payload_len() + ENTRY_HEADER_LEN).sum();
@@ -171,12 +177,6 @@ impl Engine {
         {
             return Err(AppendError::AlreadyReplayed);
         }
-        if state.staged.events.bytes.len() + len > self.options.max_staged_bytes()
-            && !state.staged.events.entries.is_empty()
-        {
-            let commit = Arc::clone(&state.staged.events_result);
-            return Ok(StageResult::RetryAfter(commit));
-        }
         if state.share_bytes(ingestor) + to_u64(len) > self.options.share_bytes {
             return Err(AppendError::ShareFull);
         }
@@ -186,6 +186,13 @@ impl Engine {
         }
         if self.is_reserved_for_others(state, ingestor, free_bytes) {
             return Err(AppendError::ShareFull);
+        }
+        if !is_large(len) {
+            if let Err(renewal) = self.take_share(state, ingestor, len) {
+                return Ok(StageResult::RetryAfter(renewal));
+            }
+        } else if large_turn.is_none() {
+            return Ok(StageResult::NeedsTurn);
         }
         let events = &mut state.staged.events;
         events
@@ -331,6 +338,8 @@ impl Engine {
     pub(in crate::wal) fn wake_committer(&self, state: &mut State) {
         if std::mem::take(&mut state.committer_idle) {
             self.work_added.notify_one();
+            #[cfg(feature = "testing")]
+            self.simulated.wake();
         }
     }
 }

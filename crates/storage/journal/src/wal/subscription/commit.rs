@@ -1,7 +1,8 @@
 //! Stores the outcomes of events that a core commits through its subscription.
 
-use std::{collections::HashSet, slice, sync::Arc};
+use std::{collections::HashSet, future::ready, slice, sync::Arc};
 
+use futures::{StreamExt as _, TryStreamExt as _, future::try_join, stream};
 use tokio::sync::oneshot;
 
 use super::{FLAKY_READ, WalSubscription};
@@ -10,20 +11,44 @@ use crate::{
     wal::{
         commit_result::CommitResult,
         entry::{self, DeadLetterEntry},
-        format::EntryKind,
+        format::{ENTRY_HEADER_LEN, EntryKind},
+        index::to_u64,
         read::{ReadResult, read_entries},
-        stage::Effect,
+        stage::{Effect, State, shares::is_large},
     },
 };
-use base::{Bucket, IngestorUid};
+use base::{Bucket, IngestorUid, Letter, Position, locks::FairGuard};
+
+/// Upper bound for the bytes that the entry of a dead letter has beside its event, its reason and its message.
+const LETTER_OVERHEAD_BYTES: usize = 128;
+
+/// Number of events of one call whose dead letters wait for a commit together.
+const PARALLEL_LETTERS: usize = 256;
 
 /// Result of an attempt to add outcomes of events to the next group commit.
 enum Staging {
-    /// There is nothing to store: all events whose outcomes the core reports have outcomes already.
+    /// There is nothing to store: all events have outcomes already, or a forward queue has no room for its dead letter.
     NothingToStore,
     Staged(oneshot::Receiver<Result<(), SubscriptionError>>),
     /// This group commit is writing another outcome of one of the events.
     RetryAfter(Arc<CommitResult>),
+}
+
+impl State {
+    /// Returns whether a copy that waits in a forward queue may become this dead letter. `None`: it doesn't wait.
+    pub(super) fn has_room_for_letter(
+        &self,
+        queue: &IngestorUid,
+        position: Position,
+        letter: &Letter,
+    ) -> Option<bool> {
+        let (index, pending) = (&self.index, &self.pending_letter_bytes);
+        let queue_id = index.ingestor_id(queue)?;
+        let copy = index.queued_event(queue_id, position.0)?;
+        let text_bytes = letter.reason.len() + letter.message.len() + LETTER_OVERHEAD_BYTES;
+        let bytes = u64::from(copy.location.len) + to_u64(text_bytes);
+        Some(index.has_room_for_letter(queue_id, bytes, pending))
+    }
 }
 
 impl WalSubscription {
@@ -36,30 +61,32 @@ impl WalSubscription {
         let (without_letters, with_letters): (Vec<EventOutcome>, Vec<EventOutcome>) = outcomes
             .into_iter()
             .partition(|outcome| outcome.letters.is_empty());
-        for outcome in with_letters {
-            self.commit_dead_letters(&ingestor, outcome).await?;
-        }
-        self.stage_and_wait(&ingestor, || {
-            self.stage_outcomes(&ingestor, &without_letters)
-        })
-        .await
+        let letters = stream::iter(with_letters)
+            .map(|outcome| self.commit_dead_letters(&ingestor, outcome))
+            .buffer_unordered(PARALLEL_LETTERS)
+            .try_for_each(|_is_stored| ready(Ok(())));
+        let others = self.stage_and_wait(&ingestor, || {
+            ready(self.stage_outcomes(&ingestor, &without_letters))
+        });
+        try_join(letters, others).await.map(drop)
     }
 
-    /// Calls `try_stage` to add outcomes of events to the next group commit, and waits until they are durable.
-    async fn stage_and_wait(
+    /// Calls `try_stage` to add outcomes of events to the next group commit, and waits until they are durable. Returns
+    /// whether it had anything to store.
+    async fn stage_and_wait<F: Future<Output = Result<Staging, SubscriptionError>>>(
         &self,
         ingestor: &IngestorUid,
-        try_stage: impl Fn() -> Result<Staging, SubscriptionError>,
-    ) -> Result<(), SubscriptionError> {
+        try_stage: impl Fn() -> F,
+    ) -> Result<bool, SubscriptionError> {
         let dropped_error = |_dropped| SubscriptionError::Disk("the commit was lost".to_owned());
         loop {
-            match try_stage()? {
-                Staging::NothingToStore => return Ok(()),
+            match try_stage().await? {
+                Staging::NothingToStore => return Ok(false),
                 Staging::Staged(answer) => match answer.await.map_err(dropped_error)? {
                     // The epoch was stale, but this core has since claimed the bucket under a higher one: retry.
                     Err(SubscriptionError::Fenced(_))
                         if self.epoch(Bucket::of(ingestor)).is_some() => {}
-                    result => return result,
+                    result => return result.map(|()| true),
                 },
                 // The commit's result is ignored: the next attempt checks again which events have an outcome.
                 Staging::RetryAfter(commit) => drop(commit.wait().await),
@@ -106,21 +133,54 @@ impl WalSubscription {
         Ok(Staging::Staged(answer))
     }
 
-    /// Stores the outcome of one event, its dead letters and the event itself as one entry. Succeeds without storing
-    /// anything if the Ingestor is unknown, the event is no longer queued, or the event is damaged on disk.
-    async fn commit_dead_letters(
+    /// Stores the outcome of one event, its dead letters and the event itself as one entry. Returns false without
+    /// storing anything if the event is no longer queued, is damaged on disk, or is a copy whose namespace lacks room.
+    pub(super) async fn commit_dead_letters(
         &self,
         ingestor: &IngestorUid,
         outcome: EventOutcome,
-    ) -> Result<(), SubscriptionError> {
+    ) -> Result<bool, SubscriptionError> {
+        let _large_turn = self.wait_for_share(ingestor, outcome.position).await;
+        self.stage_and_wait(ingestor, || self.read_and_stage(ingestor, &outcome))
+            .await
+    }
+
+    /// Waits until the next commit has room for another copy of a queued event. A large one needs the returned turn.
+    async fn wait_for_share(&self, queue: &IngestorUid, position: Position) -> Option<FairGuard> {
+        loop {
+            let renewal = {
+                let state = &mut *self.engine.state();
+                let id = state
+                    .index
+                    .ingestor_id(queue)
+                    .filter(|_| !state.is_closing)?;
+                let bytes = state.index.queued_event(id, position.0)?.location.len as usize;
+                if is_large(bytes) {
+                    break;
+                }
+                self.engine.take_share(state, id, bytes).err()?
+            };
+            drop(renewal.wait().await);
+        }
+        Some(self.engine.wait_for_large_turn(queue).await)
+    }
+
+    /// Reads an event, and stages it with its dead letters. The memory for that, which all journals share, is free
+    /// again before anybody waits for the commit.
+    async fn read_and_stage(
+        &self,
+        ingestor: &IngestorUid,
+        outcome: &EventOutcome,
+    ) -> Result<Staging, SubscriptionError> {
+        let _in_order = self.letter_order.lock().await;
         let position = outcome.position.0;
         let (ingestor_id, source, bytes) = {
             let state = self.engine.state();
             let Some(ingestor_id) = self.claimed_queue(&state, ingestor)?.ingestor_id else {
-                return Ok(());
+                return Ok(Staging::NothingToStore);
             };
             let Some(queued) = state.index.queued_event(ingestor_id, position) else {
-                return Ok(());
+                return Ok(Staging::NothingToStore);
             };
             (
                 ingestor_id,
@@ -137,13 +197,12 @@ impl WalSubscription {
             }
             Some(ReadResult::Damaged) | None => {
                 if self.engine.confirm_damaged(ingestor_id, position) {
-                    return Ok(());
+                    return Ok(Staging::NothingToStore);
                 }
                 return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
         };
-        let try_stage = || self.stage_dead_letters(ingestor, ingestor_id, &outcome, &event);
-        self.stage_and_wait(ingestor, try_stage).await
+        self.stage_dead_letters(ingestor, ingestor_id, outcome, &event)
     }
 
     /// Adds an event's outcome, its dead letters and the encoded `event` to the next group commit (batched disk write),
@@ -161,7 +220,10 @@ impl WalSubscription {
         if let Some(commit) = state.conflicting_commit(slice::from_ref(outcome)) {
             return Ok(Staging::RetryAfter(commit));
         }
-        if state.index.queued_event(ingestor_id, position).is_none() {
+        let has_room = |it| state.has_room_for_letter(ingestor, outcome.position, it) == Some(true);
+        // The dead letters of a core must be stored, and evict others.
+        let lacks_room = self.is_forwarder && !outcome.letters.iter().all(has_room);
+        if lacks_room || state.index.queued_event(ingestor_id, position).is_none() {
             return Ok(Staging::NothingToStore);
         }
         state.reserve_outcomes(slice::from_ref(outcome));
@@ -177,6 +239,8 @@ impl WalSubscription {
         };
         let mut payload = Vec::with_capacity(event.len() + 1024);
         entry::put_dead_letters(&mut payload, &entry);
+        *state.pending_letter_bytes.entry(ingestor_id).or_default() +=
+            to_u64(ENTRY_HEADER_LEN + payload.len());
         let (reply, answer) = oneshot::channel();
         let effect = Effect::DeadLetters {
             ingestor: ingestor_id,

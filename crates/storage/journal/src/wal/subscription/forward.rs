@@ -28,11 +28,8 @@ use crate::{
 };
 use base::{
     Event, Holder, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId,
-    locks::{FairGuard, FairLock},
+    locks::FairGuard,
 };
-
-/// Upper bound for the bytes that the entry of a dead letter has beside its event, its reason and its message.
-const LETTER_OVERHEAD_BYTES: usize = 128;
 
 /// Number of events that are discarded with one entry, which then has 400 KiB. The sender marks as many at once.
 const DISCARD_BATCH: usize = 16_384;
@@ -40,8 +37,6 @@ const DISCARD_BATCH: usize = 16_384;
 #[derive(Debug)]
 struct WalForwardQueues {
     subscription: WalSubscription,
-    /// Held from the check for room until the dead letter is stored, so that two can't take the same room.
-    letter_lock: FairLock,
     spare_room: Mutex<SpareRoom>,
 }
 
@@ -56,9 +51,9 @@ pub(in crate::wal) fn open_forward_queues(engine: Arc<Engine>) -> Arc<dyn Forwar
             engine,
             id,
             large_fetch: super::ReadBudget::new(1),
+            letter_order: tokio::sync::Mutex::default(),
             is_forwarder: true,
         },
-        letter_lock: FairLock::default(),
         spare_room: Mutex::default(),
     })
 }
@@ -74,18 +69,6 @@ fn outcome(position: Position, end: OutcomeKind, letters: Vec<Letter>) -> EventO
 }
 
 impl WalForwardQueues {
-    /// Waits for the turn of the queue's namespace. Each dead letter takes a commit, so a backlog of them takes long.
-    async fn lock_letters(&self, queue: &QueueId) -> FairGuard {
-        let namespace = {
-            let index = &self.subscription.engine.state().index;
-            let known = index
-                .ingestor_id(queue)
-                .and_then(|id| index.tenants.tenant_of(id));
-            known.unwrap_or_default().to_owned()
-        };
-        self.letter_lock.lock(&namespace).await
-    }
-
     fn find_event(
         &self,
         queue: &QueueId,
@@ -143,38 +126,6 @@ impl WalForwardQueues {
         Ok(events)
     }
 
-    /// `None`: the copy doesn't wait any more.
-    fn has_room_for_letter(
-        &self,
-        queue: &QueueId,
-        position: Position,
-        letter: &Letter,
-    ) -> Option<bool> {
-        let index = &self.subscription.engine.state().index;
-        let queue_id = index.ingestor_id(queue)?;
-        let copy = index.queued_event(queue_id, position.0)?;
-        let text_bytes = letter.reason.len() + letter.message.len() + LETTER_OVERHEAD_BYTES;
-        let bytes = u64::from(copy.location.len) + to_u64(text_bytes);
-        Some(index.has_room_for_letter(queue_id, bytes))
-    }
-
-    async fn store_letter(
-        &self,
-        queue: &QueueId,
-        position: Position,
-        letter: Letter,
-    ) -> Result<bool, SubscriptionError> {
-        let _alone = self.lock_letters(queue).await;
-        if self.has_room_for_letter(queue, position, &letter) != Some(true) {
-            return Ok(false);
-        }
-        let outcomes = vec![outcome(position, OutcomeKind::DeadLettered, vec![letter])];
-        self.subscription
-            .commit_outcomes(queue.clone(), outcomes)
-            .await?;
-        Ok(true)
-    }
-
     async fn discard_batch(
         &self,
         queue: &QueueId,
@@ -183,7 +134,6 @@ impl WalForwardQueues {
         let engine = &self.subscription.engine;
         // A position beyond the journal's end would cover dead letters that don't exist yet.
         let up_to = up_to.min(Position(engine.state().next_position.saturating_sub(1)));
-        let _no_new_letters = self.lock_letters(queue).await;
         let dropped = |event: &QueuedEvent| {
             outcome(Position(event.position), OutcomeKind::Filtered, Vec::new())
         };
@@ -235,7 +185,6 @@ impl WalForwardQueues {
         up_to: Millis,
     ) -> Result<Discarded, SubscriptionError> {
         let engine = &self.subscription.engine;
-        let _no_new_letters = self.lock_letters(queue).await;
         let dead_letters = {
             let index = &mut engine.state().index;
             index.ingestor_id(queue).map_or(0, |queue_id| {
@@ -354,11 +303,20 @@ impl ForwardQueues for WalForwardQueues {
         position: Position,
         letter: Letter,
     ) -> BoxFuture<'a, Result<bool, SubscriptionError>> {
-        self.store_letter(queue, position, letter).boxed()
+        let outcome = outcome(position, OutcomeKind::DeadLettered, vec![letter]);
+        self.subscription
+            .commit_dead_letters(queue, outcome)
+            .boxed()
     }
 
     fn lacks_room_for_letter(&self, queue: &QueueId, position: Position, letter: &Letter) -> bool {
-        self.has_room_for_letter(queue, position, letter) == Some(false)
+        let state = self.subscription.engine.state();
+        state.has_room_for_letter(queue, position, letter) == Some(false)
+    }
+
+    fn wait_for_large_turn<'a>(&'a self, queue: &'a QueueId) -> BoxFuture<'a, Option<FairGuard>> {
+        let waiting = self.subscription.engine.wait_for_large_turn(queue);
+        waiting.map(Some).boxed()
     }
 
     fn is_replay(&self, queue: &QueueId, position: Position) -> bool {

@@ -1,0 +1,76 @@
+//! Runs several simulated processes on one thread, so that a seed repeats its history. Each can be frozen.
+
+use std::{
+    cell::{Cell, RefCell},
+    future::poll_fn,
+    sync::Arc,
+    task::{Poll, Waker},
+};
+
+use parking_lot::Mutex;
+use tokio_util::either::Either;
+
+thread_local! {
+    /// The planted mistakes. `None`: the thread runs no simulation.
+    static MISTAKES: Cell<Option<&'static [&'static str]>> = const { Cell::new(None) };
+    /// The process whose task is being polled.
+    static CURRENT: RefCell<Option<Process>> = const { RefCell::new(None) };
+}
+
+/// Marks this thread as a simulation with these `mistakes` while `simulate` runs.
+pub fn with_mistakes<T>(mistakes: &'static [&'static str], simulate: impl FnOnce() -> T) -> T {
+    MISTAKES.set(Some(mistakes));
+    let result = simulate();
+    MISTAKES.set(None);
+    result
+}
+
+pub(crate) fn is_running() -> bool {
+    MISTAKES.get().is_some()
+}
+
+pub(crate) fn has_mistake(name: &str) -> bool {
+    MISTAKES.get().is_some_and(|all| all.contains(&name))
+}
+
+/// The futures of one simulated process, with all tasks that they spawn. Clones name the same process.
+#[derive(Clone, Debug, Default)]
+pub struct Process {
+    /// The tasks that want to go on. `None`: the process isn't frozen.
+    frozen: Arc<Mutex<Option<Vec<Waker>>>>,
+}
+
+impl Process {
+    /// Makes `work` a part of this process.
+    pub fn run<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        let (process, mut work) = (self.clone(), Box::pin(work));
+        poll_fn(move |context| {
+            if let Some(waiting) = &mut *process.frozen.lock() {
+                waiting.push(context.waker().clone());
+                return Poll::Pending;
+            }
+            let outer = CURRENT.replace(Some(process.clone()));
+            let polled = work.as_mut().poll(context);
+            CURRENT.set(outer);
+            polled
+        })
+    }
+
+    /// Stops the process as `SIGSTOP` does. Time goes on.
+    pub fn freeze(&self) {
+        self.frozen.lock().get_or_insert_default();
+    }
+
+    pub fn thaw(&self) {
+        let waiting = self.frozen.lock().take();
+        waiting.into_iter().flatten().for_each(Waker::wake);
+    }
+}
+
+/// Makes a new task a part of the process that spawns it, if there is one.
+pub(crate) fn inherit<F: Future>(task: F) -> impl Future<Output = F::Output> {
+    match CURRENT.with_borrow(Clone::clone) {
+        Some(process) => Either::Left(process.run(task)),
+        None => Either::Right(task),
+    }
+}
