@@ -223,6 +223,7 @@ fn team_parts(
             facts: gateway.facts(),
         },
         draining: gateway.draining(),
+        is_available: base::condition::Condition::default(),
         clock: Arc::clone(clock),
         tasks: tasks.clone(),
     }

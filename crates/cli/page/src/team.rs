@@ -14,7 +14,7 @@ pub(crate) mod route;
 mod traffic;
 mod undelivered;
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -27,18 +27,18 @@ use axum::{
 };
 use kube::Client;
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedMutexGuard, Semaphore, oneshot};
 use tokio_util::sync::CancellationToken;
 
 pub use self::journals::journal_routes_for_teams;
 use self::{
     audit::Audit,
-    limits::Limits,
-    route::{Call, Route},
+    limits::{Limits, Permit},
+    route::{Call, Done, Route},
 };
 use crate::traffic::Traffic;
 use api::session::Level;
-use base::{tasks::Tasks, time::Clock};
+use base::{condition::Condition, tasks::Tasks, time::Clock};
 use history::History;
 use ops::{
     admin::{
@@ -54,6 +54,12 @@ use ops::{
 /// Maximum size of a request's body: ten thousand ids. All requests in flight then hold 32 MiB.
 pub(crate) const MAX_BODY_BYTES: usize = 256 << 10;
 
+/// Number of requests that change one journal at a time. Each may hold 29 MiB of events until its commit.
+const MAX_CHANGES: usize = 4;
+
+/// Interval at which a change looks whether the store has stalled.
+const STALL_POLL: Duration = Duration::from_millis(100);
+
 /// The parts of a gateway that teams may ask.
 #[derive(Debug)]
 pub struct GatewayParts {
@@ -66,6 +72,8 @@ pub struct GatewayParts {
     pub dead_letters: Events,
     /// Cancelled when the gateway accepts no more events, which ends the long polls.
     pub draining: CancellationToken,
+    /// Holds unless the journal's store stalls.
+    pub is_available: Condition,
     pub clock: Arc<dyn Clock>,
     pub tasks: Tasks,
 }
@@ -74,6 +82,7 @@ pub struct GatewayParts {
 pub struct TeamServer {
     parts: GatewayParts,
     traffic: Mutex<Traffic>,
+    changes: Semaphore,
     shared: Arc<Shared>,
 }
 
@@ -83,7 +92,8 @@ pub struct TeamServer {
 struct Shared {
     teams_port: Arc<Limits>,
     admin_port: Arc<Limits>,
-    /// Held while dead letters or waiting events are read, each of which may have 25 MiB.
+    /// Held while dead letters or waiting events are listed or shown, each of which may have 25 MiB. A change doesn't
+    /// take it, since it waits for a commit.
     letter_turn: tokio::sync::Mutex<()>,
 }
 
@@ -121,6 +131,7 @@ impl TeamServer {
     fn start_with(parts: GatewayParts, shared: Arc<Shared>) -> Arc<Self> {
         let server = Arc::new(Self {
             traffic: Mutex::new(Traffic::new(parts.clock.now())),
+            changes: Semaphore::new(MAX_CHANGES),
             parts,
             shared,
         });
@@ -135,6 +146,12 @@ impl TeamServer {
     fn history(&self) -> Result<&History, ErrorResponse> {
         let off = || ErrorResponse(StatusCode::NOT_FOUND, history::OFF_MESSAGE.to_owned());
         self.parts.history.as_deref().ok_or_else(off)
+    }
+
+    async fn until_stalled(&self) {
+        while self.parts.is_available.holds() {
+            tokio::time::sleep(STALL_POLL).await;
+        }
     }
 
     /// Returns all that the port for teams serves.
@@ -233,7 +250,7 @@ async fn answer(
     let (namespace, object) = route::parse_path(&path)?;
     let (head, body) = request.into_parts();
     let scope = port.callers.scope(namespace, &head.headers).await?;
-    let mut permit = port.limits.admit(&scope.namespace_uid)?;
+    let permit = port.limits.admit(&scope.namespace_uid)?;
     let body = axum::body::to_bytes(body, MAX_BODY_BYTES).await;
     let body = body.map_err(|error| {
         bad_request(format!(
@@ -258,25 +275,7 @@ async fn answer(
     let (sender, receiver) = oneshot::channel();
     let tasks = port.server.parts.tasks.clone();
     // In a task of its own, so that a caller who hangs up escapes neither the audit nor the limits.
-    tasks.spawn_contained("team-request", async move {
-        let result = match require_level(&call, &port) {
-            Ok(()) => call.run(&port.server).await,
-            Err(refusal) => Err(refusal),
-        };
-        let result = result.and_then(|done| permit.hold(done.json.len(), route).map(|()| done));
-        port.audit
-            .log(&call, &result, port.server.parts.clock.now());
-        drop(turn);
-        drop(sender.send(result.map(|done| {
-            let json = Bytes::from_owner(permit.attach_to(done.json));
-            (
-                done.status,
-                [(header::CONTENT_TYPE, "application/json")],
-                json,
-            )
-                .into_response()
-        })));
-    });
+    tasks.spawn_contained("team-request", work_on(call, port, (permit, turn), sender));
     receiver.await.unwrap_or_else(|_panicked| {
         let detail = "the gateway has failed on this request: its log says why";
         Err(ErrorResponse(
@@ -284,6 +283,57 @@ async fn answer(
             detail.to_owned(),
         ))
     })
+}
+
+/// Runs a call, audits it, and sends its answer.
+async fn work_on(
+    call: Call,
+    port: Arc<Port>,
+    (mut permit, turn): (Permit, Option<OwnedMutexGuard<()>>),
+    sender: oneshot::Sender<Result<Response, ErrorResponse>>,
+) {
+    let (server, is_change) = (&port.server, call.route.is_change());
+    let mut running = pin!(run_if_allowed(&call, &port));
+    let audit = |result: &_| port.audit.log(&call, result, server.parts.clock.now());
+    let result = tokio::select! {
+        biased;
+        result = &mut running => result,
+        () = server.until_stalled(), if is_change => {
+            // The namespace's other requests go on. The audit gets the change once its outcome is known.
+            drop(turn);
+            drop(sender.send(Err(store_stalls("the change may take effect when the store is back"))));
+            return audit(&running.await);
+        }
+    };
+    let result = result.and_then(|done| permit.hold(done.json.len(), call.route).map(|()| done));
+    audit(&result);
+    drop(turn);
+    drop(sender.send(result.map(|done| {
+        let json = Bytes::from_owner(permit.attach_to(done.json));
+        let content_type = [(header::CONTENT_TYPE, "application/json")];
+        (done.status, content_type, json).into_response()
+    })));
+}
+
+async fn run_if_allowed(call: &Call, port: &Port) -> Result<Done, ErrorResponse> {
+    let server = &port.server;
+    require_level(call, port)?;
+    if !call.route.is_change() {
+        return call.run(server).await;
+    }
+    let _change = tokio::select! {
+        biased;
+        () = server.until_stalled() => return Err(store_stalls("nothing was changed")),
+        change = server.changes.acquire() => change,
+    };
+    call.run(server).await
+}
+
+fn store_stalls(consequence: &str) -> ErrorResponse {
+    let detail = format!(
+        "the store takes no writes of this journal, so {consequence}: `zen-fabric check` says why"
+    );
+    ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, detail)
 }
 
 /// Refuses a call for which the caller's level or token isn't enough.

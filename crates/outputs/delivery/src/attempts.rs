@@ -153,33 +153,40 @@ impl AttemptBuffer {
         new.text.extend(text);
     }
 
-    /// Returns each Ingestor's lines. They keep their room until [`Self::release`] is called.
+    /// Returns the lines of each Ingestor for which `is_wanted` holds. They keep their room until [`Self::release`] is
+    /// called, and until then they are returned again.
     #[must_use]
-    pub fn take(&self) -> Vec<(IngestorUid, Arc<[u8]>)> {
-        let lines = &mut *self.0.lock();
-        if lines.taken.is_empty() {
-            let freeze = |(uid, new): (_, NewLines)| (uid, (new.namespace, new.text.into()));
-            lines.taken.extend(lines.new.drain().map(freeze));
-        }
-        let taken = lines.taken.iter();
-        taken
+    pub fn take(&self, is_wanted: impl Fn(&IngestorUid) -> bool) -> Vec<(IngestorUid, Arc<[u8]>)> {
+        let Lines { new, taken, .. } = &mut *self.0.lock();
+        let due: Vec<_> = new
+            .extract_if(|uid, _| is_wanted(uid) && !taken.contains_key(uid))
+            .collect();
+        let freeze = |(uid, new): (_, NewLines)| (uid, (new.namespace, new.text.into()));
+        taken.extend(due.into_iter().map(freeze));
+        let wanted = taken.iter().filter(|(uid, _)| is_wanted(uid));
+        wanted
             .map(|(uid, (_, text))| (uid.clone(), Arc::clone(text)))
             .collect()
     }
 
-    /// Frees the room of the taken lines. Returns the number of attempts that found no room since the last call.
-    #[must_use]
-    pub fn release(&self) -> u64 {
+    /// Frees the room of an Ingestor's taken lines.
+    pub fn release(&self, ingestor: &IngestorUid) {
         let lines = &mut *self.0.lock();
-        for (_, (namespace, text)) in lines.taken.drain() {
-            lines.bytes -= text.len();
-            lines
-                .bytes_by_namespace
-                .entry(namespace)
-                .and_modify(|bytes| *bytes -= text.len());
-        }
+        let Some((namespace, text)) = lines.taken.remove(ingestor) else {
+            return;
+        };
+        lines.bytes -= text.len();
+        lines
+            .bytes_by_namespace
+            .entry(namespace)
+            .and_modify(|bytes| *bytes -= text.len());
         lines.bytes_by_namespace.retain(|_, bytes| *bytes > 0);
-        std::mem::take(&mut lines.lost)
+    }
+
+    /// Returns the number of attempts that found no room since the last call.
+    #[must_use]
+    pub fn take_lost_count(&self) -> u64 {
+        std::mem::take(&mut self.0.lock().lost)
     }
 
     /// Returns the lines of an Ingestor that may not be in its files yet.
@@ -243,14 +250,15 @@ mod tests {
     fn a_namespace_fills_half_and_the_overflow_is_counted() {
         let buffer = AttemptBuffer::default();
         (0..20_000).for_each(|_| buffer.add("loud", &uid("a"), &failure(1)));
-        let stored = buffer.take().remove(0).1;
+        let stored = buffer.take(|_| true).remove(0).1;
         assert!((BUFFER_BYTES / 2 - 400..=BUFFER_BYTES / 2).contains(&stored.len()));
         buffer.add("loud", &uid("a"), &failure(1));
         buffer.add("quiet", &uid("b"), &failure(1));
         assert_eq!(buffer.unwritten(&uid("a")), *stored);
         let line_bytes = buffer.unwritten(&uid("b")).len();
+        buffer.release(&uid("a"));
         assert_eq!(
-            buffer.release() as usize,
+            buffer.take_lost_count() as usize,
             20_001 - stored.len() / line_bytes
         );
         buffer.add("loud", &uid("a"), &failure(1));

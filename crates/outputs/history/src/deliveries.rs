@@ -161,7 +161,7 @@ impl History {
             Arc::clone(&self.store),
         );
         let turn = Arc::clone(&self.search_turn).lock_owned().await;
-        let reading = tokio::task::spawn_blocking(move || {
+        let reading = base::blocking::run(move || {
             let _turn = turn;
             // A line stays in the buffer until it is in its file.
             let unwritten = buffer.unwritten(&uid);

@@ -68,7 +68,7 @@ impl History {
             ..Progress::default()
         };
         let turn = Arc::clone(&self.search_turn).lock_owned().await;
-        let filtering = tokio::task::spawn_blocking(move || {
+        let filtering = base::blocking::run(move || {
             let _turn = turn;
             events.retain(|it| {
                 filter.may_match_at(it.id.position)

@@ -35,7 +35,6 @@ use std::{collections::HashMap, fmt, io, path::PathBuf, sync::Arc, time::Duratio
 
 use parking_lot::Mutex;
 use prometheus::Registry;
-use tokio::sync::{mpsc, oneshot};
 
 pub use self::{
     deliveries::Detail,
@@ -46,7 +45,10 @@ pub use self::{
     store::Removal,
     undelivered::Undelivered,
 };
-use self::{recorder::Metrics, store::Store};
+use self::{
+    recorder::{Metrics, RecorderState},
+    store::Store,
+};
 use api::decision::{Identity, QueueSpec};
 use base::{
     IngestorUid, QueueId,
@@ -64,9 +66,6 @@ use ops::queue_requests::QueueRequests;
 
 /// Why a gateway keeps nothing, in statuses and in answers to commands.
 pub const OFF_MESSAGE: &str = "the gateway keeps no history: set the chart's gateway.historyBytes, or the flag --history-bytes";
-
-/// Maximum number of searches that wait for the recorder's next round. Further ones don't wait.
-const MAX_WAITING_SEARCHES: usize = 16;
 
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -113,8 +112,7 @@ pub struct History {
     store: Arc<Mutex<Store>>,
     attempts: Arc<AttemptBuffer>,
     queue_requests: Arc<QueueRequests>,
-    /// Asks the recorder for a round at once, and to say when that is over.
-    round_requests: mpsc::Sender<oneshot::Sender<()>>,
+    recorder: RecorderState,
     /// Held by the one search that runs, which bounds the memory and the CPU that searches take.
     search_turn: Arc<tokio::sync::Mutex<()>>,
     metrics: Metrics,
@@ -193,18 +191,17 @@ impl History {
         };
         let store = Store::new(Box::new(open_dir), gateway.journal.log(), options.max_bytes);
         let store = store.with_removal(if is_off { Removal::AtOnce } else { removal });
-        let (round_requests, requests) = mpsc::channel(MAX_WAITING_SEARCHES);
         let history = Arc::new(Self {
             options,
             gateway,
             store: Arc::new(Mutex::new(store)),
             attempts: Arc::default(),
             queue_requests: Arc::default(),
-            round_requests,
+            recorder: RecorderState::default(),
             search_turn: Arc::default(),
             metrics: Metrics::register(registry)?,
         });
-        let recording = Arc::clone(&history).record(requests, member);
+        let recording = Arc::clone(&history).record(member);
         let recording = tasks.token().run_until_cancelled_owned(recording);
         tasks.spawn("gateway-history", async move {
             recording.await;
@@ -245,7 +242,7 @@ impl History {
         work: impl FnOnce(&mut Store) -> T + Send + 'static,
     ) -> Option<T> {
         let store = Arc::clone(&self.store);
-        let working = tokio::task::spawn_blocking(move || work(&mut store.lock()));
+        let working = base::blocking::run(move || work(&mut store.lock()));
         working.await.ok()
     }
 }

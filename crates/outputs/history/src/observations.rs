@@ -48,7 +48,7 @@ impl History {
         }
         let tally = self.gateway.journal.tally(uid);
         let turn = Arc::clone(&self.search_turn).lock_owned().await;
-        let deciding = tokio::task::spawn_blocking(move || {
+        let deciding = base::blocking::run(move || {
             let _turn = turn;
             let may_count = spec.dedup.strategy != Strategy::Event;
             let mapping = Compiled::new(spec).ok();

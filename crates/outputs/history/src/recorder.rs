@@ -1,23 +1,24 @@
-//! Moves events from the journal's queues for the history into the store, in rounds, and their attempts after them.
+//! Decides, in rounds, which Ingestors have events or attempts to move from the journal into the history's files.
+//!
+//! Each Ingestor's move ends with a commit of the journal. Moves run side by side, and no round waits for one, so many
+//! Ingestors share a commit, and neither a backlog nor a slow store makes another Ingestor's history late.
+
+mod transfer;
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
     time::Duration,
 };
 
+use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use prometheus::{IntCounter, IntGauge, Registry};
-use tokio::sync::{mpsc, oneshot};
-use tracing::debug;
+use tokio::sync::{Notify, watch};
 
-use crate::{
-    History,
-    names::Lineage,
-    shared_limit::Member,
-    store::{Batch, Owner, Store},
-};
-use base::{HISTORY_QUEUE, IngestorUid, Position, QueueId};
-use journal::{SubscriptionError, Tally};
+use self::transfer::{Transfer, TransferLimits};
+use crate::{History, names::Lineage, shared_limit::Member, store::Owner};
+use base::{HISTORY_QUEUE, IngestorUid, mistakes::is_planted, wait::sleep_until};
+use journal::Tally;
 use ops::metrics::Registrar;
 
 /// Pause between two rounds. Each costs a sync for every Ingestor with new events.
@@ -28,7 +29,31 @@ const BUSY_PAUSE: Duration = Duration::from_millis(100);
 const BUSY_BYTES: u64 = 256 * 1_024;
 
 /// Longest time for which a search waits until the events that were accepted before it are in the files.
-const MAX_ROUND_WAIT: Duration = Duration::from_secs(2);
+const MAX_CATCH_UP: Duration = Duration::from_secs(2);
+
+/// The part of the recorder that searches and transfers use.
+#[derive(Debug, Default)]
+pub(crate) struct RecorderState {
+    /// Asks for a round at once.
+    round_wanted: Notify,
+    progress: watch::Sender<RecorderProgress>,
+    limits: TransferLimits,
+}
+
+#[derive(Debug, Default)]
+struct RecorderProgress {
+    begun_rounds: u64,
+    ended_rounds: u64,
+    /// For each Ingestor with a running transfer, the number of its queue's events that the files have got.
+    written: HashMap<IngestorUid, u64>,
+}
+
+/// The running transfers, of which an Ingestor has at most one.
+#[derive(Default)]
+struct Transfers<'a> {
+    running: FuturesUnordered<BoxFuture<'a, IngestorUid>>,
+    ingestors: HashSet<IngestorUid>,
+}
 
 pub(crate) struct Metrics {
     pub(crate) bytes: IntGauge,
@@ -49,98 +74,144 @@ impl Metrics {
 }
 
 impl History {
-    pub(crate) async fn record(
-        self: Arc<Self>,
-        mut requests: mpsc::Receiver<oneshot::Sender<()>>,
-        member: Member,
-    ) -> ! {
-        let mut waiting_search: Option<oneshot::Sender<()>> = None;
+    pub(crate) async fn record(self: Arc<Self>, member: Member) -> ! {
+        let (clock, mut transfers) = (&*self.gateway.clock, Transfers::default());
+        let mut round_at = clock.instant();
+        // The Ingestors that a search's round has passed over, because their last transfer was still running.
+        let mut passed_over = HashSet::new();
         loop {
-            let moved_bytes = self.round().await;
-            let now = self.gateway.clock.instant();
-            let allowance = member.allowance(self.bytes(), self.options.max_bytes, now);
-            self.with_store(move |store| store.set_allowance(allowance))
-                .await;
-            // The search may have stopped waiting.
-            waiting_search.map(|search| search.send(()));
-            let pause = if moved_bytes < BUSY_BYTES {
-                PAUSE
-            } else {
-                BUSY_PAUSE
+            let is_for_search = tokio::select! {
+                biased;
+                Some(ended) = transfers.running.next() => {
+                    transfers.ingestors.remove(&ended);
+                    if transfers.ingestors.is_empty() {
+                        self.report(&member).await;
+                    }
+                    if !passed_over.remove(&ended) {
+                        continue;
+                    }
+                    false
+                }
+                () = self.recorder.round_wanted.notified() => true,
+                () = sleep_until(clock, Some(round_at)) => false,
             };
-            let request = tokio::time::timeout(pause, requests.recv()).await;
-            waiting_search = request.ok().flatten();
+            if is_for_search {
+                passed_over.clone_from(&transfers.ingestors);
+            }
+            let progress = &self.recorder.progress;
+            progress.send_modify(|it| it.begun_rounds += 1);
+            let is_busy = self.round(&mut transfers).await >= BUSY_BYTES;
+            self.report(&member).await;
+            progress.send_modify(|it| it.ended_rounds += 1);
+            round_at = clock.instant() + if is_busy { BUSY_PAUSE } else { PAUSE };
         }
     }
 
     /// Writes the attempts that are only in memory. It is to be called when the gateway's tasks have stopped, since
     /// requests under way end last, and before the journal is closed.
     pub async fn flush(&self) {
-        // A round that was cut off has left its lines behind, which come first.
+        // A transfer that was cut off has left its lines behind, which come first.
         for _ in 0..2 {
-            if !self.attempts.take().is_empty() {
-                self.round().await;
+            if !self.attempts.take(|_| true).is_empty() {
+                let mut transfers = Transfers::default();
+                self.round(&mut transfers).await;
+                transfers.running.count().await;
             }
         }
     }
 
-    /// Waits until the files have the events that were accepted so far. Returns false if that takes too long.
-    pub(crate) async fn catch_up(&self) -> bool {
-        let (done, round) = oneshot::channel();
-        self.round_requests.try_send(done).is_ok()
-            && tokio::time::timeout(MAX_ROUND_WAIT, round).await == Ok(Ok(()))
+    /// Waits for a round that begins after this call. Returns false if that takes too long.
+    pub(crate) async fn review_now(&self) -> bool {
+        self.wait_for_round(|_| true).await
     }
 
-    /// Empties all queues, deletes what is due, and reports the states. Returns the bytes that it has moved.
-    async fn round(&self) -> u64 {
+    /// Waits until the files have the events that an Ingestor has accepted so far. Returns how many of them are still
+    /// missing if that takes too long.
+    pub(crate) async fn catch_up(&self, uid: &IngestorUid) -> u64 {
+        let (journal, queue) = (&self.gateway.journal, uid.forward_queue(HISTORY_QUEUE));
+        let accepted = journal.tally(&queue).requests;
+        let missing = |progress: &RecorderProgress| {
+            let tally = journal.tally(&queue);
+            let committed = tally.requests.saturating_sub(tally.backlog);
+            let written = progress.written.get(uid).copied().unwrap_or(0);
+            accepted.saturating_sub(committed.max(written))
+        };
+        self.wait_for_round(|progress| missing(progress) == 0).await;
+        missing(&self.recorder.progress.borrow())
+    }
+
+    /// Asks for a round, and waits until it has ended and `is_done` holds. Returns false if that takes too long.
+    async fn wait_for_round(&self, is_done: impl Fn(&RecorderProgress) -> bool) -> bool {
+        let mut progress = self.recorder.progress.subscribe();
+        let earlier_rounds = progress.borrow().begun_rounds;
+        self.recorder.round_wanted.notify_one();
+        let waiting = progress.wait_for(|it| it.ended_rounds > earlier_rounds && is_done(it));
+        tokio::time::timeout(MAX_CATCH_UP, waiting).await.is_ok()
+    }
+
+    /// Deletes what is due, and starts a transfer for each Ingestor that needs one. Returns the bytes that wait.
+    async fn round<'a>(&'a self, transfers: &mut Transfers<'a>) -> u64 {
         // Taken first, so that the events of all these attempts are among those of this round.
-        let attempts = self.attempts.take();
-        let attempt_bytes: usize = attempts.iter().map(|(_, lines)| lines.len()).sum();
+        let attempts = self.attempts.take(|uid| !transfers.ingestors.contains(uid));
+        let mut attempts: HashMap<_, _> = attempts.into_iter().collect();
+        let mut bytes: u64 = attempts.values().map(|lines| lines.len() as u64).sum();
         let now = self.gateway.clock.now();
         let with_files = self.with_store(move |store| store.begin_round(now)).await;
-        let with_files = with_files.into_iter().flatten();
-        let mut tallies: HashMap<_, _> = with_files.map(|uid| (uid, Tally::default())).collect();
+        let known = with_files.into_iter().flatten();
+        let known = known.chain(attempts.keys().cloned());
+        let mut tallies: BTreeMap<_, _> = known.map(|uid| (uid, Tally::default())).collect();
         let queues = self.gateway.queues.tallies().into_iter();
         tallies.extend(queues.filter_map(|(queue, tally)| Some((queue.history_owner()?, tally))));
         let owners = tallies
             .iter()
             .filter_map(|(uid, tally)| self.owner(uid, *tally));
         let owners: Vec<_> = owners.collect();
-        let mut kept: HashSet<_> = owners.iter().map(|owner| owner.uid.clone()).collect();
+        let namespace_of = |owner: &Owner| (owner.uid.clone(), owner.namespace.clone());
+        let mut kept: HashMap<_, _> = owners.iter().map(namespace_of).collect();
         let reviewing = self.with_store(move |store| {
             store.review(owners, now);
             store.removed()
         });
         // A removed history gets its last events too, or they would look like damage once `keepFor` is back.
-        kept.extend(reviewing.await.into_iter().flatten());
-        for (uid, tally) in tallies.iter().filter(|(_, tally)| tally.backlog > 0) {
-            if let Err(error) = self.empty_queue(uid, tally, kept.contains(uid)).await {
-                // The journal reports its own failures, and the events wait in it.
-                debug!(ingestor = %uid, %error, "events for the history can't be taken from the journal");
+        let removed = reviewing.await.into_iter().flatten();
+        kept.extend(removed.map(|uid| (uid, String::new())));
+        for (uid, tally) in tallies {
+            bytes += tally.backlog_bytes;
+            let attempts = attempts.remove(&uid);
+            if (tally.backlog > 0 || attempts.is_some()) && transfers.ingestors.insert(uid.clone())
+            {
+                let transfer = Transfer {
+                    history: self,
+                    kept_in: kept.remove(&uid),
+                    uid,
+                    tally,
+                    attempts,
+                };
+                if is_planted("HistoryCommitsOneByOne") {
+                    transfers.ingestors.remove(&transfer.run().await);
+                } else {
+                    transfers.running.push(transfer.run().boxed());
+                }
             }
         }
-        self.store_attempts(attempts).await;
-        let report = self.with_store(move |store| (store.states(now), store.bytes()));
-        if let Some((states, bytes)) = report.await {
-            self.metrics
-                .bytes
-                .set(i64::try_from(bytes).unwrap_or(i64::MAX));
-            self.gateway.ingestors.set_history_states(states);
-        }
-        let event_bytes: u64 = tallies.values().map(|tally| tally.backlog_bytes).sum();
-        event_bytes + attempt_bytes as u64
+        bytes
     }
 
-    async fn store_attempts(&self, attempts: Vec<(IngestorUid, Arc<[u8]>)>) {
-        let now = self.gateway.clock.now();
-        for (uid, lines) in attempts {
-            let count = lines.split_inclusive(|byte| *byte == b'\n').count();
-            let storing = self.with_store(move |store| store.append_attempts(&uid, &lines, now));
-            if storing.await != Some(true) {
-                self.metrics.attempts_lost.inc_by(count as u64);
-            }
+    /// Publishes the states of all histories, and makes room for those of other journals.
+    async fn report(&self, member: &Member) {
+        let (clock, metrics) = (&self.gateway.clock, &self.metrics);
+        let now = clock.now();
+        let report = self.with_store(move |store| (store.states(now), store.bytes()));
+        if let Some((states, bytes)) = report.await {
+            metrics.bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
+            self.gateway.ingestors.set_history_states(states);
         }
-        self.metrics.attempts_lost.inc_by(self.attempts.release());
+        metrics
+            .attempts_lost
+            .inc_by(self.attempts.take_lost_count());
+        let allowance = member.allowance(self.bytes(), self.options.max_bytes, clock.instant());
+        self.with_store(move |store| store.set_allowance(allowance))
+            .await;
     }
 
     /// Returns an Ingestor whose events are kept, if it is one: it may be deleted, or have no `keepFor`.
@@ -165,58 +236,5 @@ impl History {
             tally,
             bypassed_at: last_accepted.filter(|_| last_accepted > last_queued),
         })
-    }
-
-    /// Takes the events that `tally` has counted out of an Ingestor's queue, whether or not they can be stored.
-    async fn empty_queue(
-        &self,
-        uid: &IngestorUid,
-        tally: &Tally,
-        is_kept: bool,
-    ) -> Result<(), SubscriptionError> {
-        let (queues, queue) = (&self.gateway.queues, uid.forward_queue(HISTORY_QUEUE));
-        let mut number = tally.requests.saturating_sub(tally.backlog);
-        while number < tally.requests {
-            let positions = self.next_batch(&queue, tally.requests - number);
-            if positions.is_empty() {
-                break;
-            }
-            if is_kept {
-                let events = queues.read(&queue, &positions).await?;
-                let events = positions.iter().copied().zip(events);
-                let events = events.filter_map(|(position, event)| Some((position, event?)));
-                let events: Vec<_> = events.collect();
-                self.store_batch(uid.clone(), Batch { number, events })
-                    .await?;
-            }
-            queues.mark_sent(&queue, &positions).await?;
-            number += positions.len() as u64;
-        }
-        Ok(())
-    }
-
-    fn next_batch(&self, queue: &QueueId, max_count: u64) -> Vec<Position> {
-        let max_bytes = Store::batch_bytes(self.options.max_bytes).max(64 * 1_024);
-        let (mut positions, mut bytes) = (Vec::new(), 0);
-        while bytes < max_bytes
-            && (positions.len() as u64) < max_count
-            && let Some(copy) = self
-                .gateway
-                .queues
-                .oldest_after(queue, positions.last().copied())
-        {
-            positions.push(copy.position);
-            bytes += u64::from(copy.bytes);
-        }
-        positions
-    }
-
-    async fn store_batch(&self, uid: IngestorUid, batch: Batch) -> Result<(), SubscriptionError> {
-        let (now, count) = (self.gateway.clock.now(), batch.events.len() as u64);
-        let storing = self.with_store(move |store| count == 0 || store.append(&uid, &batch, now));
-        if !storing.await.ok_or(SubscriptionError::Closing)? {
-            self.metrics.lost.inc_by(count);
-        }
-        Ok(())
     }
 }

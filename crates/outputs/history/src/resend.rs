@@ -66,12 +66,18 @@ impl History {
                 step,
             )
             .await?;
+        if let unsearched @ 1.. = found.progress.unsearched {
+            let name = &request.selection.ingestor;
+            return Err(Refusal::Unavailable(format!(
+                "nothing was resent, since the history of {name} still lacks its newest {unsearched} events: try again in a moment"
+            )));
+        }
         let mut answer = ResendAnswer {
             progress: found.progress,
             ..ResendAnswer::default()
         };
         // A `when` may parse megabytes.
-        let copying = tokio::task::spawn_blocking(move || {
+        let copying = base::blocking::run(move || {
             let mut copies = Vec::new();
             for mut kept in found.events {
                 // A deleted predecessor may have accepted it.

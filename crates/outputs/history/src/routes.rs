@@ -82,7 +82,7 @@ async fn erase(State(history): State<Arc<History>>) -> Result<Json<u64>, Refusal
         return Ok(Json(0));
     }
     // An Ingestor may have been removed, or come back, since the last round.
-    if !history.catch_up().await {
+    if !history.review_now().await {
         return Err(Refusal::Unavailable(
             "the history is busy; try again".to_owned(),
         ));

@@ -146,8 +146,9 @@ impl History {
                 found.progress.next = found.events.last().map(|last| last.id.position.0);
             }
             let progress = &found.progress;
-            let has_news =
-                !found.events.is_empty() || !progress.damage.is_empty() || progress.failures > 0;
+            let has_warning =
+                !progress.damage.is_empty() || progress.failures > 0 || progress.unsearched > 0;
+            let has_news = has_warning || !found.events.is_empty();
             if has_news || progress.next.is_none() || self.gateway.clock.instant() >= deadline {
                 return Ok(found);
             }
@@ -170,12 +171,13 @@ impl History {
         let oldest_shown = clock.now().minus(*keep_for);
         let filter =
             Filter::new(selection, self.gateway.journal.log(), oldest_shown)?.within(scope);
-        if step.cursor.is_none() {
-            self.catch_up().await;
-        }
+        let unsearched = match step.cursor {
+            None => self.catch_up(&uid).await,
+            Some(_) => 0,
+        };
         let turn = Arc::clone(&self.search_turn).lock_owned().await;
         let store = Arc::clone(&self.store);
-        let searching = tokio::task::spawn_blocking(move || {
+        let searching = base::blocking::run(move || {
             // The thread keeps the turn, since it runs on if the caller goes away.
             let _turn = turn;
             let snapshot = store.lock().snapshot(&uid);
@@ -183,6 +185,7 @@ impl History {
                 snapshot.map_err(|why| format!("the history's folder can't be used: {why}"))?;
             let (mut found, damage) = scan(&folder, files, &filter, step, &*clock);
             let (mut store, now) = (store.lock(), clock.now());
+            found.progress.unsearched = unsearched;
             found.progress.complete_since = to_timestamp(store.complete_since(&uid, now));
             for Damage { message, file } in damage {
                 // A file may have expired or made room during the search, which `complete_since` says.

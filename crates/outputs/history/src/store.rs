@@ -215,6 +215,10 @@ impl Store {
         }
     }
 
+    pub(crate) fn keeps(&self, uid: &IngestorUid) -> bool {
+        self.ingestors.contains_key(uid)
+    }
+
     /// Stores a batch durably. Returns false if it is lost instead, which the Ingestor's state then says.
     pub(crate) fn append(&mut self, uid: &IngestorUid, batch: &Batch, now: Millis) -> bool {
         let result = self.try_append(uid, batch).or_else(|error| {
@@ -273,7 +277,7 @@ impl Store {
     /// Stores lines of attempts, without a sync. Returns false if some are lost. Those of events that the history
     /// doesn't have aren't needed.
     pub(crate) fn append_attempts(&mut self, uid: &IngestorUid, lines: &[u8], now: Millis) -> bool {
-        if !self.ingestors.contains_key(uid) {
+        if !self.keeps(uid) {
             return true;
         }
         self.try_append_attempts(uid, lines)

@@ -99,7 +99,7 @@ impl<'a> Undelivered<'a> {
         let (with_payloads, clock) = (request.payloads, Arc::clone(&self.history.gateway.clock));
         let turn = Arc::clone(&self.history.search_turn).lock_owned().await;
         // An expression may parse megabytes.
-        let filtering = tokio::task::spawn_blocking(move || {
+        let filtering = base::blocking::run(move || {
             let _turn = turn;
             answer_with_matches(candidates, filter, &gateway, with_payloads, &*clock)
         });

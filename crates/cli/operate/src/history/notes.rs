@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, io};
 
-use crate::{events::one_line, process::Client};
+use crate::{events::one_line, process::Client, terminal::count_events};
 use command::Streams;
 use ops::admin::history::{Progress, Selection};
 
@@ -11,7 +11,10 @@ use ops::admin::history::{Progress, Selection};
 pub(crate) struct Notes {
     /// Pods whose beginning was checked, and damage that was printed.
     told: BTreeSet<String>,
-    pub(crate) has_damage: bool,
+    /// True if a file lacks events, or a history `is_late`.
+    pub(crate) has_gaps: bool,
+    /// True if a history hadn't caught up with its journal.
+    pub(crate) is_late: bool,
     failures: u64,
     first_failure: Option<String>,
     /// Reasons for which an event may be missing, which only an empty result prints.
@@ -50,8 +53,15 @@ impl Notes {
         self.explanations.extend(
             refusals.map(|it| format!("{gateway} has refused requests, which aren't kept: {it}")),
         );
-        for damage in progress.damage {
-            self.has_damage = true;
+        let late = (progress.unsearched > 0).then(|| {
+            format!(
+                "the newest {} of {ingestor} weren't searched, since the history hasn't caught up: try again in a moment",
+                count_events(usize::try_from(progress.unsearched).unwrap_or(usize::MAX))
+            )
+        });
+        self.is_late |= late.is_some();
+        for damage in progress.damage.into_iter().chain(late) {
+            self.has_gaps = true;
             let warning = format!("warning: in {gateway}, {damage}");
             if self.told.insert(warning.clone()) {
                 writeln!(streams.err, "{warning}")?;

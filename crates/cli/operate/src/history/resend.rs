@@ -137,7 +137,7 @@ impl Run {
     }
 
     fn exit_code(&self) -> Exit {
-        let is_complete = self.unseen.is_empty() && !self.notes.has_damage;
+        let is_complete = self.unseen.is_empty() && !self.notes.has_gaps;
         Exit::from_success(is_complete && self.exit == Exit::Success)
     }
 

@@ -177,6 +177,10 @@ impl<'a> Change<'a> {
         finder.since = selection.since;
         selection.ingestor.clone_from(&finder.ingestor);
         self.make_plan(&mut finder, selection, streams).await?;
+        if finder.report.is_history_late() {
+            let why = "nothing was changed, since the choice of events depends on a history that hasn't caught up: run the command again";
+            return Err(why.to_owned().into());
+        }
         for (why, count) in &self.plan.left_out {
             note_left_out(*why, *count, streams)?;
         }

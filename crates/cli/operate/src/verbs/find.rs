@@ -78,7 +78,12 @@ impl Report {
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.left_out.is_empty() && !self.notes.values().any(|it| it.has_damage)
+        self.left_out.is_empty() && !self.notes.values().any(|it| it.has_gaps)
+    }
+
+    /// Returns whether a search has missed the newest events of a history.
+    pub(super) fn is_history_late(&self) -> bool {
+        self.notes.values().any(|it| it.is_late)
     }
 
     pub(super) fn print_failures(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {

@@ -61,8 +61,11 @@ impl Finder {
     ) -> Result<MergedEvents, Failure> {
         let candidates = self.candidates(id, streams).await?.0;
         let Some(first) = candidates.keys().next() else {
-            self.explain_empty_result(streams)?;
             let namespace = &self.namespace.name;
+            if self.report.is_history_late() {
+                return Err(format!("cannot tell yet whether the namespace {namespace} has an event {id}: try again in a moment").into());
+            }
+            self.explain_empty_result(streams)?;
             return Err(format!(
                 "found no event {id} in the namespace {namespace}. `zen-fabric get events -n {namespace} --contains {id}` also searches payloads"
             ).into());

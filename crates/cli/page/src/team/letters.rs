@@ -38,10 +38,12 @@ impl Call {
         server: &TeamServer,
         name: LetterName,
     ) -> Result<Done, ErrorResponse> {
-        let (_turn, events) = (
-            server.shared.letter_turn.lock().await,
-            &server.parts.dead_letters,
-        );
+        let events = &server.parts.dead_letters;
+        let _turn = if self.route.is_change() {
+            None
+        } else {
+            Some(server.shared.letter_turn.lock().await)
+        };
         let letter = events.find_within(&self.scope, name).await?;
         let mut done = if self.route == Route::Replay {
             // Its `ids` are ignored: only the path selects.

@@ -6,7 +6,6 @@ use axum::http::StatusCode;
 use tokio::sync::OwnedMutexGuard;
 
 use super::route::Route;
-use api::session::Level;
 use base::{
     locks::NamespaceLocks,
     pool::{self, FairPool},
@@ -76,7 +75,7 @@ impl Permit {
         let bytes = u32::try_from(bytes).ok().filter(|it| *it <= MAX_BYTES / 2);
         let pool = &self.limits.answer_bytes;
         let taken = bytes.and_then(|bytes| pool.try_take_in(&self.namespace_uid, bytes));
-        if taken.is_none() && route.level() != Level::Resend {
+        if taken.is_none() && !route.is_change() {
             return Err(too_many("bytes of answers"));
         }
         self.held.extend(taken);

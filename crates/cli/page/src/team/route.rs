@@ -73,6 +73,11 @@ impl Route {
         }
     }
 
+    /// Returns whether the route writes to the journal, and so waits for a commit.
+    pub(super) const fn is_change(self) -> bool {
+        matches!(self.level(), Level::Resend)
+    }
+
     /// Returns whether the route reads from disk, so that a namespace has only one such request at work.
     pub(super) const fn takes_turns(self) -> bool {
         !matches!(self, Self::Traffic | Self::Live)

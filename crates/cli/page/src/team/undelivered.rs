@@ -10,8 +10,8 @@ use ops::{admin::events::ErrorResponse, undelivered::ChangeResult};
 impl Call {
     pub(super) async fn undelivered(&self, server: &TeamServer) -> Result<Done, ErrorResponse> {
         let events = Undelivered::new(server.history()?, &server.parts.dead_letters, &self.scope);
-        let _turn = server.shared.letter_turn.lock().await;
         if self.route == Route::Undelivered {
+            let _turn = server.shared.letter_turn.lock().await;
             let answer = events.list(&self.json()?).await?;
             return Done::new(&answer, answer.events.len());
         }

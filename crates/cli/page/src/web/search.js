@@ -24,7 +24,7 @@ export const WITH_FAILURES = 'failures';
 export class Search {
   /** @type {KeptEvent[]} */
   events = [];
-  /** Sentences about damaged files, and about a failing expression. @type {Set<string>} */
+  /** Sentences about damaged files, late histories and a failing expression. @type {Set<string>} */
   warnings = new Set();
   /** Number of calls of `loadMore`. */
   pages = 0;
@@ -121,7 +121,11 @@ export class Search {
     source.isDone ||= !answer || answer.progress.next === null;
     if (!answer) return;
     [source.fetched, source.progress] = [answer.events.filter(event => this.#isWanted(event)), answer.progress];
-    const { damage, firstFailure } = answer.progress;
+    const { damage, firstFailure, unsearched } = answer.progress;
+    if (unsearched)
+      this.warnings.add(
+        `The history in ${source.gateway} hasn’t caught up, so the newest events are missing. Search again.`,
+      );
     for (const text of damage) this.warnings.add(`In ${source.gateway}, ${text}`);
     if (firstFailure && !this.#hasFailure)
       this.warnings.add(`The expression fails on some events, such as ${firstFailure}`);

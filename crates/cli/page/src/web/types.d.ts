@@ -164,6 +164,7 @@ export interface Progress {
   firstFailure: string | null;
   refusedRequests?: string[];
   incomplete?: boolean;
+  unsearched?: number;
 }
 
 export interface Found {

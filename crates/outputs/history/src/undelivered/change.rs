@@ -8,7 +8,7 @@ use futures::future::join_all;
 use super::{TIME_SLICE, Undelivered};
 use crate::{Refusal, search::MAX_BYTES};
 use api::destination::DestinationReason;
-use base::{Letter, Position, QueueId, RecordId};
+use base::{IngestorUid, Letter, Position, QueueId, RecordId};
 use delivery::attempts::AttemptLine;
 use journal::{DeadLetter, SubscriptionError};
 use ops::{
@@ -24,6 +24,15 @@ use ops::{
 const LETTER_GROUP: usize = 128;
 
 const NO_ROOM: &str = "the namespace's quota for dead letters is full: retry some, or ask an administrator to run `zen-fabric events discard --dead-letters-only`";
+
+/// An event that is about to be cancelled, without its body.
+struct WaitingCopy<'q> {
+    queue: &'q QueueId,
+    ingestor: IngestorUid,
+    position: Position,
+    body_bytes: usize,
+    line: AttemptLine,
+}
 
 /// Returns the first ids of a request, as far as they are those of waiting events.
 fn leading_records(request: &ChangeRequest) -> Result<Vec<RecordId>, Refusal> {
@@ -52,19 +61,31 @@ impl Undelivered<'_> {
     pub async fn cancel(&self, request: &ChangeRequest) -> Result<ChangeAnswer, Refusal> {
         let (clock, queues) = (&self.history.gateway.clock, self.filled_queues());
         let deadline = clock.instant() + TIME_SLICE;
-        let mut answer = ChangeAnswer::default();
+        let (mut cancellations, mut bytes) = (Vec::new(), 0);
         for record in leading_records(request)? {
-            let result = match self.queue_of(record, &queues) {
-                Some(queue) => self.give_up(queue, record.position).await,
-                None => Ok(ChangeResult::Gone),
-            };
-            let result = result.unwrap_or_else(|error| ChangeResult::Refused(error.to_string()));
-            answer.results.push(result);
-            if clock.instant() >= deadline {
+            let waiting = self.read_waiting_copy(record, &queues).await;
+            bytes += waiting
+                .iter()
+                .flatten()
+                .map(|it| it.body_bytes)
+                .sum::<usize>();
+            cancellations.push(async move {
+                let result = match waiting {
+                    Ok(Some(waiting)) => self.give_up(waiting).await,
+                    Ok(None) => Ok(ChangeResult::Gone),
+                    Err(error) => Err(error),
+                };
+                result.unwrap_or_else(|error| ChangeResult::Refused(error.to_string()))
+            });
+            if bytes >= MAX_BYTES || clock.instant() >= deadline {
                 break;
             }
         }
-        Ok(answer)
+        Ok(ChangeAnswer {
+            // Side by side, so that they share a commit.
+            results: join_all(cancellations).await,
+            ..ChangeAnswer::default()
+        })
     }
 
     /// Returns the one of `queues` in which an event waits that the namespace may see.
@@ -137,41 +158,60 @@ impl Undelivered<'_> {
         }
     }
 
-    async fn give_up(
+    /// `None`: the event doesn't wait in one of `queues`.
+    async fn read_waiting_copy<'q>(
         &self,
-        queue: &QueueId,
-        position: Position,
-    ) -> Result<ChangeResult, SubscriptionError> {
-        let (history, queues) = (self.history, &self.history.gateway.queues);
-        let copy = queues.read(queue, &[position]).await?.pop().flatten();
-        let Some((copy, (ingestor, destination))) = copy.zip(queue.split_forward_queue()) else {
-            return Ok(ChangeResult::Gone);
+        record: RecordId,
+        queues: &'q [QueueId],
+    ) -> Result<Option<WaitingCopy<'q>>, SubscriptionError> {
+        let (gateway, position) = (&self.history.gateway, record.position);
+        let Some(queue) = self.queue_of(record, queues) else {
+            return Ok(None);
         };
+        let copy = gateway
+            .queues
+            .read(queue, &[position])
+            .await?
+            .pop()
+            .flatten();
+        let parts = copy.zip(queue.split_forward_queue());
+        Ok(parts.map(|(copy, (ingestor, destination))| WaitingCopy {
+            queue,
+            ingestor,
+            position,
+            body_bytes: copy.body.len(),
+            // The number 0 says that this was no attempt.
+            line: AttemptLine::begin(&copy, destination, 0, gateway.clock.now()),
+        }))
+    }
+
+    async fn give_up(&self, copy: WaitingCopy<'_>) -> Result<ChangeResult, SubscriptionError> {
+        let (history, queues) = (self.history, &self.history.gateway.queues);
         let message = format!("cancelled by {}", self.scope.user);
         let letter = Letter {
             index: 0,
             reason: DestinationReason::Skipped.as_str().into(),
             message: message.clone(),
         };
-        queues.give_up(queue, position, letter).await?;
-        if self.accepted_at(queue, position).is_some() {
+        queues.give_up(copy.queue, copy.position, letter).await?;
+        if self.accepted_at(copy.queue, copy.position).is_some() {
             return Ok(ChangeResult::Refused(NO_ROOM.to_owned()));
         }
         // Without a dead letter, it was sent at the same moment.
-        if queues.is_replayed(position).is_none() {
+        if queues.is_replayed(copy.position).is_none() {
             return Ok(ChangeResult::Gone);
         }
-        let state = history.gateway.ingestors.facts(&ingestor);
+        let state = history.gateway.ingestors.facts(&copy.ingestor);
         if history.options.max_bytes > 0 && state.is_some_and(|it| it.keep_for.is_some()) {
-            // The outcome must outlast the dead letter. The number 0 says that this was no attempt.
+            // The outcome must outlast the dead letter.
             let line = AttemptLine {
                 error: Some(message),
                 gave_up: true,
-                ..AttemptLine::begin(&copy, destination, 0, history.gateway.clock.now())
+                ..copy.line
             };
             history
                 .attempts
-                .add(&self.scope.namespace, &ingestor, &line);
+                .add(&self.scope.namespace, &copy.ingestor, &line);
         }
         Ok(ChangeResult::Done)
     }

@@ -107,6 +107,17 @@ pub struct Progress {
     /// True if the Ingestor has no history, and the events are those few that the gateway has in memory.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub incomplete: bool,
+    /// Number of the newest events that the search has missed, because the history hasn't caught up with the journal.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub unsearched: u64,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+const fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// An event of the history, as `zen-fabric history` prints it.

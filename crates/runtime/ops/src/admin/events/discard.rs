@@ -1,8 +1,9 @@
 //! Deletes the waiting events and the dead letters of one Destination.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, time::Instant};
 
 use axum::{Json, body::Bytes, extract::State, http::StatusCode};
+use futures::{StreamExt as _, stream};
 use tracing::warn;
 
 use super::{ErrorResponse, Events, TIME_PER_REQUEST, parse_request};
@@ -11,6 +12,10 @@ use base::{
     HISTORY_QUEUE, Millis, Position, QueueId,
     time::{Clock as _, SystemClock},
 };
+use journal::{SubscriptionError, forward::ForwardQueues};
+
+/// Number of queues whose events are discarded side by side, so that they share commits. Each takes a thread meanwhile.
+const PARALLEL_QUEUES: usize = 32;
 
 /// Returns the namespace and the name in a request's `destination`.
 pub(super) fn split_destination(destination: &str) -> Result<(&str, &str), ErrorResponse> {
@@ -63,13 +68,13 @@ pub(super) async fn discard(
     });
     let letters: HashMap<_, _> = queues.letter_counts().into_iter().collect();
     let deadline = SystemClock.instant() + TIME_PER_REQUEST;
-    for (queue, tally) in queues
-        .tallies()
-        .iter()
-        .filter(|(queue, _)| events.is_queue_of(queue, (namespace, name)))
-    {
-        let unreplayed = letters.get(queue).map_or(0, |counts| counts.unreplayed);
-        let replayed = queues.replayed_letter_count(queue);
+    let mut discards = Vec::new();
+    for (queue, tally) in queues.tallies() {
+        if !events.is_queue_of(&queue, (namespace, name)) {
+            continue;
+        }
+        let unreplayed = letters.get(&queue).map_or(0, |counts| counts.unreplayed);
+        let replayed = queues.replayed_letter_count(&queue);
         let backlog = if request.dead_letters_only {
             0
         } else {
@@ -79,30 +84,48 @@ pub(super) async fn discard(
             answer.events += backlog;
             answer.dead_letters += unreplayed;
             answer.replayed_dead_letters += replayed;
-            continue;
+        } else if backlog + unreplayed + replayed > 0 {
+            discards.push(discard_queue(&*queues, queue, &request, deadline));
         }
-        let mut is_done = backlog == 0 && unreplayed == 0 && replayed == 0;
-        while !is_done && SystemClock.instant() < deadline {
-            let discarding = if request.dead_letters_only {
-                queues.discard_letters(queue, Millis(answer.up_to.cast_signed()))
-            } else {
-                queues.discard(queue, Position(answer.up_to))
-            };
-            let discarded = discarding.await.map_err(|error| {
-                let detail = format!("discard the events of {namespace}/{name}: {error}. Some may be gone: run the command again");
-                ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, detail)
-            })?;
-            answer.events += discarded.events;
-            answer.dead_letters += discarded.dead_letters;
-            is_done = discarded.is_complete;
-        }
-        let replayed_left = queues.replayed_letter_count(queue);
-        answer.replayed_dead_letters += replayed.saturating_sub(replayed_left);
-        answer.is_complete &= is_done;
+    }
+    let mut discards = stream::iter(discards).buffer_unordered(PARALLEL_QUEUES);
+    while let Some(of_queue) = discards.next().await {
+        let of_queue = of_queue.map_err(|error| {
+            let detail = format!("discard the events of {namespace}/{name}: {error}. Some may be gone: run the command again");
+            ErrorResponse(StatusCode::SERVICE_UNAVAILABLE, detail)
+        })?;
+        answer.events += of_queue.events;
+        answer.dead_letters += of_queue.dead_letters;
+        answer.replayed_dead_letters += of_queue.replayed_dead_letters;
+        answer.is_complete &= of_queue.is_complete;
     }
     let total = answer.events + answer.dead_letters + answer.replayed_dead_letters;
     if request.up_to.is_some() && total > 0 {
         warn!(%namespace, destination = %name, events = answer.events, dead_letters = answer.dead_letters, replayed_dead_letters = answer.replayed_dead_letters, "events were discarded on request");
     }
     Ok(Json(answer))
+}
+
+/// Discards what `request` names of one queue, until that is done or the `deadline` has passed.
+async fn discard_queue(
+    queues: &dyn ForwardQueues,
+    queue: QueueId,
+    request: &wire::Discard,
+    deadline: Instant,
+) -> Result<wire::Discarded, SubscriptionError> {
+    let (mut total, up_to) = (wire::Discarded::default(), request.up_to.unwrap_or(0));
+    let replayed = queues.replayed_letter_count(&queue);
+    while !total.is_complete && SystemClock.instant() < deadline {
+        let discarding = if request.dead_letters_only {
+            queues.discard_letters(&queue, Millis(up_to.cast_signed()))
+        } else {
+            queues.discard(&queue, Position(up_to))
+        };
+        let discarded = discarding.await?;
+        total.events += discarded.events;
+        total.dead_letters += discarded.dead_letters;
+        total.is_complete = discarded.is_complete;
+    }
+    total.replayed_dead_letters = replayed.saturating_sub(queues.replayed_letter_count(&queue));
+    Ok(total)
 }
