@@ -1,12 +1,15 @@
 //! Repeats requests to the store until their outcome is known, and remembers what goes wrong.
 
+mod waits;
+
 use std::{
     collections::BTreeMap,
+    future::pending,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use base::{backoff::doubled, time::Clock};
+use base::{backoff::doubled, mistakes::is_planted};
 use bytes::Bytes;
 use object_store::{PutMode, UpdateVersion};
 use parking_lot::Mutex;
@@ -14,10 +17,13 @@ use prometheus::IntCounterVec;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
+pub(crate) use self::waits::{OpenRequest, SMALL_OVERDUE_AFTER, overdue_after};
+use self::waits::{SMALL_BYTES, Waits};
 use crate::{
     Bucket,
     failure::Failure,
     objects::{Listed, Object, Objects, Request},
+    pulse::Pulse,
 };
 
 /// Timeout of a small request. Each MiB adds as much again.
@@ -64,8 +70,9 @@ pub(crate) enum Written {
 pub(crate) struct Client {
     objects: Arc<dyn Objects>,
     url: String,
-    clock: Arc<dyn Clock>,
+    pulse: Pulse,
     requests: IntCounterVec,
+    waits: Arc<Mutex<Waits>>,
     trouble: Mutex<Trouble>,
 }
 
@@ -79,18 +86,29 @@ struct Trouble {
 }
 
 impl Client {
-    pub(crate) fn new(bucket: &Bucket, clock: Arc<dyn Clock>, requests: IntCounterVec) -> Self {
+    pub(crate) fn new(bucket: &Bucket, pulse: Pulse, requests: IntCounterVec) -> Self {
         Self {
             objects: Arc::clone(&bucket.objects),
             url: bucket.url.trim_end_matches('/').to_owned(),
-            clock,
+            pulse,
             requests,
+            waits: Arc::default(),
             trouble: Mutex::default(),
         }
     }
 
     pub(crate) fn problem(&self) -> Option<String> {
         self.trouble.lock().problems.values().next().cloned()
+    }
+
+    /// Returns whether a request has had no outcome for too long, whatever the reason.
+    pub(crate) fn has_overdue_request(&self) -> bool {
+        self.waits.lock().has_overdue_request(&self.pulse)
+    }
+
+    /// Begins a request of about `bytes`, which may take several attempts.
+    pub(crate) fn begin(&self, bytes: u64) -> OpenRequest {
+        OpenRequest::new(&self.waits, self.pulse.clock.instant(), bytes)
     }
 
     /// Reads a small object, with one attempt.
@@ -151,6 +169,7 @@ impl Client {
         let condition = |it: Option<&Object>| {
             it.map_or(PutMode::Create, |it| PutMode::Update(it.version.clone()))
         };
+        let _open = self.begin(bytes.len() as u64);
         let mut mode = condition(previous);
         let mut refusals = 0;
         loop {
@@ -173,6 +192,47 @@ impl Client {
             }
             sleep(doubled(FIRST_PAUSE, refusals, LONGEST_PAUSE)).await;
             refusals += 1;
+        }
+    }
+
+    /// Creates a commit's object, as [`Client::write_if`] does. A small one is sent a second time if it is slow, and
+    /// the first success decides. A head must never be written so: GCS takes one write of an object a second.
+    pub(crate) async fn create_commit(&self, name: &str, bytes: Bytes) -> Written {
+        let writing = self.write_if(name, bytes.clone(), None);
+        if bytes.len() as u64 >= SMALL_BYTES || is_planted("NoEarlyRepeat") {
+            return writing.await;
+        }
+        let (began_at, repeat_after) =
+            (self.pulse.clock.instant(), self.waits.lock().repeat_after());
+        let repeating = async {
+            sleep(repeat_after).await;
+            match self.try_create(name, bytes).await {
+                Some(object) => Written::Yes(object),
+                None => pending().await,
+            }
+        };
+        let written = tokio::select! {
+            biased;
+            written = writing => written,
+            written = repeating => written,
+        };
+        let took = self.pulse.waited_since(began_at);
+        self.waits.lock().note_small_commit(took);
+        written
+    }
+
+    /// Makes one attempt to create an object. Returns it if it has these bytes afterwards, whoever has sent them.
+    async fn try_create(&self, name: &str, bytes: Bytes) -> Option<Object> {
+        let request = self.objects.put(name, bytes.clone(), PutMode::Create);
+        let limit = time_limit(bytes.len() as u64, 0);
+        match self.attempt(Operation::Put, name, limit, request).await {
+            Ok(Some(version)) => Some(Object { bytes, version }),
+            Ok(None) => self
+                .try_get(name)
+                .await
+                .ok()?
+                .filter(|it| it.bytes == bytes),
+            Err(_) => None,
         }
     }
 
@@ -203,7 +263,7 @@ impl Client {
         bytes: u64,
         request: impl Fn() -> Request<'a, T>,
     ) -> T {
-        let mut failures = 0;
+        let (_open, mut failures) = (self.begin(bytes), 0);
         loop {
             let limit = time_limit(bytes, failures);
             if let Ok(answer) = self.attempt(operation, name, limit, request()).await {
@@ -247,7 +307,7 @@ impl Client {
 
     fn note_failure(&self, operation: Operation, name: &str, failure: &Failure) {
         let problem = format!("cannot {} {}/{name}: {failure}", operation.name(), self.url);
-        let now = self.clock.instant();
+        let now = self.pulse.clock.instant();
         let mut trouble = self.trouble.lock();
         if trouble.logged_at.is_none_or(|at| now >= at + LOG_EVERY) {
             warn!(problem, "a request to the store has failed");

@@ -96,7 +96,8 @@ impl Volume {
         let mut state = self.state.lock();
         loop {
             self.check()?;
-            if state.backlog.stored_changes >= changes {
+            // A simulation waits by `commit` instead.
+            if state.backlog.stored_changes >= changes || base::blocking::is_inline() {
                 return Ok(());
             }
             self.progress_for_threads.wait(&mut state);
@@ -138,6 +139,29 @@ impl Volume {
         if let Some(left) = left.filter(|_| self.check().is_ok()) {
             self.progress_for_threads.wait_for(&mut state, left);
         }
+    }
+
+    /// Like [`Volume::wait_for_turn`], for a task.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) async fn turn(&self) -> Result<(), Fault> {
+        let turn = async {
+            loop {
+                let progress = self.progress_for_tasks.notified();
+                if !self.state.lock().backlog.is_open {
+                    break;
+                }
+                progress.await;
+            }
+            let began_at = self.state.lock().backlog.began_at;
+            if let Some(at) = began_at {
+                (self
+                    .context
+                    .sleep_until(at + self.context.settings.interval))
+                .await;
+            }
+            Ok(())
+        };
+        self.unless_aborted(turn).await
     }
 
     /// Returns the files as they are after the next commit, once that is in the store.
@@ -218,10 +242,11 @@ impl Volume {
         let object = object.map_err(Fault::Failed)?;
         drop(encoded);
         let began_at = context.now();
-        self.lease.set_open_commit(Some(began_at));
+        self.lease
+            .set_open_commit(Some((began_at, object.len() as u64)));
         if planted!(CommitOverwrites) {
             context.client.overwrite(&name, &object).await;
-        } else if let Written::No(_) = context.client.write_if(&name, object, None).await
+        } else if let Written::No(_) = context.client.create_commit(&name, object).await
             && !planted!(RefusalMeansStored)
         {
             return Err(Fault::Fenced);

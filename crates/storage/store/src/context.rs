@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     Host, Settings, cache::Caches, client::Client, format::BLOCK_BYTES, keys::Keys,
-    metrics::Metrics,
+    metrics::Metrics, pulse::Pulse,
 };
 
 /// Number of requests that one restore or checkpoint has open. 500 commits then take 16 round trips.
@@ -53,6 +53,7 @@ pub(crate) struct Context {
     pub(crate) caches: Arc<dyn Caches>,
     pub(crate) client: Client,
     pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) pulse: Pulse,
     pub(crate) metrics: Metrics,
     pub(crate) tasks: Tasks,
     /// For threads that must wait for a request.
@@ -94,7 +95,7 @@ pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send 
     if cfg!(test) && Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
         return work();
     }
-    match tokio::task::spawn_blocking(work).await {
+    match base::blocking::run(work).await {
         Ok(result) => result,
         Err(error) if error.is_panic() => resume_unwind(error.into_panic()),
         // The runtime is shutting down, and drops the caller next.

@@ -68,6 +68,6 @@ pub struct HeldJournal {
     pub history_disk: Arc<dyn Disk>,
     pub lease: Lease,
     /// Lets the simulation wait for commits without a thread.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) volume: Arc<crate::volume::Volume>,
 }

@@ -25,12 +25,13 @@ use self::jobs::Job;
 use crate::{
     Host, JournalState, JournalStatus, Settings, StartError, Status,
     cache::{CacheDir, Caches},
-    client::Client,
+    client::{Client, OpenRequest},
     context::{Context, Sizes, TRANSFER_BYTES},
     format::CheckpointId,
     head::{Head, Watch},
     metrics::Metrics,
     objects::Object,
+    pulse::Pulse,
     tenure::{RELEASE_WITHIN, Tenure},
 };
 
@@ -55,6 +56,9 @@ struct View {
     /// What would refuse a start now.
     objection: Option<String>,
     has_held_own: bool,
+    has_read_heads: bool,
+    /// Open from an attempt to read the own journal's head until one succeeds.
+    own_head_read: Option<OpenRequest>,
 }
 
 #[derive(Default)]
@@ -70,7 +74,7 @@ struct Journal {
     retried_at: Option<Instant>,
     /// The last epoch that this gateway has held, and has ended. Nobody serves a head that still has it.
     ended_epoch: Option<u64>,
-    /// Why this gateway didn't take the journal, or gave it up.
+    /// Why this gateway didn't take the journal, or gave it up. It stays until the journal is open again.
     problem: Option<String>,
 }
 
@@ -115,16 +119,17 @@ impl Keeper {
         tasks: &Tasks,
     ) -> prometheus::Result<Self> {
         let metrics = Metrics::register(registry)?;
-        let requests = metrics.requests.clone();
+        let (requests, pulse) = (metrics.requests.clone(), Pulse::new(Arc::clone(&clock)));
         let shared = Arc::new(Shared {
             had_own_cache: caches.exists(&settings.own_journal),
             context: Arc::new(Context {
-                client: Client::new(&settings.bucket, Arc::clone(&clock), requests),
+                client: Client::new(&settings.bucket, pulse.clone(), requests),
                 settings,
                 sizes,
                 host,
                 caches,
                 clock,
+                pulse,
                 metrics,
                 tasks: tasks.clone(),
                 runtime: Handle::current(),
@@ -136,10 +141,14 @@ impl Keeper {
         });
         let (watching, stop) = (Arc::clone(&shared), tasks.token());
         tasks.spawn("store keeper", async move {
-            if let Some(refusal) = stop.run_until_cancelled(watching.watch_heads()).await {
-                watching.view.lock().objection = Some(refusal.to_string());
-                watching.refusal.send_replace(Some(refusal));
-            }
+            let refusal = tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                never = watching.context.pulse.run() => never,
+                refusal = watching.watch_heads() => refusal,
+            };
+            watching.view.lock().objection = Some(refusal.to_string());
+            watching.refusal.send_replace(Some(refusal));
         });
         Ok(Self(shared))
     }
@@ -163,6 +172,18 @@ impl Keeper {
 
     pub fn status(&self) -> Status {
         self.0.status()
+    }
+
+    /// Returns whether the store works, and nothing is known against the gateway's own journal. If that takes no
+    /// events, it is then on its way: from an adopter, or through its restore.
+    pub fn expects_own_journal(&self) -> bool {
+        self.0.expects_own_journal(&self.0.view.lock())
+    }
+
+    /// Returns whether this gateway has failed to restore or run its own journal, and hasn't opened it since.
+    pub fn has_own_journal_failed(&self) -> bool {
+        let (view, own) = (self.0.view.lock(), &self.0.context.settings.own_journal);
+        view.journals.get(own).is_some_and(Journal::has_failed)
     }
 
     /// Tells the other gateways that this one will release its journals, and takes no more.
@@ -198,6 +219,18 @@ impl Keeper {
 }
 
 impl Shared {
+    fn expects_own_journal(&self, view: &View) -> bool {
+        let is_troubled = |own: &Journal| {
+            own.has_failed() || own.tenure().is_some_and(|it| it.lease.is_stalled())
+        };
+        let own = view.journals.get(&self.context.settings.own_journal);
+        view.has_read_heads
+            && view.objection.is_none()
+            && !own.is_some_and(is_troubled)
+            && self.twin_problem(view).is_none()
+            && !self.context.client.has_overdue_request()
+    }
+
     /// Returns a problem if a living gateway of this one's name holds its journal. That one never hands it back.
     fn twin_problem(&self, view: &View) -> Option<String> {
         let settings = &self.context.settings;
@@ -248,6 +281,15 @@ impl Shared {
 impl Journal {
     fn tenure(&self) -> Option<&Arc<Tenure>> {
         self.job.as_ref()?.tenure.as_ref()
+    }
+
+    fn is_open(&self) -> bool {
+        self.tenure().is_some_and(|it| it.stack().is_some())
+    }
+
+    fn has_failed(&self) -> bool {
+        let has_bad_head = self.sighting.as_ref().is_some_and(|it| it.head.is_err());
+        (self.problem.is_some() || has_bad_head) && !self.is_open()
     }
 
     /// Describes the journal as if no stack of it were open. `None`: it has no head.

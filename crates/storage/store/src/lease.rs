@@ -1,22 +1,25 @@
-//! Tells a journal's stack whether another gateway may have replaced it.
+//! Tells a journal's stack whether another gateway may have replaced it, and whether the store stalls.
 
 use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use base::time::Clock;
 use parking_lot::Mutex;
 
-use crate::head::{LEASE, RENEW_EVERY};
+use crate::{
+    client::{SMALL_OVERDUE_AFTER, overdue_after},
+    head::{LEASE, RENEW_EVERY},
+    pulse::Pulse,
+};
 
-/// Age of an open commit from which new events go elsewhere. Senders such as GitHub wait 10 s for an answer.
-const SLOW_COMMIT: Duration = Duration::from_secs(3);
+/// Age of an open write of the head from which a large commit isn't slow because of its size. It allows one retry.
+const SLOW_HEAD: Duration = Duration::from_millis(1_500);
 
 /// The time for which no other gateway takes a journal. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Lease {
-    clock: Arc<dyn Clock>,
+    pulse: Pulse,
     times: Arc<Mutex<Times>>,
 }
 
@@ -24,14 +27,16 @@ pub struct Lease {
 struct Times {
     /// When the last successful write of the head was first attempted.
     renewed_at: Option<Instant>,
-    commit_open_since: Option<Instant>,
+    renewing_since: Option<Instant>,
+    /// Start and bytes of the commit that is being uploaded.
+    open_commit: Option<(Instant, u64)>,
     has_ended: bool,
 }
 
 impl Lease {
-    pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(pulse: Pulse) -> Self {
         let times = Arc::default();
-        Self { clock, times }
+        Self { pulse, times }
     }
 
     /// Returns whether the stack may begin a request to a receiver.
@@ -39,11 +44,24 @@ impl Lease {
         self.is_younger_than(LEASE)
     }
 
-    /// Returns whether the journal should get new events: the lease is valid, and no commit has been open for 3 s.
+    /// Returns whether the journal should get new events: the lease is valid, and the store doesn't stall.
     pub fn is_available(&self) -> bool {
-        let open_since = self.times.lock().commit_open_since;
-        let is_slow = open_since.is_some_and(|since| self.age(since) >= SLOW_COMMIT);
-        self.is_valid() && (!is_slow || planted!(AvailableWhileSlow))
+        self.is_valid() && (!self.is_stalled() || planted!(AvailableWhileSlow))
+    }
+
+    /// Returns whether a commit is overdue for its size.
+    pub(crate) fn is_stalled(&self) -> bool {
+        let times = self.times.lock();
+        let Some((since, bytes)) = times.open_commit.filter(|_| !times.has_ended) else {
+            return false;
+        };
+        let is_slow = |since| self.pulse.waited_since(since) >= SLOW_HEAD;
+        let limit = if times.renewing_since.is_some_and(is_slow) {
+            SMALL_OVERDUE_AFTER
+        } else {
+            overdue_after(bytes)
+        };
+        self.pulse.waited_since(since) >= limit
     }
 
     /// Returns whether no renewal is overdue, which shows that the store takes writes.
@@ -55,12 +73,17 @@ impl Lease {
         self.times.lock().renewed_at
     }
 
-    pub(crate) fn renew(&self, first_attempt: Instant) {
-        self.times.lock().renewed_at = Some(first_attempt);
+    pub(crate) fn begin_renewal(&self, now: Instant) {
+        self.times.lock().renewing_since = Some(now);
     }
 
-    pub(crate) fn set_open_commit(&self, since: Option<Instant>) {
-        self.times.lock().commit_open_since = since;
+    pub(crate) fn renew(&self, first_attempt: Instant) {
+        let mut times = self.times.lock();
+        (times.renewed_at, times.renewing_since) = (Some(first_attempt), None);
+    }
+
+    pub(crate) fn set_open_commit(&self, start_and_bytes: Option<(Instant, u64)>) {
+        self.times.lock().open_commit = start_and_bytes;
     }
 
     /// Ends the lease for good, whatever renewal succeeds later.
@@ -70,10 +93,7 @@ impl Lease {
 
     fn is_younger_than(&self, limit: Duration) -> bool {
         let times = self.times.lock();
-        !times.has_ended && times.renewed_at.is_some_and(|at| self.age(at) < limit)
-    }
-
-    fn age(&self, since: Instant) -> Duration {
-        self.clock.instant().saturating_duration_since(since)
+        let is_young = |at| self.pulse.clock.instant() < at + limit;
+        !times.has_ended && times.renewed_at.is_some_and(is_young)
     }
 }

@@ -45,9 +45,12 @@ mod lease;
 mod metrics;
 mod objects;
 mod probe;
+mod pulse;
 mod restore;
 mod status;
 mod tenure;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod volume;

@@ -6,7 +6,7 @@ use prometheus::{
 
 use crate::{JournalState, JournalStatus};
 
-/// Upper bounds in seconds: from a server on the same machine to the 3 s after which a journal is unavailable, and
+/// Upper bounds in seconds: from a server on the same machine to the 3 s for which a sender waits in a stall, and
 /// beyond. An alert compares the median with 0.1.
 const COMMIT_BUCKETS: &[f64] = &[
     0.005, 0.01, 0.025, 0.05, 0.075, 0.1, 0.15, 0.25, 0.5, 1.0, 3.0, 10.0,

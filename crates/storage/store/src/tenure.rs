@@ -20,7 +20,7 @@ use crate::{
     context::{Context, blocking, random_id},
     disk::StoredDisk,
     format::{head_name, wanted_name},
-    head::{Head, Phase, RENEW_EVERY},
+    head::{Head, Phase},
     objects::Object,
     volume::{Fault, Volume},
 };
@@ -31,6 +31,9 @@ const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 
 /// Time for a last write of the head. Without that write, the others wait for 10 s of silence.
 const LAST_WRITE_WITHIN: Duration = Duration::from_secs(2);
+
+/// Interval at which an adopter looks whether the journal's gateway wants it back. Senders wait there meanwhile.
+const WANTED_POLL: Duration = Duration::from_millis(500);
 
 /// Longest time from the request to release a journal until its tenure has ended.
 pub(crate) const RELEASE_WITHIN: Duration = CLOSE_WITHIN
@@ -63,7 +66,7 @@ impl Tenure {
         Arc::new(Self {
             context: Arc::clone(context),
             name: name.to_owned(),
-            lease: Lease::new(Arc::clone(&context.clock)),
+            lease: Lease::new(context.pulse.clone()),
             release: context.tasks.token().child_token(),
             written: watch::Sender::default(),
             wishes: watch::Sender::default(),
@@ -225,7 +228,7 @@ impl Tenure {
             journal_disk: disk(Area::Journal),
             history_disk: disk(Area::History),
             lease: self.lease.clone(),
-            #[cfg(test)]
+            #[cfg(any(test, feature = "testing"))]
             volume: Arc::clone(volume),
         });
         let opened = abort_if_slow(volume, self.release.cancelled(), opening).await;
@@ -275,7 +278,7 @@ impl Tenure {
             }
             let (name, epoch) = (wanted_name(&self.name), epoch.to_string());
             loop {
-                sleep(RENEW_EVERY).await;
+                sleep(WANTED_POLL).await;
                 let wanted = self.context.client.try_get(&name).await;
                 if matches!(wanted, Ok(Some(wanted)) if wanted.bytes == epoch) {
                     return;

@@ -31,7 +31,7 @@ impl Shared {
         found: Option<(Head, Object)>,
     ) {
         let tenure = Tenure::new(&self.context, name);
-        (journal.problem, journal.prefetched) = (None, None);
+        journal.prefetched = None;
         let (shared, owned_name, held) = (Arc::clone(self), name.to_owned(), Arc::clone(&tenure));
         let work = async move {
             let fault = held.run(found).await;
@@ -135,7 +135,7 @@ impl Shared {
         head: &Head,
         stop: &CancellationToken,
     ) -> Result<(), Fault> {
-        let no_lease = Lease::new(Arc::clone(&self.context.clock));
+        let no_lease = Lease::new(self.context.pulse.clone());
         let volume = Volume::open(&self.context, name, head, no_lease).await?;
         let load = volume.load_checkpoint(head.checkpoint.as_ref());
         let loaded = stop.run_until_cancelled(load).await;

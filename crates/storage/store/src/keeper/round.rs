@@ -18,8 +18,11 @@ use crate::{
     probe::check_conditions,
 };
 
-/// Pause between two reads of each head. A released journal waits half of that, on average.
-const READ_EVERY: Duration = Duration::from_secs(1);
+/// Pause between two reads of each head while the gateway waits for its own journal.
+const QUICK_PAUSE: Duration = Duration::from_millis(250);
+
+/// At other times the pause is so many of these: 1 s. A released journal waits half of that, on average.
+const QUICK_PAUSES_PER_ROUND: u32 = 4;
 
 /// Time between two listings of the heads. A listing costs as much as a dozen reads.
 const LIST_EVERY: Duration = Duration::from_secs(5);
@@ -74,7 +77,24 @@ impl Shared {
                 self.act(&round, may_create);
             }
             context.metrics.count_journals(&self.status().journals);
-            tokio::time::sleep(READ_EVERY).await;
+            self.pause().await;
+        }
+    }
+
+    async fn pause(&self) {
+        let (context, own) = (&self.context, &self.context.settings.own_journal);
+        for _ in 0..QUICK_PAUSES_PER_ROUND {
+            tokio::time::sleep(QUICK_PAUSE).await;
+            let view = self.view.lock();
+            if view
+                .journals
+                .get(own)
+                .is_some_and(|it| it.tenure().is_none())
+                && !context.leaving.is_cancelled()
+                && self.expects_own_journal(&view)
+            {
+                return;
+            }
         }
     }
 
@@ -85,6 +105,9 @@ impl Shared {
             let journals = &mut self.view.lock().journals;
             for name in listed.iter().chain([own]) {
                 journals.entry(name.clone()).or_default();
+            }
+            for open in journals.values_mut().filter(|it| it.is_open()) {
+                open.problem = None;
             }
             let unheld = journals.iter().filter(|(_, it)| it.tenure().is_none());
             unheld.map(|(name, _)| name.clone()).collect()
@@ -104,15 +127,23 @@ impl Shared {
             }
         }
         let is_known = |_: &String, it: &mut Journal| it.sighting.is_some() || it.job.is_some();
-        self.view.lock().journals.retain(is_known);
+        let mut view = self.view.lock();
+        view.journals.retain(is_known);
+        view.has_read_heads |= round.is_complete;
         round
     }
 
     /// Returns whether the head exists.
     async fn read_head(&self, name: &str) -> Result<bool, Failure> {
-        let result = self.context.client.try_get(&head_name(name)).await;
-        let (now, own) = (self.context.now(), &self.context.settings.own_journal);
-        let mut view = self.view.lock();
+        let (client, own) = (&self.context.client, &self.context.settings.own_journal);
+        if name == own {
+            let open_read = &mut self.view.lock().own_head_read;
+            open_read.get_or_insert_with(|| client.begin(0));
+        }
+        let result = client.try_get(&head_name(name)).await;
+        let (now, mut view) = (self.context.now(), self.view.lock());
+        view.own_head_read
+            .take_if(|_| name == own && result.is_ok());
         let own_tenure = view.journals.get(own).and_then(Journal::tenure);
         let is_well = name == own || own_tenure.is_some_and(|it| it.lease.is_valid());
         let journal = view.journals.entry(name.to_owned()).or_default();

@@ -83,6 +83,7 @@ impl Tenure {
         let json = serde_json::to_vec(head).map_err(|error| Fault::Failed(error.to_string()))?;
         // The others may count silence from the moment at which any attempt has arrived.
         let mut first_attempt = self.context.now();
+        self.lease.begin_renewal(first_attempt);
         let (client, name) = (&self.context.client, head_name(&self.name));
         let Written::Yes(object) = client.write_if(&name, json.into(), previous).await else {
             return Err(Fault::Fenced);

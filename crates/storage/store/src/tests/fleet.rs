@@ -9,12 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::{
-    Millis,
-    disk::Disk,
-    tasks::Tasks,
-    testing::{clock::RuntimeClock, disk::SimDisk},
-};
+use base::{Millis, disk::Disk, tasks::Tasks, testing::clock::RuntimeClock};
 use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -25,11 +20,10 @@ use super::{
     KEY,
     network::{Link, Store},
 };
+pub(super) use crate::testing::MemoryCaches;
 use crate::{
-    HeldJournal, Host, JournalState, Keeper, Settings, Stack, Usage,
-    cache::{Area, Caches},
-    context::Sizes,
-    head::{DiskSpace, LEASE},
+    HeldJournal, Host, JournalState, Keeper, Settings, Stack, Usage, cache::Caches, context::Sizes,
+    head::LEASE,
 };
 
 const LOG: &str = "journal/log";
@@ -39,44 +33,6 @@ const OTHER_FILES: [&str; 4] = ["journal/a", "journal/b", "history/a", "history/
 const PATIENCE: Duration = Duration::from_secs(3);
 
 type Files = BTreeMap<String, Vec<u8>>;
-
-#[derive(Default)]
-pub(super) struct MemoryCaches(pub(super) Mutex<BTreeMap<(String, &'static str), SimDisk>>);
-
-impl MemoryCaches {
-    /// Returns what a power cut leaves of the caches.
-    pub(super) fn after_power_cut(&self) -> Self {
-        let mut disks = self.0.lock().clone();
-        for disk in disks.values_mut() {
-            *disk = disk.fork();
-            disk.crash();
-        }
-        Self(Mutex::new(disks))
-    }
-}
-
-impl Caches for MemoryCaches {
-    fn open(&self, journal: &str, area: Area) -> io::Result<Arc<dyn Disk>> {
-        let mut disks = self.0.lock();
-        let seed = disks.len() as u64;
-        let disk = disks.entry((journal.to_owned(), area.name()));
-        Ok(Arc::new(disk.or_insert_with(|| SimDisk::new(seed)).clone()))
-    }
-
-    fn exists(&self, journal: &str) -> bool {
-        self.0.lock().keys().any(|(name, _)| name == journal)
-    }
-
-    fn remove(&self, journal: &str) -> io::Result<()> {
-        self.0.lock().retain(|(name, _), _| name != journal);
-        Ok(())
-    }
-
-    fn space_for(&self, _: &str) -> io::Result<DiskSpace> {
-        let (total, free) = (1 << 30, 1 << 29);
-        Ok(DiskSpace { total, free })
-    }
-}
 
 /// What all gateways have done, as only a simulation can know it.
 #[derive(Default)]

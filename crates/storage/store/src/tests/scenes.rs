@@ -204,6 +204,46 @@ async fn damage_stops_one_journal_until_it_is_repaired() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_gateway_expects_its_journal_only_while_the_store_could_return_it() {
+    let (fleet, [adopter, lost]) = fleet_of(["g0", "g1"]).await;
+    lost.kill();
+    fleet.run_for(15).await.unwrap();
+    // The adopter keeps the journal, because it hears nothing of the store for a while.
+    let until = fleet.store.clock.instant() + Duration::from_secs(4);
+    adopter.gateway.link.trouble.lock().cut = Some(until);
+    let owner = fleet.start("g1", empty());
+    assert!(!owner.keeper.expects_own_journal(), "it knows nothing yet");
+    fleet.run_for(2).await.unwrap();
+    assert!(owner.keeper.expects_own_journal() && !owner.serves("g1"));
+    for is_full in [false, true] {
+        let set_outage = |is_on: bool| {
+            let mut weather = fleet.store.weather.lock();
+            (weather.is_down, weather.is_full) = (is_on && !is_full, is_on && is_full);
+        };
+        set_outage(true);
+        fleet.run_for(5).await.unwrap();
+        assert!(!owner.keeper.expects_own_journal());
+        set_outage(false);
+        fleet.run_for(20).await.unwrap();
+        assert!(owner.keeper.expects_own_journal() && owner.serves("g1"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_never_expects_a_damaged_journal_while_it_retries() {
+    let (fleet, [lost]) = fleet_of(["g0"]).await;
+    lost.kill();
+    fleet.store.remove(&fleet.store.names_with("/checkpoint-"));
+    let pod = fleet.start("g0", empty());
+    fleet.run_for(15).await.unwrap();
+    for _ in 0..7_000 {
+        assert!(pod.keeper.has_own_journal_failed() && !pod.keeper.expects_own_journal());
+        fleet.run(Duration::from_millis(10)).await.unwrap();
+    }
+    assert_eq!(fleet.store.head("g0").epoch, 3, "it has tried twice");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_later_format_is_left_alone() {
     let (fleet, [pod]) = fleet_of(["g0"]).await;
     let head = Bytes::from(r#"{"format":2}"#);

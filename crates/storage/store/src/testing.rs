@@ -1,0 +1,189 @@
+//! Lets a simulation run real keepers on a store and caches in memory. It decides how long each request takes.
+
+use std::{collections::BTreeMap, fmt, io, sync::Arc};
+
+use base::{disk::Disk, tasks::Tasks, testing::disk::SimDisk, time::Clock};
+use bytes::Bytes;
+use futures::{FutureExt as _, future::BoxFuture};
+use object_store::{PutMode, UpdateVersion, memory::InMemory};
+use parking_lot::Mutex;
+use prometheus::Registry;
+
+use crate::{
+    Bucket, HeldJournal, Host, Keeper, Settings,
+    cache::{Area, Caches},
+    context::Sizes,
+    head::DiskSpace,
+    keys::Keys,
+    objects::{Listed, Object, Objects, Prefixed, Request},
+};
+
+const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+
+/// One direction of a request to the store.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Transfer<'a> {
+    /// Name of the object or folder.
+    pub name: &'a str,
+    pub is_put: bool,
+    /// False on the way to the store, where the request then takes effect.
+    pub is_response: bool,
+    pub bytes: usize,
+}
+
+/// One gateway's way to the store.
+pub trait Network: Send + Sync + 'static {
+    fn carry<'a>(&'a self, transfer: Transfer<'a>) -> BoxFuture<'a, ()>;
+}
+
+/// A bucket in memory. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub struct MemoryStore(Arc<InMemory>);
+
+struct Connection {
+    objects: Prefixed,
+    network: Arc<dyn Network>,
+}
+
+impl MemoryStore {
+    /// Returns the bucket as a gateway behind `network` sees it.
+    pub fn connect(&self, network: Arc<dyn Network>) -> Result<Bucket, String> {
+        let objects = Prefixed::new(Arc::<InMemory>::clone(&self.0), "fleet");
+        Ok(Bucket {
+            url: "s3://memory/fleet".to_owned(),
+            objects: Arc::new(Connection { objects, network }),
+            keys: Arc::new(Keys::parse(KEY)?),
+        })
+    }
+}
+
+impl Connection {
+    /// `put_bytes` is set for a write.
+    fn exchange<'a, T: Send + 'a>(
+        &'a self,
+        (name, put_bytes): (&str, Option<usize>),
+        request: Request<'a, T>,
+        response_bytes: fn(&T) -> usize,
+    ) -> Request<'a, T> {
+        let name = name.to_owned();
+        async move {
+            let transfer = |is_response, bytes| Transfer {
+                name: &name,
+                is_put: put_bytes.is_some(),
+                is_response,
+                bytes,
+            };
+            let network = &self.network;
+            network.carry(transfer(false, put_bytes.unwrap_or(0))).await;
+            let response = request.await?;
+            let bytes = response_bytes(&response);
+            network.carry(transfer(true, bytes)).await;
+            Ok(response)
+        }
+        .boxed()
+    }
+}
+
+impl Objects for Connection {
+    fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> Request<'_, Option<UpdateVersion>> {
+        let len = Some(bytes.len());
+        self.exchange((name, len), self.objects.put(name, bytes, mode), |_| 0)
+    }
+
+    fn get(&self, name: &str) -> Request<'_, Option<Object>> {
+        let len = |found: &Option<Object>| found.as_ref().map_or(0, |it| it.bytes.len());
+        self.exchange((name, None), self.objects.get(name), len)
+    }
+
+    fn list(&self, folder: &str) -> Request<'_, Vec<Listed>> {
+        self.exchange((folder, None), self.objects.list(folder), |_| 0)
+    }
+
+    fn delete(&self, names: &[String]) -> Request<'_, ()> {
+        self.exchange(("", None), self.objects.delete(names), |()| 0)
+    }
+}
+
+/// The caches of one gateway, by journal and area.
+#[derive(Default)]
+pub struct MemoryCaches(pub(crate) Mutex<BTreeMap<(String, &'static str), SimDisk>>);
+
+impl fmt::Debug for MemoryCaches {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("MemoryCaches").finish_non_exhaustive()
+    }
+}
+
+impl MemoryCaches {
+    /// Returns what a power cut leaves of the caches.
+    #[must_use]
+    pub fn after_power_cut(&self) -> Self {
+        let mut disks = self.0.lock().clone();
+        for disk in disks.values_mut() {
+            *disk = disk.fork();
+            disk.crash();
+        }
+        Self(Mutex::new(disks))
+    }
+}
+
+impl Caches for MemoryCaches {
+    fn open(&self, journal: &str, area: Area) -> io::Result<Arc<dyn Disk>> {
+        let mut disks = self.0.lock();
+        let seed = disks.len() as u64;
+        let disk = disks.entry((journal.to_owned(), area.name()));
+        Ok(Arc::new(disk.or_insert_with(|| SimDisk::new(seed)).clone()))
+    }
+
+    fn exists(&self, journal: &str) -> bool {
+        self.0.lock().keys().any(|(name, _)| name == journal)
+    }
+
+    fn remove(&self, journal: &str) -> io::Result<()> {
+        self.0.lock().retain(|(name, _), _| name != journal);
+        Ok(())
+    }
+
+    fn space_for(&self, _: &str) -> io::Result<DiskSpace> {
+        let (total, free) = (1 << 30, 1 << 29);
+        Ok(DiskSpace { total, free })
+    }
+}
+
+impl Keeper {
+    /// Like [`Keeper::start`], with empty caches in memory.
+    pub fn start_in_memory(
+        settings: Settings,
+        host: Arc<dyn Host>,
+        clock: Arc<dyn Clock>,
+        tasks: &Tasks,
+    ) -> prometheus::Result<Self> {
+        let caches: Arc<dyn Caches> = Arc::new(MemoryCaches::default());
+        let (surroundings, registry) = ((caches, Sizes::default()), Registry::new());
+        Self::start_in(surroundings, settings, host, clock, &registry, tasks)
+    }
+}
+
+/// A simulation has no thread that could block in the calls of a disk, so its tasks wait here instead.
+impl HeldJournal {
+    pub async fn wait_for_turn(&self) {
+        self.volume.turn().await.ok();
+    }
+
+    pub async fn commit(&self) -> io::Result<()> {
+        Ok(self.volume.commit().await?)
+    }
+
+    /// Fetches the blocks of the history, which its first use would do.
+    pub async fn load_history(&self) -> io::Result<()> {
+        let (volume, mut blocks) = (&self.volume, Vec::new());
+        for name in volume.names(Area::History) {
+            let path = Area::History.path(&name);
+            let node = volume.node(&path)?;
+            let unchecked = node.meta.lock().layout.unchecked(0..u64::from(u32::MAX));
+            blocks.extend(unchecked.into_iter().map(|index| (path.clone(), index)));
+        }
+        Ok(volume.unless_aborted(volume.load_all(blocks)).await?)
+    }
+}
