@@ -1,7 +1,7 @@
 //! Runs the roles `gateway`, `core` and `dev`. Only these files choose and connect the implementations of traits.
 //!
 //! ```text
-//!  gateway   base + ingress (gateway, journal, journal service) + stacks (journals in the store)
+//!  gateway   base + ingress (gateway, journal, journal service) + stored (journals in the store)
 //!  core      base + replica (coordination, engine)
 //!  dev       base + API + ingress, and replicas: one within, or child processes
 //! ```
@@ -24,7 +24,8 @@ mod regions;
 mod replica;
 mod retirement;
 mod ring;
-mod stacks;
+mod served_journal;
+mod stored;
 mod teams;
 
 use std::{fs, io, net::SocketAddr, path::Path};

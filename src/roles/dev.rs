@@ -20,9 +20,9 @@ use self::{api::ApiServer, children::ChildInfo, cores::Cores, hints::Hints, rece
 use super::{
     base::ProcessContext,
     error::Error,
-    ingress::{self, AdminTokens, GatewayStack},
+    ingress::{self, AdminTokens, Ingress},
     process, regions,
-    stacks::{self, Neighbours, PreparedStore, StoredStacks},
+    stored::{self, Neighbours, PreparedStore, StoredJournals},
 };
 use base::tasks::Tasks;
 use config::{Bytes, Config, LoadedConfig};
@@ -53,9 +53,9 @@ struct Running {
     base: ProcessContext,
     api: ApiServer,
     api_tasks: Tasks,
-    ingress: Arc<GatewayStack>,
+    ingress: Arc<Ingress>,
     /// `None`: the gateway has no store.
-    stacks: Option<Arc<StoredStacks>>,
+    stored: Option<Arc<StoredJournals>>,
     /// Address at which gateways of other regions reach this one.
     region_address: Option<String>,
     cores: Cores,
@@ -94,7 +94,7 @@ pub async fn run(mut loaded: LoadedConfig, printer: Printer) -> Result<(), Error
     let gateway = gateway::PreparedGateway::of(options).await?;
     let gateway = gateway.allowing_loopback_replies();
     let gateway = gateway.with_history(ingress::history_options(&loaded.config));
-    let (gateway, store) = stacks::prepare(&loaded.config, gateway)?;
+    let (gateway, store) = stored::prepare(&loaded.config, gateway)?;
     let starting = Box::pin(start(&loaded, gateway, store));
     let connections = loaded.config.gateway.max_connections;
     Box::pin(process::run(
@@ -135,26 +135,25 @@ async fn start(
     gate.open();
     let regions = regions::open_dev(config, &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
-    let ingress = GatewayStack::start(gateway, journal, api.client.clone(), config, &base).await?;
+    let ingress = Ingress::start(gateway, journal, api.client.clone(), config, &base).await?;
     let ingress = Arc::new(ingress);
     let choice = store.as_ref().map(|store| &store.choice);
     let (cores, journal_port) = Cores::start(loaded, &base, &api, &ingress, choice).await?;
     let client = api.client.clone();
-    let start_stacks = |(store, journal_port)| {
+    let start_stored = |(store, journal_port)| {
         let neighbours = Neighbours {
-            local: Arc::clone(&ingress),
+            ingress: Arc::clone(&ingress),
             journal_port,
             tokens: tokens.clone(),
             sessions: None,
-            client: client.clone(),
         };
         let is_retired = false;
-        StoredStacks::start(store, neighbours, is_retired, config, &base)
+        StoredJournals::start(store, neighbours, is_retired, config, &base)
     };
-    let stacks = store.zip(journal_port).map(start_stacks).transpose()?;
+    let stored = store.zip(journal_port).map(start_stored).transpose()?;
     let (region_address, region_routes) =
         regions::serve(config, regions, &ingress, client, &base).await?;
-    let routes = stacks::admin_routes(stacks.as_ref(), &ingress, &tokens, config);
+    let routes = stored::admin_routes(stored.as_ref(), &ingress, &tokens, config);
     let routes = routes
         .merge(region_routes)
         .merge(cores.routes(tokens.admin));
@@ -164,7 +163,7 @@ async fn start(
         api,
         api_tasks,
         ingress,
-        stacks,
+        stored,
         region_address,
         cores,
         receiver,
@@ -180,8 +179,8 @@ impl process::Running for Running {
             biased;
             task = self.base.tasks.wait_for_panic() => Error::Panicked(task),
             task = self.api_tasks.wait_for_panic() => Error::Panicked(task),
-            task = self.ingress.wait_for_panic() => Error::Panicked(task),
-            error = stacks::wait_for_failure(self.stacks.as_deref()) => error,
+            task = self.ingress.local.wait_for_panic() => Error::Panicked(task),
+            error = stored::wait_for_failure(self.stored.as_deref()) => error,
             () = api_failed.cancelled() => {
                 let why = self.api.failure();
                 self.base.readiness.gate("api").shut(format!("its log failed: {why}"));
@@ -233,11 +232,11 @@ impl process::Running for Running {
         let shutdown = async {
             let timeout = config.gateway.drain_timeout;
             let draining = self.ingress.drain(shutdown_delay, timeout);
-            stacks::drain(self.stacks.as_deref(), shutdown_delay, draining).await;
+            stored::drain(self.stored.as_deref(), shutdown_delay, draining).await;
             self.cores.stop(budget.half()).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();
-            stacks::stop(self.stacks.as_deref(), budget.half()).await;
+            stored::stop(self.stored.as_deref(), budget.half()).await;
             self.ingress.close(budget.half()).await;
             self.api_tasks.stop(budget.half()).await.ok();
             drop(self.api.embedded);

@@ -8,11 +8,11 @@ use super::{
     base::ProcessContext,
     clock,
     error::Error,
-    ingress::{self, AdminTokens, GatewayStack},
+    ingress::{self, AdminTokens, Ingress},
     process, regions,
     retirement::{self, GatewayRetirement},
     ring,
-    stacks::{self, Neighbours, PreparedStore, StoredStacks},
+    stored::{self, Neighbours, PreparedStore, StoredJournals},
     teams,
 };
 use config::Config;
@@ -45,9 +45,9 @@ struct Ready<'a> {
 
 struct Running {
     base: ProcessContext,
-    ingress: Arc<GatewayStack>,
+    ingress: Arc<Ingress>,
     /// `None`: the gateway has no store.
-    stacks: Option<Arc<StoredStacks>>,
+    stored: Option<Arc<StoredJournals>>,
     /// Address at which cores read the journal.
     journal_address: String,
     /// Address at which gateways of other regions reach this one.
@@ -66,7 +66,7 @@ pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
     let options = gateway::Options::from_config(&config.gateway);
     let gateway = gateway::PreparedGateway::of(options).await?;
     let gateway = gateway.with_history(ingress::history_options(&config));
-    let (gateway, store) = stacks::prepare(&config, gateway)?;
+    let (gateway, store) = stored::prepare(&config, gateway)?;
     let connections = config.gateway.max_connections;
     let starting = Box::pin(start(&config, gateway, store));
     process::run(&config, connections, starting, &printer).await
@@ -95,7 +95,7 @@ async fn start(
     let credentials = ingress::load_credentials(super::peer_files(&config.fleet), &base).await?;
     let regions = regions::open(config, Arc::clone(&credentials), &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
-    let ingress = GatewayStack::start(gateway, journal, client.clone(), config, &base).await?;
+    let ingress = Ingress::start(gateway, journal, client.clone(), config, &base).await?;
     let ingress = Arc::new(ingress);
     let ring_routes = ring::join(config, Arc::clone(&credentials), &ingress, &base).await?;
     let choice = store.as_ref().map(|store| &store.choice);
@@ -104,22 +104,21 @@ async fn start(
     let journal_address = journal_port.address.clone();
     let sessions = teams::watch_sessions(config, &ingress, client.clone(), &base);
     let neighbours = Neighbours {
-        local: Arc::clone(&ingress),
+        ingress: Arc::clone(&ingress),
         journal_port,
         tokens: tokens.clone(),
         sessions: sessions.clone(),
-        client: client.clone(),
     };
-    let start_stacks = |store| StoredStacks::start(store, neighbours, is_retired, config, &base);
-    let stacks = store.map(start_stacks).transpose()?;
+    let start_stored = |store| StoredJournals::start(store, neighbours, is_retired, config, &base);
+    let stored = store.map(start_stored).transpose()?;
     let teams_address =
-        teams::serve(config, credentials, sessions, &ingress, stacks.as_ref()).await?;
+        teams::serve(config, credentials, sessions, &ingress, stored.as_ref()).await?;
     let (region_address, region_routes) =
         regions::serve(config, regions, &ingress, client, &base).await?;
     let retirement = Arc::new(GatewayRetirement::new(
         config,
         &ingress,
-        stacks.clone(),
+        stored.clone(),
         &base,
     ));
     let status_routes = admin::gateway::open(Arc::<GatewayRetirement>::clone(&retirement));
@@ -127,7 +126,7 @@ async fn start(
         Arc::<GatewayRetirement>::clone(&retirement),
         tokens.admin.clone(),
     );
-    let routes = stacks::admin_routes(stacks.as_ref(), &ingress, &tokens, config)
+    let routes = stored::admin_routes(stored.as_ref(), &ingress, &tokens, config)
         .merge(retire)
         .merge(status_routes)
         .merge(ring_routes)
@@ -136,7 +135,7 @@ async fn start(
     Ok(Running {
         base,
         ingress,
-        stacks,
+        stored,
         journal_address,
         region_address,
         teams_address,
@@ -149,8 +148,8 @@ impl process::Running for Running {
         tokio::select! {
             biased;
             task = self.base.tasks.wait_for_panic() => Error::Panicked(task),
-            task = self.ingress.wait_for_panic() => Error::Panicked(task),
-            error = stacks::wait_for_failure(self.stacks.as_deref()) => error,
+            task = self.ingress.local.wait_for_panic() => Error::Panicked(task),
+            error = stored::wait_for_failure(self.stored.as_deref()) => error,
         }
     }
 
@@ -190,14 +189,12 @@ impl process::Running for Running {
         let shutdown = async {
             let timeout = config.gateway.drain_timeout;
             let draining = self.ingress.drain(shutdown_delay, timeout);
-            stacks::drain(self.stacks.as_deref(), shutdown_delay, draining).await;
-            if let Some(final_marks) = &self.ingress.final_marks {
-                final_marks.leave();
-            }
+            stored::drain(self.stored.as_deref(), shutdown_delay, draining).await;
+            self.ingress.final_marks.leave();
             tokio::time::sleep(LAST_REPORT.min(budget.half())).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();
-            stacks::stop(self.stacks.as_deref(), budget.half()).await;
+            stored::stop(self.stored.as_deref(), budget.half()).await;
             self.ingress.close(budget.half()).await;
         };
         draining.drain(budget.left(), shutdown).await?;

@@ -2,7 +2,6 @@
 
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
-use axum::{Router, middleware};
 use kube::Client;
 use tokio::sync::watch;
 use tracing::warn;
@@ -12,55 +11,40 @@ use super::{
     error::{Error, peer_failed, write_failed},
     journal_gate, listen,
     map::{self, BucketOwners, MapWatch},
-    pod_name, spawn_until_stopped,
+    pod_name,
+    served_journal::ServedJournal,
+    spawn_until_stopped,
 };
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use config::{Bytes, Config, SyncMode};
-use gateway::{Gateway, Surroundings, final_marks::FinalMarks, stack::JournalChoice};
+use gateway::{Gateway, Surroundings, final_marks::FinalMarks, journals::JournalChoice};
 use journal::{
     Journal as _, Local,
     outgoing::StoredObservations,
     wal::{self, Wal},
 };
-use ops::{
-    admin::{
-        self,
-        events::Events,
-        journals::StoreSource,
-        token::{self, Token},
-    },
-    metrics::journal::JournalMetrics,
-    shutdown::Draining,
-};
-use remote::{
-    limit::SourceLimit,
-    server::{
-        Served,
-        journals::{Check, Journals},
-    },
+use ops::{admin::token::Token, metrics::journal::JournalMetrics, shutdown::Draining};
+use remote::server::{
+    Served,
+    journals::{Check, Journals},
 };
 
 /// Names of the conditions that the gateway and its journal must meet before this process reports that it is ready.
 pub(super) const READINESS_CHECKS: [&str; 3] = [gateway::JOURNAL, gateway::ACCESS, gateway::GATE];
 
-/// One journal of a running gateway, and the parts that work on it. A gateway without a store has one.
-pub(super) struct GatewayStack {
-    /// Name by which statuses and commands know the journal.
-    name: String,
-    pub(super) journal: Arc<Wal>,
+/// A running gateway: the parts that all its journals share, and its local journal.
+pub(super) struct Ingress {
     pub(super) gateway: gateway::Handle,
-    /// `None` for a stored journal, whose next holder goes on answering cores.
-    pub(super) final_marks: Option<Arc<FinalMarks>>,
+    pub(super) local: ServedJournal,
+    pub(super) final_marks: Arc<FinalMarks>,
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet_view: Arc<page::Fleet>,
     /// Statuses of Ingestors, Destinations and rules, which the web page shows.
-    health: Arc<page::HealthReader>,
+    pub(super) health: Arc<page::HealthReader>,
     /// Number of Observations that a core has last reported, which the web page shows.
-    observation_count: watch::Sender<StoredObservations>,
-    /// Answers the questions of teams, on their port and on the admin port.
-    pub(super) team_server: Arc<page::TeamServer>,
-    client: Client,
-    clock: Arc<dyn Clock>,
+    pub(super) observation_count: watch::Sender<StoredObservations>,
+    pub(super) client: Client,
+    pub(super) clock: Arc<dyn Clock>,
     pub(super) tasks: Tasks,
 }
 
@@ -101,7 +85,7 @@ pub(super) async fn open_journal(
     };
     let metrics = JournalMetrics::new(Arc::<Wal>::clone(&journal))?;
     base.registry.register(Box::new(metrics))?;
-    // With a store, `stacks` takes the check over.
+    // With a store, `stored` takes the check over.
     if config.store.url.is_none() {
         journal_gate::fail_while_refusing(Arc::clone(&journal), || None, config, base);
         warn_of_abandoned_store(config);
@@ -205,31 +189,7 @@ fn require_volume_size(path: &Path, config: &Config) -> Result<(), Error> {
     })
 }
 
-fn team_parts(
-    name: &str,
-    journal: &Arc<Wal>,
-    gateway: &gateway::Handle,
-    clock: &Arc<dyn Clock>,
-    tasks: &Tasks,
-) -> page::GatewayParts {
-    page::GatewayParts {
-        gateway_name: name.to_owned(),
-        history: gateway.history(),
-        recent: gateway.recent(),
-        taps: gateway.taps(),
-        failed_attempts: gateway.failed_attempts(),
-        dead_letters: Events {
-            journal: Arc::<Wal>::clone(journal),
-            facts: gateway.facts(),
-        },
-        draining: gateway.draining(),
-        is_available: base::condition::Condition::default(),
-        clock: Arc::clone(clock),
-        tasks: tasks.clone(),
-    }
-}
-
-impl GatewayStack {
+impl Ingress {
     /// Starts the gateway, which stores accepted events in the open journal.
     pub(super) async fn start(
         prepared: gateway::PreparedGateway,
@@ -259,45 +219,19 @@ impl GatewayStack {
         };
         let gateway = Gateway::serve(prepared, surroundings).await?;
         spawn_until_stopped(&tasks, "page health", reading);
-        let name = local_journal_name(config);
-        let parts = team_parts(&name, &journal, &gateway, &base.clock, &tasks);
+        let (name, handle) = (local_journal_name(config), gateway.local_journal().clone());
+        let local = ServedJournal::start(name, journal, handle, &base.clock, &tasks, None);
         Ok(Self {
-            name,
-            journal,
             gateway,
-            final_marks: Some(final_marks),
+            local,
+            final_marks,
             fleet_view: Arc::default(),
             health,
             observation_count: watch::Sender::default(),
-            team_server: page::TeamServer::start(parts),
             client,
             clock: Arc::clone(&base.clock),
             tasks,
         })
-    }
-
-    /// Returns the stack of a stored journal, which shares with this one all that isn't about a journal.
-    pub(super) fn beside(
-        &self,
-        name: String,
-        journal: Arc<Wal>,
-        gateway: gateway::Handle,
-        tasks: Tasks,
-    ) -> Self {
-        let parts = team_parts(&name, &journal, &gateway, &self.clock, &tasks);
-        Self {
-            name,
-            journal,
-            gateway,
-            final_marks: None,
-            fleet_view: Arc::clone(&self.fleet_view),
-            health: Arc::clone(&self.health),
-            observation_count: self.observation_count.clone(),
-            team_server: self.team_server.start_beside(parts),
-            client: self.client.clone(),
-            clock: Arc::clone(&self.clock),
-            tasks,
-        }
     }
 
     /// Starts the gRPC port on which cores read this gateway's journals, and reloads `credentials` when their files
@@ -316,7 +250,9 @@ impl GatewayStack {
         let shard_map = map::start_watch(self.client.clone(), fleet, &base.registry, &self.tasks)?;
         self.update_fleet_view(shard_map.clone());
         let owners = Arc::new(BucketOwners::new(shard_map.clone(), &self.tasks));
-        let served = self.for_cores(self.gateway.source_limit(), &owners, &base.registry)?;
+        let served = self
+            .local
+            .for_cores(self.local_source(), self, &owners, &base.registry)?;
         let journals = self.list_for_cores(served, choice);
         peer::serve(
             listener,
@@ -336,95 +272,23 @@ impl GatewayStack {
 
     /// Returns the list of journals that cores get, which begins with this local one.
     fn list_for_cores(&self, served: Served, choice: Option<&Arc<JournalChoice>>) -> Journals {
-        let log = self.journal.log();
+        let log = self.local.wal.log();
         let Some(choice) = choice.cloned() else {
             return Journals::new(served, log, Arc::new(|| false), &self.tasks);
         };
         let draining = self.gateway.draining();
         let is_accepting: Check =
             Arc::new(move || choice.accepts_locally() && !draining.is_cancelled());
-        let (accepts, journal) = (Arc::clone(&is_accepting), Arc::clone(&self.journal));
+        let (accepts, journal) = (Arc::clone(&is_accepting), Arc::clone(&self.local.wal));
         let is_idle = Arc::new(move || !accepts() && journal.stats().backlog == 0);
         Journals::new(served, log, is_idle, &self.tasks).with_store(is_accepting)
     }
 
-    /// Returns the gRPC service of this stack's journal. `source_limit` limits the events that cores append.
-    pub(super) fn for_cores(
-        &self,
-        source_limit: Arc<dyn SourceLimit>,
-        owners: &Arc<BucketOwners>,
-        registry: &prometheus::Registry,
-    ) -> prometheus::Result<Served> {
-        let source = Arc::new(self.local_source().of_gateway(self.name.as_str().into()));
-        let owners = Arc::<BucketOwners>::clone(owners);
-        Served::new(source_limit, source, owners, registry, &self.tasks)
-    }
-
-    /// Returns the in-process handle through which cores use this gateway. They read its journal and its state of each
-    /// Ingestor (`facts`), and report the number of stored Observations. Until the gateway drains, they can also store
-    /// events in it, and deliver to Destinations through its client (`sender`).
+    /// Returns the in-process handle through which cores use the local journal. Unlike a stored one, it has no next
+    /// holder that could go on answering them, so it leaves final marks.
     pub(super) fn local_source(&self) -> Local {
-        let journal = Arc::<Wal>::clone(&self.journal);
-        let paced = self.gateway.paced().map(|paced| match &self.final_marks {
-            Some(final_marks) => final_marks.wrap(paced),
-            None => paced,
-        });
-        Local::new(journal, self.gateway.facts())
-            .until(self.gateway.draining())
-            .sending(self.gateway.sender())
-            .pacing(paced)
-            .reporting_to(self.observation_count.clone())
-    }
-
-    /// Returns the admin port's routes for the dead letters, the history and the web page. `store` tells the page
-    /// which other journals to ask.
-    pub(super) fn routes(
-        &self,
-        tokens: &AdminTokens,
-        store: Option<StoreSource>,
-        config: &Config,
-    ) -> Router {
-        let (token, page_token) = (tokens.admin.clone(), tokens.page.clone());
-        let dead_letter_state = Events {
-            journal: Arc::<Wal>::clone(&self.journal),
-            facts: self.gateway.facts(),
-        };
-        let server = Arc::new(page::PageServer {
-            journal: Arc::<Wal>::clone(&self.journal),
-            fact_source: self.gateway.facts(),
-            recent: self.gateway.recent(),
-            history: self.gateway.history(),
-            fleet: Arc::clone(&self.fleet_view),
-            health: Arc::clone(&self.health),
-            stored_observations: self.observation_count.subscribe(),
-            clock: Arc::clone(&self.clock),
-            gateway_name: self.name.clone(),
-            store,
-            dead_letter_ttl: config.journal.letter_age,
-            started_at: self.clock.now(),
-            state: page::ServerState::default(),
-        });
-        let page_routes = page::routes(Arc::clone(&server));
-        let viewer = page::ui::Viewer {
-            context: Box::new(move || server.context()),
-            namespace: None,
-            client: self.client.clone(),
-            clock: Arc::clone(&self.clock),
-        };
-        let auth_layer = middleware::from_fn_with_state(page_token.clone(), token::guard);
-        let files = page::static_files().layer(middleware::from_fn(token::require_loopback));
-        let team_routes =
-            self.team_server
-                .admin_routes(token.clone(), page_token.clone(), self.client.clone());
-        let token = token.or(&page_token);
-        let history = self.gateway.history();
-        let history = history.map(|history| history::routes(history, token.clone()));
-        admin::events::routes(dead_letter_state, token)
-            .merge(history.unwrap_or_default())
-            .merge(team_routes)
-            .merge(page_routes.merge(viewer.routes()).layer(auth_layer))
-            .merge(files)
-            .layer(middleware::map_response(page::add_security_headers))
+        let paced = self.gateway.paced().map(|it| self.final_marks.wrap(it));
+        self.local.source(self).pacing(paced)
     }
 
     /// Shows each new version of the `ShardMap` on the web page.
@@ -437,16 +301,6 @@ impl GatewayStack {
                 }
             }
         });
-    }
-
-    /// Waits until an essential task of the stack has panicked, and returns its name.
-    pub(super) async fn wait_for_panic(&self) -> &'static str {
-        let journal_failed = self.journal.broken();
-        tokio::select! {
-            biased;
-            task = self.tasks.wait_for_panic() => task,
-            () = journal_failed.cancelled() => "journal",
-        }
     }
 
     /// Keeps accepting requests for `shutdown_delay`, so that load balancers notice the stop. Then it refuses new
@@ -462,15 +316,7 @@ impl GatewayStack {
     pub(super) async fn close(&self, grace: Duration) {
         // `stop` logs tasks that don't end; they are cut off with the process.
         self.tasks.stop(grace).await.ok();
-        self.close_journal(grace).await;
-    }
-
-    /// Writes the history's last attempts, and closes the journal. The stack's tasks must have been stopped.
-    pub(super) async fn close_journal(&self, grace: Duration) {
-        if let Some(history) = self.gateway.history() {
-            tokio::time::timeout(grace, history.flush()).await.ok();
-        }
-        self.journal.close().await;
+        self.local.close(grace).await;
     }
 }
 

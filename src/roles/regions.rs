@@ -12,7 +12,7 @@ use tracing::{info, warn};
 use super::{
     base::ProcessContext,
     error::{Error, peer_failed},
-    ingress::GatewayStack,
+    ingress::Ingress,
     listen, spawn_until_stopped,
 };
 use config::Config;
@@ -73,7 +73,7 @@ pub(super) async fn open_dev(
 pub(super) async fn serve(
     config: &Config,
     regions: Option<Arc<Regions>>,
-    ingress: &GatewayStack,
+    ingress: &Ingress,
     client: Client,
     base: &ProcessContext,
 ) -> Result<(Option<String>, Router), Error> {
@@ -104,7 +104,7 @@ struct DrainState {
 async fn report_region_state(
     config: &Config,
     regions: Arc<Regions>,
-    ingress: &GatewayStack,
+    ingress: &Ingress,
     client: Client,
     base: &ProcessContext,
 ) {
@@ -121,7 +121,7 @@ async fn report_region_state(
         }
     });
     let clock = Arc::clone(&base.clock);
-    let (readiness, journal) = (base.readiness.clone(), Arc::clone(&ingress.journal));
+    let (readiness, journal) = (base.readiness.clone(), Arc::clone(&ingress.local.wal));
     let mut outages = OutageTracker::default();
     let mut report = move || {
         let mut failing = readiness.failing_checks().into_iter();

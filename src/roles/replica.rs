@@ -22,7 +22,7 @@ use tracing::{debug, error, warn};
 use super::{
     base::ProcessContext,
     error::{Error, peer_failed},
-    ingress::{self, GatewayStack},
+    ingress::{self, Ingress},
     listen, peer_files, spawn_until_stopped,
 };
 use ::{
@@ -146,7 +146,7 @@ impl Replica {
         client: Client,
         pod: (&str, &str),
         files: peer::Files,
-        ingress: &GatewayStack,
+        ingress: &Ingress,
     ) -> Result<Self, Error> {
         let (clients, engine_threads) = (Clients::sharing(client), None);
         let (replica, _) = Self::start(config, base, clients, engine_threads, pod, files).await?;

@@ -16,9 +16,9 @@ use tracing::{error, info, warn};
 
 use super::{
     base::ProcessContext,
-    ingress::GatewayStack,
+    ingress::Ingress,
     remove_if_exists, spawn_until_stopped,
-    stacks::{self, StoredStacks},
+    stored::{self, StoredJournals},
 };
 use base::{disk::write_private, tasks::Tasks};
 use config::Config;
@@ -53,7 +53,7 @@ pub(super) struct GatewayRetirement {
     gateway: gateway::Handle,
     journal: Arc<Wal>,
     /// `None`: the gateway has no store.
-    stacks: Option<Arc<StoredStacks>>,
+    stored: Option<Arc<StoredJournals>>,
     readiness: Readiness,
     tasks: Tasks,
     /// Time for which a retiring gateway still accepts requests.
@@ -97,15 +97,15 @@ impl GatewayRetirement {
     /// Prepares a running gateway for its retirement. One that was retired before its restart stays retired.
     pub(super) fn new(
         config: &Config,
-        ingress: &GatewayStack,
-        stacks: Option<Arc<StoredStacks>>,
+        ingress: &Ingress,
+        stored: Option<Arc<StoredJournals>>,
         base: &ProcessContext,
     ) -> Self {
         let shutdown_delay = config.gateway.effective_shutdown_delay();
         let retirement = Self {
             gateway: ingress.gateway.clone(),
-            journal: Arc::clone(&ingress.journal),
-            stacks,
+            journal: Arc::clone(&ingress.local.wal),
+            stored,
             readiness: base.readiness.clone(),
             tasks: base.tasks.clone(),
             shutdown_delay,
@@ -131,13 +131,13 @@ impl GatewayRetirement {
         }
         let (gateway, drain_time) = (self.gateway.clone(), self.drain_time);
         let (is_drained, readiness) = (Arc::clone(&self.is_drained), self.readiness.clone());
-        let stacks = self.stacks.clone();
+        let stored = self.stored.clone();
         self.tasks.spawn("retirement", async move {
             let draining = async {
                 gateway.leave(shutdown_delay).await;
                 gateway.drain(drain_time).await;
             };
-            stacks::drain(stacks.as_deref(), shutdown_delay, draining).await;
+            stored::drain(stored.as_deref(), shutdown_delay, draining).await;
             readiness.gate(gateway::GATE).shut(RETIRED);
             is_drained.store(true, Ordering::Relaxed);
         });
@@ -219,12 +219,12 @@ impl Gateway for GatewayRetirement {
             retired: self.is_retiring.load(Ordering::Relaxed),
             waits: unready_reasons.collect(),
             limit_bytes: self.journal.stats().limit_bytes,
-            store: self.stacks.as_ref().map(|stacks| stacks.status()),
+            store: self.stored.as_ref().map(|stored| stored.status()),
             ..Status::default()
         };
-        add_journal(&mut status, &self.journal, &self.gateway);
-        for stack in self.stacks.iter().flat_map(|stacks| stacks.open_stacks()) {
-            add_journal(&mut status, &stack.journal, &stack.gateway);
+        add_journal(&mut status, &self.journal, self.gateway.local_journal());
+        for journal in self.stored.iter().flat_map(|stored| stored.open_journals()) {
+            add_journal(&mut status, &journal.wal, &journal.handle);
         }
         if self.hides_names {
             status.failing_destinations.clear();
@@ -234,14 +234,14 @@ impl Gateway for GatewayRetirement {
 }
 
 /// Adds the numbers of one journal to its gateway's status.
-fn add_journal(status: &mut Status, journal: &Wal, stack: &gateway::Handle) {
+fn add_journal(status: &mut Status, journal: &Wal, handle: &gateway::journals::JournalHandle) {
     let stats = journal.stats();
     status.waiting += stats.backlog;
     status.letters += stats.letters;
     status.used_bytes += stats.live_bytes;
-    status.history_bytes += stack.history().map_or(0, |history| history.bytes());
+    status.history_bytes += handle.history().map_or(0, |history| history.bytes());
     let failing = &mut status.failing_destinations;
-    failing.extend(stack.failing_destinations());
+    failing.extend(handle.failing_destinations());
     failing.sort();
     failing.dedup();
 }

@@ -7,7 +7,7 @@ use axum::{Json, Router, extract::State, middleware, routing::get};
 use super::{
     base::ProcessContext,
     error::Error,
-    ingress::{self, GatewayStack},
+    ingress::{self, Ingress},
     listen,
 };
 use config::Config;
@@ -22,7 +22,7 @@ use region::{
 pub(super) async fn join(
     config: &Config,
     credentials: Arc<Credentials>,
-    ingress: &GatewayStack,
+    ingress: &Ingress,
     base: &ProcessContext,
 ) -> Result<Router, Error> {
     let Some(entries) = &config.ring.gateways else {

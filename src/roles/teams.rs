@@ -5,8 +5,8 @@ use std::{io, net::SocketAddr, sync::Arc};
 use kube::Client;
 
 use super::{
-    base::ProcessContext, error::Error, ingress::GatewayStack, listen, spawn_until_stopped,
-    stacks::StoredStacks,
+    base::ProcessContext, error::Error, ingress::Ingress, listen, spawn_until_stopped,
+    stored::StoredJournals,
 };
 use config::Config;
 use ops::{admin::teams, kube::sessions::Sessions};
@@ -16,7 +16,7 @@ use ops::{admin::teams, kube::sessions::Sessions};
 /// Readiness doesn't wait for this watch: senders need no session.
 pub(super) fn watch_sessions(
     config: &Config,
-    ingress: &GatewayStack,
+    ingress: &Ingress,
     client: Client,
     base: &ProcessContext,
 ) -> Option<Arc<Sessions>> {
@@ -36,16 +36,19 @@ pub(super) async fn serve(
     config: &Config,
     credentials: Arc<peer::Credentials>,
     sessions: Option<Arc<Sessions>>,
-    ingress: &GatewayStack,
-    stacks: Option<&Arc<StoredStacks>>,
+    ingress: &Ingress,
+    stored: Option<&Arc<StoredJournals>>,
 ) -> Result<Option<String>, Error> {
     let (Some(port), Some(sessions)) = (config.fleet.teams_port, sessions) else {
         return Ok(None);
     };
     let address = SocketAddr::new(config.fleet.teams_bind, port);
     let (listener, bound_address) = listen(address, "teams", "teams-port").await?;
-    let routes = ingress.team_server.teams_routes(Arc::clone(&sessions));
-    let of_stored = stacks.map(|stacks| stacks.teams_routes(sessions));
+    let routes = ingress
+        .local
+        .team_server
+        .teams_routes(Arc::clone(&sessions));
+    let of_stored = stored.map(|stored| stored.teams_routes(sessions));
     let routes = routes.merge(of_stored.unwrap_or_default());
     let tls = move || {
         credentials

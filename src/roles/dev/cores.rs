@@ -12,14 +12,14 @@ use super::{
 use crate::roles::{
     base::ProcessContext,
     error::{Error, peer_failed, write_failed},
-    ingress::{self, GatewayStack, JournalPort},
+    ingress::{self, Ingress, JournalPort},
     map::MapWatch,
     remove_if_exists,
     replica::{self, Replica},
 };
 use base::time::Clock;
 use config::{LoadedConfig, Roles};
-use gateway::stack::JournalChoice;
+use gateway::journals::JournalChoice;
 use ops::{
     admin::token::{Token, URL_FILE},
     ready::Gate,
@@ -68,7 +68,7 @@ impl Cores {
         loaded: &LoadedConfig,
         base: &ProcessContext,
         api: &ApiServer,
-        ingress: &GatewayStack,
+        ingress: &Ingress,
         choice: Option<&Arc<JournalChoice>>,
     ) -> Result<(Self, Option<JournalPort>), Error> {
         // Port 0 picks a free port. Only this process and its cores use these ports.

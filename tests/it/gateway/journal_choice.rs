@@ -7,7 +7,7 @@ use std::sync::{
 
 use base::condition::Condition;
 use config::StoreMode;
-use gateway::stack::{JournalChoice, StoredOptions};
+use gateway::journals::{JournalChoice, StoredJournal};
 use serde_json::json;
 use tempfile::TempDir;
 use zen_fabric::{
@@ -49,20 +49,23 @@ impl TwoJournals {
         let stored = open(store_disk.disk(), 3);
         let registries = [prometheus::Registry::new(), prometheus::Registry::new()];
         let readiness = Readiness::new();
-        let around = |journal: &Arc<Wal>, stack: usize| Surroundings {
+        let surroundings = Surroundings {
             client: world.client.clone(),
-            journal: journal.clone(),
+            journal: local.clone(),
             clock: world.clock.clone(),
-            registry: &registries[stack],
+            registry: &registries[0],
             readiness: &readiness,
             tasks: &world.tasks,
         };
         let choice = Arc::new(JournalChoice::new(mode));
         let prepared = PreparedGateway::of(loopback()).await.unwrap();
-        let serving = Gateway::serve(prepared.choosing(Arc::clone(&choice)), around(&local, 0));
+        let serving = Gateway::serve(prepared.choosing(Arc::clone(&choice)), surroundings);
         let gateway = serving.await.unwrap();
         let history_dir = tempfile::tempdir().unwrap();
-        let options = StoredOptions {
+        let is_available = Arc::new(AtomicBool::new(true));
+        let flag = Arc::clone(&is_available);
+        let journal = gateway.start_stored(StoredJournal {
+            journal: stored.clone(),
             history: history::Options {
                 dir: history_dir.path().to_owned(),
                 max_bytes: 0,
@@ -70,15 +73,15 @@ impl TwoJournals {
             },
             history_disk: Arc::new(SimDisk::new(4)),
             has_lease: Condition::default(),
+            is_writable: Condition::new(move || flag.load(Relaxed)),
             is_adopted: false,
-        };
-        let stack = gateway.start_stored(options, &around(&stored, 1)).unwrap();
-        for handle in [&gateway, &stack] {
-            until_facts(handle, &uid, |facts| facts.serving).await;
-        }
-        let is_available = Arc::new(AtomicBool::new(true));
-        let flag = Arc::clone(&is_available);
-        choice.offer(&stack, Condition::new(move || flag.load(Relaxed)));
+            registry: &registries[1],
+            tasks: &world.tasks,
+        });
+        let journal = journal.unwrap();
+        until_facts(&gateway, &uid, |facts| facts.serving).await;
+        journal.wait_for_specs().await;
+        journal.accept_events();
         Self {
             world,
             gateway,
@@ -99,6 +102,15 @@ impl TwoJournals {
     async fn send(&self, id: &str) -> u16 {
         let sending = self.world.deliver_to(self.gateway.address(), id, BODY);
         sending.await.status
+    }
+
+    /// Sends an event whose commit the store holds up, and which is overdue once the stored journal has begun it.
+    async fn send_into_stall(&self, id: &str) -> u16 {
+        let stall = async {
+            until("the commit has begun", || self.store_disk.is_holding_up()).await;
+            self.is_available.store(false, Relaxed);
+        };
+        tokio::join!(self.send(id), stall).0
     }
 
     /// Returns the number of events in the local journal and in the stored one.
@@ -127,7 +139,7 @@ async fn each_mode_has_its_journal_with_and_without_the_store() {
 async fn a_request_that_the_store_holds_up_goes_to_the_local_journal() {
     let journals = TwoJournals::in_mode(StoreMode::Prefer).await;
     let stalled = journals.store_disk.stall();
-    assert_eq!(journals.send("late").await, 202);
+    assert_eq!(journals.send_into_stall("late").await, 202);
     assert_eq!(journals.local.tally(&journals.uid).requests, 1);
     drop(stalled);
     until("the store has it too", || journals.counts() == [1, 1]).await;
@@ -137,7 +149,7 @@ async fn a_request_that_the_store_holds_up_goes_to_the_local_journal() {
 async fn with_require_a_request_that_the_store_holds_up_is_refused() {
     let journals = TwoJournals::in_mode(StoreMode::Require).await;
     let _stalled = journals.store_disk.stall();
-    assert_eq!(journals.send("late").await, 503);
+    assert_eq!(journals.send_into_stall("late").await, 503);
     assert_eq!(journals.local.tally(&journals.uid).requests, 0);
 }
 

@@ -20,6 +20,7 @@ pub(super) struct Gate {
     shut: Mutex<bool>,
     opened: Condvar,
     fails: AtomicBool,
+    is_holding_up: AtomicBool,
 }
 
 /// While this value exists, all syncs of the journal's disk hang.
@@ -40,6 +41,10 @@ impl StallingDisk {
         Stalled(Arc::clone(&self.0))
     }
 
+    pub(super) fn is_holding_up(&self) -> bool {
+        self.0.is_holding_up.load(Ordering::SeqCst)
+    }
+
     /// Makes the next sync of the journal's disk fail.
     pub(super) fn fail_once(&self) {
         self.0.fails.store(true, Ordering::SeqCst);
@@ -57,8 +62,10 @@ impl SyncHook for Gate {
     fn sync(&self) -> io::Result<()> {
         let mut shut = self.shut.lock().unwrap();
         while *shut {
+            self.is_holding_up.store(true, Ordering::SeqCst);
             shut = self.opened.wait(shut).unwrap();
         }
+        self.is_holding_up.store(false, Ordering::SeqCst);
         if self.fails.swap(false, Ordering::SeqCst) {
             return Err(io::Error::other("planted"));
         }

@@ -7,6 +7,7 @@
 //!
 //! Nobody votes. Gateways whose views differ store a repeated delivery twice, and lose nothing.
 
+mod dialer;
 mod event;
 mod peer;
 mod server;
@@ -19,15 +20,18 @@ use parking_lot::Mutex;
 use prometheus::{IntGauge, Registry};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
+use tonic::service::Routes;
 use tracing::info;
 
+use self::dialer::TlsDialer;
 pub use self::{
+    dialer::{Dialer, Transport},
     event::{LaterAnswer, OwnerOutcome, RingEvent},
-    peer::Peer,
+    peer::{Patience, Peer},
 };
 use super::{Dependencies, health::PROBE_INTERVAL};
 use ::peer::{Bounds, ExpectedPeer, Role};
-use base::{KeyHash, LogId, pool::FairPool};
+use base::{KeyHash, LogId, pool::FairPool, tasks::Tasks, time::Clock};
 use ops::metrics::Registrar;
 pub use proto::region::{SenderAnswer, SenderReply};
 use remote::{
@@ -36,7 +40,7 @@ use remote::{
     resolve::{LOOKUP_INTERVAL, Peers},
 };
 
-/// Time for which a gateway waits for the owner before it stores an event itself. Slack waits 3 s for its answer.
+/// Time for which a gateway waits for an owner without a store, before it stores an event itself. Slack waits 3 s.
 pub const STORE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Largest body that is handed over, in bytes. A larger one would hold up the other events on its connection.
@@ -49,6 +53,9 @@ const MAX_PENDING_BYTES: u32 = 64 * 1_024 * 1_024;
 pub trait RingHost: Send + Sync + fmt::Debug + 'static {
     /// Returns the id of the journal that takes this gateway's new events, or why it is no member.
     fn membership(&self) -> Result<LogId, String>;
+
+    /// Returns whether the gateway's store stalls. `None`: it has none.
+    fn is_stalled(&self) -> Option<bool>;
 
     /// Stores an event that this gateway owns, even if the future is dropped meanwhile.
     fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome>;
@@ -72,7 +79,9 @@ pub struct Ring {
     name: String,
     /// Random, so that the gateway recognises its own address.
     process: u64,
-    deps: Dependencies,
+    dialer: Arc<dyn Dialer>,
+    clock: Arc<dyn Clock>,
+    tasks: Tasks,
     roster: Mutex<Roster>,
     members: ArcSwap<Members>,
     outgoing_bytes: FairPool,
@@ -102,12 +111,44 @@ impl Ring {
         deps: Dependencies,
         registry: &Registry,
     ) -> prometheus::Result<Arc<Self>> {
+        let (credentials, tasks) = (deps.credentials, deps.tasks);
+        let dialer = Arc::new(TlsDialer(Arc::clone(&credentials)));
+        let (ring, routes) = Self::without_peers(name, host, dialer, deps.clock, &tasks, registry)?;
+        let network = Peers::new(Arc::clone(&credentials));
+        let gateway = ExpectedPeer::role(Role::Gateway);
+        ::peer::serve(
+            listener,
+            credentials,
+            gateway,
+            routes,
+            &tasks,
+            Bounds::default(),
+        );
+        let (stop, running) = (tasks.token(), Arc::clone(&ring));
+        tasks.spawn("ring addresses", async move {
+            let following = running.follow_addresses(entries, &network);
+            stop.run_until_cancelled(following).await;
+        });
+        Ok(ring)
+    }
+
+    /// Starts a ring that knows no other gateway yet. The caller serves them the returned routes.
+    pub fn without_peers(
+        name: String,
+        host: Arc<dyn RingHost>,
+        dialer: Arc<dyn Dialer>,
+        clock: Arc<dyn Clock>,
+        tasks: &Tasks,
+        registry: &Registry,
+    ) -> prometheus::Result<(Arc<Self>, Routes)> {
         let help =
             "Members of the ring as this gateway sees it, itself included; 0 while it is none";
         let ring = Arc::new(Self {
             name,
             process: rand::random(),
-            deps,
+            dialer,
+            clock,
+            tasks: tasks.clone(),
             roster: Mutex::new(Roster {
                 own: host.membership(),
                 peers: BTreeMap::new(),
@@ -116,24 +157,18 @@ impl Ring {
             outgoing_bytes: FairPool::new(MAX_PENDING_BYTES),
             member_count: Registrar(registry).gauge("gateway_ring_members", help)?,
         });
-        let tasks = &ring.deps.tasks;
-        ::peer::serve(
-            listener,
-            Arc::clone(&ring.deps.credentials),
-            ExpectedPeer::role(Role::Gateway),
-            server::routes(&ring, Arc::clone(&host)),
-            tasks,
-            Bounds::default(),
-        );
+        let routes = server::routes(&ring, Arc::clone(&host));
         let (stop, running) = (tasks.token(), Arc::clone(&ring));
         tasks.spawn("ring", async move {
-            tokio::select! {
-                () = stop.cancelled() => {}
-                never = running.follow_addresses(entries) => never,
-                never = running.follow_own_membership(&*host) => never,
-            }
+            let following = running.follow_own_membership(&*host);
+            stop.run_until_cancelled(following).await;
         });
-        Ok(ring)
+        Ok((ring, routes))
+    }
+
+    pub fn add_peer(self: &Arc<Self>, address: SocketAddr) {
+        let peer = Peer::start(address, self);
+        self.roster.lock().peers.insert(address, peer);
     }
 
     /// Returns the other gateway that owns a delivery. `None`: this one does, or the ring has no member.
@@ -164,19 +199,17 @@ impl Ring {
         gateways.into_iter().map(entry).collect()
     }
 
-    async fn follow_addresses(self: &Arc<Self>, entries: Vec<String>) -> ! {
-        let network = Peers::new(Arc::clone(&self.deps.credentials));
+    async fn follow_addresses(self: &Arc<Self>, entries: Vec<String>, network: &Peers) -> ! {
         let mut names = GatewayNames::new(entries);
         loop {
-            let diff = names.look_up(&network).await;
+            let diff = names.look_up(network).await;
             for address in diff.removed {
                 if let Some(peer) = self.roster.lock().peers.remove(&address) {
                     peer.stop.cancel();
                 }
             }
             for address in diff.added {
-                let peer = Peer::start(address, self);
-                self.roster.lock().peers.insert(address, peer);
+                self.add_peer(address);
             }
             self.update_members();
             tokio::time::sleep(LOOKUP_INTERVAL).await;

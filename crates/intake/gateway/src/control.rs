@@ -1,4 +1,6 @@
-//! Runs the gateway's control loop, which turns watch events into routes, and stores decision specs in the journal.
+//! Runs the gateway's control loop, which turns watch events into routes, and gives each journal its specs and facts.
+
+mod journals;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,7 +10,6 @@ use std::{
 
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::Client;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -20,12 +21,8 @@ use super::{
     secrets::{KeySource, WatchKey},
     watch,
 };
-use api::DecisionSpec;
 use base::{IngestorUid, backoff::doubled};
-use journal::{
-    AppendError, SpecText,
-    port::{Endpoints, Log},
-};
+use journal::{AppendError, port::Log};
 use ops::ready::Gate;
 use outbound::hooks::Registrar;
 
@@ -44,12 +41,10 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(64);
 /// Private state of the task that turns changes of Ingestors, namespaces and Secrets into a new routing table.
 pub(super) struct ControlLoop {
     shared: Arc<Shared>,
+    /// The local journal. A route gets a spec only when this has it.
     journal: Arc<dyn Log>,
-    endpoints: Arc<dyn Endpoints>,
-    client: Client,
     catalog: Catalog,
-    /// `None` for a stored journal: hooks are registered once for each gateway.
-    registrar: Option<Registrar>,
+    registrar: Registrar,
     ready_gate: Gate,
     sender: mpsc::Sender<Input>,
     inputs: mpsc::Receiver<Input>,
@@ -72,11 +67,9 @@ impl ControlLoop {
     /// default tenant limits (`allowing`), and accepts signatures for any host if no public URL is configured.
     pub(super) fn new(
         shared: Arc<Shared>,
-        endpoints: Arc<dyn Endpoints>,
-        client: Client,
         gate: Gate,
         public_url: &str,
-        registrar: Option<Registrar>,
+        registrar: Registrar,
     ) -> Self {
         gate.shut("waiting for the list of Ingestors");
         let (sender, inputs) = mpsc::channel(INPUT_QUEUE_LENGTH);
@@ -87,10 +80,8 @@ impl ControlLoop {
                 .with_history(shared.keeps_history)
                 .with_watches_by_name(shared.options.secrets_by_name)
                 .at_any_host(shared.options.public_url.is_none()),
-            journal: Arc::clone(&shared.intake.store.journal),
+            journal: Arc::clone(&shared.intake.local.log),
             shared,
-            endpoints,
-            client,
             ready_gate: gate,
             registrar,
             sender,
@@ -121,6 +112,7 @@ impl ControlLoop {
                     watched_secrets = wanted;
                     None
                 }
+                () = self.shared.intake.choice.journal_added.notified() => None,
                 input = self.inputs.recv() => input,
             };
             if let Some(input) = first_input {
@@ -154,13 +146,13 @@ impl ControlLoop {
         }
         for scope in scopes {
             let journal = Arc::clone(&self.journal);
-            let (client, sender) = (self.client.clone(), self.sender.clone());
+            let (client, sender) = (self.shared.client.clone(), self.sender.clone());
             let health = Arc::clone(&self.shared.watch_health);
             let watching =
                 watch::watch_ingestors(client, scope, journal, sender, stop.clone(), health);
             tasks.spawn("gateway-ingestors", watching);
         }
-        let (client, sender) = (self.client.clone(), self.sender.clone());
+        let (client, sender) = (self.shared.client.clone(), self.sender.clone());
         let watching = watch::watch_namespaces(client, options.limits.tenant, sender, stop.clone());
         tasks.spawn("gateway-namespaces", watching);
     }
@@ -169,6 +161,8 @@ impl ControlLoop {
     /// Ingestors' status data (`facts`). Starts the needed journal calls and Secret watches, and updates readiness.
     fn publish_changes(&mut self) {
         let changes = self.catalog.reconcile();
+        // Before the routes, so that a request by a new route waits until its journal has the new specs.
+        self.update_stored_journals(&changes);
         for action in changes.actions {
             self.start_journal_call(action);
         }
@@ -183,11 +177,9 @@ impl ControlLoop {
             self.shared.intake.routes.store(Arc::new(table));
         }
         self.shared.sources.update(changes.sources);
-        self.shared.intake.statuses.update(changes.facts);
-        if let Some(registrar) = &mut self.registrar {
-            for (ingestor, job) in changes.hooks {
-                registrar.update(&ingestor, job);
-            }
+        self.shared.intake.local.statuses.update(changes.facts);
+        for (ingestor, job) in changes.hooks {
+            self.registrar.update(&ingestor, job);
         }
         self.update_key_watches(changes.watches, &changes.unread);
         self.purge_deleted_ingestors();
@@ -266,7 +258,7 @@ impl ControlLoop {
     /// Starts a task that watches Secrets or `ConfigMap`s, or that fetches a URL regularly.
     fn start_key_watch(&self, key: WatchKey) -> KeyWatch {
         let (tasks, fetcher) = (&self.shared.tasks, Arc::clone(&self.shared.key_fetcher));
-        let (client, sender) = (self.client.clone(), self.sender.clone());
+        let (client, sender) = (self.shared.client.clone(), self.sender.clone());
         let rereads = Arc::<watch::RereadQueue>::default();
         let queue = Arc::clone(&rereads);
         let task_name = match key.kind {
@@ -289,34 +281,6 @@ impl ControlLoop {
         let watching = stop.clone().run_until_cancelled_owned(watching).map(drop);
         tasks.spawn(task_name, watching);
         KeyWatch { stop, rereads }
-    }
-
-    /// Removes from the journal, once, the watched namespaces' Ingestors that were deleted while the gateway was down.
-    fn purge_deleted_ingestors(&mut self) {
-        if self.has_purged_deleted_ingestors || !self.catalog.listed() {
-            return;
-        }
-        self.has_purged_deleted_ingestors = true;
-        self.shared.intake.statuses.mark_ingestors_listed();
-        for (ingestor, _) in self.endpoints.tallies() {
-            let Some(spec) = self.journal.spec_in_force(&ingestor) else {
-                continue;
-            };
-            if !self.catalog.knows(&ingestor) && self.is_in_watched_namespace(&spec) {
-                info!(%ingestor, "Ingestor was deleted while the gateway was away");
-                let attempt = 0;
-                self.start_journal_call(Action::Forget { ingestor, attempt });
-            }
-        }
-    }
-
-    /// Returns whether this gateway watches the namespace of the Ingestor whose stored rules are `spec`. An empty list
-    /// of namespaces means all. Otherwise a spec that can't be parsed counts as unwatched.
-    fn is_in_watched_namespace(&self, spec: &SpecText) -> bool {
-        let namespaces = &self.shared.options.namespaces;
-        namespaces.is_empty()
-            || serde_json::from_str(&spec.text)
-                .is_ok_and(|spec: DecisionSpec| namespaces.contains(&spec.ingestor.namespace))
     }
 }
 

@@ -68,6 +68,7 @@ impl StatusData {
     fn put(&mut self, ingestor: IngestorUid, facts: Option<IngestorState>) {
         self.change_feed.note(&ingestor);
         self.is_quota_full.remove(&ingestor);
+        self.forwards.unseen.remove(&ingestor);
         let Some(facts) = facts else {
             self.refusals.remove(&ingestor);
             self.handshakes.remove(&ingestor);
@@ -219,6 +220,11 @@ impl StatusTable {
         let top = ranking.into_iter().take(limit);
         top.map(|(Reverse(refused), name, uid)| (name, uid, refused))
             .collect()
+    }
+
+    /// Returns the Ingestors for which the journal keeps counts.
+    pub(super) fn counted_ingestors(&self) -> impl Iterator<Item = IngestorUid> {
+        self.endpoints.tallies().into_iter().map(|(uid, _)| uid)
     }
 
     /// Returns the number of events that the journal has ever accepted for an Ingestor.

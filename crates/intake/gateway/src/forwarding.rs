@@ -1,15 +1,15 @@
 //! Connects the gateway with the tasks that take its journal's copies to Destinations and to the history.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use super::{
     Error, Handle, PreparedGateway, Surroundings,
     catalog::Input,
     facts::StatusTable,
     handler::Shared,
+    journals::OpenJournal,
     secrets::{KeySource, WatchKey},
 };
-use api::decision::QueueSpec;
 use base::condition::Condition;
 use history::History;
 use journal::pace::Paced;
@@ -17,9 +17,10 @@ use outbound::forward::{Forwarder, ObjectCache};
 
 /// Starts to send the copies that wait in the journal's forward queues. `None`: it has none.
 pub(super) fn start(
-    shared: &Shared,
+    journal: &OpenJournal,
     history: Option<&History>,
     has_lease: Condition,
+    shared: &Shared,
     process: &Surroundings<'_>,
 ) -> Result<Option<Arc<dyn Paced>>, Error> {
     let Some(queues) = process.journal.forward_queues() else {
@@ -28,13 +29,14 @@ pub(super) fn start(
     let forwarder = Forwarder {
         log: process.journal.log(),
         queues,
-        ingestors: Arc::<StatusTable>::clone(&shared.intake.statuses),
+        ingestors: Arc::<StatusTable>::clone(&journal.statuses),
         client: process.client.clone(),
         objects: Arc::clone(&shared.forward_objects),
+        watches_destinations: journal.specs.is_none(),
         attempts: history
             .filter(|_| shared.keeps_history)
             .map(History::attempt_buffer),
-        failed_attempts: Arc::clone(&shared.failed_attempts),
+        failed_attempts: Arc::clone(&journal.failed_attempts),
         requests: history.map(History::queue_requests).unwrap_or_default(),
         namespaces: shared.options.namespaces.clone(),
         clock: Arc::clone(&process.clock),
@@ -44,8 +46,8 @@ pub(super) fn start(
         allowed_networks: shared.options.receivers.clone(),
         allows_loopback_replies: shared.allows_loopback_replies,
         allowed_brokers: shared.options.allowed_brokers.clone(),
-        drill_sink: Some(shared.common.drill_sink),
-        pools: shared.common.forward_pools.clone(),
+        drill_sink: shared.drill_sink,
+        pools: journal.pools.forwarding.clone(),
         has_lease,
     };
     Ok(Some(forwarder.start(process.registry)?))
@@ -84,18 +86,21 @@ pub(super) fn note_change(objects: &ObjectCache, input: &Input) {
 
 /// Starts to move the copies for the history into its files. `None`: the gateway has no folder for them.
 pub(super) fn start_history(
+    journal: &OpenJournal,
     options: Option<(history::Options, history::Placement)>,
     shared: &Shared,
     process: &Surroundings<'_>,
 ) -> Result<Option<Arc<History>>, Error> {
-    let (Some((options, placement)), Some(queues)) = (options, process.journal.forward_queues())
+    let (Some((options, mut placement)), Some(queues)) =
+        (options, process.journal.forward_queues())
     else {
         return Ok(None);
     };
+    placement.limit = journal.pools.history.clone();
     let gateway = history::Surroundings {
         journal: Arc::clone(&process.journal),
         queues,
-        ingestors: Arc::<StatusTable>::clone(&shared.intake.statuses),
+        ingestors: Arc::<StatusTable>::clone(&journal.statuses),
         clock: Arc::clone(&process.clock),
     };
     let removal = if shared.options.keep_removed_history {
@@ -135,43 +140,31 @@ impl Handle {
     #[doc(hidden)]
     #[must_use]
     pub fn paced(&self) -> Option<Arc<dyn Paced>> {
-        self.paced.clone()
+        self.local.paced()
     }
 
     /// Returns the newest events of the Ingestors to which somebody listens.
     #[doc(hidden)]
     #[must_use]
     pub fn taps(&self) -> Arc<ops::tap::Taps> {
-        Arc::clone(&self.shared.intake.store.taps)
+        self.local.taps()
     }
 
     #[doc(hidden)]
     #[must_use]
     pub fn failed_attempts(&self) -> Arc<ops::traffic::FailedAttempts> {
-        Arc::clone(&self.shared.failed_attempts)
+        self.local.failed_attempts()
     }
 
     /// Returns the history, if [`PreparedGateway::with_history`] has given it a folder.
     #[must_use]
     pub fn history(&self) -> Option<Arc<History>> {
-        self.history.clone()
+        self.local.history()
     }
 
     /// Returns the Destinations for which events wait because of a failure, each as `namespace/name (Reason)`.
     #[must_use]
     pub fn failing_destinations(&self) -> Vec<String> {
-        let intake = &self.shared.intake;
-        let queues = intake.store.journal.forward_queues();
-        let describe = |(queue, reason)| {
-            let QueueSpec { ingestor, forward } =
-                serde_json::from_str(&queues.as_ref()?.spec(&queue)?).ok()?;
-            Some(format!(
-                "{}/{} ({reason})",
-                ingestor.namespace, forward.destination
-            ))
-        };
-        let failing = intake.statuses.failing_queues().into_iter();
-        let unique: BTreeSet<String> = failing.filter_map(describe).collect();
-        unique.into_iter().collect()
+        self.local.failing_destinations()
     }
 }

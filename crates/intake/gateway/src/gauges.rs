@@ -137,9 +137,10 @@ impl Collector for RefusalCounters {
         let Ok([rejected, accepted]) = Self::counters() else {
             return Vec::new();
         };
-        let (statuses, choice) = (&self.intake.statuses, &self.intake.choice);
+        let (statuses, own) = (&self.intake.local.statuses, self.intake.choice.own());
         for (namespaced_name, uid, refused_count) in statuses.most_refused(MAX_ENDPOINT_SERIES) {
-            let accepted_count = statuses.accepted(&uid) + choice.accepted_into_store(&uid);
+            let into_store = own.as_ref().map_or(0, |it| it.statuses.accepted(&uid));
+            let accepted_count = statuses.accepted(&uid) + into_store;
             let (namespace, name) = namespaced_name.split_once('/').unwrap_or_default();
             let labels = [namespace, name];
             rejected.with_label_values(&labels).inc_by(refused_count);

@@ -59,10 +59,11 @@ const LIMITED_DELAY: Duration = Duration::from_millis(100);
 pub(super) const MAX_DELAYED: usize = 1_024;
 
 /// State of the gateway that all requests share.
-#[derive(Debug)]
 pub(super) struct Shared {
     pub(super) options: Options,
-    pub(super) common: super::stack::CommonParts,
+    pub(super) client: kube::Client,
+    /// Address of the listener for the sink of drills.
+    pub(super) drill_sink: Option<core::net::SocketAddr>,
     pub(super) keeps_history: bool,
     pub(super) allows_loopback_replies: bool,
     pub(super) intake: Arc<Intake>,
@@ -71,7 +72,6 @@ pub(super) struct Shared {
     pub(super) watch_health: Arc<WatchHealth>,
     /// The objects that forward queues use. The control loop reports their changes.
     pub(super) forward_objects: Arc<outbound::forward::ObjectCache>,
-    pub(super) failed_attempts: Arc<ops::traffic::FailedAttempts>,
     pub(super) sources: Arc<SourceLimiter>,
     pub(super) key_fetcher: Arc<KeyFetcher>,
     /// Limits each address's connections without an accepted event. Beyond it, new ones start in the slow lane.
@@ -89,6 +89,12 @@ pub(super) struct Shared {
     pub(super) listed_backlog: super::listed_backlog::ListedBacklog,
     pub(super) readiness: Readiness,
     pub(super) responder: Responder,
+}
+
+impl std::fmt::Debug for Shared {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Shared").finish_non_exhaustive()
+    }
 }
 
 /// Properties of a request that only its connection knows.

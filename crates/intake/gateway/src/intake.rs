@@ -1,12 +1,12 @@
 //! Turns a fully read request into an event in the journal. Knows nothing of sockets, TLS, watches or readiness.
 //!
 //! ```text
-//!  handler ──▶ accept: verify, limits ──▶ region: hand over? ──▶ ring: hand over? ──▶ choice ──▶ deliver ──▶ journal
-//!                       another region ──▶ region: limits ────┘       another gateway ──▶ owner ──┘
+//!  handler ──▶ accept: verify, limits ──▶ region: hand over? ──▶ store ──▶ deliver ──▶ journal
+//!                       another region ──▶ region: limits ───────▶ ▲ └─▶ ring: hand over?
+//!                      another gateway ──▶ owner ──────────────────┘
 //! ```
 
 mod accept;
-pub(crate) mod choice;
 mod confirm;
 mod copies;
 mod deliver;
@@ -16,6 +16,7 @@ pub(crate) mod owner;
 pub(crate) mod region;
 mod reply;
 pub(crate) mod ring;
+mod store;
 
 use core::net::IpAddr;
 use std::{
@@ -24,38 +25,38 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    facts::StatusTable, manifests::Manifests, metrics::Metrics, placement_watch::PlacementState,
+    journals::{JournalChoice, OpenJournal},
+    manifests::Manifests,
+    metrics::Metrics,
+    placement_watch::PlacementState,
 };
 use ::region::Regions;
-use base::{LogId, locks::FairLock, pool::FairPool, tasks::Tasks, time::Clock};
+use base::{pool::FairPool, time::Clock};
 use endpoint::{
     limits::FailureLimiter,
     problem::{Kind, Problem},
     routes::{Route, Table},
 };
-use journal::port::{Letters, Log};
-use ops::recent::Recent;
 
 /// Accepts events: from senders, and from other gateways of this region and of others.
 #[derive(Debug)]
 pub(crate) struct Intake {
     pub(crate) routes: ArcSwap<Table>,
-    pub(crate) store: Arc<EventStore>,
-    pub(crate) choice: Arc<choice::JournalChoice>,
+    /// The journal on the gateway's disk. Its statuses also have the facts that are about no journal.
+    pub(crate) local: Arc<OpenJournal>,
+    pub(crate) choice: Arc<JournalChoice>,
     pub(crate) limits: IntakeLimits,
     pub(crate) regions: KnownRegions,
     pub(crate) manifests: Manifests,
-    /// Set for the local stack of a gateway with `--ring`.
+    /// Set with `--ring`.
     pub(crate) ring: OnceLock<ring::JoinedRing>,
-    /// Set for the local stack of a gateway with `--regions`.
+    /// Set with `--regions`.
     pub(crate) placement: OnceLock<Arc<PlacementState>>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) started_at: Instant,
-    pub(crate) statuses: Arc<StatusTable>,
     pub(crate) metrics: Metrics,
     /// Cancelled when the gateway accepts no more events.
     pub(crate) draining: CancellationToken,
@@ -74,25 +75,6 @@ pub(crate) struct IntakeLimits {
     pub(crate) awaiting_senders: FairPool,
     /// Limits the failed requests of each client address.
     pub(crate) failed_requests: Arc<FailureLimiter>,
-}
-
-/// Appends events to the journal, and finishes an append even if its sender hangs up.
-#[derive(Debug)]
-pub(crate) struct EventStore {
-    pub(crate) log: LogId,
-    pub(crate) journal: Arc<dyn Log>,
-    pub(crate) dead_letters: Arc<dyn Letters>,
-    /// Newest events, for the page on the admin port.
-    pub(crate) recent: Arc<Recent>,
-    pub(crate) taps: Arc<ops::tap::Taps>,
-    pub(crate) statuses: Arc<StatusTable>,
-    /// Held while expressions of Destinations read a large body, whose parsed form can take 100 MiB.
-    pub(crate) large_body_lock: Arc<FairLock>,
-    pub(crate) forward_pools: outbound::forward::Pools,
-    pub(crate) metrics: Metrics,
-    pub(crate) tasks: Tasks,
-    /// Tokio runtime for normal connections. Those with many refused requests have a thread of their own.
-    pub(crate) runtime: Handle,
 }
 
 /// Region of this gateway, and the other regions that it knows.

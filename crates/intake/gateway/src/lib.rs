@@ -31,6 +31,7 @@ mod gauges;
 mod handler;
 mod intake;
 mod journal_usage;
+pub mod journals;
 mod key_fetcher;
 mod listed_backlog;
 mod listener;
@@ -49,7 +50,6 @@ mod sender_score;
 mod slots;
 mod slow_lane;
 mod sources;
-pub mod stack;
 pub mod tls;
 mod watch;
 mod watched_socket;
@@ -64,7 +64,6 @@ use std::{
 use arc_swap::ArcSwap;
 use tokio::{
     net::TcpListener,
-    runtime::Handle as Runtime,
     sync::{Semaphore, watch as channel},
 };
 use tokio_util::sync::CancellationToken;
@@ -75,15 +74,15 @@ use self::{
     access::WatchHealth,
     answer::Responder,
     body::BodyBudget,
-    facts::StatusTable,
+    control::ControlLoop,
     handler::Shared,
-    intake::{EventStore, Intake, IntakeLimits, KnownRegions, region::ForwardedEventSink},
+    intake::{Intake, IntakeLimits, KnownRegions, region::ForwardedEventSink},
+    journals::{JournalChoice, JournalHandle, OpenJournal, Pools},
     key_fetcher::KeyFetcher,
     listener::{Dispatcher, EVENTLESS_BURST, EVENTLESS_PER_SECOND, Listener},
     metrics::Metrics,
     slow_lane::SlowLane,
     sources::SourceLimiter,
-    stack::{CommonParts, JournalChoice},
     tls::Certificates,
 };
 use base::{condition::Condition, pool::FairPool, tasks::Tasks, time::Clock};
@@ -91,7 +90,7 @@ use endpoint::{
     limits::{FailureLimiter, Quota},
     routes::Table,
 };
-use journal::{Journal, Parts, facts::FactSource, outgoing::Sender};
+use journal::{Journal, facts::FactSource, outgoing::Sender};
 use ops::ready::{Gate, Readiness};
 use outbound::Outbound;
 use region::{Regions, Taker};
@@ -168,8 +167,7 @@ pub struct Handle {
     listener_ended: channel::Receiver<bool>,
     abort: CancellationToken,
     outbound: Outbound,
-    paced: Option<Arc<dyn journal::pace::Paced>>,
-    history: Option<Arc<history::History>>,
+    local: JournalHandle,
 }
 
 /// Validated options of a gateway that hasn't started, and the TLS certificate that they name.
@@ -228,11 +226,14 @@ impl PreparedGateway {
         }
     }
 
-    /// Creates the state that all requests share. `process` has the stack's journal, clock and tasks.
-    fn into_shared(self, process: &Surroundings<'_>, common: CommonParts) -> Arc<Shared> {
-        let (clock, tasks, metrics) = (&process.clock, process.tasks, common.metrics.clone());
-        // `Parts` adapts the journal to its narrower traits.
-        let journal = &Arc::new(Parts(Arc::clone(&process.journal)));
+    /// Creates the state that all requests share.
+    fn into_shared(
+        self,
+        process: &Surroundings<'_>,
+        metrics: Metrics,
+        drill_sink: Option<SocketAddr>,
+    ) -> Arc<Shared> {
+        let (clock, tasks) = (&process.clock, process.tasks);
         let limits = &self.options.limits;
         let bodies = Arc::new(BodyBudget::new(
             limits.bodies_bytes,
@@ -242,30 +243,21 @@ impl PreparedGateway {
         let failures = Arc::new(FailureLimiter::new(limits.address));
         let max_waiters = u32::try_from(limits.waiters).unwrap_or(u32::MAX);
         let wait_permits = FairPool::new(max_waiters);
-        let statuses = StatusTable::new(Arc::<Parts<_>>::clone(journal), Arc::clone(clock));
-        let statuses = Arc::new(statuses);
-        let draining = CancellationToken::new();
+        let pools = Pools {
+            metrics: metrics.clone(),
+            large_body_lock: Arc::default(),
+            forwarding: outbound::forward::Pools::default(),
+            history: history::SharedLimit::default(),
+        };
+        let local = OpenJournal::new(process, pools, self.options.recent_bytes);
+        let draining = local.closing.clone();
         if self.is_draining {
             draining.cancel();
         }
         let guarded_client = fetch::SsrfGuard::new(self.options.fetch.clone());
-        let recent = ops::recent::Recent::new(self.options.recent_bytes, clock.now());
-        let store = EventStore {
-            log: process.journal.log(),
-            journal: Arc::<Parts<_>>::clone(journal),
-            dead_letters: Arc::<Parts<_>>::clone(journal),
-            recent: Arc::new(recent),
-            taps: Arc::default(),
-            statuses: Arc::clone(&statuses),
-            large_body_lock: Arc::clone(&common.large_body_lock),
-            forward_pools: common.forward_pools.clone(),
-            metrics: metrics.clone(),
-            tasks: tasks.clone(),
-            runtime: Runtime::current(),
-        };
         let intake = Intake {
             routes: ArcSwap::from_pointee(Table::default()),
-            store: Arc::new(store),
+            local: Arc::new(local),
             choice: self.choice,
             manifests: manifests::Manifests::default(),
             ring: OnceLock::new(),
@@ -280,12 +272,12 @@ impl PreparedGateway {
             regions: self.regions,
             clock: Arc::clone(clock),
             started_at: clock.instant(),
-            statuses,
             metrics: metrics.clone(),
             draining: draining.clone(),
         };
         Arc::new(Shared {
-            common,
+            client: process.client.clone(),
+            drill_sink,
             intake: Arc::new(intake),
             eventless_connections: FailureLimiter::new(Quota::new(
                 EVENTLESS_PER_SECOND,
@@ -304,7 +296,6 @@ impl PreparedGateway {
             watch_health: Arc::<WatchHealth>::default(),
             forward_objects: Arc::default(),
             listed_backlog: listed_backlog::ListedBacklog::new(process.journal.log()),
-            failed_attempts: Arc::default(),
             tasks: tasks.clone(),
             readiness: process.readiness.clone(),
             allows_loopback_replies: self.allows_loopback_replies,
@@ -336,8 +327,8 @@ impl Gateway {
         let (clock, tasks) = (&process.clock, process.tasks);
         let (certificates, history) = (prepared.certificates.clone(), prepared.history.clone());
         let (sink_socket, sink_address) = listen(drill_sink::ADDRESS).await?;
-        let common = CommonParts::new(Metrics::register(process.registry)?, sink_address);
-        let shared = prepared.into_shared(&process, common);
+        let metrics = Metrics::register(process.registry)?;
+        let shared = prepared.into_shared(&process, metrics, Some(sink_address));
         gauges::register(&shared, process.registry)?;
         let (socket, address) = listen(shared.options.listen).await?;
         let slow_connections = shared.metrics.slow_lane_connections.clone();
@@ -345,19 +336,14 @@ impl Gateway {
             SlowLane::start(Arc::clone(clock), slow_connections).map_err(Error::Thread)?;
         let url = shared.options.public_url.clone();
         let url = url.unwrap_or_else(|| local_url(address, certificates.is_some()));
-        let outbound = Outbound::new(
-            process.client.clone(),
-            Arc::clone(clock),
-            tasks.clone(),
-            &shared.options.fetch,
-            shared.options.receivers.clone(),
-            Arc::clone(&shared.intake.regions.own_name),
-        );
-        let history = history.map(|options| (options, history::Placement::default()));
-        let registrar = Some(registering::registrar(&shared, &process));
-        let has_lease = Condition::default();
-        let parts = stack::start(&shared, &process, &url, history, has_lease, registrar)?;
-        placement_watch::start(&shared, &process)?;
+        let ended = channel::Sender::new(false);
+        let handle = Handle::start(
+            &shared,
+            (address, url),
+            ended.subscribe(),
+            history,
+            &process,
+        )?;
         if let Some(certificates) = &certificates {
             let reloading = Arc::clone(certificates);
             let reloading = reloading.reload_on_change(shared.metrics.clone(), tasks.token());
@@ -365,18 +351,6 @@ impl Gateway {
         }
         let sink = drill_sink::serve(sink_socket, Arc::clone(&shared));
         tasks.spawn("gateway-drill-sink", sink);
-        let ended = channel::Sender::new(false);
-        let handle = Handle {
-            address,
-            url,
-            shared: Arc::clone(&shared),
-            ready_gate: parts.ready_gate,
-            listener_ended: ended.subscribe(),
-            abort: CancellationToken::new(),
-            outbound,
-            paced: parts.paced,
-            history: parts.history,
-        };
         let listener = Listener {
             socket,
             dispatcher: Dispatcher {
@@ -407,6 +381,52 @@ fn local_url(address: SocketAddr, tls: bool) -> String {
 }
 
 impl Handle {
+    /// Starts all parts of a gateway that have no socket: the watches, and the work on its local journal.
+    fn start(
+        shared: &Arc<Shared>,
+        (address, url): (SocketAddr, String),
+        listener_ended: channel::Receiver<bool>,
+        history: Option<history::Options>,
+        process: &Surroundings<'_>,
+    ) -> Result<Self, Error> {
+        let (options, tasks) = (&shared.options, process.tasks);
+        let (ready_gate, access_gate) =
+            (process.readiness.gate(GATE), process.readiness.gate(ACCESS));
+        let history = history.map(|options| (options, history::Placement::default()));
+        let (local, has_lease) = (Arc::clone(&shared.intake.local), Condition::default());
+        let local = JournalHandle::start(local, history, has_lease, shared, process)?;
+        let (health, client) = (&shared.watch_health, process.client.clone());
+        health.spawn_readiness_check(client, options, access_gate, tasks);
+        let registrar = registering::registrar(shared, process);
+        let control = ControlLoop::new(Arc::clone(shared), ready_gate.clone(), &url, registrar);
+        tasks.spawn("gateway-control", control.run());
+        placement_watch::start(shared, process)?;
+        Ok(Self {
+            address,
+            url,
+            shared: Arc::clone(shared),
+            ready_gate,
+            listener_ended,
+            abort: CancellationToken::new(),
+            outbound: Outbound::new(
+                process.client.clone(),
+                Arc::clone(&process.clock),
+                tasks.clone(),
+                &options.fetch,
+                options.receivers.clone(),
+                Arc::clone(&shared.intake.regions.own_name),
+            ),
+            local,
+        })
+    }
+
+    /// Returns the journal on the gateway's disk.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn local_journal(&self) -> &JournalHandle {
+        &self.local
+    }
+
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address
@@ -427,7 +447,7 @@ impl Handle {
     /// Returns what the gateway knows about each Ingestor. Cores write it into the Ingestor's status.
     #[must_use]
     pub fn facts(&self) -> Arc<dyn FactSource> {
-        Arc::<StatusTable>::clone(&self.shared.intake.statuses)
+        self.local.facts()
     }
 
     /// Returns the rate limits for events of sources inside the cluster.
@@ -439,7 +459,7 @@ impl Handle {
     /// Returns the newest events, for the page on the admin port.
     #[must_use]
     pub fn recent(&self) -> Arc<ops::recent::Recent> {
-        Arc::clone(&self.shared.intake.store.recent)
+        self.local.recent()
     }
 
     /// Returns the sender that delivers Observations to Destinations.

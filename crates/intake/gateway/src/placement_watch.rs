@@ -171,7 +171,11 @@ impl PlacementWatch {
             for (namespace, name) in drifted_before.difference(&drifted) {
                 self.drift.remove_label_values(&[namespace, name]).ok();
             }
-            self.shared.intake.statuses.set_placement_reports(reports);
+            self.shared
+                .intake
+                .local
+                .statuses
+                .set_placement_reports(reports);
         }
     }
 
@@ -179,7 +183,7 @@ impl PlacementWatch {
         let Some(now) = &report.failing_over else {
             return;
         };
-        let facts = self.shared.intake.statuses.facts(&route.ingestor);
+        let facts = self.shared.intake.local.statuses.facts(&route.ingestor);
         let before = facts.and_then(|it| it.placement.failing_over);
         let is_down = |it: &ForwardProblem| it.reason == DESTINATION_DOWN;
         if is_down(now) != before.as_ref().is_some_and(is_down) {
@@ -209,11 +213,11 @@ impl PlacementWatch {
         let (failover, clock) = (failover_of(route)?, &self.shared.clock);
         let destination = &failover.destination;
         // Adopted journals don't count: they get no trial that could tell a bad event from an outage.
-        let stored = self.shared.intake.choice.stored_intake();
-        let stack = stored.as_ref().unwrap_or(&self.shared.intake);
+        let stored = self.shared.intake.choice.accepting();
+        let journal = stored.as_ref().unwrap_or(&self.shared.intake.local);
         let queue = QueueSample {
-            journal: Some(stack.store.log),
-            ..stack.statuses.queue_sample(&route.ingestor, destination)
+            journal: Some(journal.id),
+            ..journal.statuses.queue_sample(&route.ingestor, destination)
         };
         let mut all = self.state.health.lock();
         let health = all.entry(health_key(route)?).or_default();

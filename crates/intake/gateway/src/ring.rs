@@ -9,7 +9,10 @@ use super::{
     Handle,
     intake::{owner::RingOwner, ring::JoinedRing},
 };
-use region::{Dependencies, ring::Ring};
+use region::{
+    Dependencies,
+    ring::{Ring, RingHost},
+};
 
 /// Starts the ring as [`Ring::start`] does, and lets `gateway` hand events to their owners from now on.
 pub fn join(
@@ -20,13 +23,22 @@ pub fn join(
     deps: Dependencies,
     registry: &Registry,
 ) -> prometheus::Result<Arc<Ring>> {
+    join_by(gateway, registry, |host| {
+        Ring::start(name, entries, listener, host, deps, registry)
+    })
+}
+
+pub(crate) fn join_by(
+    gateway: &Handle,
+    registry: &Registry,
+    start: impl FnOnce(Arc<dyn RingHost>) -> prometheus::Result<Arc<Ring>>,
+) -> prometheus::Result<Arc<Ring>> {
     let shared = &gateway.shared;
-    let owner = Arc::new(RingOwner {
+    let ring = start(Arc::new(RingOwner {
         intake: Arc::clone(&shared.intake),
         readiness: shared.readiness.clone(),
         terminating: shared.terminating.clone(),
-    });
-    let ring = Ring::start(name, entries, listener, owner, deps, registry)?;
+    }))?;
     let joined = JoinedRing::new(Arc::clone(&ring), registry)?;
     shared.intake.ring.get_or_init(|| joined);
     Ok(ring)

@@ -67,7 +67,7 @@ use journal::{
 /// Says whether a queue's Ingestor still names its Destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryState {
-    /// It does, or the gateway is still reading the Ingestors.
+    /// It does, or the gateway hasn't seen the Ingestor yet.
     Present,
     Removed,
     IngestorDeleted,
@@ -86,7 +86,7 @@ pub struct EntryPolicy {
 /// Says whether a queue's entry has `ordered`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EntryOrder {
-    /// The gateway is still reading the Ingestors, so nothing may be sent.
+    /// The gateway hasn't seen the Ingestor yet, so nothing may be sent.
     Unknown,
     #[default]
     Unordered,
@@ -158,6 +158,8 @@ pub struct Forwarder {
     pub ingestors: Arc<dyn IngestorTable>,
     pub client: Client,
     pub objects: Arc<ObjectCache>,
+    /// True for the one forwarder of a process that keeps the Destinations in `objects` current.
+    pub watches_destinations: bool,
     /// Takes attempts to the history. `None`: the gateway keeps none.
     pub attempts: Option<Arc<AttemptBuffer>>,
     pub failed_attempts: Arc<ops::traffic::FailedAttempts>,

@@ -31,14 +31,14 @@ pub struct Settings {
 pub trait Host: Send + Sync + 'static {
     /// Opens a restored journal and starts to serve it. It may run for several journals at once, and is never
     /// cancelled midway.
-    fn open(&self, journal: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn Stack>, String>>;
+    fn open(&self, journal: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn RunningJournal>, String>>;
     /// Returns the live bytes of the local journal.
     fn local_bytes(&self) -> u64;
 }
 
 /// All that serves one stored journal.
-pub trait Stack: Send + Sync + 'static {
-    /// Returns the numbers for the journal's head. It is also called during and after [`Stack::close`].
+pub trait RunningJournal: Send + Sync + 'static {
+    /// Returns the numbers for the journal's head. It is also called during and after [`RunningJournal::close`].
     fn usage(&self) -> Usage;
     /// Waits until one of its tasks has panicked, and says which.
     fn failed(&self) -> BoxFuture<'_, String>;

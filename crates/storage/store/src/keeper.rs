@@ -253,16 +253,16 @@ impl Shared {
         let view = self.view.lock();
         let problem = view.objection.clone().or_else(|| self.twin_problem(&view));
         let described = view.journals.iter().filter_map(|(name, journal)| {
-            let stack = journal.tenure().and_then(|tenure| tenure.stack());
-            Some((journal.status(name)?, stack))
+            let running = journal.tenure().and_then(|tenure| tenure.running());
+            Some((journal.status(name)?, running))
         });
         let described: Vec<_> = described.collect();
-        // The stacks have locks of their own.
+        // The journals have locks of their own.
         drop(view);
         let mut journals = Vec::new();
-        for (mut status, stack) in described {
-            if let Some(stack) = stack {
-                status.waiting = stack.usage().waiting;
+        for (mut status, running) in described {
+            if let Some(running) = running {
+                status.waiting = running.usage().waiting;
                 status.state = if status.name == *own {
                     JournalState::Own
                 } else {
@@ -284,7 +284,7 @@ impl Journal {
     }
 
     fn is_open(&self) -> bool {
-        self.tenure().is_some_and(|it| it.stack().is_some())
+        self.tenure().is_some_and(|it| it.running().is_some())
     }
 
     fn has_failed(&self) -> bool {
@@ -292,7 +292,7 @@ impl Journal {
         (self.problem.is_some() || has_bad_head) && !self.is_open()
     }
 
-    /// Describes the journal as if no stack of it were open. `None`: it has no head.
+    /// Describes the journal as if it weren't open. `None`: it has no head.
     fn status(&self, name: &str) -> Option<JournalStatus> {
         let describe = |head: &Head, state, problem| JournalStatus {
             name: name.to_owned(),

@@ -1,4 +1,4 @@
-//! Tells a journal's stack whether another gateway may have replaced it, and whether the store stalls.
+//! Tells a journal's holder whether another gateway may have replaced it, and whether the store stalls.
 
 use std::{
     sync::Arc,
@@ -39,7 +39,7 @@ impl Lease {
         Self { pulse, times }
     }
 
-    /// Returns whether the stack may begin a request to a receiver.
+    /// Returns whether the holder may begin a request to a receiver.
     pub fn is_valid(&self) -> bool {
         self.is_younger_than(LEASE)
     }

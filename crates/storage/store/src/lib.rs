@@ -56,7 +56,7 @@ mod tests;
 mod volume;
 
 pub use bucket::{Bucket, Location};
-pub use host::{HeldJournal, Host, Settings, Stack, Usage};
+pub use host::{HeldJournal, Host, RunningJournal, Settings, Usage};
 pub use keeper::Keeper;
 pub use lease::Lease;
 pub use status::{JournalState, JournalStatus, StartError, Status};

@@ -1,4 +1,4 @@
-//! Runs one gateway's time with one journal: the takeover, the restore, the open stack, and its close.
+//! Runs one gateway's time with one journal: the takeover, the restore, the serving, and the close.
 
 mod renewal;
 
@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use self::renewal::Wishes;
 use crate::{
-    HeldJournal, Lease, Stack,
+    HeldJournal, Lease, RunningJournal,
     cache::Area,
     checkpoint::Uploaded,
     context::{Context, blocking, random_id},
@@ -25,7 +25,7 @@ use crate::{
     volume::{Fault, Volume},
 };
 
-/// Time that a stack gets to close: 2 s for its open requests, and 3 s for their commit. Then its disks fail, and it
+/// Time that a journal gets to close: 2 s for its open requests, and 3 s for their commit. Then its disks fail, and it
 /// gets as long again.
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 
@@ -49,7 +49,7 @@ pub(crate) struct Tenure {
     /// The head as it was last written. `None` until the takeover has succeeded.
     written: watch::Sender<Option<Head>>,
     wishes: watch::Sender<Wishes>,
-    stack: Mutex<Option<Arc<dyn Stack>>>,
+    running: Mutex<Option<Arc<dyn RunningJournal>>>,
 }
 
 /// Aborts a volume if its tenure is dropped, so that no thread waits for a commit for ever.
@@ -70,7 +70,7 @@ impl Tenure {
             release: context.tasks.token().child_token(),
             written: watch::Sender::default(),
             wishes: watch::Sender::default(),
-            stack: Mutex::default(),
+            running: Mutex::default(),
         })
     }
 
@@ -78,8 +78,8 @@ impl Tenure {
         self.written.borrow().clone()
     }
 
-    pub(crate) fn stack(&self) -> Option<Arc<dyn Stack>> {
-        self.stack.lock().clone()
+    pub(crate) fn running(&self) -> Option<Arc<dyn RunningJournal>> {
+        self.running.lock().clone()
     }
 
     fn is_own(&self) -> bool {
@@ -147,8 +147,8 @@ impl Tenure {
                 );
             }
         }
-        let stack = self.stack.lock().take();
-        blocking(move || drop(stack)).await;
+        let running = self.running.lock().take();
+        blocking(move || drop(running)).await;
         volume.close().await;
         self.blame(fault, &head).await
     }
@@ -165,8 +165,8 @@ impl Tenure {
             Ok(()) => self.open(volume).await,
             Err(fault) => Err(fault),
         };
-        let stack = match opened {
-            Ok(stack) => stack,
+        let running = match opened {
+            Ok(running) => running,
             Err(fault) => return (volume.abort(fault) == Fault::Closed).then_some(Phase::Released),
         };
         let (journal, epoch) = (&self.name, head.epoch);
@@ -174,7 +174,7 @@ impl Tenure {
         let (phase, panic) = tokio::select! {
             biased;
             _ = volume.aborted() => (None, None),
-            why = stack.failed() => (Some(Phase::Released), Some(Fault::Failed(why))),
+            why = running.failed() => (Some(Phase::Released), Some(Fault::Failed(why))),
             phase = asked => (Some(phase), None),
         };
         if planted!(ReleaseBeforeClose) {
@@ -182,7 +182,7 @@ impl Tenure {
             sleep(CLOSE_WITHIN).await;
         }
         let close = async {
-            stack.close().await;
+            running.close().await;
             // The history doesn't wait for its last changes.
             volume.commit().await.ok();
         };
@@ -215,7 +215,7 @@ impl Tenure {
         Ok(())
     }
 
-    async fn open(&self, volume: &Arc<Volume>) -> Result<Arc<dyn Stack>, Fault> {
+    async fn open(&self, volume: &Arc<Volume>) -> Result<Arc<dyn RunningJournal>, Fault> {
         let disk = |area| {
             let volume = Arc::clone(volume);
             Arc::new(StoredDisk { volume, area })
@@ -232,9 +232,9 @@ impl Tenure {
             volume: Arc::clone(volume),
         });
         let opened = abort_if_slow(volume, self.release.cancelled(), opening).await;
-        let stack = opened.map_err(Fault::Failed)?;
-        *self.stack.lock() = Some(Arc::clone(&stack));
-        Ok(stack)
+        let running = opened.map_err(Fault::Failed)?;
+        *self.running.lock() = Some(Arc::clone(&running));
+        Ok(running)
     }
 
     async fn run_checkpoints(

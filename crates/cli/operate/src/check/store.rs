@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Finding;
 use crate::journals::{Asked, Lists};
-use ops::admin::journals::StoreStatus;
+use ops::admin::journals::{JournalState, StoreStatus};
 
 /// Judges the answers to `GET /journals` of the gateways with a store, each with the gateway's name.
 pub(super) fn check(answers: Vec<(&str, Result<Bytes, String>)>, asked: Asked) -> Vec<Finding> {
@@ -18,6 +18,14 @@ pub(super) fn check(answers: Vec<(&str, Result<Bytes, String>)>, asked: Asked) -
         };
         if let Some((what, why)) = complaint {
             findings.push(Finding::failed(format!("gateway {gateway} {what}: {why}")));
+        }
+        for journal in list.iter().flat_map(|list| &list.journals) {
+            let is_served = matches!(journal.state, JournalState::Own | JournalState::Adopted);
+            if let Some(why) = journal.problem.as_ref().filter(|_| is_served) {
+                let name = &journal.name;
+                let text = format!("gateway {gateway} serves journal {name}, but {why}");
+                findings.push(Finding::failed(text));
+            }
         }
         lists.push(list.ok());
     }

@@ -43,6 +43,8 @@ pub enum OwnerOutcome {
     Conflict,
     /// The event isn't known to be stored, for this reason.
     Refused(String),
+    /// The owner's store stalls. Its journal may get the event when the store is back.
+    Stalled,
 }
 
 /// Ends with the answer for a waiting sender, or with the reason why the Destination in `response.after` hasn't

@@ -2,33 +2,52 @@
 
 use std::{
     net::SocketAddr,
+    pin::pin,
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use futures::FutureExt as _;
 use parking_lot::Mutex;
+use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tonic::{Status, Streaming, transport::Channel};
+use tonic::{Status, Streaming};
 use tracing::warn;
 
-use super::{LaterAnswer, OwnerOutcome, Ring, RingEvent};
+use super::{LaterAnswer, OwnerOutcome, Ring, RingEvent, STORE_TIMEOUT, Transport};
 use crate::{
     codec::printable,
     health::{PROBE_INTERVAL, PROBE_TIMEOUT},
     link::{AnyError, describe_failure, is_gateway_error},
     pb::{self, membership::State, ring_client::RingClient, store_response::Step},
 };
-use base::LogId;
-use peer::{ExpectedPeer, Role};
+use base::{LogId, mistakes::is_planted};
 
-/// Time for which a gateway is no member after `Store` has timed out. A gateway with a slow disk still answers probes,
-/// and would otherwise delay and duplicate every event that it owns.
+/// Time for which a gateway without a store is no member after `Store` has timed out. With a slow disk it still answers
+/// probes, and would otherwise delay and duplicate every event that it owns.
 const SUSPENSION: Duration = Duration::from_secs(10);
 
 /// Just below what the shortest `response.timeout` gives an owner. With `reply`, a sender that uploads slowly leaves it
 /// less, and must not be able to suspend it.
 const MIN_SUSPENDING_TIMEOUT: Duration = Duration::from_millis(450);
+
+/// An owner without a store gets [`STORE_TIMEOUT`] once more for so many bytes under way, which its disk must write.
+const BYTES_PER_TIMEOUT: u32 = 8 << 20;
+
+/// Longest wait for an owner that answers probes, and whose store doesn't stall. Only a fault makes it take so long.
+const MAX_WAIT: Duration = Duration::from_mins(1);
+
+/// Interval at which a late hand-over looks whether a probe has reported a stall.
+const STALL_POLL: Duration = Duration::from_millis(50);
+
+/// The time that a sender has left for the owner.
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    /// Holds if the owner's store stalls. One that only has much to upload is waited for.
+    pub in_stall: Duration,
+    /// Holds in any case.
+    pub deadline: Option<Duration>,
+}
 
 #[derive(Debug)]
 pub struct Peer {
@@ -43,19 +62,21 @@ struct PeerState {
     /// The connection on which the last probe succeeded, or why there is none.
     connection: Result<Connection, String>,
     last_answer: pb::Membership,
+    /// When the gateway has last said what became of an event.
+    stored_at: Option<Instant>,
     suspended_until: Option<Instant>,
 }
 
 #[derive(Clone, Debug)]
 struct Connection {
-    client: RingClient<Channel>,
+    client: RingClient<Transport>,
     /// Cancelled when the connection is given up, so that no sender goes on waiting for a frozen owner.
     lost: CancellationToken,
 }
 
 impl Peer {
     pub(super) fn start(address: SocketAddr, ring: &Arc<Ring>) -> Arc<Self> {
-        let tasks = &ring.deps.tasks;
+        let tasks = &ring.tasks;
         let peer = Arc::new(Self {
             address,
             state: Mutex::new(PeerState {
@@ -64,6 +85,7 @@ impl Peer {
                     name: address.to_string(),
                     ..pb::Membership::default()
                 },
+                stored_at: None,
                 suspended_until: None,
             }),
             stop: tasks.token().child_token(),
@@ -82,7 +104,7 @@ impl Peer {
     pub(super) fn membership(&self, ring: &Ring) -> Option<(String, Result<LogId, String>)> {
         let state = self.state.lock();
         let answer = &state.last_answer;
-        let is_suspended = state.suspended_until > Some(ring.deps.clock.instant());
+        let is_suspended = state.suspended_until > Some(ring.clock.instant());
         let membership = match (&state.connection, &answer.state) {
             (Err(why), _) | (_, Some(State::Problem(why))) => Err(printable(why)),
             _ if is_suspended => Err("it took too long to store an event".to_owned()),
@@ -94,12 +116,25 @@ impl Peer {
 
     async fn probe_regularly(&self, ring: &Ring) -> ! {
         loop {
-            let result = tokio::time::timeout(PROBE_TIMEOUT, self.probe(ring)).await;
-            if let Err(error) = result.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            if let Err(error) = self.probe_until_silent(ring).await {
                 self.disconnect(&describe_failure(&error));
             }
             ring.update_members();
-            tokio::time::sleep(PROBE_INTERVAL).await;
+            sleep(PROBE_INTERVAL).await;
+        }
+    }
+
+    /// A probe may wait behind events. While the gateway answers those, giving it up would only duplicate the others.
+    async fn probe_until_silent(&self, ring: &Ring) -> Result<(), AnyError> {
+        let (mut probing, mut left) = (pin!(self.probe(ring)), PROBE_TIMEOUT);
+        loop {
+            let elapsed = match timeout(left, &mut probing).await {
+                Ok(result) => return result,
+                Err(elapsed) => elapsed,
+            };
+            let silent_at = self.state.lock().stored_at.map(|at| at + PROBE_TIMEOUT);
+            let now = ring.clock.instant();
+            left = silent_at.filter(|at| *at > now).ok_or(elapsed)? - now;
         }
     }
 
@@ -119,10 +154,8 @@ impl Peer {
     }
 
     async fn connect(&self, ring: &Ring) -> Result<Connection, AnyError> {
-        let (address, gateway) = (self.address.to_string(), ExpectedPeer::role(Role::Gateway));
-        let channel = peer::dial(&address, &ring.deps.credentials, &gateway).await?;
         Ok(Connection {
-            client: RingClient::new(channel),
+            client: RingClient::new(ring.dialer.dial(self.address).await?),
             lost: self.stop.child_token(),
         })
     }
@@ -138,46 +171,73 @@ impl Peer {
     fn suspend(&self, now: Instant, timeout: Duration) {
         let before = self.state.lock().suspended_until.replace(now + SUSPENSION);
         if before < Some(now) {
-            warn!(address = %self.address, "a gateway took more than {timeout:.1?} to store an event, and gets none for {SUSPENSION:?}: check its disk or store, and its CPU");
+            warn!(address = %self.address, "a gateway took more than {timeout:.1?} to store an event, and gets none for {SUSPENSION:?}: check its disk and its CPU");
         }
     }
 
-    /// Asks this gateway once to store an event, and waits up to `timeout`.
-    pub async fn store(&self, ring: &Ring, event: RingEvent, timeout: Duration) -> OwnerOutcome {
+    /// Asks this gateway once to store an event.
+    pub async fn store(&self, ring: &Ring, event: RingEvent, patience: Patience) -> OwnerOutcome {
         let Some(_reservation) = ring
             .outgoing_bytes
             .try_take_in(&event.event.namespace, event.size())
         else {
             return OwnerOutcome::Refused("too many events are under way".to_owned());
         };
-        let (mut connection, uptime) = {
+        let (mut connection, uptime, reports_stalls) = {
             let state = self.state.lock();
+            let answer = &state.last_answer;
             match state.connection.clone() {
-                Ok(connection) => (connection, state.last_answer.served),
+                Ok(connection) => (connection, answer.served, answer.is_stalled.is_some()),
                 Err(why) => return OwnerOutcome::Refused(why),
             }
         };
-        let why = match tokio::time::timeout(timeout, connection.store(event, uptime)).await {
-            Ok(Ok(outcome)) => return outcome,
+        let reports_stalls = reports_stalls && !is_planted("RingWaitsOneSecond");
+        let for_bytes = STORE_TIMEOUT * ring.outgoing_bytes.held() / BYTES_PER_TIMEOUT;
+        let usual = if reports_stalls {
+            MAX_WAIT
+        } else {
+            STORE_TIMEOUT + for_bytes
+        };
+        let limit = patience.deadline.map_or(usual, |it| it.min(usual));
+        let lost = connection.lost.clone();
+        let result = tokio::select! {
+            biased;
+            result = timeout(limit, connection.store(event, uptime)) => result,
+            () = lost.cancelled() => return OwnerOutcome::Refused("it doesn't answer".to_owned()),
+            () = self.until_stalled(patience.in_stall) => return OwnerOutcome::Stalled,
+        };
+        let why = match result {
+            Ok(Ok(outcome)) => {
+                self.state.lock().stored_at = Some(ring.clock.instant());
+                return outcome;
+            }
             Ok(Err(status)) if is_gateway_error(&status) => {
                 return OwnerOutcome::Refused(printable(status.message()));
             }
             Ok(Err(status)) => {
                 // A connection that was given up already may have a successor.
-                if !connection.lost.is_cancelled() {
+                if !lost.is_cancelled() {
                     self.disconnect(status.message());
                 }
                 "the connection broke"
             }
             Err(_) => {
-                if timeout >= MIN_SUSPENDING_TIMEOUT {
-                    self.suspend(ring.deps.clock.instant(), timeout);
+                // A gateway whose store stalls leaves the ring by itself.
+                if !reports_stalls && limit >= MIN_SUSPENDING_TIMEOUT + for_bytes {
+                    self.suspend(ring.clock.instant(), limit);
                 }
                 "no answer came in time"
             }
         };
         ring.update_members();
         OwnerOutcome::Refused(why.to_owned())
+    }
+
+    async fn until_stalled(&self, not_before: Duration) {
+        sleep(not_before).await;
+        while self.state.lock().last_answer.is_stalled != Some(true) {
+            sleep(STALL_POLL).await;
+        }
     }
 }
 

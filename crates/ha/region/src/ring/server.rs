@@ -32,7 +32,7 @@ pub(super) fn routes(ring: &Ring, host: Arc<dyn RingHost>) -> Routes {
         name: ring.name.clone(),
         process: ring.process,
         host,
-        uptime: Uptime::start(&ring.deps.clock),
+        uptime: Uptime::start(&ring.clock),
         incoming_bytes: FairPool::new(MAX_PENDING_BYTES),
     });
     Routes::new(service.max_decoding_message_size(MAX_MESSAGE_BYTES))
@@ -73,6 +73,7 @@ impl pb::ring_server::Ring for RingService {
             name: self.name.clone(),
             process: self.process,
             served: self.uptime.millis(),
+            is_stalled: self.host.is_stalled(),
             state: Some(
                 membership.map_or_else(State::Problem, |journal| State::Journal(journal.0)),
             ),
@@ -87,6 +88,7 @@ impl pb::ring_server::Ring for RingService {
             OwnerOutcome::Stored(answer, later) => (Step::Stored(answer), later),
             OwnerOutcome::Conflict => (Step::Conflict(pb::Conflict {}), None),
             OwnerOutcome::Refused(why) => (Step::Refused(why), None),
+            OwnerOutcome::Stalled => (Step::Refused("its store stalls".to_owned()), None),
         };
         let second = stream::iter(later).filter_map(|later| later.0);
         let second = second.map(|answer| answer.map_or_else(Step::NotDelivered, Step::Answer));

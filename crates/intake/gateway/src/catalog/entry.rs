@@ -55,9 +55,9 @@ pub(super) struct Entry {
     active_spec: Option<Spec>,
     /// Newer decision spec, which is used as soon as the journal has stored it.
     pub(super) pending_spec: Option<Spec>,
-    /// The filters of these two specs.
-    active_filters: Vec<Filter>,
-    pending_filters: Vec<Filter>,
+    /// The texts and the filters of these two specs.
+    active_source: (Arc<str>, Vec<Filter>),
+    pending_source: (Arc<str>, Vec<Filter>),
     spec_refusal: Option<Refusal>,
     queue_specs: QueueSpecs,
     /// The entries of `output.destinations`, without counts.
@@ -74,8 +74,12 @@ impl Entry {
     /// The empty `path` and the `Err` in `endpoint` are placeholders that `set_ingestor` replaces.
     pub(super) fn new(uid: IngestorUid, watched: WatchedIngestor, keeps_history: bool) -> Self {
         let queue_specs = QueueSpecs::new(&watched.queues_in_force, keeps_history);
-        let stored = watched.in_force.as_ref();
-        let stored = stored.and_then(|it| serde_json::from_str::<DecisionSpec>(&it.text).ok());
+        let text = watched
+            .in_force
+            .as_ref()
+            .map(|it| Arc::clone(&it.text))
+            .unwrap_or_default();
+        let stored = serde_json::from_str::<DecisionSpec>(&text).ok();
         let mut entry = Self {
             uid,
             path: Arc::from(""),
@@ -92,8 +96,8 @@ impl Entry {
                 .in_force
                 .map(|stored| spec_from_text(stored.digest, &stored.text)),
             pending_spec: None,
-            active_filters: stored.map(|spec| spec.filters).unwrap_or_default(),
-            pending_filters: Vec::new(),
+            active_source: (text, stored.map(|spec| spec.filters).unwrap_or_default()),
+            pending_source: Default::default(),
             spec_refusal: None,
             lacks_queues: !queue_specs.entries(&watched.ingestor).is_empty(),
             queue_specs,
@@ -198,12 +202,13 @@ impl Entry {
             self.lacks_queues = false;
             return None;
         };
-        self.pending_filters.clone_from(&self.ingestor.spec.filters);
+        let text = Arc::<str>::from(text);
+        self.pending_source = (Arc::clone(&text), self.ingestor.spec.filters.clone());
         self.pending_spec = Some(Spec {
             forward_queues,
             ..spec_from_text(SpecDigest::of(&text), &text)
         });
-        Some((self.uid.clone(), text.into()))
+        Some((self.uid.clone(), text))
     }
 
     /// Compiles and lints a decision spec (an Ingestor's mapping and filter rules). Returns its text if it is new, and
@@ -253,7 +258,7 @@ impl Entry {
         let pending = self.pending_spec.take();
         if let Some(spec) = pending.filter(|spec| stored_digest == Some(spec.digest)) {
             (self.active_spec, self.lacks_queues) = (Some(spec), false);
-            self.active_filters = std::mem::take(&mut self.pending_filters);
+            self.active_source = std::mem::take(&mut self.pending_source);
         }
     }
 

@@ -29,6 +29,8 @@ pub(super) struct QueueSpecs {
     keeps_history: bool,
     /// Why entries aren't in force as they are written.
     pub(super) refusal: Option<Refusal>,
+    /// The names of those entries.
+    pub(super) broken: Vec<String>,
 }
 
 pub(super) enum QueueStep {
@@ -88,11 +90,12 @@ impl QueueSpecs {
         let entries = self.entries(ingestor);
         self.stored
             .retain(|name, _| entries.iter().any(|entry| entry.name == *name));
-        let (mut queues, mut errors) = (Vec::new(), Vec::new());
+        let (mut queues, mut errors, mut broken) = (Vec::new(), Vec::new(), Vec::new());
         for (index, entry) in entries.iter().enumerate() {
             let identity = Identity::of(ingestor, namespace_uid);
             let stored = self.stored.get(&entry.name);
             let (queue, error) = form_in_force(identity, entry, stored);
+            broken.extend(error.as_ref().map(|_| entry.name.clone()));
             errors.extend(error.map(|error| format!("output.destinations[{index}].{error}")));
             match queue.and_then(|it| it.with_policy(StoredPolicy::of(entry)).ok()) {
                 Some(queue) if Some(&queue) == stored => queues.push(queue),
@@ -105,6 +108,7 @@ impl QueueSpecs {
             }
         }
         self.refusal = (!errors.is_empty()).then(|| Refusal::Expression(errors.join("; ")));
+        self.broken = broken;
         QueueStep::Stored(queues.into())
     }
 

@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Ordering,
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     num::NonZeroUsize,
     time::{Duration, Instant},
 };
@@ -10,6 +10,7 @@ use std::{
 use super::StatusTable;
 use api::{
     condition::Reason,
+    decision::Identity,
     ingestor::forward_reasons::{EVENTS_DROPPED, SHAPING_WARNING},
 };
 use base::{DestinationUid, IngestorUid, QueueId};
@@ -27,12 +28,21 @@ const PROBLEM_REPLACED_AFTER: Duration = Duration::from_secs(10);
 pub(super) struct ForwardFacts {
     /// True once all Ingestors are read, so that an unknown one is a deleted one.
     pub(super) are_ingestors_listed: bool,
+    /// The exceptions: Ingestors of a stored journal that the gateway has yet to see.
+    pub(super) unseen: BTreeMap<IngestorUid, Identity>,
+    /// Why they are still unseen. `None`: the gateway hasn't asked yet.
+    why_unseen: Option<String>,
     by_ingestor: HashMap<IngestorUid, Vec<ForwardState>>,
     orphans_by_destination: HashMap<DestinationUid, Vec<ForwardState>>,
     problems_by_queue: HashMap<QueueId, (Instant, ForwardProblem)>,
 }
 
 impl ForwardFacts {
+    /// Returns whether an Ingestor without facts may still get some.
+    fn is_awaited(&self, ingestor: &IngestorUid) -> bool {
+        !self.are_ingestors_listed || self.unseen.contains_key(ingestor)
+    }
+
     /// Puts the queues' states in the place of an Ingestor's `entries`, and adds removed entries that are still reported.
     pub(super) fn fill_in(&self, ingestor: &IngestorUid, entries: &mut Vec<ForwardState>) {
         for state in self.by_ingestor.get(ingestor).into_iter().flatten() {
@@ -71,8 +81,38 @@ impl ForwardFacts {
 }
 
 impl StatusTable {
-    pub(crate) fn mark_ingestors_listed(&self) {
-        self.state.write().forwards.are_ingestors_listed = true;
+    pub(crate) fn mark_ingestors_listed(&self, unseen: BTreeMap<IngestorUid, Identity>) {
+        let forwards = &mut self.state.write().forwards;
+        (forwards.are_ingestors_listed, forwards.unseen) = (true, unseen);
+    }
+
+    pub(crate) fn unseen(&self) -> BTreeMap<IngestorUid, Identity> {
+        self.state.read().forwards.unseen.clone()
+    }
+
+    pub(crate) fn mark_seen(&self, is_seen: impl Fn(&IngestorUid) -> bool) {
+        let unseen = &mut self.state.write().forwards.unseen;
+        unseen.retain(|uid, _| !is_seen(uid));
+    }
+
+    /// Returns whether this is the first explanation.
+    pub(crate) fn explain_unseen(&self, why: String) -> bool {
+        self.state
+            .write()
+            .forwards
+            .why_unseen
+            .replace(why)
+            .is_none()
+    }
+
+    pub(crate) fn unseen_problem(&self) -> Option<String> {
+        let forwards = &self.state.read().forwards;
+        let (count, why) = (forwards.unseen.len(), forwards.why_unseen.as_ref()?);
+        (count > 0).then(|| {
+            format!(
+                "it hasn't seen {count} of the journal's Ingestors, so their events wait: {why}"
+            )
+        })
     }
 
     /// Returns the progress of a queue, as of its last report.
@@ -117,7 +157,8 @@ impl IngestorTable for StatusTable {
     fn entry_state(&self, queue: &QueueId) -> EntryState {
         let state = self.state.read();
         let parts = queue.split_forward_queue();
-        let Some((ingestor, name)) = parts.filter(|_| state.forwards.are_ingestors_listed) else {
+        let Some((ingestor, name)) = parts.filter(|(uid, _)| !state.forwards.is_awaited(uid))
+        else {
             return EntryState::Present;
         };
         match state.by_ingestor.get(&ingestor) {
@@ -145,10 +186,11 @@ impl IngestorTable for StatusTable {
                 },
             })
         });
-        let order = if state.forwards.are_ingestors_listed {
-            EntryOrder::Unordered
-        } else {
+        let owner = queue.split_forward_queue().map(|(uid, _)| uid);
+        let order = if state.forwards.is_awaited(owner.as_ref().unwrap_or(queue)) {
             EntryOrder::Unknown
+        } else {
+            EntryOrder::Unordered
         };
         policy.unwrap_or_else(|| EntryPolicy {
             order,
@@ -165,9 +207,10 @@ impl IngestorTable for StatusTable {
     fn may_keep_history(&self, ingestor: &IngestorUid) -> bool {
         let state = self.state.read();
         let facts = state.by_ingestor.get(ingestor);
-        facts.map_or(!state.forwards.are_ingestors_listed, |facts| {
-            facts.keep_for.is_some()
-        })
+        facts.map_or_else(
+            || state.forwards.is_awaited(ingestor),
+            |facts| facts.keep_for.is_some(),
+        )
     }
 
     fn set_forward_states(&self, states: ForwardStates) {

@@ -66,7 +66,7 @@ impl Shared {
     pub(super) fn count_handshake(&self, route: &Route, pending: &mut PendingRequest<'_>) {
         pending.is_counted = true;
         self.metrics.handshakes_answered.inc();
-        self.intake.statuses.record_handshake(&route.ingestor);
+        self.intake.local.statuses.record_handshake(&route.ingestor);
     }
 
     /// Returns the endpoint's verifiers, and the request as one of them accepts it. `None`: none does.

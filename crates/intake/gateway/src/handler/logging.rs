@@ -42,7 +42,7 @@ impl Shared {
         if endpoint.is_none() && !head.uri.path().starts_with("/hooks/") {
             return;
         }
-        let (facts, now) = (&self.intake.statuses, self.intake.uptime());
+        let (facts, now) = (&self.intake.local.statuses, self.intake.uptime());
         // `left_out` is the number of similar refusals that got no log line since the last one.
         let Some(left_out) = facts.record_refusal(endpoint, &refused, now) else {
             return;
@@ -55,7 +55,11 @@ impl Shared {
 
     /// Logs how many requests were refused without a log line, as soon as a line about them is allowed again.
     pub(crate) fn log_suppressed_refusals(&self) {
-        let suppressed = self.intake.statuses.take_unlogged(self.intake.uptime());
+        let suppressed = self
+            .intake
+            .local
+            .statuses
+            .take_unlogged(self.intake.uptime());
         for (ingestor, SuppressedRefusals { last, count }) in suppressed {
             info!(
                 ingestor = ingestor.as_deref(),

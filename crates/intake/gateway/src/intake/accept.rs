@@ -13,17 +13,16 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tracing::{Instrument as _, Span};
 
 use super::{
-    choice::Stored,
-    confirm,
     deliver::{StoreOutcome, VerifiedRequest},
     region::{self, RegionChoice},
     reply::ReplyDeadlines,
     ring::Holder,
+    store::{Stored, Submission, open_spec},
 };
 use crate::{
     answer::{Answer, ResponseFormat},
     body::{BodyMemory, Payload},
-    intake::{Intake, closed_problem},
+    intake::Intake,
     request::{self, PendingRequest, certificates, random_uuid},
 };
 use base::{Millis, PayloadDigest, RecordId};
@@ -77,18 +76,22 @@ impl Intake {
         client: IpAddr,
         pending: &mut PendingRequest<'_>,
     ) -> Result<Answer, Problem> {
-        let State::Open { spec, .. } = &route.state else {
-            return Err(closed_problem(Kind::Closed));
-        };
-        confirm::check_queue_exists(route, spec)?;
+        let spec = open_spec(route)?;
         self.check_address_limit(route, client)?;
         let is_slow_to_verify = is_large(head, &payload);
         let check = || self.check_request(head, route, &mut payload, client, &pending.span);
         let mut verified = run_blocking_if(is_slow_to_verify, check)?;
         verified.request_id = Some(pending.id);
         verified.reply_deadlines = ReplyDeadlines::of(route, pending.arrived_at);
-        let admission = match self.choose_region(head, route, spec, &verified).await? {
-            RegionChoice::Here(admission) => admission,
+        let submission = Submission {
+            head,
+            route,
+            spec,
+            verified: &verified,
+            began_at: self.clock.instant(),
+        };
+        let reach = match self.choose_region(submission).await? {
+            RegionChoice::Here(admission) => region::reach_of(admission),
             RegionChoice::Elsewhere(answer) => {
                 pending.is_counted = true;
                 return Ok(answer);
@@ -97,8 +100,7 @@ impl Intake {
         let started_at = self.clock.instant();
         // From here on, `deliver`, which writes to the journal, counts the request even if the sender hangs up.
         pending.is_counted = true;
-        let appending =
-            self.store_in_region(head, (route, spec), &verified, admission, payload.memory);
+        let appending = self.store(submission, reach, payload.memory);
         let holder = appending.instrument(context::append_span()).await;
         let elapsed = self.clock.instant().saturating_duration_since(started_at);
         self.metrics.append_seconds.observe(elapsed.as_secs_f64());
@@ -116,7 +118,7 @@ impl Intake {
             }
             Holder::Owner(answer, None) => Ok(answer),
             Holder::Owner(answer, Some(later)) => {
-                Box::pin(self.wait_for_owner(head, (route, spec), &verified, answer, later)).await
+                Box::pin(self.wait_for_owner(submission, answer, later)).await
             }
         }
     }
@@ -136,7 +138,7 @@ impl Intake {
         preferred_seconds: Option<u64>,
         waited: Duration,
     ) -> Result<Answer, Problem> {
-        let (namespace, journal) = (&route.endpoint.namespace, &*stored.store.journal);
+        let (namespace, journal) = (&route.endpoint.namespace, &*stored.journal.log);
         if let Some(after) = &route.endpoint.after {
             let Some(copy) = stored.delivered.awaited_copy else {
                 return Ok(answer);
@@ -342,9 +344,7 @@ impl Intake {
         match error {
             AppendError::Conflict(_) => Kind::KeyConflict.because(region::KEY_CONFLICT_DETAIL),
             AppendError::ShareFull => {
-                if !route.share_full.swap(true, Ordering::Relaxed) {
-                    self.statuses.set_quota_full(&route.ingestor, true);
-                }
+                self.set_quota_full(route, true);
                 Kind::BacklogFull
                     .because("events wait to be processed; try again later")
                     .with_operator_note("the Ingestor's share of the journal is full: events come faster than they are worked on")
@@ -368,12 +368,14 @@ impl Intake {
         }
     }
 
-    /// Reports that the Ingestor's share of the journal has room again, if it was reported as full.
-    pub(super) fn clear_quota_full(&self, route: &Route) {
-        if route.share_full.load(Ordering::Relaxed)
-            && route.share_full.swap(false, Ordering::Relaxed)
+    /// Reports whether the Ingestor's last event found its share full. A journal shows that only while its own is.
+    pub(super) fn set_quota_full(&self, route: &Route, is_full: bool) {
+        if route.share_full.load(Ordering::Relaxed) != is_full
+            && route.share_full.swap(is_full, Ordering::Relaxed) != is_full
         {
-            self.statuses.set_quota_full(&route.ingestor, false);
+            for journal in self.choice.stored().iter().chain([&self.local]) {
+                journal.statuses.set_quota_full(&route.ingestor, is_full);
+            }
         }
     }
 

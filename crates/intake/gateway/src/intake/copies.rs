@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-use super::{EventStore, accept::run_blocking_if, confirm::AwaitedCopy};
+use super::{accept::run_blocking_if, confirm::AwaitedCopy};
+use crate::journals::OpenJournal;
 use api::{condition::Reason, ingestor::FORWARD_MESSAGE};
 use base::{BorrowedEvent, QueueId};
 use decide::{forward, text::clip};
@@ -18,7 +19,7 @@ const LARGE_BODY: usize = 64 * 1_024;
 
 type Storing = BoxFuture<'static, Result<Appended, AppendError>>;
 
-impl EventStore {
+impl OpenJournal {
     /// Returns the write of an event and its copies, the queues that get one, in the order of their positions, and
     /// the copy for which the sender waits.
     pub(super) async fn store_with_copies(
@@ -31,7 +32,7 @@ impl EventStore {
         let is_slow = event.body.len() > LARGE_BODY && forward::reads_body(queues);
         let lock = if is_slow {
             // This future is boxed, so that it doesn't enlarge that of every append.
-            Some(Box::pin(self.large_body_lock.lock(&route.endpoint.namespace)).await)
+            Some(Box::pin(self.pools.large_body_lock.lock(&route.endpoint.namespace)).await)
         } else {
             None
         };
@@ -48,7 +49,7 @@ impl EventStore {
         let after = route.endpoint.after.as_ref();
         let awaited =
             after.and_then(|(name, _)| AwaitedCopy::mark(&mut copies.events, &event, name));
-        let journal = Arc::clone(&self.journal);
+        let journal = Arc::clone(&self.log);
         if spec.only_forwards {
             // The record only counts the event and keeps its idempotency key, which needs the real body's digest.
             (event.headers, event.query) = (&[], Box::default());

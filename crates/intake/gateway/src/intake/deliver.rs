@@ -8,13 +8,15 @@ use decide::{
     forward::{METHOD_HEADER, stored_value},
     pipeline::WHOLE,
 };
+use futures::{StreamExt as _, stream};
 use http::{HeaderMap, Method, header::CONTENT_TYPE, request::Parts};
 use tracing::{info, warn};
 
 use crate::{
     answer::ResponseFormat,
     body::BodyMemory,
-    intake::{EventStore, confirm::AwaitedCopy, reply::ReplyDeadlines},
+    intake::{confirm::AwaitedCopy, reply::ReplyDeadlines, store::Submission},
+    journals::OpenJournal,
 };
 use base::{
     Event, Key, LetterId, Millis, Origin, PayloadDigest, QueueId, Record, RecordId, SpecDigest,
@@ -25,7 +27,7 @@ use endpoint::{
     replay::{self, Changed, Delivery},
     routes::{Route, Spec},
 };
-use journal::{AppendError, Appended, EarlierDelivery, port::owned};
+use journal::{AppendError, Appended, EarlierDelivery, port::owned, wal::COMMIT_SHARE_BYTES};
 use ops::{
     admin::events::replay_event,
     recent::{AwaitedOutcome, RecentEvent},
@@ -138,23 +140,27 @@ impl VerifiedRequest<'_> {
     }
 }
 
-impl EventStore {
+impl OpenJournal {
     /// Stores a verified request in the journal. If its id came before with another body, and that means a new event
     /// for this sender (`Changed::Other`), it is stored under an id that includes the body's digest. `memory` is the
     /// body's reservation in the memory budget, which is held until the write ends.
     pub(super) async fn deliver(
         self: &Arc<Self>,
-        head: &Parts,
-        route: &Route,
-        spec: &Spec,
-        verified: &VerifiedRequest<'_>,
+        submission: Submission<'_>,
         memory: Option<BodyMemory>,
     ) -> Result<Delivered, AppendError> {
+        let Submission {
+            head,
+            route,
+            spec,
+            verified,
+            ..
+        } = submission;
         let mut headers = VerifiedRequest::headers(head, route);
         endpoint::event_type::record(&route.endpoint, &mut headers, &verified.body);
         let append = |delivery: &Delivery, memory| {
             let event = verified.event(delivery, head, route, spec);
-            self.append(event, &headers, (route, spec), verified, memory)
+            self.append(event, &headers, submission, memory)
         };
         // It stays out of the append, which outlives a sender that hangs up.
         let register = |delivery: &Delivery| {
@@ -165,7 +171,8 @@ impl EventStore {
                 Arc::clone(&delivery.event_id),
             );
             Some(Box::new(
-                self.forward_pools
+                self.pools
+                    .forwarding
                     .waiting_senders
                     .register(key, deadlines.reply),
             ))
@@ -190,10 +197,15 @@ impl EventStore {
         self: &Arc<Self>,
         event: Event,
         headers: &[(&str, Cow<'_, str>)],
-        (route, spec): (&Route, &Spec),
-        verified: &VerifiedRequest<'_>,
+        submission: Submission<'_>,
         memory: Option<BodyMemory>,
     ) -> AppendOutcome {
+        let Submission {
+            route,
+            spec,
+            verified,
+            ..
+        } = submission;
         let is_duplicate_despite_body = verified.on_changed_body == Changed::Same;
         let (ingestor_name, client) = (Arc::clone(&route.endpoint.title), verified.client);
         let store = Arc::clone(self);
@@ -212,7 +224,7 @@ impl EventStore {
         });
         let (storing, forward_queues, awaited) = if spec.forward_queues.is_empty() {
             (
-                Arc::clone(&self.journal).append_with(event, headers),
+                Arc::clone(&self.log).append_with(event, headers),
                 Vec::new(),
                 None,
             )
@@ -220,7 +232,7 @@ impl EventStore {
             let event = with_headers(&event, headers);
             Box::pin(self.store_with_copies(event, (route, spec), verified.request_id)).await
         };
-        let spec = spec.digest;
+        let replay_by = (spec.digest, verified.body.len());
         let appending = Box::pin(async move {
             let stored = storing.await;
             let is_new = matches!(stored, Ok(Appended::Accepted(_)));
@@ -228,10 +240,10 @@ impl EventStore {
                 Ok(Appended::Accepted(record)) => Ok(StoreOutcome::Stored(record, id)),
                 // This future is boxed, because it is rarely needed and would enlarge the future of every append.
                 Ok(Appended::Replayed(earlier)) => {
-                    Box::pin(store.replay_dead_letters(earlier, spec)).await
+                    Box::pin(store.replay_dead_letters(earlier, replay_by)).await
                 }
                 Err(AppendError::Conflict(earlier)) if is_duplicate_despite_body => {
-                    Box::pin(store.replay_dead_letters(earlier, spec)).await
+                    Box::pin(store.replay_dead_letters(earlier, replay_by)).await
                 }
                 Err(error) => Err(error),
             };
@@ -241,7 +253,7 @@ impl EventStore {
             }
             if let (Some(recent_copy), Some((id, is_repeat))) = (recent_copy, record) {
                 let (event, has_payload, request_id) = *recent_copy;
-                let outcome = || AwaitedOutcome::new(Arc::clone(&store.journal), id);
+                let outcome = || AwaitedOutcome::new(Arc::clone(&store.log), id);
                 store.recent.keep(RecentEvent {
                     record: Record { id, event },
                     ingestor: ingestor_name,
@@ -267,11 +279,11 @@ impl EventStore {
     fn count(&self, outcome: &StoreOutcome) -> (RecordId, bool) {
         match outcome {
             StoreOutcome::Stored(record, _) => {
-                self.metrics.accepted.inc();
+                self.pools.metrics.accepted.inc();
                 (*record, false)
             }
             StoreOutcome::Repeated(earlier) => {
-                self.metrics.duplicates.inc();
+                self.pools.metrics.duplicates.inc();
                 (earlier.record, true)
             }
         }
@@ -300,7 +312,7 @@ impl EventStore {
             (Some(awaited), StoreOutcome::Stored(own, _)) if is_new => {
                 Some(awaited.record_before(*own))
             }
-            (Some(awaited), _) => Some(Box::pin(awaited.find_or_store(&*self.journal)).await?),
+            (Some(awaited), _) => Some(Box::pin(awaited.find_or_store(&*self.log)).await?),
         };
         Ok(Delivered {
             outcome,
@@ -311,10 +323,11 @@ impl EventStore {
 
     /// Reprocesses the dead letters of a repeated delivery by the Ingestor's present rules, since senders repeat
     /// deliveries after a mapping was fixed. `unsettled` lists those not replayed yet. Other items keep their result.
+    /// As many as fit share a commit.
     async fn replay_dead_letters(
         &self,
         earlier: EarlierDelivery,
-        spec_digest: SpecDigest,
+        (spec_digest, body_bytes): (SpecDigest, usize),
     ) -> Result<StoreOutcome, AppendError> {
         let unreplayed_ids = self.dead_letters.unsettled(earlier.record);
         // Each replay stores the whole event again. So with many dead letters only the first is replayed, with the item
@@ -325,21 +338,26 @@ impl EventStore {
         } else {
             unreplayed_ids.len()
         };
-        let mut first_record = None;
-        for id in unreplayed_ids.into_iter().take(count) {
-            let Some(letter) = self.dead_letters.letter(id).await else {
-                continue;
-            };
+        let replay = |id| async move {
+            let letter = self.dead_letters.letter(id).await?;
             let mut event = replay_event(&letter, spec_digest);
             if replays_whole_event {
                 let letter = LetterId { index: WHOLE, ..id };
                 event.origin = Origin::Replay { letter };
             }
+            drop(letter);
             let force = false;
-            match self.dead_letters.replay(event, force).await {
-                Ok(record) => first_record = first_record.or(Some(record)),
+            Some((id, self.dead_letters.replay(event, force).await))
+        };
+        let at_once = (COMMIT_SHARE_BYTES / body_bytes.max(1)).clamp(1, MAX_SINGLE_REPLAYS);
+        let replays = stream::iter(unreplayed_ids).take(count).map(replay);
+        let results: Vec<_> = replays.buffered(at_once).collect().await;
+        let mut all = results.iter().flatten();
+        let first_record = all.find_map(|(_, result)| result.as_ref().ok().copied());
+        for (id, result) in results.into_iter().flatten() {
+            match result {
                 // The same delivery came twice at once, and the other one has replayed the letter.
-                Err(AppendError::AlreadyReplayed) => {}
+                Ok(_) | Err(AppendError::AlreadyReplayed) => {}
                 Err(error) if first_record.is_none() => return Err(error),
                 Err(error) => warn!(letter = ?id, %error, "a dead letter was not processed again"),
             }

@@ -7,10 +7,10 @@ use std::{
 
 use futures::future::BoxFuture;
 
-use super::EventStore;
+use crate::journals::OpenJournal;
 use endpoint::problem::Kind;
 
-impl EventStore {
+impl OpenJournal {
     /// Runs `storing` in the caller's task. If the caller is dropped first, it continues in a task of its own.
     pub(super) fn despite_hang_up<T: 'static>(
         &self,
@@ -18,7 +18,7 @@ impl EventStore {
         has_failed: fn(&T) -> bool,
     ) -> impl Future<Output = T> {
         DetachOnDrop {
-            store: self,
+            journal: self,
             storing: Some(storing),
             has_failed,
         }
@@ -26,7 +26,7 @@ impl EventStore {
 }
 
 struct DetachOnDrop<'a, T: 'static> {
-    store: &'a EventStore,
+    journal: &'a OpenJournal,
     /// `None` once it has finished.
     storing: Option<BoxFuture<'static, T>>,
     has_failed: fn(&T) -> bool,
@@ -50,12 +50,12 @@ impl<T> Drop for DetachOnDrop<'_, T> {
         let Some(storing) = self.storing.take() else {
             return;
         };
-        let (metrics, has_failed) = (self.store.metrics.clone(), self.has_failed);
+        let (metrics, has_failed) = (self.journal.pools.metrics.clone(), self.has_failed);
         metrics.hung_up.inc();
         // The connection may be on the low-priority runtime for often refused senders. The append must outlive that
         // runtime, so it is spawned on the main one.
-        let _runtime = self.store.runtime.enter();
-        self.store
+        let _runtime = self.journal.runtime.enter();
+        self.journal
             .tasks
             .spawn_contained("gateway-append", async move {
                 if has_failed(&storing.await) {

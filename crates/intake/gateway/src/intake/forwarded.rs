@@ -5,32 +5,35 @@
 use http::request::Parts;
 use sha2::{Digest as _, Sha256};
 
-use super::deliver::VerifiedRequest;
+use super::{deliver::VerifiedRequest, store::Submission};
 use crate::answer::ResponseFormat;
 use base::{Millis, PayloadDigest};
 use endpoint::{
     replay::{self, Changed},
-    routes::{Route, Spec},
+    routes::Route,
 };
 use journal::port::owned;
 use region::ForwardedEvent;
 
-impl VerifiedRequest<'_> {
-    pub(super) fn to_forwarded(&self, head: &Parts, route: &Route, spec: &Spec) -> ForwardedEvent {
-        let event = self.event(&self.delivery, head, route, spec);
+impl Submission<'_> {
+    pub(super) fn to_forwarded(self) -> ForwardedEvent {
+        let (head, route, verified) = (self.head, self.route, self.verified);
+        let event = verified.event(&verified.delivery, head, route, self.spec);
         ForwardedEvent {
             namespace: route.endpoint.namespace.clone(),
             name: route.endpoint.name.clone(),
             event_id: event.event_id,
-            apart: self.on_changed_body == Changed::Other,
-            rewritten: self.on_changed_body == Changed::Same,
+            apart: verified.on_changed_body == Changed::Other,
+            rewritten: verified.on_changed_body == Changed::Same,
             traceparent: event.traceparent,
-            headers: owned(&Self::headers(head, route)),
+            headers: owned(&VerifiedRequest::headers(head, route)),
             query: event.query,
             body: event.body,
         }
     }
+}
 
+impl VerifiedRequest<'_> {
     pub(super) fn of_forwarded(
         event: ForwardedEvent,
         route: &Route,

@@ -10,17 +10,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Intake,
-    choice::{NotStored, Stored},
-    confirm,
     deliver::VerifiedRequest,
     reply::{self, ReplyDeadlines},
+    store::{NotStored, Reach, Stored, Submission, open_spec},
 };
-use crate::answer::Answer;
+use crate::{answer::Answer, journals::OpenJournal};
 use base::LogId;
-use endpoint::{
-    problem::Problem,
-    routes::{Route, State},
-};
+use endpoint::{problem::Problem, routes::Route};
 use ops::ready::Readiness;
 use region::ring::{LaterAnswer, OwnerOutcome, RingEvent, RingHost, SenderAnswer};
 
@@ -35,11 +31,16 @@ pub(crate) struct RingOwner {
 
 impl RingHost for RingOwner {
     fn membership(&self) -> Result<LogId, String> {
-        let stack = self.accepting_stack()?;
+        let journal = self.accepting_journal()?;
         match self.readiness.failing_checks().first() {
             Some((check, _)) => Err(format!("its readiness check `{check}` fails")),
-            None => Ok(stack.store.log),
+            None => Ok(journal.id),
         }
+    }
+
+    fn is_stalled(&self) -> Option<bool> {
+        let choice = &self.intake.choice;
+        choice.has_store().then(|| choice.is_stalled())
     }
 
     fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome> {
@@ -51,52 +52,45 @@ impl RingHost for RingOwner {
 }
 
 impl RingOwner {
-    fn accepting_stack(&self) -> Result<Arc<Intake>, &'static str> {
+    fn accepting_journal(&self) -> Result<Arc<OpenJournal>, &'static str> {
         if self.terminating.is_cancelled() || self.intake.draining.is_cancelled() {
             return Err("it is stopping or retired");
         }
-        self.intake
-            .ring_stack()
+        let choice = &self.intake.choice;
+        if !choice.has_store() {
+            return Ok(Arc::clone(&self.intake.local));
+        }
+        choice
+            .accepting()
             .ok_or("its journal in the store takes no events")
     }
 
     async fn store_or_refuse(&self, event: RingEvent) -> Result<OwnerOutcome, String> {
         let _write = self.intake.begin_ring_write();
-        let stack = self.accepting_stack()?;
-        let route = matching_route(&stack, &event)?;
-        let State::Open { spec, .. } = &route.state else {
-            return Err(OTHER_MANIFEST.to_owned());
-        };
-        confirm::check_queue_exists(&route, spec).or(Err(OTHER_MANIFEST))?;
+        let journal = self.accepting_journal()?;
+        let route = matching_route(&self.intake, &journal, &event)?;
+        let spec = open_spec(&route).or(Err(OTHER_MANIFEST))?;
         let waiters = &self.intake.limits.awaiting_senders;
         if event.after.is_some() && waiters.try_take_in(&route.endpoint.namespace, 1).is_none() {
             return Err("too many senders wait there".to_owned());
         }
-        let has_waiting_sender = event.has_waiting_sender();
-        let (head, mut verified) =
-            VerifiedRequest::of_forwarded(event.event, &route, stack.clock.now())?;
+        let (has_waiting_sender, clock) = (event.has_waiting_sender(), &self.intake.clock);
+        let (head, mut verified) = VerifiedRequest::of_forwarded(event.event, &route, clock.now())?;
         verified.delivery.key = Some(event.key);
         verified.client = event.client;
         verified.reply_deadlines = event
             .reply_within
-            .map(|it| ReplyDeadlines::new(stack.clock.instant(), it));
+            .map(|it| ReplyDeadlines::new(clock.instant(), it));
         verified.request_id = event.request_id.as_deref();
-        let result = match self
-            .intake
-            .repeat_in_other_journal(&head, &route, &verified)
-            .await
-        {
-            Some(repeated) => repeated,
-            // The body needs no reservation of memory, because the ring's server holds its own.
-            None => stack.conclude(
-                &route,
-                stack
-                    .store
-                    .deliver(&head, &route, spec, &verified, None)
-                    .await,
-            ),
+        let submission = Submission {
+            head: &head,
+            route: &route,
+            spec,
+            verified: &verified,
+            began_at: clock.instant(),
         };
-        let stored = match result {
+        // The body needs no reservation of memory, because the ring's server holds its own.
+        let stored = match self.intake.store_here(submission, Reach::Owner, None).await {
             Ok(stored) => stored,
             Err(NotStored::Conflict) => return Ok(OwnerOutcome::Conflict),
             Err(not_stored) => return Err(Problem::from(not_stored).explained().1.to_owned()),
@@ -104,13 +98,12 @@ impl RingOwner {
         let answer = stored.answer(&route, spec, verified.format);
         let first = for_caller(&answer);
         let later =
-            has_waiting_sender.then(|| self.wait(stack, route, stored, answer, event.wait_seconds));
+            has_waiting_sender.then(|| self.wait(route, stored, answer, event.wait_seconds));
         Ok(OwnerOutcome::Stored(first, later))
     }
 
     fn wait(
         &self,
-        stack: Arc<Intake>,
         route: Arc<Route>,
         stored: Stored,
         answer: Answer,
@@ -118,7 +111,8 @@ impl RingOwner {
     ) -> LaterAnswer {
         let intake = Arc::clone(&self.intake);
         LaterAnswer(Box::pin(async move {
-            let is_leaving = || intake.draining.is_cancelled() || stack.draining.is_cancelled();
+            let is_leaving =
+                || intake.draining.is_cancelled() || stored.journal.closing.is_cancelled();
             match intake
                 .wait_as_asked(&route, &stored, answer, seconds, Duration::ZERO)
                 .await
@@ -132,9 +126,16 @@ impl RingOwner {
     }
 }
 
-/// Returns the stack's route for an event, if that gives it the outputs and the wait that the caller's would.
-fn matching_route(stack: &Intake, event: &RingEvent) -> Result<Arc<Route>, &'static str> {
-    let manifest = stack.manifests.get(&event.ingestor).ok_or(OTHER_MANIFEST)?;
+/// Returns the route for an event, if that gives it the outputs and the wait that the caller's would.
+fn matching_route(
+    intake: &Intake,
+    journal: &OpenJournal,
+    event: &RingEvent,
+) -> Result<Arc<Route>, &'static str> {
+    let manifest = intake
+        .manifests
+        .get(&event.ingestor)
+        .ok_or(OTHER_MANIFEST)?;
     let after = manifest.route.endpoint.after.as_ref().map(|(name, _)| name);
     if manifest.digests.output != event.output
         || manifest.has_ordered_entry
@@ -144,7 +145,7 @@ fn matching_route(stack: &Intake, event: &RingEvent) -> Result<Arc<Route>, &'sta
         return Err(OTHER_MANIFEST);
     }
     // Otherwise each retry of the sender would wait in the same blocked queue.
-    let queue = after.map(|it| stack.statuses.queue_sample(&event.ingestor, it));
+    let queue = after.map(|it| journal.statuses.queue_sample(&event.ingestor, it));
     if queue.is_some_and(|it| it.behind_for.is_some()) {
         return Err("its queue for response.after is blocked");
     }

@@ -3,15 +3,18 @@
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
-use http::request::Parts;
 use tokio_util::sync::CancellationToken;
 
-use super::{choice::NotStored, deliver::VerifiedRequest, ring::Holder};
+use super::{
+    deliver::VerifiedRequest,
+    ring::Holder,
+    store::{NotStored, Reach, Submission, open_spec},
+};
 use crate::{answer::Answer, intake::Intake};
 use api::ingestor::Placement;
 use endpoint::{
     problem::{Kind, Problem},
-    routes::{Route, Spec, State},
+    routes::Route,
 };
 use region::{
     Availability, ForwardedEvent, Outcome, Placed, PlacementPlan, Placing, Taker, Terms,
@@ -23,6 +26,15 @@ pub(super) enum RegionChoice {
     Here(Admission),
     /// Another region has stored it, and the sender gets this answer.
     Elsewhere(Answer),
+}
+
+/// A trial stays in this gateway, whose own queue it is to test.
+pub(super) fn reach_of(admission: Admission) -> Reach {
+    if admission == Admission::Trial {
+        Reach::Gateway
+    } else {
+        Reach::Ring
+    }
 }
 
 /// Accepts events that other regions hand over to this gateway.
@@ -74,13 +86,10 @@ impl Taker for ForwardedEventSink {
 impl Intake {
     /// Hands the event to other regions if `spec.placement` says so.
     pub(super) async fn choose_region(
-        self: &Arc<Self>,
-        head: &Parts,
-        route: &Route,
-        spec: &Spec,
-        verified: &VerifiedRequest<'_>,
+        &self,
+        submission: Submission<'_>,
     ) -> Result<RegionChoice, Problem> {
-        let endpoint = &route.endpoint;
+        let (route, endpoint) = (submission.route, &submission.route.endpoint);
         let Some(placement) = &endpoint.placement else {
             return Ok(RegionChoice::Here(Admission::Up));
         };
@@ -92,12 +101,11 @@ impl Intake {
         // A repeated delivery stays in the region that has stored it, even if another region is preferred now. With two
         // copies it is still handed over: another region's gateway may have sent its copy here, and died before it
         // stored its own.
-        let stays_here =
-            || placement.copies == 1 && self.remembering_stack(route, verified).is_some();
+        let stays_here = || placement.copies == 1 && self.remembering_journal(submission).is_some();
         if (plan.is_here() && placement.failover.is_none()) || stays_here() {
             return Ok(RegionChoice::Here(Admission::Up));
         }
-        let event = verified.to_forwarded(head, route, spec);
+        let event = submission.to_forwarded();
         let (placed, admission) = Box::pin(self.place(&plan, &event, route, placement)).await;
         // `whole`: all wanted copies exist. `lacking`: for how long too few regions have been available. `again`
         // (below): the other region had this delivery already.
@@ -118,7 +126,7 @@ impl Intake {
                     location: None,
                     is_replay: again,
                     wait_seconds: None,
-                    format: verified.format,
+                    format: submission.verified.format,
                     reply: None,
                 }))
             }
@@ -190,7 +198,7 @@ impl Intake {
         if has_all_copies {
             let was_single_copy = copies.record_two_copies();
             if was_single_copy {
-                self.statuses.set_single_copy(uid, false);
+                self.local.statuses.set_single_copy(uid, false);
             }
             return Ok(());
         }
@@ -204,7 +212,7 @@ impl Intake {
         };
         self.metrics.single_copies.inc();
         if is_first_single_copy {
-            self.statuses.set_single_copy(uid, true);
+            self.local.statuses.set_single_copy(uid, true);
         }
         Ok(())
     }
@@ -219,15 +227,20 @@ impl Intake {
         let route = self.route_for_forwarded(&event)?;
         let manifest = self.manifests.get(&route.ingestor).ok_or(CLOSED)?;
         let (route, output) = (&manifest.route, manifest.digests.output);
-        let State::Open { spec, .. } = &route.state else {
-            return Err(CLOSED.to_owned());
-        };
+        let spec = open_spec(route).or(Err(CLOSED))?;
         if terms.home_output.is_some_and(|home| home != output) {
             return Err("its outputs differ from those of the event's home".to_owned());
         }
         let (head, verified) = VerifiedRequest::of_forwarded(event, route, self.clock.now())?;
+        let submission = Submission {
+            head: &head,
+            route,
+            spec,
+            verified: &verified,
+            began_at: self.clock.instant(),
+        };
         let state = self.placement.get();
-        let may_refuse = terms.unless_down && self.remembering_stack(route, &verified).is_none();
+        let may_refuse = terms.unless_down && self.remembering_journal(submission).is_none();
         let admission = match state {
             Some(state) if may_refuse => state.admit(route, self.clock.instant()),
             Some(_) | None => Admission::Up,
@@ -237,10 +250,7 @@ impl Intake {
         }
         self.spend_rate_limits(route).map_err(|it| it.detail)?;
         // The body needs no memory reservation, because the server for other regions holds its own.
-        let answer = match self
-            .store_in_region(&head, (route, spec), &verified, admission, None)
-            .await
-        {
+        let answer = match self.store(submission, reach_of(admission), None).await {
             Ok(Holder::ThisGateway(stored)) => stored.answer(route, spec, verified.format),
             Ok(Holder::Owner(answer, _)) => answer,
             Err(NotStored::Conflict) => return Ok(Outcome::Conflict),

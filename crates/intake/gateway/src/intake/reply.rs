@@ -78,14 +78,9 @@ impl Intake {
         deadline.saturating_duration_since(self.clock.instant())
     }
 
-    /// Returns for how long a request may wait for the ring or the store, at most `usual`. `None`: not at all.
-    pub(super) fn remote_write_timeout(
-        &self,
-        deadlines: Option<ReplyDeadlines>,
-        usual: Duration,
-    ) -> Option<Duration> {
-        let left = deadlines.map_or(usual, |it| self.time_until(it.remote_write));
-        (left >= MIN_REMOTE_TIME).then(|| left.min(usual))
+    /// Returns for how long a request may wait for the ring or the store. `None`: not at all.
+    pub(super) fn remote_write_timeout(&self, deadlines: ReplyDeadlines) -> Option<Duration> {
+        Some(self.time_until(deadlines.remote_write)).filter(|left| *left >= MIN_REMOTE_TIME)
     }
 
     /// Waits until the outcome of an event's copy is on disk. `None`: the sender gets the usual 2xx.
@@ -139,7 +134,7 @@ impl Intake {
         {
             Some(None) => return Ok(answer),
             Some(Some(reply)) => {
-                let pools = &self.store.forward_pools;
+                let pools = &self.local.pools.forwarding;
                 answer.reply = pools.hold_reply(&route.endpoint.namespace, from_message(reply));
                 "the namespace's share of the gateway's memory has no room for the reply from another gateway"
             }

@@ -2,32 +2,26 @@
 
 use std::{sync::Arc, time::Duration};
 
-use http::{StatusCode, request::Parts};
+use http::StatusCode;
 use prometheus::{IntCounter, Registry};
 use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 use tracing::debug;
 
 use super::{
     Intake,
-    choice::{NotStored, Stored},
     confirm::not_delivered_problem,
-    deliver::VerifiedRequest,
+    store::{NotStored, Reach, Stored, Submission},
 };
 use crate::{
     answer::{Answer, ResponseFormat},
     body::BodyMemory,
 };
-use endpoint::{
-    problem::Problem,
-    routes::{Route, Spec},
-};
+use base::mistakes::is_planted;
+use endpoint::{problem::Problem, routes::Route};
 use ops::metrics::Registrar;
-use region::{
-    failover::Admission,
-    ring::{
-        LaterAnswer, MAX_BODY_BYTES, OwnerOutcome, Peer, Ring, RingEvent, STORE_TIMEOUT,
-        SenderAnswer,
-    },
+use region::ring::{
+    LaterAnswer, MAX_BODY_BYTES, OwnerOutcome, Patience, Peer, Ring, RingEvent, STORE_TIMEOUT,
+    SenderAnswer,
 };
 
 #[derive(Clone, Debug)]
@@ -61,49 +55,11 @@ pub(super) enum Holder {
     Owner(Answer, Option<LaterAnswer>),
 }
 
-/// A request on its way to the owner, with all that is needed to store it here instead after its sender has hung up.
-struct HandOver {
-    intake: Arc<Intake>,
+/// The other gateway that is to store a request.
+pub(super) struct OtherOwner {
     joined: JoinedRing,
-    head: Parts,
-    route: Arc<Route>,
-    spec: Spec,
-    verified: VerifiedRequest<'static>,
-    memory: Option<BodyMemory>,
-}
-
-impl HandOver {
-    async fn run(self, owner: Arc<Peer>, event: RingEvent) -> Result<Holder, NotStored> {
-        let request_id = event.request_id.clone();
-        let outcome = match self
-            .intake
-            .remote_write_timeout(self.verified.reply_deadlines, STORE_TIMEOUT)
-        {
-            Some(timeout) => owner.store(&self.joined.ring, event, timeout).await,
-            None => OwnerOutcome::Refused("its sender has too little time left".to_owned()),
-        };
-        let result = match outcome {
-            OwnerOutcome::Stored(answer, later) => Ok(Holder::Owner(
-                answer_of(answer, &self.route, self.verified.format),
-                later,
-            )),
-            OwnerOutcome::Conflict => Err(NotStored::Conflict),
-            OwnerOutcome::Refused(why) => {
-                debug!(ingestor = %self.route.endpoint.title, %why, "an event is stored here instead of at its owner");
-                self.joined.fallback.inc();
-                let verified = self.verified.with_request_id(request_id.as_deref());
-                let storing = self.intake.store_request(
-                    &self.head,
-                    (&self.route, &self.spec),
-                    &verified,
-                    self.memory,
-                );
-                return storing.await.map(Holder::ThisGateway);
-            }
-        };
-        self.joined.handed_over.inc();
-        result
-    }
+    peer: Arc<Peer>,
+    event: Box<RingEvent>,
 }
 
 fn answer_of(owners: SenderAnswer, route: &Route, format: ResponseFormat) -> Answer {
@@ -123,85 +79,123 @@ fn answer_of(owners: SenderAnswer, route: &Route, format: ResponseFormat) -> Ans
 }
 
 impl Intake {
-    /// Stores an event that stays in this region. A trial stays in this gateway too, whose own queue it is to test.
-    pub(super) async fn store_in_region(
-        self: &Arc<Self>,
-        head: &Parts,
-        (route, spec): (&Arc<Route>, &Spec),
-        verified: &VerifiedRequest<'_>,
-        admission: Admission,
-        memory: Option<BodyMemory>,
-    ) -> Result<Holder, NotStored> {
-        if let Some(joined) = self.ring.get().filter(|_| admission != Admission::Trial)
-            && let Some((owner, event)) =
-                self.event_for_owner(joined, head, (route, spec), verified)
-        {
-            let hand_over = HandOver {
-                intake: Arc::clone(self),
-                joined: joined.clone(),
-                head: head.clone(),
-                route: Arc::clone(route),
-                spec: spec.clone(),
-                verified: verified.clone().with_request_id(None),
-                memory,
-            };
-            let running = Box::pin(hand_over.run(owner, event));
-            return self.store.despite_hang_up(running, Result::is_err).await;
-        }
-        // Only the ring and the regions keep a repeat here because of an earlier delivery.
-        if (self.ring.get().is_some() || route.endpoint.placement.is_some())
-            && let Some(repeated) = self.repeat_in_other_journal(head, route, verified).await
-        {
-            return repeated.map(Holder::ThisGateway);
-        }
-        let storing = self.store_request(head, (route, spec), verified, memory);
-        storing.await.map(Holder::ThisGateway)
-    }
-
-    /// Returns the other gateway that is to store a request, and the event for it. `None`: it stays here.
-    fn event_for_owner(
-        self: &Arc<Self>,
-        joined: &JoinedRing,
-        head: &Parts,
-        (route, spec): (&Route, &Spec),
-        verified: &VerifiedRequest<'_>,
-    ) -> Option<(Arc<Peer>, RingEvent)> {
+    /// `None`: the request stays here.
+    pub(super) fn other_owner(&self, submission: Submission<'_>) -> Option<OtherOwner> {
+        let (joined, route, verified) = (self.ring.get()?, submission.route, submission.verified);
         let (key, manifest) = (verified.delivery.key?, self.manifests.get(&route.ingestor)?);
         // The clocks of several owners could swap the ordered events of one sender.
         if manifest.has_ordered_entry || verified.body.len() > MAX_BODY_BYTES {
             return None;
         }
         let owner = joined.ring.owner(&key);
-        let Some(owner) = owner.filter(|_| self.remembering_stack(route, verified).is_none())
-        else {
+        let Some(peer) = owner.filter(|_| self.remembering_journal(submission).is_none()) else {
             joined.own.inc();
             return None;
         };
-        let event = RingEvent {
-            event: verified.to_forwarded(head, route, spec),
+        let event = Box::new(RingEvent {
+            event: submission.to_forwarded(),
             ingestor: route.ingestor.clone(),
             key,
             output: manifest.digests.output,
             client: verified.client,
             request_id: verified.request_id.map(str::to_owned),
             // The sender of an event from another region doesn't wait.
-            wait_seconds: verified.client.and_then(|_| self.preferred_wait(head)),
+            wait_seconds: verified
+                .client
+                .and_then(|_| self.preferred_wait(submission.head)),
             after: route.endpoint.after.as_ref().map(|(name, _)| name.clone()),
             reply_within: verified.reply_deadlines.map(|it| self.time_until(it.reply)),
+        });
+        let joined = joined.clone();
+        Some(OtherOwner {
+            joined,
+            peer,
+            event,
+        })
+    }
+
+    /// Has the owner store a request, or else stores it here, even after its sender has hung up.
+    pub(super) async fn hand_over(
+        self: &Arc<Self>,
+        submission: Submission<'_>,
+        owner: OtherOwner,
+        memory: Option<BodyMemory>,
+    ) -> Result<Holder, NotStored> {
+        let (intake, began_at) = (Arc::clone(self), submission.began_at);
+        let (head, route) = (submission.head.clone(), Arc::clone(submission.route));
+        let spec = submission.spec.clone();
+        let verified = submission.verified.clone().with_request_id(None);
+        let running = Box::pin(async move {
+            let request_id = owner.event.request_id.clone();
+            let submission = Submission {
+                head: &head,
+                route: &route,
+                spec: &spec,
+                verified: &verified.with_request_id(request_id.as_deref()),
+                began_at,
+            };
+            intake.ask_owner(submission, owner, memory).await
+        });
+        self.local.despite_hang_up(running, Result::is_err).await
+    }
+
+    async fn ask_owner(
+        &self,
+        submission: Submission<'_>,
+        OtherOwner {
+            joined,
+            peer,
+            event,
+        }: OtherOwner,
+        memory: Option<BodyMemory>,
+    ) -> Result<Holder, NotStored> {
+        let (route, verified) = (submission.route, submission.verified);
+        let deadline = verified
+            .reply_deadlines
+            .map(|it| self.remote_write_timeout(it));
+        let outcome = if deadline == Some(None) {
+            OwnerOutcome::Refused("its sender has too little time left".to_owned())
+        } else {
+            let patience = Patience {
+                in_stall: self.time_left_in_stall(submission.began_at),
+                deadline: deadline.flatten(),
+            };
+            peer.store(&joined.ring, *event, patience).await
         };
-        Some((owner, event))
+        let (why, reach) = match outcome {
+            OwnerOutcome::Stored(answer, later) => {
+                joined.handed_over.inc();
+                return Ok(Holder::Owner(
+                    answer_of(answer, route, verified.format),
+                    later,
+                ));
+            }
+            OwnerOutcome::Conflict => {
+                joined.handed_over.inc();
+                return Err(NotStored::Conflict);
+            }
+            OwnerOutcome::Refused(why) => (why, Reach::Gateway),
+            OwnerOutcome::Stalled if is_planted("StalledOwnerMeansOwnJournal") => {
+                (String::new(), Reach::Gateway)
+            }
+            // This gateway has the same store. Trying it would cost the sender as long again, and make a third copy.
+            OwnerOutcome::Stalled => ("its store stalls".to_owned(), Reach::Local),
+        };
+        debug!(ingestor = %route.endpoint.title, %why, "an event is stored here instead of at its owner");
+        joined.fallback.inc();
+        let storing = self.store_here(submission, reach, memory);
+        storing.await.map(Holder::ThisGateway)
     }
 
     /// Waits for the owner's answer to a sender that waits. If the owner goes away first, a sender with `Prefer: wait`
     /// gets `stored_answer`. For `response.after` without `reply`, this gateway then stores and sends the event itself.
     pub(super) async fn wait_for_owner(
         &self,
-        head: &Parts,
-        (route, spec): (&Route, &Spec),
-        verified: &VerifiedRequest<'_>,
+        submission: Submission<'_>,
         stored_answer: Answer,
         later: LaterAnswer,
     ) -> Result<Answer, Problem> {
+        let (head, route, verified) = (submission.head, submission.route, submission.verified);
         if let Some(deadlines) = verified.reply_deadlines {
             return self
                 .wait_for_owners_reply(route, deadlines, stored_answer, later)
@@ -223,9 +217,7 @@ impl Intake {
             _ if after.is_none() => Ok(stored_answer),
             Some(Err(why)) => Err(not_delivered_problem(why)),
             None => {
-                let stored = self
-                    .store_request(head, (route, spec), verified, None)
-                    .await?;
+                let stored = self.store_here(submission, Reach::Gateway, None).await?;
                 let waited = self.clock.instant().saturating_duration_since(started_at);
                 // Noticing a frozen owner takes up to 2 s, which is all of the default timeout.
                 let waited = waited.min(timeout.saturating_sub(STORE_TIMEOUT));

@@ -22,9 +22,10 @@ use base::QueueId;
 
 pub(super) struct QueueLink {
     pub(super) id: QueueId,
-    /// The spec at `opened_at`. Its names never change.
+    /// The spec when the queue was opened. Its names never change.
     pub(super) spec: QueueSpec,
-    pub(super) opened_at: Instant,
+    /// When the first journal of this process opened the queue.
+    pub(super) opened_at: Arc<Instant>,
     pub(super) wakeup: Notify,
     /// Set when an object has changed from which the queue's receiver was made.
     pub(super) must_look_up: AtomicBool,
@@ -39,11 +40,16 @@ pub(super) struct QueueLink {
 }
 
 impl QueueLink {
-    pub(super) fn new(id: QueueId, spec: QueueSpec, policy: EntryPolicy, now: Instant) -> Self {
+    pub(super) fn new(
+        id: QueueId,
+        spec: QueueSpec,
+        policy: EntryPolicy,
+        opened_at: Arc<Instant>,
+    ) -> Self {
         Self {
             id,
             spec,
-            opened_at: now,
+            opened_at,
             wakeup: Notify::new(),
             must_look_up: AtomicBool::new(false),
             must_forget_removed: AtomicBool::new(false),

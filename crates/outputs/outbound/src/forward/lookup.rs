@@ -48,7 +48,7 @@ pub(super) async fn look_up(
 ) -> Lookup {
     let queue = &link.spec;
     let mut objects = ObjectReader::new(&shared.gateway, &queue.ingestor.namespace);
-    objects.not_before = Some(link.opened_at);
+    objects.not_before = Some(*link.opened_at);
     let destination = read_destination(&mut objects, queue).await;
     let destination_uid = destination.as_ref().ok().and_then(|it| it.uid());
     let destination_generation = destination

@@ -8,7 +8,7 @@ mod probe;
 mod tests;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     fmt,
     sync::{
         Arc, Weak,
@@ -27,11 +27,8 @@ pub(super) use self::destinations::watch_destinations;
 pub use self::probe::DestinationProbe;
 use crate::target::RELOAD_EVERY;
 use api::Destination;
-use base::time::Clock;
-use ops::kube::{
-    call,
-    failure::{Cause, Failure},
-};
+use base::{QueueId, time::Clock};
+use ops::kube::{call, failure::Failure};
 
 /// Time for which a failed read answers for all queues.
 const FAILURE_SHARED_FOR: Duration = Duration::from_secs(2);
@@ -52,6 +49,7 @@ pub struct ObjectCache {
     /// The namespaces whose Destinations a watch covers. `None` stands for all.
     watched_scopes: Mutex<BTreeSet<Option<String>>>,
     secrets_to_watch: watch::Sender<BTreeSet<ObjectName>>,
+    first_uses: Mutex<HashMap<QueueId, Weak<Instant>>>,
 }
 
 struct Slots<K>(Mutex<BTreeMap<ObjectName, Weak<Slot<K>>>>);
@@ -78,7 +76,7 @@ struct Reading<K> {
 /// Returns whether the API server says that an object doesn't exist. A 404 that names no resource only says that the
 /// server doesn't serve the kind, as while it starts.
 pub(super) fn is_absent(failure: &Failure) -> bool {
-    matches!(&failure.cause, Cause::Refused { code: 404, resource, .. } if !resource.is_empty())
+    failure.cause.is_object_missing()
 }
 
 impl<K> Reading<K> {
@@ -171,8 +169,19 @@ impl ObjectCache {
         self.secrets_to_watch.subscribe()
     }
 
+    /// Returns the time since which a queue is open in any journal. Objects that were read later are its own, so an
+    /// adopted journal needs no API server for a queue that the local one has too.
+    pub(super) fn first_use_by(&self, queue: &QueueId, now: Instant) -> Arc<Instant> {
+        let mut first_uses = self.first_uses.lock();
+        let known = first_uses.entry(queue.clone()).or_default();
+        let first_use = known.upgrade().unwrap_or_else(|| Arc::new(now));
+        *known = Arc::downgrade(&first_use);
+        first_use
+    }
+
     /// Forgets what no queue uses, and updates the Secrets to watch. A watch of one that can't be read would fail too.
     pub(super) fn sweep(&self) {
+        self.first_uses.lock().retain(|_, it| it.strong_count() > 0);
         self.destinations.in_use();
         self.namespaces.in_use();
         let secrets = self.secrets.in_use();

@@ -123,7 +123,8 @@ impl Supervisor {
         };
         let gateway = &self.shared.gateway;
         let policy = gateway.policy_of(id);
-        let link = QueueLink::new(id.clone(), spec, policy, gateway.clock.instant());
+        let opened_at = gateway.objects.first_use_by(id, gateway.clock.instant());
+        let link = QueueLink::new(id.clone(), spec, policy, opened_at);
         self.shared.pacing.orders.add_queue(&link);
         Some(SupervisedQueue {
             link: Arc::new(link),
@@ -135,10 +136,10 @@ impl Supervisor {
 
     /// Begins to watch Destinations with the first queue. A gateway that forwards nothing may lack the right.
     fn start_watches(&mut self) {
-        if std::mem::replace(&mut self.is_watching, true) {
+        let gateway = &self.shared.gateway;
+        if !gateway.watches_destinations || std::mem::replace(&mut self.is_watching, true) {
             return;
         }
-        let gateway = &self.shared.gateway;
         let namespaces = gateway.namespaces.iter().cloned().map(Some);
         for scope in namespaces.chain(gateway.namespaces.is_empty().then_some(None)) {
             let (shared, stop) = (Arc::clone(&self.shared), self.stop.clone());

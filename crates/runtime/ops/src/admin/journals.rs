@@ -57,7 +57,7 @@ pub struct JournalStatus {
     /// Events that wait in the journal, as its holder last reported.
     pub waiting: u64,
     pub state: JournalState,
-    /// Why the journal isn't served.
+    /// Why the journal isn't served, or why some of its events wait although it is.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub problem: Option<String>,
 }
@@ -186,7 +186,7 @@ fn readdress(request: Request<Body>, uri: Uri) -> Request<Body> {
 impl Drop for Mount {
     fn drop(&mut self) {
         let mut routers = self.routers.0.write();
-        // The journal may have been opened again before its earlier stack was dropped.
+        // The journal may have been opened again before its earlier mount was dropped.
         let is_mine = |routes: &Arc<Router>| Arc::ptr_eq(routes, &self.routes);
         if routers.get(&self.name).is_some_and(is_mine) {
             routers.remove(&self.name);

@@ -68,8 +68,8 @@ impl Tenure {
             (head.checkpoint, head.key_ids) = (Some(checkpoint), key_ids);
             head.commit = volume.state.lock().backlog.last_commit;
         }
-        if let Some(stack) = self.stack() {
-            let usage = stack.usage();
+        if let Some(running) = self.running() {
+            let usage = running.usage();
             (head.waiting, head.bytes) = (usage.waiting, usage.bytes);
         }
     }

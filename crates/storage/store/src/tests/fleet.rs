@@ -1,4 +1,4 @@
-//! Runs real keepers on a paused clock, with stacks that change their files at random and check what they find.
+//! Runs real keepers on a paused clock, with journals that change their files at random and check what they find.
 //!
 //! Each change appends an entry to the file `journal/log`. The ledger remembers what all files were after each entry.
 
@@ -22,8 +22,8 @@ use super::{
 };
 pub(super) use crate::testing::MemoryCaches;
 use crate::{
-    HeldJournal, Host, JournalState, Keeper, Settings, Stack, Usage, cache::Caches, context::Sizes,
-    head::LEASE,
+    HeldJournal, Host, JournalState, Keeper, RunningJournal, Settings, Usage, cache::Caches,
+    context::Sizes, head::LEASE,
 };
 
 const LOG: &str = "journal/log";
@@ -37,7 +37,7 @@ type Files = BTreeMap<String, Vec<u8>>;
 /// What all gateways have done, as only a simulation can know it.
 #[derive(Default)]
 pub(super) struct Ledger {
-    /// Whether senders send and stacks write.
+    /// Whether senders send and journals write.
     pub(super) is_busy: bool,
     /// The files but the log, after each entry. An entry is its index here.
     files_after: Vec<Files>,
@@ -66,7 +66,7 @@ pub(super) struct Gateway {
     pub(super) link: Link,
     ledger: Arc<Mutex<Ledger>>,
     tasks: Tasks,
-    pub(super) stacks: Mutex<BTreeMap<String, Arc<RandomStack>>>,
+    pub(super) journals: Mutex<BTreeMap<String, Arc<RandomJournal>>>,
     pub(super) local_bytes: Mutex<u64>,
 }
 
@@ -93,7 +93,7 @@ impl Fleet {
             link: Link::new(&self.store),
             ledger: Arc::clone(&self.ledger),
             tasks: Tasks::new(),
-            stacks: Mutex::default(),
+            journals: Mutex::default(),
             local_bytes: Mutex::default(),
         });
         let mut settings = settings(name, gateway.link.bucket(keys));
@@ -203,16 +203,16 @@ impl Gateway {
             if !self.ledger.lock().is_busy {
                 continue;
             }
-            let stack = self.stacks.lock().get(&own).cloned();
-            let is_available = |it: &Arc<RandomStack>| it.journal.lease.is_available();
-            let Some(stack) = stack.filter(is_available) else {
+            let running = self.journals.lock().get(&own).cloned();
+            let is_available = |it: &Arc<RandomJournal>| it.journal.lease.is_available();
+            let Some(running) = running.filter(is_available) else {
                 self.ledger.lock().local_answers += 1;
                 continue;
             };
             let gateway = Arc::clone(&self);
             self.spawn(async move {
                 let began_at = gateway.link.store.clock.instant();
-                let answer = timeout(PATIENCE, stack.append()).await;
+                let answer = timeout(PATIENCE, running.append()).await;
                 let mut ledger = gateway.ledger.lock();
                 match answer {
                     Ok(Ok(())) => ledger.stored_answers += 1,
@@ -228,9 +228,9 @@ impl Gateway {
 }
 
 impl Host for Arc<Gateway> {
-    fn open(&self, journal: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn Stack>, String>> {
+    fn open(&self, journal: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn RunningJournal>, String>> {
         async move {
-            let stack = Arc::new(RandomStack {
+            let running = Arc::new(RandomJournal {
                 journal,
                 link: self.link.clone(),
                 ledger: Arc::clone(&self.ledger),
@@ -238,12 +238,12 @@ impl Host for Arc<Gateway> {
                 closed: CancellationToken::new(),
                 panicked: CancellationToken::new(),
             });
-            stack.recover().await.map_err(|error| error.to_string())?;
-            self.spawn(Arc::clone(&stack).deliver());
-            self.spawn(Arc::clone(&stack).write_outcomes());
-            let name = stack.journal.name.clone();
-            self.stacks.lock().insert(name, Arc::clone(&stack));
-            Ok(stack as Arc<dyn Stack>)
+            running.recover().await.map_err(|error| error.to_string())?;
+            self.spawn(Arc::clone(&running).deliver());
+            self.spawn(Arc::clone(&running).write_outcomes());
+            let name = running.journal.name.clone();
+            self.journals.lock().insert(name, Arc::clone(&running));
+            Ok(running as Arc<dyn RunningJournal>)
         }
         .boxed()
     }
@@ -253,7 +253,7 @@ impl Host for Arc<Gateway> {
     }
 }
 
-pub(super) struct RandomStack {
+pub(super) struct RandomJournal {
     pub(super) journal: HeldJournal,
     link: Link,
     ledger: Arc<Mutex<Ledger>>,
@@ -263,7 +263,7 @@ pub(super) struct RandomStack {
     pub(super) panicked: CancellationToken,
 }
 
-impl RandomStack {
+impl RandomJournal {
     fn disk<'a>(&self, path: &'a str) -> (&dyn Disk, &'a str) {
         match path.split_once('/').unwrap() {
             ("journal", name) => (self.journal.journal_disk.as_ref(), name),
@@ -423,7 +423,7 @@ impl RandomStack {
     }
 }
 
-impl Stack for RandomStack {
+impl RunningJournal for RandomJournal {
     fn usage(&self) -> Usage {
         let (waiting, bytes) = (7, 1_000);
         Usage { waiting, bytes }

@@ -313,14 +313,14 @@ async fn a_release_ends_while_the_store_is_down() {
     write_for(&fleet, 3).await;
     let released = timeout(Duration::from_secs(8), pod.keeper.release_all());
     released.await.unwrap();
-    let journal = &pod.gateway.stacks.lock()["g0"].journal;
+    let journal = &pod.gateway.journals.lock()["g0"].journal;
     assert!(journal.journal_disk.sync_dir().is_err() && !journal.lease.is_valid());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stack_that_panics_is_left_to_others_for_a_minute() {
+async fn a_journal_that_panics_is_left_to_others_for_a_minute() {
     let (fleet, [pod, other]) = fleet_of(["g0", "g1"]).await;
-    pod.gateway.stacks.lock()["g0"].panicked.cancel();
+    pod.gateway.journals.lock()["g0"].panicked.cancel();
     fleet.run_for(3).await.unwrap();
     assert!(other.serves("g0"));
     fleet.run_for(50).await.unwrap();

@@ -25,7 +25,7 @@ use super::{
     network::{Link, Store},
 };
 use crate::{
-    HeldJournal, Host, Keeper, Stack, Usage,
+    HeldJournal, Host, Keeper, RunningJournal, Usage,
     cache::{CacheDir, Caches},
     context::Sizes,
     format::BLOCK_BYTES,
@@ -36,12 +36,12 @@ use crate::{
 /// Hands the restored journal to the test.
 struct Handover(mpsc::SyncSender<HeldJournal>);
 
-struct NoStack;
+struct IdleJournal;
 
 impl Host for Handover {
-    fn open(&self, journal: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn Stack>, String>> {
+    fn open(&self, journal: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn RunningJournal>, String>> {
         self.0.send(journal).unwrap();
-        async { Ok(Arc::new(NoStack) as Arc<dyn Stack>) }.boxed()
+        async { Ok(Arc::new(IdleJournal) as Arc<dyn RunningJournal>) }.boxed()
     }
 
     fn local_bytes(&self) -> u64 {
@@ -49,7 +49,7 @@ impl Host for Handover {
     }
 }
 
-impl Stack for NoStack {
+impl RunningJournal for IdleJournal {
     fn usage(&self) -> Usage {
         Usage::default()
     }

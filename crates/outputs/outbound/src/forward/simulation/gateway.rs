@@ -137,6 +137,7 @@ impl Gateway {
         let has_lease = Arc::new(AtomicBool::new(true));
         let lease = Arc::clone(&has_lease);
         let forwarder = Forwarder {
+            watches_destinations: true,
             log: queues.wal.log(),
             queues: queues.clone(),
             ingestors: catalog.clone(),

@@ -1,72 +1,49 @@
 //! Says how a gateway stands with the store: for `/gateway`, `/journals`, `/readyz` and the metrics.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::sync::Arc;
 
 use prometheus::{PullingGauge, Registry};
 
-use super::StoredStacks;
-use crate::roles::{ingress::own_journal_name, spawn_until_stopped};
-use base::condition::Condition;
+use super::StoredJournals;
+use crate::roles::ingress::own_journal_name;
 use journal::Journal as _;
 use ops::{
     admin::journals::{JournalState, JournalStatus, StoreStatus},
     metrics::to_f64,
 };
 
-const TROUBLE_POLL: Duration = Duration::from_millis(250);
-
-/// Number of polls in a row, 3 s, from which a problem is an outage. Requests that were open while the process was
-/// frozen fail once, although the store works.
-const OUTAGE_POLLS: u32 = 12;
-
-impl StoredStacks {
+impl StoredJournals {
     pub(in crate::roles) fn status(&self) -> StoreStatus {
         let (problem, journals) = match self.keeper.get().map(store::Keeper::status) {
             Some(status) => (status.problem, status.journals),
             None => (self.start_problem.lock().clone(), Vec::new()),
         };
         let mut status = StoreStatus::new(journals.into_iter().map(journal_status).collect());
+        for journal in &mut status.journals {
+            let open = self.open.read().get(&journal.name).cloned();
+            journal.problem = (journal.problem.take()).or_else(|| open?.handle.problem());
+        }
         status.available = self.choice.is_store_available();
         status.problem = problem;
-        status.local_waiting = self.neighbours.local.journal.stats().backlog;
+        status.local_waiting = self.neighbours.ingress.local.wal.stats().backlog;
         status
     }
 
-    /// Returns why senders get 503 for lack of the store: at the start, or in an outage with `--store-mode require`.
+    /// Returns why senders get 503 for lack of the store: at the start, while another gateway serves this one's
+    /// journal, or in an outage with `--store-mode require`.
     pub(super) fn why_no_journal_accepts(&self) -> Option<String> {
         if self.choice.accepts_into_store() || self.choice.accepts_locally() {
             return None;
         }
         let (status, name) = (self.status(), own_journal_name(&self.config));
         let own = status.journals.into_iter().find(|it| it.name == name);
-        let problem = status.problem.or_else(|| own?.problem);
+        let elsewhere = own
+            .as_ref()
+            .filter(|it| it.state == JournalState::Elsewhere && it.holder != name);
+        let elsewhere = elsewhere.map(|it| format!("{} hasn't handed it back yet", it.holder));
+        let problem = status.problem.or_else(|| own?.problem).or(elsewhere);
         let why = problem.as_deref().unwrap_or("it isn't open yet");
         Some(format!("its journal in the store is unavailable: {why}"))
-    }
-
-    /// Returns a condition that holds unless the store, or the gateway's own journal, has a lasting problem.
-    pub(super) fn watch_for_trouble(&self, keeper: store::Keeper) -> Condition {
-        let troubled_polls = Arc::new(AtomicU32::new(0));
-        let (polls, name) = (Arc::clone(&troubled_polls), own_journal_name(&self.config));
-        spawn_until_stopped(&self.tasks, "store: trouble", async move {
-            loop {
-                let status = keeper.status();
-                let own = status.journals.iter().find(|it| it.name == name);
-                if status.problem.is_some() || own.is_some_and(|it| it.problem.is_some()) {
-                    polls.store(polls.load(Relaxed).saturating_add(1), Relaxed);
-                } else {
-                    polls.store(0, Relaxed);
-                }
-                tokio::time::sleep(TROUBLE_POLL).await;
-            }
-        });
-        Condition::new(move || troubled_polls.load(Relaxed) < OUTAGE_POLLS)
     }
 
     pub(super) fn register_gauges(&self, registry: &Registry) -> prometheus::Result<()> {
@@ -76,7 +53,7 @@ impl StoredStacks {
             "Whether the gateway's own journal in the store can take events: 1 or 0",
             Box::new(move || f64::from(choice.is_store_available())),
         )?))?;
-        let local = Arc::clone(&self.neighbours.local.journal);
+        let local = Arc::clone(&self.neighbours.ingress.local.wal);
         registry.register(Box::new(PullingGauge::new(
             "store_local_waiting",
             "Events that wait in the local journal, and would be lost with the gateway's disk",

@@ -1,13 +1,13 @@
 //! Runs a gateway's stored journals beside its local one: its own, and those that it adopts (ADR 0046).
 //!
 //! ```text
-//!  store::Keeper ──open, close──▶ stored: a GatewayStack for each journal ──▶ ports for cores, admins and teams
-//!   heads, leases                    └─ its own one ──offer──▶ JournalChoice ◀── each request
+//!  store::Keeper ──open, close──▶ host: a ServedJournal for each ──▶ ports for cores, admins and teams
+//!   heads, leases                   └─ the gateway's own one ──▶ JournalChoice ◀── each request
 //! ```
 
+mod host;
 mod metrics;
 mod status;
-mod stored;
 
 use std::{
     collections::BTreeMap,
@@ -17,7 +17,7 @@ use std::{
 
 use axum::Router;
 use k8s_openapi::api::core::v1::Namespace;
-use kube::{Api, Client};
+use kube::Api;
 use parking_lot::{Mutex, RwLock};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -26,12 +26,14 @@ use self::metrics::JournalRegistries;
 use super::{
     base::ProcessContext,
     error::{Error, store_failed},
-    ingress::{AdminTokens, GatewayStack, JournalPort, own_journal_name},
-    journal_gate, spawn_until_stopped,
+    ingress::{AdminTokens, Ingress, JournalPort, own_journal_name},
+    journal_gate,
+    served_journal::ServedJournal,
+    spawn_until_stopped,
 };
-use base::{tasks::Tasks, time::Clock};
+use base::{condition::Condition, tasks::Tasks, time::Clock};
 use config::{Config, SyncMode};
-use gateway::{PreparedGateway, stack::JournalChoice};
+use gateway::{PreparedGateway, journals::JournalChoice};
 use ops::{
     admin::journals::{JournalRouters, StoreSource},
     kube::sessions::Sessions,
@@ -40,6 +42,9 @@ use store::{Bucket, Keeper};
 
 /// Time after which a gateway that has used the store before starts without it, so that an outage prevents no restart.
 const MAX_START_WAIT: Duration = Duration::from_secs(30);
+
+/// Interval at which a starting gateway looks whether its own journal has turned out to be damaged.
+const START_POLL: Duration = Duration::from_millis(250);
 
 /// The Namespace whose UID names the cluster in each journal's head.
 const CLUSTER_NAMESPACE: &str = "kube-system";
@@ -54,24 +59,23 @@ pub(super) struct PreparedStore {
     pub(super) choice: Arc<JournalChoice>,
 }
 
-/// The parts of the process that the stacks of stored journals join.
+/// The parts of the process that stored journals join.
 pub(super) struct Neighbours {
-    pub(super) local: Arc<GatewayStack>,
+    pub(super) ingress: Arc<Ingress>,
     pub(super) journal_port: JournalPort,
     pub(super) tokens: AdminTokens,
     /// `None`: the gateway has no port for teams.
     pub(super) sessions: Option<Arc<Sessions>>,
-    pub(super) client: Client,
 }
 
 /// The stored journals of one gateway.
-pub(super) struct StoredStacks {
+pub(super) struct StoredJournals {
     config: Config,
     neighbours: Neighbours,
     choice: Arc<JournalChoice>,
     clock: Arc<dyn Clock>,
-    /// The stacks that are open, by the journal's name. A journal reads this while it holds its own lock.
-    open: OpenStacks,
+    /// The journals that are open, by name. A journal reads this while it holds its own lock.
+    open: OpenJournals,
     registries: JournalRegistries,
     admin_routers: JournalRouters,
     teams_routers: JournalRouters,
@@ -85,7 +89,7 @@ pub(super) struct StoredStacks {
     tasks: Tasks,
 }
 
-type OpenStacks = Arc<RwLock<BTreeMap<String, Arc<GatewayStack>>>>;
+type OpenJournals = Arc<RwLock<BTreeMap<String, Arc<ServedJournal>>>>;
 
 /// Reads the store's keys, so that mistakes show before anything starts, and makes `gateway` choose between its
 /// journals. `None`: it has no store.
@@ -112,16 +116,16 @@ pub(super) fn prepare(
     Ok((gateway, Some(PreparedStore { bucket, choice })))
 }
 
-/// Returns the sum of the bytes that the open stacks' journals still need, without that of the journal `except`.
-fn live_bytes(open: &OpenStacks, except: Option<&str>) -> u64 {
+/// Returns the sum of the bytes that the open journals still need, without that of the journal `except`.
+fn live_bytes(open: &OpenJournals, except: Option<&str>) -> u64 {
     let open = open.read();
     let others = open
         .iter()
         .filter(|(name, _)| Some(name.as_str()) != except);
-    others.map(|(_, stack)| stack.journal.live_bytes()).sum()
+    others.map(|(_, journal)| journal.wal.live_bytes()).sum()
 }
 
-impl StoredStacks {
+impl StoredJournals {
     /// Begins to take journals in the background. A gateway that `is_retired` only reports who serves them.
     pub(super) fn start(
         prepared: PreparedStore,
@@ -130,12 +134,12 @@ impl StoredStacks {
         config: &Config,
         base: &ProcessContext,
     ) -> Result<Arc<Self>, Error> {
-        let stacks = Arc::new(Self {
+        let stored = Arc::new(Self {
             config: config.clone(),
             neighbours,
             choice: prepared.choice,
             clock: Arc::clone(&base.clock),
-            open: OpenStacks::default(),
+            open: OpenJournals::default(),
             registries: JournalRegistries::default(),
             admin_routers: JournalRouters::default(),
             teams_routers: JournalRouters::default(),
@@ -146,23 +150,26 @@ impl StoredStacks {
             tasks: Tasks::new(),
         });
         if is_retired {
-            stacks.leaving.cancel();
+            stored.leaving.cancel();
         }
         base.registry
-            .register(Box::new(stacks.registries.clone()))?;
-        stacks.register_gauges(&base.registry)?;
-        let (local, open) = (&stacks.neighbours.local.journal, Arc::clone(&stacks.open));
+            .register(Box::new(stored.registries.clone()))?;
+        stored.register_gauges(&base.registry)?;
+        let (local, open) = (
+            &stored.neighbours.ingress.local.wal,
+            Arc::clone(&stored.open),
+        );
         local.share_room(Arc::new(move || live_bytes(&open, None)));
-        let refusing = Arc::clone(&stacks);
+        let refusing = Arc::clone(&stored);
         journal_gate::fail_while_refusing(
             Arc::clone(local),
             move || refusing.why_no_journal_accepts(),
             config,
             base,
         );
-        let starting = Arc::clone(&stacks).start_keeper(prepared.bucket, base.registry.clone());
-        spawn_until_stopped(&stacks.tasks, "store: start", starting);
-        Ok(stacks)
+        let starting = Arc::clone(&stored).start_keeper(prepared.bucket, base.registry.clone());
+        spawn_until_stopped(&stored.tasks, "store: start", starting);
+        Ok(stored)
     }
 
     async fn start_keeper(self: Arc<Self>, bucket: Bucket, registry: prometheus::Registry) {
@@ -179,7 +186,7 @@ impl StoredStacks {
             total_bytes: config.journal.total_bytes.0,
             is_retired: self.leaving.is_cancelled(),
         };
-        let host = Arc::new(stored::StackHost(Arc::clone(&self)));
+        let host = Arc::new(host::JournalHost(Arc::clone(&self)));
         let clock = Arc::clone(&self.clock);
         let keeper = match Keeper::start(settings, host, clock, &registry, &self.tasks) {
             Ok(keeper) => self.keeper.get_or_init(|| keeper),
@@ -189,20 +196,23 @@ impl StoredStacks {
             }
         };
         self.keeper_started.cancel();
+        let expecting = keeper.clone();
         self.choice
-            .wait_while(self.watch_for_trouble(keeper.clone()));
+            .wait_while(Condition::new(move || expecting.expects_own_journal()));
         if self.leaving.is_cancelled() {
             keeper.leave();
         }
-        if keeper.had_own_cache() {
-            tokio::time::sleep(MAX_START_WAIT).await;
-            self.choice.end_start();
+        let gives_up_at = self.clock.instant() + MAX_START_WAIT;
+        let is_late = || keeper.had_own_cache() && self.clock.instant() >= gives_up_at;
+        while !(is_late() || keeper.has_own_journal_failed() || self.choice.is_store_available()) {
+            tokio::time::sleep(START_POLL).await;
         }
+        self.choice.end_start();
     }
 
     /// Asks the API server for the cluster's UID until it answers.
     async fn read_cluster(&self) -> String {
-        let namespaces: Api<Namespace> = Api::all(self.neighbours.client.clone());
+        let namespaces: Api<Namespace> = Api::all(self.neighbours.ingress.client.clone());
         loop {
             let reading = namespaces.get_metadata(CLUSTER_NAMESPACE);
             let why = match tokio::time::timeout(CLUSTER_TIMEOUT, reading).await {
@@ -222,8 +232,8 @@ impl StoredStacks {
 
     /// Returns the function that gives the store's status, for the ports.
     fn status_source(self: &Arc<Self>) -> StoreSource {
-        let stacks = Arc::clone(self);
-        Arc::new(move || stacks.status())
+        let stored = Arc::clone(self);
+        Arc::new(move || stored.status())
     }
 
     /// Returns the routes below `/journals` of the port for teams.
@@ -231,11 +241,11 @@ impl StoredStacks {
         page::journal_routes_for_teams(self.teams_routers.clone(), self.status_source(), sessions)
     }
 
-    pub(super) fn open_stacks(&self) -> Vec<Arc<GatewayStack>> {
+    pub(super) fn open_journals(&self) -> Vec<Arc<ServedJournal>> {
         self.open.read().values().cloned().collect()
     }
 
-    /// Waits until the store has refused this gateway's start, or the keeper has failed. A stack that fails closes alone.
+    /// Waits until the store has refused this gateway's start, or the keeper has failed. A journal that fails closes alone.
     async fn wait_for_failure(&self) -> Error {
         let refused = async {
             self.keeper_started.cancelled().await;
@@ -268,48 +278,53 @@ impl StoredStacks {
     }
 }
 
-impl std::fmt::Debug for StoredStacks {
+impl std::fmt::Debug for StoredJournals {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StoredStacks").finish_non_exhaustive()
+        f.debug_struct("StoredJournals").finish_non_exhaustive()
     }
 }
 
-/// Waits until `stacks` have failed; for ever without a store.
-pub(super) async fn wait_for_failure(stacks: Option<&StoredStacks>) -> Error {
-    match stacks {
-        Some(stacks) => stacks.wait_for_failure().await,
+/// Waits until the `stored` journals have failed; for ever without a store.
+pub(super) async fn wait_for_failure(stored: Option<&StoredJournals>) -> Error {
+    match stored {
+        Some(stored) => stored.wait_for_failure().await,
         None => std::future::pending().await,
     }
 }
 
-/// Runs `draining`, and with a store hands the journals over meanwhile: see [`StoredStacks::hand_over`].
+/// Runs `draining`, and with a store hands the journals over meanwhile: see [`StoredJournals::hand_over`].
 pub(super) async fn drain(
-    stacks: Option<&StoredStacks>,
+    stored: Option<&StoredJournals>,
     delay: Duration,
     draining: impl Future<Output = ()>,
 ) {
-    match stacks {
-        Some(stacks) => stacks.hand_over(delay, draining).await,
+    match stored {
+        Some(stored) => stored.hand_over(delay, draining).await,
         None => draining.await,
     }
 }
 
 /// Stops the keeper, after [`drain`].
-pub(super) async fn stop(stacks: Option<&StoredStacks>, grace: Duration) {
-    if let Some(stacks) = stacks {
+pub(super) async fn stop(stored: Option<&StoredJournals>, grace: Duration) {
+    if let Some(stored) = stored {
         // `stop` logs tasks that don't end; they are cut off with the process.
-        stacks.tasks.stop(grace).await.ok();
+        stored.tasks.stop(grace).await.ok();
     }
 }
 
 /// Returns the admin port's routes of all journals: the local one's at the root, and stored ones' below `/journals`.
 pub(super) fn admin_routes(
-    stacks: Option<&Arc<StoredStacks>>,
-    local: &GatewayStack,
+    stored: Option<&Arc<StoredJournals>>,
+    ingress: &Ingress,
     tokens: &AdminTokens,
     config: &Config,
 ) -> Router {
-    let routes = local.routes(tokens, stacks.map(StoredStacks::status_source), config);
-    let of_stored = stacks.map(|stacks| stacks.admin_routers.routes(stacks.status_source()));
+    let routes = ingress.local.routes(
+        ingress,
+        tokens,
+        stored.map(StoredJournals::status_source),
+        config,
+    );
+    let of_stored = stored.map(|stored| stored.admin_routers.routes(stored.status_source()));
     routes.merge(of_stored.unwrap_or_default())
 }

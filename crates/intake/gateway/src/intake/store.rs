@@ -1,0 +1,317 @@
+//! Stores a verified request: the one way into a journal, for senders, the ring and other regions.
+//!
+//! | the gateway's own stored journal | a request |
+//! |---|---|
+//! | commits, however slowly | waits for its commit, since giving up would store it twice |
+//! | is elsewhere while the store works | waits for the hand-back, and is refused if that takes too long |
+//! | stalls, or is damaged | goes to the local journal, or is refused, as `--store-mode` says |
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use http::request::Parts;
+use tokio::time::sleep;
+
+use super::{
+    Intake, closed_problem, confirm,
+    deliver::{Delivered, VerifiedRequest},
+    ring::Holder,
+};
+use crate::{
+    body::BodyMemory,
+    journals::{OpenJournal, specs::NotRecorded},
+};
+use base::mistakes::is_planted;
+use endpoint::{
+    problem::{Kind, Problem},
+    replay::Changed,
+    routes::{Route, Spec, State},
+};
+use journal::AppendError;
+
+/// Time for which a request waits if the store stalls, the ring's part included. GitHub waits 10 s for the answer.
+const STALL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Time for which a request waits until the gateway's journal is back from an adopter.
+const HAND_BACK_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Interval at which a waiting request looks whether the journal is back, or the store stalls.
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// A verified request on its way into a journal.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Submission<'a> {
+    pub(super) head: &'a Parts,
+    pub(super) route: &'a Arc<Route>,
+    pub(super) spec: &'a Spec,
+    pub(super) verified: &'a VerifiedRequest<'a>,
+    /// The waits for the ring and the store count from this time.
+    pub(super) began_at: Instant,
+}
+
+/// The journals in which a request may end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// Those of the gateway that owns its delivery id, or else those of this one.
+    Ring,
+    Gateway,
+    /// The one by which this gateway is a member of the ring. The gateway that has the sender decides when to give up.
+    Owner,
+    /// The local one, since a stored one may have the event already.
+    Local,
+}
+
+/// An event that a journal has, and that journal.
+pub(super) struct Stored {
+    pub(super) delivered: Delivered,
+    pub(super) journal: Arc<OpenJournal>,
+}
+
+pub(super) enum NotStored {
+    /// The key came before with another payload.
+    Conflict,
+    /// The journal has lost its lease, or is closing.
+    Moved,
+    /// The store takes no events now, so the local journal may.
+    StoreUnavailable,
+    Refused(Problem),
+}
+
+/// Returns the spec of a route that takes events.
+pub(super) fn open_spec(route: &Route) -> Result<&Spec, Problem> {
+    let State::Open { spec, .. } = &route.state else {
+        return Err(closed_problem(Kind::Closed));
+    };
+    confirm::check_queue_exists(route, spec).map(|()| spec)
+}
+
+impl Intake {
+    /// Stores a request, even if its sender hangs up. `memory` is the body's reservation, and is held until then.
+    pub(super) async fn store(
+        self: &Arc<Self>,
+        submission: Submission<'_>,
+        reach: Reach,
+        memory: Option<BodyMemory>,
+    ) -> Result<Holder, NotStored> {
+        if reach == Reach::Ring
+            && let Some(owner) = self.other_owner(submission)
+        {
+            return self.hand_over(submission, owner, memory).await;
+        }
+        let storing = self.store_here(submission, reach, memory);
+        storing.await.map(Holder::ThisGateway)
+    }
+
+    /// The part of [`Intake::store`] that follows the ring.
+    pub(super) async fn store_here(
+        &self,
+        submission: Submission<'_>,
+        reach: Reach,
+        mut memory: Option<BodyMemory>,
+    ) -> Result<Stored, NotStored> {
+        if self.choice.uses_store() && reach != Reach::Local {
+            // This future is boxed, so that it doesn't enlarge that of every request.
+            match Box::pin(self.store_remotely(submission, reach, &mut memory)).await {
+                Err(NotStored::StoreUnavailable) if reach != Reach::Owner => {}
+                result => return result,
+            }
+        }
+        if !self.choice.may_use_local() {
+            return Err(NotStored::StoreUnavailable);
+        }
+        let delivering = self.local.deliver(submission, memory);
+        self.conclude(&self.local, submission.route, delivering.await)
+    }
+
+    async fn store_remotely(
+        &self,
+        submission: Submission<'_>,
+        reach: Reach,
+        memory: &mut Option<BodyMemory>,
+    ) -> Result<Stored, NotStored> {
+        let storing = async {
+            match self.repeat_in_other_journal(submission, reach).await {
+                Some(result) => result,
+                None => self.store_in_own_journal(submission, reach, memory).await,
+            }
+        };
+        // Without the local journal, a late answer is better than a refusal.
+        let deadlines = submission.verified.reply_deadlines;
+        match deadlines.filter(|_| self.choice.may_use_local() && reach != Reach::Owner) {
+            None => storing.await,
+            Some(deadlines) => {
+                let timeout = self.remote_write_timeout(deadlines);
+                let timeout = timeout.ok_or(NotStored::StoreUnavailable)?;
+                let stored = tokio::time::timeout(timeout, storing).await;
+                stored.unwrap_or(Err(NotStored::StoreUnavailable))
+            }
+        }
+    }
+
+    async fn store_in_own_journal(
+        &self,
+        submission: Submission<'_>,
+        reach: Reach,
+        memory: &mut Option<BodyMemory>,
+    ) -> Result<Stored, NotStored> {
+        // The sink of drills is served after the gateway has released its journal for good.
+        let is_last_sink =
+            self.draining.is_cancelled() && submission.route.endpoint.name == api::drill::SINK;
+        loop {
+            if let Some(own) = self.choice.accepting() {
+                match self.append(&own, submission, reach, memory).await {
+                    Err(NotStored::Moved) => {}
+                    result => return result,
+                }
+            }
+            if reach == Reach::Owner || is_last_sink || self.choice.is_stalled() {
+                return Err(NotStored::StoreUnavailable);
+            }
+            if self.clock.instant() >= submission.began_at + HAND_BACK_TIMEOUT {
+                return Err(NotStored::Moved);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Returns the journal of this gateway that has an earlier delivery with the request's key.
+    pub(super) fn remembering_journal(&self, it: Submission<'_>) -> Option<Arc<OpenJournal>> {
+        let (key, now) = (it.verified.delivery.key?, it.verified.verified_at);
+        let stored = self.choice.stored();
+        let open = stored.iter().filter(|it| !it.closing.is_cancelled());
+        let remembers =
+            |open: &&Arc<OpenJournal>| open.log.remembers(&it.route.ingestor, &key, now);
+        open.chain([&self.local]).find(remembers).cloned()
+    }
+
+    /// Gives a repeated delivery to the adopted or local journal that remembers it, since the gateway's own stored
+    /// journal would take it for new. `None`: the request must be stored as usual.
+    async fn repeat_in_other_journal(
+        &self,
+        submission: Submission<'_>,
+        reach: Reach,
+    ) -> Option<Result<Stored, NotStored>> {
+        // Only the ring and the regions keep a repeat here because of an earlier delivery.
+        if self.ring.get().is_none() && submission.route.endpoint.placement.is_none() {
+            return None;
+        }
+        let other = self.remembering_journal(submission)?;
+        if !other.is_available() || self.choice.own().is_some_and(|it| it.id == other.id) {
+            return None;
+        }
+        // Such a journal must get no new event, which another body is for some senders.
+        let mut verified = submission.verified.clone();
+        let may_be_new = verified.on_changed_body == Changed::Other;
+        if may_be_new {
+            verified.on_changed_body = Changed::Conflict;
+        }
+        let repeat = Submission {
+            verified: &verified,
+            ..submission
+        };
+        match self.append(&other, repeat, reach, &mut None).await {
+            Err(NotStored::Conflict) if may_be_new => None,
+            Err(NotStored::Moved | NotStored::Refused(_)) => None,
+            result => Some(result),
+        }
+    }
+
+    /// Appends to a journal by the spec that it has recorded, and gives up if the store stalls.
+    async fn append(
+        &self,
+        journal: &Arc<OpenJournal>,
+        submission: Submission<'_>,
+        reach: Reach,
+        memory: &mut Option<BodyMemory>,
+    ) -> Result<Stored, NotStored> {
+        let appending = async {
+            let spec = &recorded_spec(journal, submission).await?;
+            let recorded = Submission { spec, ..submission };
+            match journal.deliver(recorded, memory.take()).await {
+                Err(AppendError::Closing) => Err(NotStored::Moved),
+                Err(AppendError::Disk(_)) if !journal.is_available() => Err(NotStored::Moved),
+                Err(AppendError::NoSpace | AppendError::Disk(_)) => {
+                    Err(NotStored::StoreUnavailable)
+                }
+                result => self.conclude(journal, submission.route, result),
+            }
+        };
+        let stalls = async {
+            sleep(self.time_left_in_stall(submission.began_at)).await;
+            while (journal.is_available() || self.choice.does_store_work())
+                && !is_planted("WaitingCountsAsStall")
+            {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = appending => result,
+            () = stalls, if reach != Reach::Owner => Err(NotStored::StoreUnavailable),
+        }
+    }
+
+    pub(super) fn time_left_in_stall(&self, began_at: Instant) -> Duration {
+        self.time_until(began_at + STALL_TIMEOUT)
+    }
+
+    /// Notes in the Ingestor's status whether its share of the journal is full.
+    fn conclude(
+        &self,
+        journal: &Arc<OpenJournal>,
+        route: &Route,
+        result: Result<Delivered, AppendError>,
+    ) -> Result<Stored, NotStored> {
+        match result {
+            Ok(delivered) => {
+                if delivered.is_new() {
+                    self.set_quota_full(route, false);
+                }
+                let journal = Arc::clone(journal);
+                Ok(Stored { delivered, journal })
+            }
+            Err(AppendError::Conflict(_)) => Err(NotStored::Conflict),
+            Err(error) => Err(NotStored::Refused(
+                self.problem_for_append_error(route, error),
+            )),
+        }
+    }
+}
+
+async fn recorded_spec(journal: &OpenJournal, it: Submission<'_>) -> Result<Spec, NotStored> {
+    let Some(specs) = &journal.specs else {
+        return Ok(it.spec.clone());
+    };
+    let recorded = tokio::select! {
+        biased;
+        recorded = specs.wait_for(&it.route.ingestor) => recorded,
+        () = journal.closing.cancelled() => return Err(NotStored::Moved),
+    };
+    let spec = recorded.map_err(|why| match why {
+        NotRecorded::IngestorDeleted => NotStored::Refused(closed_problem(Kind::NotInSync)),
+        NotRecorded::WriteFails if journal.is_available() => NotStored::StoreUnavailable,
+        NotRecorded::WriteFails => NotStored::Moved,
+    })?;
+    // The spec may be newer than the request's route.
+    confirm::check_queue_exists(it.route, &spec).map_err(NotStored::Refused)?;
+    Ok(spec)
+}
+
+impl From<NotStored> for Problem {
+    fn from(not_stored: NotStored) -> Self {
+        let unavailable =
+            Kind::JournalUnavailable.because("the event could not be stored; try again");
+        match not_stored {
+            NotStored::Conflict => Kind::KeyConflict.because(super::region::KEY_CONFLICT_DETAIL),
+            NotStored::Moved => unavailable.with_operator_note(
+                "the gateway's journal in the store isn't back yet: `zen-fabric status` says who serves it",
+            ),
+            NotStored::StoreUnavailable => unavailable.with_operator_note(
+                "the gateway's journal in the store is unavailable: `zen-fabric check` says why",
+            ),
+            NotStored::Refused(problem) => problem,
+        }
+    }
+}
