@@ -107,6 +107,7 @@ test-rest:
 test-fast: test
 
 test-all: export ZEN_FORWARD_SEEDS ?= 200
+test-all: export ZEN_GATEWAY_SEEDS ?= 200
 test-all: export ZEN_STORE_SEEDS ?= 200
 test-all: ## Also run more seeds, and the tests that need programs or data of others: they are marked with #[ignore = "needs …"]
 	@./tools/phase.sh test $(MAKE) test

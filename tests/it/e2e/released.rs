@@ -3,6 +3,7 @@
 //! `tests/data/released/format-1.tar.gz` is what format 1 of the journal and of the embedded API's store
 //! looked like after a day of use: events that became Observations, and events that still wait.
 //! `b26f93dd.tar.xz` also has format 1 of the history, with 30 events that wait for a Destination.
+//! `033c0f6d.tar.xz` adds format 1 of their attempts. `033c0f6d-store.tar.xz` has a bucket in format 1 and its key.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -12,20 +13,26 @@ use std::{
     time::Duration,
 };
 
+use futures::{FutureExt as _, future::BoxFuture};
+use history::{History, Placement, Removal};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
-use tokio::sync::watch;
+use store::{
+    HeldJournal, Keeper, RunningJournal,
+    testing::{MemoryStore, Network, Transfer},
+};
+use tokio::sync::{mpsc, watch};
 use zen_fabric::{
     api::{Ingestor, Observation, annotations::INGESTOR_UID},
-    history::{self, History},
     journal::{
         IngestorUid, Journal, Letter, Millis,
         facts::{FactSource, HistoryState, IngestorState},
         wal::{Options, Wal},
     },
     ops::{
-        admin::history::{Outcome, SearchRequest},
+        admin::history::{Delivery, Outcome, SearchRequest},
         tasks::Tasks,
+        time::SystemClock,
     },
     testing::clock::ManualClock,
 };
@@ -108,31 +115,49 @@ impl history::IngestorTable for AllKept {
     fn set_history_states(&self, _: HashMap<IngestorUid, HistoryState>) {}
 }
 
+fn open_history(
+    journal: Arc<Wal>,
+    data: &Path,
+    placement: Placement,
+    clock: Arc<ManualClock>,
+) -> Arc<History> {
+    let options = history::Options {
+        dir: data.join("history"),
+        max_bytes: 1 << 28,
+        gateway_name: "gateway".to_owned(),
+    };
+    let gateway = history::Surroundings {
+        queues: journal.forward_queues().unwrap(),
+        journal,
+        ingestors: Arc::new(AllKept),
+        clock,
+    };
+    let (tasks, registry) = (Tasks::new(), Default::default());
+    History::start_at(
+        placement,
+        options,
+        Removal::AtOnce,
+        gateway,
+        &tasks,
+        &registry,
+    )
+    .unwrap()
+}
+
 /// It runs without `dev`, whose clock would let the events expire a month after the release.
 #[tokio::test]
 async fn a_history_without_attempts_opens_whole_and_no_outcome_is_guessed() {
     let dir = tempfile::tempdir().unwrap();
     unpack("b26f93dd.tar.xz", dir.path());
     let clock = Arc::new(ManualClock::at(Millis(1_798_400_000_000)));
-    let journal: Arc<dyn Journal> = Wal::open(
+    let journal = Wal::open(
         &dir.path().join("journal"),
         Options::default(),
         clock.clone(),
     )
     .unwrap();
     let queues = journal.forward_queues().unwrap();
-    let options = history::Options {
-        dir: dir.path().join("history"),
-        max_bytes: 1 << 28,
-        gateway_name: "gateway".to_owned(),
-    };
-    let gateway = history::Surroundings {
-        journal,
-        queues: queues.clone(),
-        ingestors: Arc::new(AllKept),
-        clock,
-    };
-    let history = History::start(options, gateway, &Tasks::new(), &Default::default()).unwrap();
+    let history = open_history(journal, dir.path(), Placement::default(), clock);
     let mut request = SearchRequest::default();
     request.selection.ingestor = "holdout/forwarded".to_owned();
     let outcomes = async || {
@@ -163,4 +188,124 @@ async fn a_history_without_attempts_opens_whole_and_no_outcome_is_guessed() {
         outcomes().await[..3],
         [Outcome::Unknown, Outcome::Failed, Outcome::Waiting]
     );
+}
+
+/// An hour after 033c0f6d has written its archives.
+const AFTER_033C0F6D: Millis = Millis(1_798_614_000_000);
+
+/// Returns the deliveries of all events that a history has of an Ingestor.
+async fn deliveries(history: &History, ingestor: &str) -> Vec<Delivery> {
+    let mut request = SearchRequest::default();
+    request.selection.ingestor = ingestor.to_owned();
+    let answer = history.answer_search(None, None, &request).await.unwrap();
+    assert_eq!(
+        (answer.progress.damage, answer.progress.next),
+        (Vec::new(), None)
+    );
+    answer
+        .events
+        .into_iter()
+        .flat_map(|it| it.deliveries)
+        .collect()
+}
+
+#[tokio::test]
+async fn a_history_with_attempts_opens_whole() {
+    let (dir, clock) = (
+        tempfile::tempdir().unwrap(),
+        Arc::new(ManualClock::at(AFTER_033C0F6D)),
+    );
+    unpack("033c0f6d.tar.xz", dir.path());
+    let journal = Wal::open(
+        &dir.path().join("journal"),
+        Options::default(),
+        clock.clone(),
+    )
+    .unwrap();
+    assert_eq!(
+        (journal.stats().backlog, journal.stats().letters),
+        (50 + 30, 3)
+    );
+    let history = open_history(journal, dir.path(), Placement::default(), clock);
+    let deliveries = deliveries(&history, "holdout/forwarded").await;
+    assert_eq!(
+        Vec::from_iter(deliveries.iter().map(|it| it.outcome)),
+        [Outcome::Waiting; 30]
+    );
+    assert!(deliveries.iter().any(|it| it.failures > 0));
+}
+
+/// Takes no time for a request, and hands the restored journal to the test.
+struct Restorer(mpsc::Sender<HeldJournal>);
+
+impl Network for Restorer {
+    fn carry<'a>(&'a self, _: Transfer<'a>) -> BoxFuture<'a, ()> {
+        async {}.boxed()
+    }
+}
+
+impl store::Host for Restorer {
+    fn open(&self, held: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn RunningJournal>, String>> {
+        self.0.send(held).then(|_| std::future::pending()).boxed()
+    }
+
+    fn local_bytes(&self) -> u64 {
+        0
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bucket_of_format_1_opens_whole() {
+    let (dir, clock) = (
+        tempfile::tempdir().unwrap(),
+        Arc::new(ManualClock::at(AFTER_033C0F6D)),
+    );
+    unpack("033c0f6d-store.tar.xz", dir.path());
+    let (bucket, prefix) = (MemoryStore::default(), dir.path().join("bucket/fleet"));
+    let files = stdout_of(
+        Command::new("find")
+            .args([".", "-type", "f"])
+            .current_dir(&prefix),
+    );
+    for name in files.lines() {
+        let bytes = std::fs::read(prefix.join(name)).unwrap();
+        bucket
+            .insert(name.trim_start_matches("./"), bytes.into())
+            .await
+            .unwrap();
+    }
+    let (sender, mut restored) = mpsc::channel(1);
+    let restorer = Arc::new(Restorer(sender));
+    let keys = std::fs::read_to_string(dir.path().join("keys")).unwrap();
+    let settings = store::Settings {
+        bucket: bucket.connect(restorer.clone(), &keys).unwrap(),
+        own_journal: "dev".to_owned(),
+        holder: "dev".to_owned(),
+        cluster: "6b4336bd-27e1-4bac-8497-d5e475a9451e".to_owned(),
+        cache_dir: "unused".into(),
+        interval: Duration::from_millis(1),
+        total_bytes: 1 << 30,
+        is_retired: false,
+    };
+    // Its gateway was killed, so the takeover waits for 10 s of silence.
+    let keeper =
+        Keeper::start_in_memory(settings, restorer, Arc::new(SystemClock), &Tasks::new()).unwrap();
+    let held = tokio::time::timeout(Duration::from_mins(2), restored.recv()).await;
+    let held = held
+        .unwrap_or_else(|_| panic!("{:?}", keeper.status()))
+        .unwrap();
+    let (disk, journal_clock) = (held.journal_disk, clock.clone());
+    let opening = move || Wal::open_disk(disk, Options::default(), journal_clock);
+    let journal = tokio::task::spawn_blocking(opening).await.unwrap().unwrap();
+    assert_eq!((journal.stats().backlog, journal.stats().letters), (30, 1));
+    let mut placement = Placement::default();
+    placement.disk = Some(held.history_disk);
+    let history = open_history(journal.clone(), dir.path(), placement, clock);
+    let deliveries = deliveries(&history, "shop/stripe").await;
+    let count = |outcome| deliveries.iter().filter(|it| it.outcome == outcome).count();
+    assert_eq!(
+        [Outcome::Sent, Outcome::Failed, Outcome::Waiting].map(count),
+        [20, 1, 30]
+    );
+    journal.close().await;
 }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use zen_fabric::{api::Ingestor, testing::store::ENVIRONMENT};
 
 use super::{
-    service::{NAMESPACE, ORDERED, Service, offer},
+    service::{NAMESPACE, ORDERED, PLAIN, Service, offer},
     shared_store,
 };
 use crate::{
@@ -92,5 +92,47 @@ async fn events_dead_letters_and_history_survive_a_kill_and_a_deleted_cache() {
     assert_eq!(until_listed("events list", &data, 2).await, letters);
     assert_eq!(until_listed(&history, &data, 2).await, kept);
     assert!(offer(&dev.ready.gateway, ORDERED, 6).await.is_replay());
+    dev.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs SeaweedFS: make test-all"]
+async fn a_change_fails_in_an_outage_and_holds_up_no_other_command() {
+    let (store, dir) = (shared_store().await, tempfile::tempdir().unwrap());
+    let (link, data) = (store.link().await.unwrap(), dir.path().join("data"));
+    let flags = store.flags(&link, "commands");
+    let mut dev = Dev::start_as(&data, |it| {
+        it.arg("--replicas=1").args(flags).envs(ENVIRONMENT)
+    })
+    .await;
+    let client = dev.client().await;
+    namespace(&client, NAMESPACE).await;
+    let service = Service::start(&client).await;
+    service.go_down();
+    eventually("an event is accepted", async || {
+        offer(&dev.ready.gateway, PLAIN, 1).await.status == 202
+    })
+    .await;
+    let run = async |line: &str| {
+        zen_fabric(&format!(
+            "{line} -n {NAMESPACE} --data-dir {}",
+            data.display()
+        ))
+        .await
+    };
+
+    link.silence();
+    run("cancel --all --yes")
+        .await
+        .complains(1, "may take effect when the store is back");
+    assert!(run("get events --waiting").await.ok().contains(PLAIN));
+    run("cancel --all --yes")
+        .await
+        .complains(1, "nothing was changed");
+    link.mend();
+    eventually("the first change takes effect", async || {
+        run("get events --failed").await.out.contains(PLAIN)
+    })
+    .await;
     dev.stop().await;
 }

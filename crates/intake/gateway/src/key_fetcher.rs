@@ -154,7 +154,11 @@ impl KeyFetcher {
         let permit = tokio::time::timeout(MAX_REQUEST_WAIT, member.take(1)).await;
         let _permit =
             permit.map_err(|_late| "too many fetches of the namespace wait for slow hosts")?;
-        let answer = self.guarded_client.get(url, bounds).await;
+        let answer = self
+            .guarded_client
+            .for_namespace(namespace)
+            .get(url, bounds)
+            .await;
         answer.map(drop).map_err(|error| error.with_causes())
     }
 
@@ -237,7 +241,8 @@ impl KeyFetcher {
             body: old_body.clone(),
             error: Some("it did not answer in time".to_owned()),
         });
-        let (body, failure) = match self.guarded_client.get(url, BOUNDS).await {
+        let client = self.guarded_client.for_namespace(namespace);
+        let (body, failure) = match client.get(url, BOUNDS).await {
             Ok(body) => (Some(body), None),
             Err(error) => (old_body.clone(), Some(error.with_causes())),
         };

@@ -47,6 +47,8 @@ mod request;
 pub mod ring;
 pub mod secrets;
 mod sender_score;
+#[cfg(test)]
+mod simulation;
 mod slots;
 mod slow_lane;
 mod sources;
@@ -336,6 +338,7 @@ impl Gateway {
             SlowLane::start(Arc::clone(clock), slow_connections).map_err(Error::Thread)?;
         let url = shared.options.public_url.clone();
         let url = url.unwrap_or_else(|| local_url(address, certificates.is_some()));
+        let history = history.map(|options| (options, history::Placement::default()));
         let ended = channel::Sender::new(false);
         let handle = Handle::start(
             &shared,
@@ -386,13 +389,12 @@ impl Handle {
         shared: &Arc<Shared>,
         (address, url): (SocketAddr, String),
         listener_ended: channel::Receiver<bool>,
-        history: Option<history::Options>,
+        history: Option<(history::Options, history::Placement)>,
         process: &Surroundings<'_>,
     ) -> Result<Self, Error> {
         let (options, tasks) = (&shared.options, process.tasks);
         let (ready_gate, access_gate) =
             (process.readiness.gate(GATE), process.readiness.gate(ACCESS));
-        let history = history.map(|options| (options, history::Placement::default()));
         let (local, has_lease) = (Arc::clone(&shared.intake.local), Condition::default());
         let local = JournalHandle::start(local, history, has_lease, shared, process)?;
         let (health, client) = (&shared.watch_health, process.client.clone());

@@ -27,7 +27,7 @@ mod replies;
 mod secrets;
 mod send_result;
 #[cfg(test)]
-pub(crate) mod simulation;
+mod simulation;
 mod supervisor;
 
 use std::{

@@ -16,6 +16,8 @@ mod notify;
 mod redact;
 mod stated_time;
 mod target;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 
 use base::pool;
 

@@ -292,7 +292,8 @@ impl Dispatcher {
             .map_or(0, |body| body.len());
         let _memory = self.reserve(namespace, bytes)?;
         let _request = self.requests.member_in(namespace).take(1).await;
-        let sending = target.send(&self.http_client, request, RESPONSE_LIMITS, connection);
+        let client = self.http_client.for_namespace(namespace);
+        let sending = target.send(&client, request, RESPONSE_LIMITS, connection);
         Ok(redacted_answer(
             target,
             &sending.await?,

@@ -51,6 +51,8 @@ pub struct SsrfGuard {
     tls: Option<Arc<ClientConfig>>,
     /// A listener of this process that gets every request, whatever its host.
     own_listener: Option<SocketAddr>,
+    /// The namespace against whose share its DNS lookups count. Empty: the operator has named the hosts.
+    namespace: Arc<str>,
 }
 
 #[derive(Debug)]
@@ -93,6 +95,16 @@ impl SsrfGuard {
             may_use_proxy: true,
             tls: None,
             own_listener: None,
+            namespace: Arc::default(),
+        }
+    }
+
+    /// Returns a client that shares this one's limits, for hosts that a namespace has named.
+    #[must_use]
+    pub fn for_namespace(&self, namespace: &str) -> Self {
+        Self {
+            namespace: namespace.into(),
+            ..self.clone()
         }
     }
 
@@ -386,7 +398,10 @@ impl SsrfGuard {
             return Ok(vec![listener]);
         }
         let (host, options) = (target.host.clone(), &self.inner.options);
-        let mut addresses = match options.resolver.resolve(&host, target.port).await {
+        let resolving = options
+            .resolver
+            .resolve_for(&self.namespace, &host, target.port);
+        let mut addresses = match resolving.await {
             Ok(addresses) => addresses,
             Err(source) => return Err(Error::Resolve { host, source }),
         };

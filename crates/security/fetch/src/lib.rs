@@ -10,12 +10,19 @@ pub mod address;
 mod backends;
 mod connection;
 mod guard;
+mod lookups;
 mod proxy;
 mod slots;
 mod target;
 mod trust;
 
-use std::{fmt, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    fmt, io,
+    net::{SocketAddr, ToSocketAddrs as _},
+    path::PathBuf,
+    sync::{Arc, LazyLock},
+    time::Duration,
+};
 
 use futures::future::BoxFuture;
 use ipnet::IpNet;
@@ -52,6 +59,16 @@ pub trait Resolve: Send + Sync + fmt::Debug + 'static {
         port: u16,
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>>;
 
+    /// Like [`Resolve::resolve`], within the share that a namespace has of the lookups under way.
+    fn resolve_for<'a>(
+        &'a self,
+        _namespace: &'a str,
+        host: &'a str,
+        port: u16,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        self.resolve(host, port)
+    }
+
     /// Returns the proxy through which public hosts are reached.
     fn proxy(&self) -> Option<&Proxy> {
         None
@@ -67,7 +84,28 @@ impl Resolve for SystemResolver {
         host: &'a str,
         port: u16,
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        Box::pin(async move { Ok(tokio::net::lookup_host((host, port)).await?.collect()) })
+        self.resolve_for("", host, port)
+    }
+
+    fn resolve_for<'a>(
+        &'a self,
+        namespace: &'a str,
+        host: &'a str,
+        port: u16,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        // The threads belong to the process, however many clients it has.
+        static LOOKUPS: LazyLock<lookups::Lookups> = LazyLock::new(lookups::Lookups::default);
+        Box::pin(async move {
+            if let Ok(ip) = host.parse() {
+                return Ok(vec![SocketAddr::new(ip, port)]);
+            }
+            let look_up = |host: &str| Ok((host, 0).to_socket_addrs()?.collect());
+            let mut addresses = LOOKUPS.run(namespace, host, look_up).await?;
+            for address in &mut addresses {
+                address.set_port(port);
+            }
+            Ok(addresses)
+        })
     }
 }
 

@@ -54,7 +54,16 @@ impl Resolve for Proxy {
         host: &'a str,
         port: u16,
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        let resolving = self.resolver.resolve(host, port);
+        self.resolve_for("", host, port)
+    }
+
+    fn resolve_for<'a>(
+        &'a self,
+        namespace: &'a str,
+        host: &'a str,
+        port: u16,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        let resolving = self.resolver.resolve_for(namespace, host, port);
         Box::pin(async move { tokio::time::timeout(RESOLVE_TIMEOUT, resolving).await? })
     }
 

@@ -18,8 +18,6 @@ use crate::{
     objects::{Listed, Object, Objects, Prefixed, Request},
 };
 
-const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
-
 /// One direction of a request to the store.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
@@ -47,13 +45,23 @@ struct Connection {
 }
 
 impl MemoryStore {
-    /// Returns the bucket as a gateway behind `network` sees it.
-    pub fn connect(&self, network: Arc<dyn Network>) -> Result<Bucket, String> {
-        let objects = Prefixed::new(Arc::<InMemory>::clone(&self.0), "fleet");
+    fn objects(&self) -> Prefixed {
+        Prefixed::new(Arc::<InMemory>::clone(&self.0), "fleet")
+    }
+
+    /// Writes an object, whose `name` is that below the prefix.
+    pub async fn insert(&self, name: &str, bytes: Bytes) -> Result<(), String> {
+        let written = self.objects().put(name, bytes, PutMode::Overwrite).await;
+        written.map(drop).map_err(|failure| failure.to_string())
+    }
+
+    /// Returns the bucket as a gateway behind `network` sees it, whose key file has `keys`.
+    pub fn connect(&self, network: Arc<dyn Network>, keys: &str) -> Result<Bucket, String> {
+        let objects = self.objects();
         Ok(Bucket {
             url: "s3://memory/fleet".to_owned(),
             objects: Arc::new(Connection { objects, network }),
-            keys: Arc::new(Keys::parse(KEY)?),
+            keys: Arc::new(Keys::parse(keys)?),
         })
     }
 }

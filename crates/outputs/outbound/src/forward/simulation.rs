@@ -24,7 +24,6 @@ mod services;
 
 use std::cell::Cell;
 
-pub(crate) use self::services::Services;
 use self::{
     history::History,
     ledger::{Promise, Violation},

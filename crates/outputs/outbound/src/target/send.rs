@@ -41,8 +41,8 @@ impl Target {
         bounds: Bounds,
         connection: &mut KeepAlive,
     ) -> Result<Response<Bytes>, fetch::Error> {
-        #[cfg(test)]
-        if let Some(services) = crate::forward::simulation::Services::of_this_thread() {
+        #[cfg(any(test, feature = "testing"))]
+        if let Some(services) = crate::testing::receivers() {
             return services.respond(request, bounds.time).await;
         }
         let direct = match self.drill_sink {
@@ -56,8 +56,8 @@ impl Target {
 
     /// Checks the receiver's address as a request would, without connecting to it.
     pub(crate) async fn check_address(&self, guard: &SsrfGuard) -> Result<(), fetch::Error> {
-        #[cfg(test)]
-        if crate::forward::simulation::Services::of_this_thread().is_some() {
+        #[cfg(any(test, feature = "testing"))]
+        if crate::testing::receivers().is_some() {
             return Ok(());
         }
         if self.drill_sink.is_some() {

@@ -213,6 +213,7 @@ pub(super) async fn read(
     destination: &Destination,
     spec: &Http,
 ) -> Result<Arc<Settings>, NoReceiver> {
+    let guard = client.guard.for_namespace(objects.namespace);
     let mut reader = SecretReader::new(objects, destination);
     let secrets = read_secrets(&mut reader, spec).await?;
     let (uid, now) = (
@@ -222,7 +223,7 @@ pub(super) async fn read(
     if let Some(known) = client.settings.get(&uid, &reader.versions, now) {
         return Ok(known);
     }
-    let settings = Settings::new(spec, secrets, &client.guard)?;
+    let settings = Settings::new(spec, secrets, &guard)?;
     Ok(client.settings.insert(uid, reader.versions, settings, now))
 }
 

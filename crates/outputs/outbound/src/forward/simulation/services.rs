@@ -1,20 +1,16 @@
 //! Responds to the gateways' requests in place of the network.
 
-use std::{
-    cell::RefCell,
-    collections::BTreeMap,
-    io,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::Full;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::{Mistake, cluster::DestinationName, ledger::Ledger};
+use crate::testing::{Receivers, set_receivers};
 
 /// Carries a copy's number in the ledger.
 pub(super) const NUMBER_HEADER: &str = "copy-number";
@@ -32,13 +28,19 @@ pub(super) enum Behaviour {
     Hangs,
 }
 
-pub(crate) struct Services {
+pub(super) struct Services {
     ledger: Arc<Ledger>,
     behaviours: Mutex<BTreeMap<DestinationName, Behaviour>>,
 }
 
-thread_local! {
-    static SERVICES: RefCell<Weak<Services>> = const { RefCell::new(Weak::new()) };
+impl Receivers for Services {
+    fn respond(
+        &self,
+        request: Request<Full<Bytes>>,
+        timeout: Duration,
+    ) -> BoxFuture<'_, Result<Response<Bytes>, fetch::Error>> {
+        Box::pin(self.behave(request, timeout))
+    }
 }
 
 impl Services {
@@ -47,19 +49,15 @@ impl Services {
             ledger,
             behaviours: Mutex::default(),
         });
-        SERVICES.set(Arc::downgrade(&services));
+        set_receivers(Arc::<Self>::downgrade(&services));
         services
-    }
-
-    pub(crate) fn of_this_thread() -> Option<Arc<Self>> {
-        SERVICES.with_borrow(Weak::upgrade)
     }
 
     pub(super) fn set(&self, destination: DestinationName, behaviour: Behaviour) {
         self.behaviours.lock().insert(destination, behaviour);
     }
 
-    pub(crate) async fn respond(
+    async fn behave(
         &self,
         request: Request<Full<Bytes>>,
         timeout: Duration,

@@ -1,0 +1,118 @@
+//! Runs three real gateways with ring and store on a paused clock, through seeded histories.
+//!
+//! The catalog, the intake, the ring, the keeper, the journals, the history and forwarding are the product's. Requests
+//! enter behind the socket.
+//!
+//! | module | stands for |
+//! |---|---|
+//! | `cluster` | the API server and the teams' manifests |
+//! | `network` | the way to the store, with its latency and bandwidth, and the way between gateways |
+//! | `pod` | the process around a gateway |
+//! | `fleet` | senders, a load balancer and the receivers |
+//! | `episodes` | faults and load, each with the rules that must hold meanwhile |
+//!
+//! `ZEN_GATEWAY_SEEDS=N` runs N histories, and `ZEN_GATEWAY_SEED=S` begins with that one. A seed fixes the faults and
+//! the traffic. The order of hash maps and the jitter of retries differ from run to run.
+
+#![expect(
+    clippy::disallowed_methods,
+    reason = "variables choose the seeds, and tasks end with their runtime"
+)]
+
+mod cluster;
+mod episodes;
+mod fleet;
+mod network;
+mod pod;
+
+use base::testing::simulation::with_mistakes;
+
+use self::{episodes::Episode, fleet::Fleet};
+
+const EPISODES_PER_HISTORY: usize = 3;
+
+/// `Err` names the rule that is broken.
+type Verdict = Result<(), String>;
+
+fn require(holds: bool, rule: &str) -> Verdict {
+    if holds { Ok(()) } else { Err(rule.to_owned()) }
+}
+
+/// Returns the number of acknowledged events. The seed's remainder chooses the first episode.
+fn simulate(
+    seed: u64,
+    episodes: usize,
+    mistakes: &'static [&'static str],
+) -> Result<usize, String> {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
+    let history = async {
+        let fleet = Fleet::start(seed).await?;
+        let (mut next, mut played) = (seed, Vec::new());
+        for _ in 0..episodes {
+            let episode = Episode::ALL[next as usize % Episode::ALL.len()];
+            played.push(episode);
+            let verdict = Box::pin(episode.play(&fleet)).await;
+            verdict.map_err(|rule| format!("{rule}, in the last of {played:?}"))?;
+            next = fleet.random.below(1_000);
+        }
+        Ok(fleet.acknowledged())
+    };
+    with_mistakes(mistakes, || {
+        let result = runtime.block_on(history);
+        drop(runtime);
+        result
+    })
+}
+
+fn variable(name: &str) -> Option<u64> {
+    Some(std::env::var(name).ok()?.parse().expect(name))
+}
+
+#[test]
+fn the_rules_hold_in_every_history() {
+    let first = variable("ZEN_GATEWAY_SEED").unwrap_or(0);
+    let count = variable("ZEN_GATEWAY_SEEDS").unwrap_or(Episode::ALL.len() as u64);
+    let mut events = 0;
+    for seed in first..first + count {
+        events += simulate(seed, EPISODES_PER_HISTORY, &[]).unwrap_or_else(|rule| {
+            panic!("{rule}. Repeat it with ZEN_GATEWAY_SEED={seed} ZEN_GATEWAY_SEEDS=1")
+        });
+    }
+    eprintln!("{events} acknowledged events in {count} histories");
+}
+
+#[test]
+fn every_planted_mistake_is_found() {
+    use Episode::*;
+    let cases: [(&[&str], Episode, &str); 12] = [
+        (
+            &["NoEarlyRepeat", "RingWaitsOneSecond"],
+            SlowPuts,
+            "more often",
+        ),
+        (&["NoEarlyRepeat"], SlowPuts, "waits too long"),
+        (&["RingWaitsOneSecond"], Burst, "more often"),
+        (&["BurstsFillCommits"], Burst, "waits too long"),
+        (&["WaitingCountsAsStall"], LargeBodies, "more often"),
+        (&["LargeWritesTakeNoTurns"], LargeBodies, "waits too long"),
+        (&["StalledOwnerMeansOwnJournal"], Outage, "more often"),
+        (&["ReturningCountsAsOutage"], Freeze, "local journal"),
+        (&["FreezeCountsAsStall"], Freeze, "local journal"),
+        (&["AnswerBeforeCommit"], Loss, "is lost"),
+        (&["UnseenMeansDeleted"], StaleCatalog, "unseen"),
+        (&["HistoryCommitsOneByOne"], ManyHistories, "history"),
+    ];
+    let mut missed = Vec::new();
+    for (mistakes, episode, rule) in cases {
+        let first = Episode::ALL.iter().position(|it| *it == episode).unwrap();
+        let seeds = (first as u64..).step_by(Episode::ALL.len()).take(30);
+        let mut findings =
+            seeds.filter_map(|seed| Some((seed, simulate(seed, 1, mistakes).err()?)));
+        match findings.find(|(_, broken)| broken.contains(rule)) {
+            Some((seed, broken)) => eprintln!("{mistakes:?}: seed {seed}: {broken}"),
+            None => missed.push(mistakes),
+        }
+    }
+    assert!(missed.is_empty(), "{missed:?}");
+}

@@ -1,0 +1,195 @@
+//! Holds the teams' manifests, and serves them to each gateway as an API server does.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use http::{Request, Response, Uri};
+use kube::{Client, client::Body};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+/// The team that causes the load, and the one that must not notice.
+pub(super) const SHOP: &str = "shop";
+pub(super) const BANK: &str = "bank";
+
+/// The Ingestor that each team has.
+pub(super) const HOOK: &str = "hook";
+
+pub(super) const API_KEY: &str = "0123456789abcdef0123456789abcdef";
+const API_KEY_BASE64: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+
+/// Resource, namespace and name.
+type Key = (String, String, String);
+
+#[derive(Default)]
+pub(super) struct Cluster {
+    objects: Mutex<BTreeMap<Key, Value>>,
+    /// The lines of all watches. Their number is the `resourceVersion`.
+    changes: watch::Sender<Vec<(Key, String)>>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Access {
+    #[default]
+    Works,
+    WatchesLag,
+    Down,
+}
+
+/// One gateway's way to the API server.
+#[derive(Default)]
+pub(super) struct ApiLink {
+    pub(super) access: watch::Sender<Access>,
+    pub(super) lists: AtomicUsize,
+}
+
+fn key(resource: &str, namespace: &str, name: &str) -> Key {
+    (resource.into(), namespace.into(), name.into())
+}
+
+impl Cluster {
+    pub(super) fn with_teams() -> Arc<Self> {
+        let cluster = Arc::<Self>::default();
+        for team in [SHOP, BANK] {
+            cluster.create(
+                key("namespaces", "", team),
+                json!({ "apiVersion": "v1", "kind": "Namespace" }),
+            );
+            let secret =
+                json!({ "apiVersion": "v1", "kind": "Secret", "data": { "key": API_KEY_BASE64 } });
+            cluster.create(key("secrets", team, "key"), secret);
+            let spec = json!({ "http": { "url": "https://service.test/" } });
+            let destination =
+                json!({ "apiVersion": "zen.watcher.io/v1", "kind": "Destination", "spec": spec });
+            cluster.create(key("destinations", team, "service"), destination);
+            cluster.create_ingestor(team, HOOK);
+        }
+        cluster
+    }
+
+    pub(super) fn create_ingestor(&self, namespace: &str, name: &str) {
+        let auth = json!({ "apiKey": { "header": "X-Api-Key", "secretRef": { "name": "key", "key": "key" } } });
+        let spec = json!({
+            "source": { "webhook": { "auth": [auth], "maxBodyBytes": 8 << 20 } },
+            "output": { "destinations": [{ "name": "service" }], "keepFor": "1h" },
+        });
+        let ingestor =
+            json!({ "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "spec": spec });
+        self.create(key("ingestors", namespace, name), ingestor);
+    }
+
+    pub(super) fn delete_ingestor(&self, namespace: &str, name: &str) {
+        let key = key("ingestors", namespace, name);
+        let mut object = self.objects.lock().remove(&key).unwrap();
+        self.announce("DELETED", key, &mut object);
+    }
+
+    fn create(&self, key: Key, mut object: Value) {
+        let uid = format!(
+            "00000000-0000-4000-8000-{:012}",
+            self.changes.borrow().len()
+        );
+        let namespace = Some(&key.1).filter(|it| !it.is_empty());
+        object["metadata"] =
+            json!({ "namespace": namespace, "name": key.2, "uid": uid, "generation": 1 });
+        object["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z".into();
+        self.announce("ADDED", key.clone(), &mut object);
+        self.objects.lock().insert(key, object);
+    }
+
+    fn announce(&self, kind: &str, key: Key, object: &mut Value) {
+        self.changes.send_modify(|lines| {
+            object["metadata"]["resourceVersion"] = (lines.len() + 1).to_string().into();
+            lines.push((
+                key,
+                format!("{}\n", json!({ "type": kind, "object": object })),
+            ));
+        });
+    }
+
+    pub(super) fn client(self: &Arc<Self>, link: &Arc<ApiLink>) -> Client {
+        let (cluster, link) = (Arc::clone(self), Arc::clone(link));
+        let service = tower::service_fn(move |request: Request<Body>| {
+            let (cluster, link, uri) = (
+                Arc::clone(&cluster),
+                Arc::clone(&link),
+                request.uri().clone(),
+            );
+            async move {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                let (status, body) = cluster.respond(&uri, &link).await;
+                Response::builder()
+                    .status(status)
+                    .body(Body::from(body.into_bytes()))
+            }
+        });
+        Client::new(service, "default")
+    }
+
+    async fn respond(&self, uri: &Uri, link: &ApiLink) -> (u16, String) {
+        let path: Vec<_> = uri.path().split('/').skip_while(|it| *it != "v1").collect();
+        let wanted = match path[1..] {
+            [resource] => key(resource, "", ""),
+            [resource, name] => key(resource, "", name),
+            [_, namespace, resource] => key(resource, namespace, ""),
+            [_, namespace, resource, name] => key(resource, namespace, name),
+            _ => panic!("unexpected request for {uri}"),
+        };
+        let is_wanted = |it: &Key| it.0 == wanted.0 && (wanted.1.is_empty() || it.1 == wanted.1);
+        if let Some(version) = watched_version(uri) {
+            let news = |lines: &[(Key, String)]| -> String {
+                let own = lines[version..].iter().filter(|(key, _)| is_wanted(key));
+                own.map(|(_, line)| line.as_str()).collect()
+            };
+            drop(
+                self.changes
+                    .subscribe()
+                    .wait_for(|it| !news(it).is_empty())
+                    .await,
+            );
+            drop(
+                link.access
+                    .subscribe()
+                    .wait_for(|it| *it == Access::Works)
+                    .await,
+            );
+            return (200, news(&self.changes.borrow()));
+        }
+        link.lists.fetch_add(wanted.2.is_empty().into(), Relaxed);
+        let failure = |code: u16, reason: &str| {
+            let status = json!({
+                "kind": "Status", "status": "Failure", "code": code, "reason": reason, "message": reason,
+                "details": { "kind": wanted.0 },
+            });
+            (code, status.to_string())
+        };
+        if *link.access.borrow() == Access::Down {
+            return failure(503, "ServiceUnavailable");
+        }
+        let (objects, version) = (self.objects.lock(), self.changes.borrow().len());
+        if !wanted.2.is_empty() {
+            let found = objects.get(&wanted).map(|it| (200, it.to_string()));
+            return found.unwrap_or_else(|| failure(404, "NotFound"));
+        }
+        let items = objects.iter().filter(|(key, _)| is_wanted(key));
+        let items: Vec<_> = items.map(|(_, object)| object).collect();
+        let list =
+            json!({ "metadata": { "resourceVersion": version.to_string() }, "items": items });
+        (200, list.to_string())
+    }
+}
+
+fn watched_version(uri: &Uri) -> Option<usize> {
+    let mut pairs = uri
+        .query()
+        .filter(|it| it.contains("watch=true"))?
+        .split('&');
+    pairs.find_map(|it| it.strip_prefix("resourceVersion=")?.parse().ok())
+}

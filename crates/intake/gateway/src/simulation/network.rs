@@ -1,0 +1,127 @@
+//! Carries requests to the store and between gateways, and checks which writes a gateway repeats.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    net::SocketAddr,
+    time::Duration,
+};
+
+use futures::{FutureExt as _, future::BoxFuture};
+use parking_lot::Mutex;
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep},
+};
+use tonic::{Status, service::Routes};
+use tower::{BoxError, ServiceExt as _};
+
+use super::Verdict;
+use base::testing::simulation::Process;
+use region::ring::{Dialer, Transport};
+use store::testing::{Network, Transfer};
+
+/// Time of one way to the store.
+const LATENCY: Duration = Duration::from_millis(15);
+
+/// Bytes a second of one request. It is low, so that bodies of a few MiB take as long as the largest do in a cloud.
+const BANDWIDTH: u32 = 4 << 20;
+
+/// Longer than the first timeout of a small request.
+const SLOW_PUT: Duration = Duration::from_millis(1_500);
+
+pub(super) fn upload_time(bytes: usize) -> Duration {
+    LATENCY + Duration::from_secs(1) * bytes as u32 / BANDWIDTH
+}
+
+/// One gateway's way to the store.
+#[derive(Default)]
+pub(super) struct StoreLink {
+    /// Requests hang meanwhile.
+    pub(super) is_down: watch::Sender<bool>,
+    /// The next slow writes, each with a part of its object's name, and whether only its response is slow.
+    pub(super) slow_puts: Mutex<VecDeque<(&'static str, bool)>>,
+    /// Number of writes under way, by object.
+    open_puts: Mutex<BTreeMap<String, u32>>,
+    last_slow_put: Mutex<Option<Instant>>,
+    broken_rule: Mutex<Option<&'static str>>,
+}
+
+struct OpenPut<'a>(&'a StoreLink, &'a str);
+
+impl Drop for OpenPut<'_> {
+    fn drop(&mut self) {
+        let mut open = self.0.open_puts.lock();
+        *open.get_mut(self.1).unwrap() -= 1;
+        open.retain(|_, count| *count > 0);
+    }
+}
+
+impl StoreLink {
+    pub(super) fn verdict(&self) -> Verdict {
+        self.broken_rule
+            .lock()
+            .map_or(Ok(()), |it| Err(it.to_owned()))
+    }
+
+    fn open_put<'a>(&'a self, transfer: Transfer<'a>) -> OpenPut<'a> {
+        let mut open = self.open_puts.lock();
+        let count = open.entry(transfer.name.to_owned()).or_default();
+        *count += 1;
+        let may_repeat = transfer.name.contains("/commit-") && transfer.bytes < 1 << 20;
+        if *count > 1 + u32::from(may_repeat) {
+            *self.broken_rule.lock() =
+                Some("a head or a large commit is repeated early, or a small one twice");
+        }
+        OpenPut(self, transfer.name)
+    }
+
+    /// Slow writes lie 3 s apart, so that each is single.
+    fn is_slow(&self, transfer: Transfer<'_>) -> bool {
+        let (now, mut last) = (Instant::now(), self.last_slow_put.lock());
+        let is_meant = |(part, is_response): &mut (&str, bool)| {
+            transfer.name.contains(*part) && transfer.is_response == *is_response
+        };
+        let is_due = last.is_none_or(|at| now > at + 2 * SLOW_PUT);
+        let is_slow = is_due && self.slow_puts.lock().pop_front_if(is_meant).is_some();
+        if is_slow {
+            *last = Some(now);
+        }
+        is_slow
+    }
+}
+
+impl Network for StoreLink {
+    fn carry<'a>(&'a self, transfer: Transfer<'a>) -> BoxFuture<'a, ()> {
+        async move {
+            let _open = transfer.is_put.then(|| self.open_put(transfer));
+            if transfer.is_put && self.is_slow(transfer) {
+                sleep(SLOW_PUT).await;
+            }
+            sleep(upload_time(transfer.bytes)).await;
+            drop(self.is_down.subscribe().wait_for(|is_down| !is_down).await);
+        }
+        .boxed()
+    }
+}
+
+/// The ring's servers, by address.
+#[derive(Debug, Default)]
+pub(super) struct RingNetwork(pub(super) Mutex<BTreeMap<SocketAddr, (Routes, Process)>>);
+
+impl Dialer for RingNetwork {
+    fn dial(&self, address: SocketAddr) -> BoxFuture<'_, Result<Transport, BoxError>> {
+        let server = self.0.lock().get(&address).cloned();
+        let connected =
+            server
+                .ok_or_else(|| "connection refused".into())
+                .map(|(routes, process)| {
+                    Transport::new(tower::service_fn(move |request| {
+                        // In a task of its own, since a request that was sent arrives whatever becomes of its caller.
+                        let serving = process.run(routes.clone().oneshot(request));
+                        let sent = tokio::spawn(sleep(Duration::from_millis(1)).then(|()| serving));
+                        sent.map(|response| Ok::<_, Status>(response.unwrap().unwrap()))
+                    }))
+                });
+        std::future::ready(connected).boxed()
+    }
+}
