@@ -28,6 +28,7 @@ mod forwarding;
 mod frames;
 mod framing;
 mod gauges;
+mod handle;
 mod handler;
 mod intake;
 mod journal_usage;
@@ -60,7 +61,6 @@ use core::net::SocketAddr;
 use std::{
     fmt, io,
     sync::{Arc, OnceLock},
-    time::Duration,
 };
 
 use arc_swap::ArcSwap;
@@ -70,16 +70,16 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+pub use handle::Handle;
 pub use options::{Limits, Options, TlsFiles};
 
 use self::{
     access::WatchHealth,
     answer::Responder,
     body::BodyBudget,
-    control::ControlLoop,
     handler::Shared,
-    intake::{Intake, IntakeLimits, KnownRegions, region::ForwardedEventSink},
-    journals::{JournalChoice, JournalHandle, OpenJournal, Pools},
+    intake::{Intake, IntakeLimits, KnownRegions},
+    journals::{JournalChoice, OpenJournal, Pools},
     key_fetcher::KeyFetcher,
     listener::{Dispatcher, EVENTLESS_BURST, EVENTLESS_PER_SECOND, Listener},
     metrics::Metrics,
@@ -87,16 +87,14 @@ use self::{
     sources::SourceLimiter,
     tls::Certificates,
 };
-use base::{condition::Condition, pool::FairPool, tasks::Tasks, time::Clock};
+use base::{pool::FairPool, tasks::Tasks, time::Clock};
 use endpoint::{
     limits::{FailureLimiter, Quota},
     routes::Table,
 };
-use journal::{Journal, facts::FactSource, outgoing::Sender};
-use ops::ready::{Gate, Readiness};
-use outbound::Outbound;
-use region::{Regions, Taker};
-use remote::limit::SourceLimit;
+use journal::Journal;
+use ops::ready::Readiness;
+use region::Regions;
 
 /// Reason why a gateway can't start. No part of it is running.
 #[derive(Debug, thiserror::Error)]
@@ -157,19 +155,6 @@ impl fmt::Debug for Surroundings<'_> {
             .field("journal", &self.journal)
             .finish_non_exhaustive()
     }
-}
-
-/// Handle of a running gateway, with which the process can stop it.
-#[derive(Clone, Debug)]
-pub struct Handle {
-    address: SocketAddr,
-    url: String,
-    shared: Arc<Shared>,
-    ready_gate: Gate,
-    listener_ended: channel::Receiver<bool>,
-    abort: CancellationToken,
-    outbound: Outbound,
-    local: JournalHandle,
 }
 
 /// Validated options of a gateway that hasn't started, and the TLS certificate that they name.
@@ -381,130 +366,6 @@ async fn listen(address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error>
 fn local_url(address: SocketAddr, tls: bool) -> String {
     let scheme = if tls { "https" } else { "http" };
     format!("{scheme}://{address}")
-}
-
-impl Handle {
-    /// Starts all parts of a gateway that have no socket: the watches, and the work on its local journal.
-    fn start(
-        shared: &Arc<Shared>,
-        (address, url): (SocketAddr, String),
-        listener_ended: channel::Receiver<bool>,
-        history: Option<(history::Options, history::Placement)>,
-        process: &Surroundings<'_>,
-    ) -> Result<Self, Error> {
-        let (options, tasks) = (&shared.options, process.tasks);
-        let (ready_gate, access_gate) =
-            (process.readiness.gate(GATE), process.readiness.gate(ACCESS));
-        let (local, has_lease) = (Arc::clone(&shared.intake.local), Condition::default());
-        let local = JournalHandle::start(local, history, has_lease, shared, process)?;
-        let (health, client) = (&shared.watch_health, process.client.clone());
-        health.spawn_readiness_check(client, options, access_gate, tasks);
-        let registrar = registering::registrar(shared, process);
-        let control = ControlLoop::new(Arc::clone(shared), ready_gate.clone(), &url, registrar);
-        tasks.spawn("gateway-control", control.run());
-        placement_watch::start(shared, process)?;
-        Ok(Self {
-            address,
-            url,
-            shared: Arc::clone(shared),
-            ready_gate,
-            listener_ended,
-            abort: CancellationToken::new(),
-            outbound: Outbound::new(
-                process.client.clone(),
-                Arc::clone(&process.clock),
-                tasks.clone(),
-                &options.fetch,
-                options.receivers.clone(),
-                Arc::clone(&shared.intake.regions.own_name),
-            ),
-            local,
-        })
-    }
-
-    /// Returns the journal on the gateway's disk.
-    #[doc(hidden)]
-    #[must_use]
-    pub const fn local_journal(&self) -> &JournalHandle {
-        &self.local
-    }
-
-    #[must_use]
-    pub const fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// Returns the part of endpoints' URLs before `/hooks`.
-    #[must_use]
-    pub fn url(&self) -> &str {
-        &self.url
-    }
-
-    /// Returns a token that is cancelled when the gateway accepts no more events.
-    #[must_use]
-    pub fn draining(&self) -> CancellationToken {
-        self.shared.draining.clone()
-    }
-
-    /// Returns what the gateway knows about each Ingestor. Cores write it into the Ingestor's status.
-    #[must_use]
-    pub fn facts(&self) -> Arc<dyn FactSource> {
-        self.local.facts()
-    }
-
-    /// Returns the rate limits for events of sources inside the cluster.
-    #[must_use]
-    pub fn source_limit(&self) -> Arc<dyn SourceLimit> {
-        Arc::<SourceLimiter>::clone(&self.shared.sources)
-    }
-
-    /// Returns the newest events, for the page on the admin port.
-    #[must_use]
-    pub fn recent(&self) -> Arc<ops::recent::Recent> {
-        self.local.recent()
-    }
-
-    /// Returns the sender that delivers Observations to Destinations.
-    #[must_use]
-    pub fn sender(&self) -> Arc<dyn Sender> {
-        Arc::new(self.outbound.clone())
-    }
-
-    /// Returns the receiver that stores, in this gateway's journal, the events that other regions forward.
-    #[must_use]
-    pub fn taker(&self) -> Arc<dyn Taker> {
-        Arc::new(ForwardedEventSink {
-            intake: Arc::clone(&self.shared.intake),
-            terminating: self.shared.terminating.clone(),
-        })
-    }
-
-    /// Makes the gateway unready, tells clients to close their connections, and waits for `delay`. Events are still
-    /// accepted, so that load balancers have time to stop sending.
-    pub async fn leave(&self, delay: Duration) {
-        self.shared.terminating.cancel();
-        self.ready_gate.shut("draining");
-        tokio::time::sleep(delay).await;
-    }
-
-    /// Stops accepting events: accepts no connections, answers new requests with 503, finishes requests in
-    /// progress, and cuts off the rest after `deadline`. The gateway becomes unready at once.
-    pub async fn drain(&self, deadline: Duration) {
-        self.shared.terminating.cancel();
-        self.ready_gate.shut("draining");
-        self.shared.draining.cancel();
-        let mut ended = self.listener_ended.clone();
-        let waiting = tokio::time::timeout(deadline, async {
-            drop(ended.wait_for(|ended| *ended).await);
-            self.shared.intake.finish_ring_writes().await;
-        });
-        if waiting.await.is_ok() {
-            return;
-        }
-        self.abort.cancel();
-        // This wait is short, because the listener only drops its connections. An error means that it has ended.
-        drop(ended.wait_for(|ended| *ended).await);
-    }
 }
 
 #[doc(hidden)]

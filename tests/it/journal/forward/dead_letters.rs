@@ -304,11 +304,10 @@ fn discarding_only_dead_letters_keeps_waiting_events_and_their_later_dead_letter
 }
 
 #[test]
-fn a_dead_letter_waits_for_one_of_another_namespaces_backlog() {
+fn a_dead_letter_shares_a_commit_with_another_namespaces_backlog() {
     let teams = Teams::new();
     let queues = ["bank/billing"; 6].into_iter().chain(["shop/billing"]);
     let waiting: Vec<_> = queues.map(|it| (id(it), teams.append(&id(it)))).collect();
-    let stored = std::cell::RefCell::new(Vec::new());
     let give_up = async |(queue, position): &(IngestorUid, Position)| {
         let letter = Letter {
             index: 0,
@@ -317,9 +316,9 @@ fn a_dead_letter_waits_for_one_of_another_namespaces_backlog() {
         };
         let giving_up = teams.journal.queues.give_up(queue, *position, letter);
         assert!(giving_up.await.unwrap());
-        stored.borrow_mut().push(queue.clone());
     };
-    let all = futures::future::join_all(waiting.iter().map(give_up));
-    teams.journal.drive(all);
-    assert_eq!(stored.borrow()[1], id("shop/billing"));
+    let mut all = futures::future::join_all(waiting.iter().map(give_up));
+    assert!(futures::FutureExt::now_or_never(&mut all).is_none());
+    teams.journal.wal.step();
+    assert!(futures::FutureExt::now_or_never(&mut all).is_some());
 }

@@ -11,6 +11,10 @@ use crate::{
 use base::{HISTORY_QUEUE, IngestorUid, Position, QueueId, locks::FairLock, pool::FairPool};
 use journal::{SubscriptionError, Tally, forward::QueuedCopy, wal::COMMIT_SHARE_BYTES};
 
+/// Size from which an event was a large write of the journal, together with one more copy. It takes a turn here too, or
+/// a small event would wait for it and for the next large body.
+const LARGE_COPY_BYTES: usize = COMMIT_SHARE_BYTES / 2;
+
 /// The limits that all transfers of one history share.
 #[derive(Debug)]
 pub(super) struct TransferLimits {
@@ -71,7 +75,7 @@ impl Transfer<'_> {
             let bytes = chunk.iter().map(|copy| copy.bytes as usize).sum();
             let (_share, _large_turn) = match &self.kept_in {
                 None => (None, None),
-                Some(_) if bytes > COMMIT_SHARE_BYTES => {
+                Some(_) if chunk.iter().any(|it| it.bytes as usize > LARGE_COPY_BYTES) => {
                     (None, queues.wait_for_large_turn(&queue).await)
                 }
                 Some(namespace) => {

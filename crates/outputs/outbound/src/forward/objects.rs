@@ -59,7 +59,7 @@ struct Slot<K> {
     changes: AtomicU64,
     /// Held during a read, so that others wait for it instead of reading too.
     read_turn: tokio::sync::Mutex<()>,
-    /// `None` during a read.
+    /// `None` during a read that replaces an outdated one.
     last: Mutex<Option<Reading<K>>>,
 }
 
@@ -94,6 +94,21 @@ impl<K> Reading<K> {
             return age < (forbidden_for / 10).clamp(FAILURE_SHARED_FOR, MAX_REFUSAL_SHARED_FOR);
         }
         self.changes_before == changes && (is_watched || age < RELOAD_EVERY)
+    }
+}
+
+impl<K: Clone> Slot<K> {
+    fn usable_reading(
+        &self,
+        is_watched: bool,
+        not_before: Option<Instant>,
+        now: Instant,
+    ) -> Option<Reading<K>> {
+        let is_usable = |last: &Reading<K>| {
+            let is_new_enough = !last.is_answer() || Some(last.began_at) >= not_before;
+            is_new_enough && last.is_current(self.changes.load(Relaxed), is_watched, now)
+        };
+        self.last.lock().clone().filter(is_usable)
     }
 }
 
@@ -292,36 +307,10 @@ impl<'a> ObjectReader<'a> {
         K: Resource<DynamicType = ()> + DeserializeOwned + Clone + Send + Sync + 'static,
     {
         let slot = slots.get_or_add(name.clone());
-        let turn = slot.read_turn.lock().await;
-        let (changes_before, began_at) = (slot.changes.load(Relaxed), self.clock.instant());
-        let is_usable = |last: &Reading<K>| {
-            let is_new_enough = !last.is_answer() || Some(last.began_at) >= not_before;
-            is_new_enough && last.is_current(changes_before, is_watched, began_at)
+        let reading = match slot.usable_reading(is_watched, not_before, self.clock.instant()) {
+            Some(known) => known,
+            None => self.read_again(&slot, &name, is_watched, not_before).await,
         };
-        let forbidden_since = slot.last.lock().as_ref().and_then(|it| it.forbidden_since);
-        let known = {
-            let mut last = slot.last.lock();
-            *last = last.take().filter(is_usable);
-            last.clone()
-        };
-        let reading = if let Some(known) = known {
-            known
-        } else {
-            let namespace = Some(&*name.0).filter(|namespace| !namespace.is_empty());
-            let result = call::get::<K>(self.client, namespace, &name.1).await;
-            let is_forbidden = result
-                .as_ref()
-                .is_err_and(|it| it.cause.code() == Some(403));
-            let reading = Reading {
-                forbidden_since: forbidden_since.or(Some(began_at)).filter(|_| is_forbidden),
-                result: result.map(without_managed_fields).map(Arc::new),
-                changes_before,
-                began_at,
-                ended_at: self.clock.instant(),
-            };
-            slot.last.lock().insert(reading).clone()
-        };
-        drop(turn);
         if let Ok(object) = &reading.result {
             if object.meta().namespace.is_some() {
                 self.versions.push(settings_version(object.meta()));
@@ -333,6 +322,45 @@ impl<'a> ObjectReader<'a> {
             .0
             .push(Box::new(move || slot.changes.load(Relaxed) != seen));
         reading.result
+    }
+
+    async fn read_again<K>(
+        &self,
+        slot: &Slot<K>,
+        (namespace, name): &ObjectName,
+        is_watched: bool,
+        not_before: Option<Instant>,
+    ) -> Reading<K>
+    where
+        K: Resource<DynamicType = ()> + DeserializeOwned + Clone + Send + Sync + 'static,
+    {
+        let _turn = slot.read_turn.lock().await;
+        let (changes_before, began_at) = (slot.changes.load(Relaxed), self.clock.instant());
+        if let Some(known) = slot.usable_reading(is_watched, not_before, began_at) {
+            return known;
+        }
+        let forbidden_since = slot.last.lock().as_ref().and_then(|it| it.forbidden_since);
+        // A reading that is too early only for this queue still serves the others, also if the API server is down.
+        let is_outdated =
+            |it: &mut Reading<K>| !it.is_current(changes_before, is_watched, began_at);
+        slot.last.lock().take_if(is_outdated);
+        let namespace = Some(&**namespace).filter(|it| !it.is_empty());
+        let result = call::get::<K>(self.client, namespace, name).await;
+        let is_forbidden = result
+            .as_ref()
+            .is_err_and(|it| it.cause.code() == Some(403));
+        let reading = Reading {
+            forbidden_since: forbidden_since.or(Some(began_at)).filter(|_| is_forbidden),
+            result: result.map(without_managed_fields).map(Arc::new),
+            changes_before,
+            began_at,
+            ended_at: self.clock.instant(),
+        };
+        let mut last = slot.last.lock();
+        if last.is_none() || reading.is_answer() || is_forbidden {
+            *last = Some(reading.clone());
+        }
+        reading
     }
 }
 

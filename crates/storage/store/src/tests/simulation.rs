@@ -19,13 +19,13 @@ const SEEDS_FOR_A_MISTAKE: u64 = 300;
 /// test prints the seeds that find them now.
 const fn first_seed(mistake: Mistake) -> u64 {
     match mistake {
-        Mistake::CommitOverwrites => 1,
-        Mistake::NoSeal => 2,
+        Mistake::CommitOverwrites | Mistake::NoSeal => 2,
+        Mistake::RefusalMeansStored | Mistake::CleanSeals => 3,
         Mistake::TakeWithoutCondition => 7,
-        Mistake::RefusalMeansSealed => 16,
-        Mistake::CheckpointIgnoresRewrites => 18,
-        Mistake::SealOverwrites => 34,
-        Mistake::CleanLaterEpochs => 35,
+        Mistake::RefusalMeansSealed => 24,
+        Mistake::CleanLaterEpochs => 37,
+        Mistake::SealOverwrites => 51,
+        Mistake::CheckpointIgnoresRewrites => 73,
         _ => 0,
     }
 }
