@@ -219,6 +219,46 @@ impl Store {
         self.ingestors.contains_key(uid)
     }
 
+    /// Like [`Store::append`]. `None`: the disk is full, and the caller still has the batch for a later attempt.
+    pub(crate) fn append_if_disk_has_room(
+        &mut self,
+        uid: &IngestorUid,
+        batch: &Batch,
+        now: Millis,
+    ) -> Option<bool> {
+        let written = self.try_append(uid, batch);
+        Some(self.unless_disk_is_full(uid, written)? || self.append(uid, batch, now))
+    }
+
+    /// Like [`Store::append_if_disk_has_room`], for attempts.
+    pub(crate) fn append_attempts_if_disk_has_room(
+        &mut self,
+        uid: &IngestorUid,
+        lines: &[u8],
+        now: Millis,
+    ) -> Option<bool> {
+        if !self.keeps(uid) {
+            return Some(true);
+        }
+        let written = self.try_append_attempts(uid, lines);
+        Some(self.unless_disk_is_full(uid, written)? || self.append_attempts(uid, lines, now))
+    }
+
+    /// Returns whether a write has succeeded, and notes for the Ingestor's state whether it waits for the disk.
+    fn unless_disk_is_full(
+        &mut self,
+        uid: &IngestorUid,
+        written: io::Result<bool>,
+    ) -> Option<bool> {
+        let is_full = written
+            .as_ref()
+            .is_err_and(|it| it.kind() == io::ErrorKind::StorageFull);
+        if let Some(files) = self.ingestors.get_mut(uid) {
+            files.waits_for_disk = is_full;
+        }
+        (!is_full).then(|| written.unwrap_or(false))
+    }
+
     /// Stores a batch durably. Returns false if it is lost instead, which the Ingestor's state then says.
     pub(crate) fn append(&mut self, uid: &IngestorUid, batch: &Batch, now: Millis) -> bool {
         let result = self.try_append(uid, batch).or_else(|error| {

@@ -648,3 +648,26 @@ fn only_a_namesake_in_the_same_namespace_reads_a_removed_history() {
     assert_eq!(bench.all("a-hook-new").0.len(), 2);
     assert!(!bench.disk.list().unwrap().concat().contains("a-hook-old"));
 }
+
+#[test]
+fn a_batch_can_wait_for_a_full_disk_and_leaves_no_gap() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    bench.keep("a-x", 2, 0);
+    let batch = bench.accept("a-x", 3, 9_000);
+    bench.disk.set_faults(Faults {
+        capacity: Some(bench.store.bytes() + 12_000),
+        ..Faults::default()
+    });
+    let offer =
+        |bench: &mut Bench| (bench.store).append_if_disk_has_room(&uid("a-x"), &batch, bench.now);
+    assert_eq!([offer(&mut bench), offer(&mut bench)], [None; 2]);
+    assert_eq!(bench.reason("a-x").unwrap(), "HistoryFailed");
+    bench.disk.set_faults(Faults::default());
+    assert_eq!(offer(&mut bench), Some(true));
+    bench.tallies.get_mut("a-x").unwrap().backlog = 0;
+    bench.review();
+    assert_eq!(
+        (bench.all("a-x"), bench.reason("a-x")),
+        ((vec![0, 1, 2, 3, 4], Vec::new()), None)
+    );
+}

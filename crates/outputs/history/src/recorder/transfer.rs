@@ -1,6 +1,6 @@
 //! Moves one Ingestor's events from its queue in the journal into the history's files, and its attempts after them.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use tracing::debug;
 
@@ -8,12 +8,15 @@ use crate::{
     History,
     store::{Batch, Store},
 };
-use base::{HISTORY_QUEUE, IngestorUid, Position, QueueId, locks::FairLock, pool::FairPool};
+use base::{Event, HISTORY_QUEUE, IngestorUid, Position, QueueId, locks::FairLock, pool::FairPool};
 use journal::{SubscriptionError, Tally, forward::QueuedCopy, wal::COMMIT_SHARE_BYTES};
 
 /// Size from which an event was a large write of the journal, together with one more copy. It takes a turn here too, or
 /// a small event would wait for it and for the next large body.
 const LARGE_COPY_BYTES: usize = COMMIT_SHARE_BYTES / 2;
+
+/// Age up to which events wait in the journal while the disk is full. Meanwhile its files can't be deleted.
+const MAX_WAIT_FOR_DISK: Duration = Duration::from_mins(5);
 
 /// The limits that all transfers of one history share.
 #[derive(Debug)]
@@ -38,6 +41,18 @@ fn to_u32(bytes: usize) -> u32 {
     u32::try_from(bytes).unwrap_or(u32::MAX)
 }
 
+/// Why a transfer leaves events in the journal.
+enum Interruption {
+    DiskIsFull,
+    Journal(SubscriptionError),
+}
+
+impl From<SubscriptionError> for Interruption {
+    fn from(error: SubscriptionError) -> Self {
+        Self::Journal(error)
+    }
+}
+
 pub(super) struct Transfer<'a> {
     pub(super) history: &'a History,
     pub(super) uid: IngestorUid,
@@ -46,16 +61,23 @@ pub(super) struct Transfer<'a> {
     /// Counts of its queue. Later events are left to the next transfer.
     pub(super) tally: Tally,
     pub(super) attempts: Option<Arc<[u8]>>,
+    /// False if the journal's disk refuses writes.
+    pub(super) is_journal_writable: bool,
 }
 
 impl Transfer<'_> {
     /// Returns the Ingestor.
     pub(super) async fn run(mut self) -> IngestorUid {
-        if let Err(error) = self.empty_queue().await {
-            // The journal reports its own failures, and the events wait in it.
-            debug!(ingestor = %self.uid, %error, "events for the history can't be taken from the journal");
+        match self.empty_queue().await {
+            Ok(()) => self.store_attempts().await,
+            // The attempts wait with their events.
+            Err(Interruption::DiskIsFull) => {}
+            Err(Interruption::Journal(error)) => {
+                // The journal reports its own failures, and the events wait in it.
+                debug!(ingestor = %self.uid, %error, "events for the history can't be taken from the journal");
+                self.store_attempts().await;
+            }
         }
-        self.store_attempts().await;
         self.history.recorder.progress.send_modify(|it| {
             it.written.remove(&self.uid);
         });
@@ -63,7 +85,7 @@ impl Transfer<'_> {
     }
 
     /// Takes the events out of the queue, whether or not they can be stored. Each chunk takes one commit.
-    async fn empty_queue(&mut self) -> Result<(), SubscriptionError> {
+    async fn empty_queue(&mut self) -> Result<(), Interruption> {
         let (queues, recorder) = (&self.history.gateway.queues, &self.history.recorder);
         let (queue, end) = (self.uid.forward_queue(HISTORY_QUEUE), self.tally.requests);
         let mut number = end.saturating_sub(self.tally.backlog);
@@ -119,7 +141,7 @@ impl Transfer<'_> {
         queue: &QueueId,
         mut chunk: &[QueuedCopy],
         mut number: u64,
-    ) -> Result<(), SubscriptionError> {
+    ) -> Result<(), Interruption> {
         let (history, Some(namespace)) = (self.history, &self.kept_in) else {
             return Ok(());
         };
@@ -138,17 +160,32 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    async fn store_batch(&self, batch: Batch) -> Result<(), SubscriptionError> {
+    async fn store_batch(&self, batch: Batch) -> Result<(), Interruption> {
         let (history, uid) = (self.history, self.uid.clone());
         let (now, count) = (history.gateway.clock.now(), batch.events.len() as u64);
+        let is_recent = |(_, it): &(_, Event)| now.since(it.accepted_at) < MAX_WAIT_FOR_DISK;
+        let may_wait = batch.events.iter().all(is_recent) && self.has_journal_room();
         let storing = history.with_store(move |store| {
             // A round may have erased the Ingestor's history since the transfer began.
-            count == 0 || !store.keeps(&uid) || store.append(&uid, &batch, now)
+            if count == 0 || !store.keeps(&uid) {
+                Some(true)
+            } else if may_wait {
+                store.append_if_disk_has_room(&uid, &batch, now)
+            } else {
+                Some(store.append(&uid, &batch, now))
+            }
         });
-        if !storing.await.ok_or(SubscriptionError::Closing)? {
+        let stored = storing.await.ok_or(SubscriptionError::Closing)?;
+        if !stored.ok_or(Interruption::DiskIsFull)? {
             history.metrics.lost.inc_by(count);
         }
         Ok(())
+    }
+
+    /// Returns whether events that wait for the history are far from costing a sender its answer.
+    fn has_journal_room(&self) -> bool {
+        let share = self.history.gateway.journal.share(&self.uid);
+        share.used <= share.limit / 4 && self.is_journal_writable
     }
 
     async fn store_attempts(&mut self) {
@@ -160,9 +197,13 @@ impl Transfer<'_> {
         let namespace = self.kept_in.as_deref().unwrap_or_default();
         let _writing = history.recorder.limits.writing.lock(namespace).await;
         let now = history.gateway.clock.now();
-        let storing = history.with_store(move |store| store.append_attempts(&uid, &lines, now));
-        if storing.await != Some(true) {
-            history.metrics.attempts_lost.inc_by(count as u64);
+        let storing = history
+            .with_store(move |store| store.append_attempts_if_disk_has_room(&uid, &lines, now));
+        match storing.await {
+            // The buffer keeps the lines within its limit, and gives them to the next transfer.
+            Some(None) => return,
+            Some(Some(true)) => {}
+            Some(Some(false)) | None => history.metrics.attempts_lost.inc_by(count as u64),
         }
         history.attempts.release(&self.uid);
     }

@@ -64,6 +64,8 @@ pub(super) struct IngestorFiles {
     /// Time of acceptance up to which events were deleted, or never written, for lack of room.
     evicted_until: Option<Millis>,
     last_failure: Option<(Millis, String)>,
+    /// True if the last write has found the disk full, and will be repeated.
+    pub(super) waits_for_disk: bool,
     /// True if the Ingestor or its `keepFor` is gone, and the files only wait until they expire.
     pub(super) is_removed: bool,
     /// Value in the name of its file. `None`: it has no such file.
@@ -83,6 +85,7 @@ impl IngestorFiles {
             stored_since: None,
             evicted_until: None,
             last_failure: None,
+            waits_for_disk: false,
             is_removed: false,
             lineage: None,
         }
@@ -363,6 +366,7 @@ impl IngestorFiles {
     }
 
     pub(super) fn fail(&mut self, message: String, now: Millis) {
+        self.waits_for_disk = false;
         self.last_failure = Some((now, clip(&message, FORWARD_MESSAGE)));
     }
 
@@ -438,6 +442,8 @@ impl IngestorFiles {
         };
         let failure = self.last_failure.as_ref().filter(|_| self.has_failed(now));
         let failure = failure.map(|(_, message)| problem(FAILED, message));
+        let waits = "the gateway's disk is full, so events wait in the journal for up to 5 minutes: free some space, or enlarge the volume";
+        let failure = failure.or_else(|| self.waits_for_disk.then(|| problem(FAILED, waits)));
         let is_full = self
             .evicted_until
             .is_some_and(|until| until >= oldest_wanted);
