@@ -175,7 +175,6 @@ impl History {
         // A removed history gets its last events too, or they would look like damage once `keepFor` is back.
         let removed = reviewing.await.into_iter().flatten();
         kept.extend(removed.map(|uid| (uid, String::new())));
-        let is_journal_writable = self.gateway.journal.stats().unavailable.is_none();
         for (uid, tally) in tallies {
             bytes += tally.backlog_bytes;
             let attempts = attempts.remove(&uid);
@@ -187,7 +186,6 @@ impl History {
                     uid,
                     tally,
                     attempts,
-                    is_journal_writable,
                 };
                 if is_planted("HistoryCommitsOneByOne") {
                     transfers.ingestors.remove(&transfer.run().await);

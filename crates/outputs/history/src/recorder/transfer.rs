@@ -15,8 +15,9 @@ use journal::{SubscriptionError, Tally, forward::QueuedCopy, wal::COMMIT_SHARE_B
 /// a small event would wait for it and for the next large body.
 const LARGE_COPY_BYTES: usize = COMMIT_SHARE_BYTES / 2;
 
-/// Age up to which events wait in the journal while the disk is full. Meanwhile its files can't be deleted.
-const MAX_WAIT_FOR_DISK: Duration = Duration::from_mins(5);
+/// Age up to which events wait in the journal while the disk is full. It is short, since the journal can't
+/// delete their files meanwhile, and may need that space to take events again.
+const MAX_WAIT_FOR_DISK: Duration = Duration::from_mins(1);
 
 /// The limits that all transfers of one history share.
 #[derive(Debug)]
@@ -61,8 +62,6 @@ pub(super) struct Transfer<'a> {
     /// Counts of its queue. Later events are left to the next transfer.
     pub(super) tally: Tally,
     pub(super) attempts: Option<Arc<[u8]>>,
-    /// False if the journal's disk refuses writes.
-    pub(super) is_journal_writable: bool,
 }
 
 impl Transfer<'_> {
@@ -185,7 +184,7 @@ impl Transfer<'_> {
     /// Returns whether events that wait for the history are far from costing a sender its answer.
     fn has_journal_room(&self) -> bool {
         let share = self.history.gateway.journal.share(&self.uid);
-        share.used <= share.limit / 4 && self.is_journal_writable
+        share.used <= share.limit / 4
     }
 
     async fn store_attempts(&mut self) {

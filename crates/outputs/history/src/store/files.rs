@@ -442,7 +442,7 @@ impl IngestorFiles {
         };
         let failure = self.last_failure.as_ref().filter(|_| self.has_failed(now));
         let failure = failure.map(|(_, message)| problem(FAILED, message));
-        let waits = "the gateway's disk is full, so events wait in the journal for up to 5 minutes: free some space, or enlarge the volume";
+        let waits = "the gateway's disk is full, so events wait in the journal for up to a minute: free some space, or enlarge the volume";
         let failure = failure.or_else(|| self.waits_for_disk.then(|| problem(FAILED, waits)));
         let is_full = self
             .evicted_until
