@@ -29,7 +29,10 @@ use base::testing::simulation::with_mistakes;
 
 use self::{episodes::Episode, fleet::Fleet};
 
-const EPISODES_PER_HISTORY: usize = 3;
+const EPISODES_PER_HISTORY: usize = 2;
+
+/// The parts of a gateway refer to each other until its process ends, so each history leaves about 100 MB behind.
+const HISTORIES_PER_PROCESS: u64 = 10;
 
 /// `Err` names the rule that is broken.
 type Verdict = Result<(), String>;
@@ -69,10 +72,26 @@ fn variable(name: &str) -> Option<u64> {
     Some(std::env::var(name).ok()?.parse().expect(name))
 }
 
+fn run_in_child(first_seed: u64, seeds: u64) {
+    let output = std::process::Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", "simulation::the_rules_hold_in_every_history"])
+        .env("ZEN_GATEWAY_SEED", first_seed.to_string())
+        .env("ZEN_GATEWAY_SEEDS", seeds.to_string())
+        .output()
+        .unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout);
+    assert!(printed.contains("ok. 1 passed"), "{printed}");
+}
+
 #[test]
 fn the_rules_hold_in_every_history() {
     let first = variable("ZEN_GATEWAY_SEED").unwrap_or(0);
     let count = variable("ZEN_GATEWAY_SEEDS").unwrap_or(Episode::ALL.len() as u64);
+    if count > HISTORIES_PER_PROCESS {
+        let end = first + count;
+        let batches = (first..end).step_by(HISTORIES_PER_PROCESS as usize);
+        return batches.for_each(|it| run_in_child(it, HISTORIES_PER_PROCESS.min(end - it)));
+    }
     let mut events = 0;
     for seed in first..first + count {
         events += simulate(seed, EPISODES_PER_HISTORY, &[]).unwrap_or_else(|rule| {

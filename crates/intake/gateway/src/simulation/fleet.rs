@@ -201,11 +201,11 @@ impl Fleet {
         let is_settled = |pod: &Arc<Pod>| {
             let open = pod.host.open.lock();
             let mut journals = open.values().map(|(wal, _)| wal).chain([&pod.local]);
-            let members = pod.ring.view().into_iter().filter(|it| it.share > 0.0);
+            // The view is costly, so it comes last.
             pod.choice.accepts_into_store()
                 && open.len() == 1
-                && members.count() == PODS
                 && journals.all(|wal| wal.stats().backlog == 0)
+                && pod.ring.view().iter().filter(|it| it.share > 0.0).count() == PODS
         };
         // Twice, since a journal that has just become available may be about to commit more.
         for _ in 0..2 {
@@ -214,6 +214,11 @@ impl Fleet {
                 self.pods().iter().all(is_settled)
             })
             .await?;
+        }
+        for pod in self.pods() {
+            let closed = pod.host.closed.lock();
+            let is_freed = closed.iter().all(|wal| wal.strong_count() == 0);
+            require(is_freed, "a closed journal stays in memory")?;
         }
         self.pods().iter().try_for_each(|pod| pod.store.verdict())
     }

@@ -1,6 +1,11 @@
 //! Starts a gateway without sockets, and opens the journals that its keeper takes, as the role `gateway` does.
 
-use std::{collections::BTreeMap, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    net::SocketAddr,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
@@ -68,6 +73,7 @@ pub(super) struct Pod {
 pub(super) struct JournalHost {
     pub(super) gateway: Handle,
     pub(super) open: OpenJournals,
+    pub(super) closed: Arc<Mutex<Vec<Weak<Wal>>>>,
     /// Determines the id of the gateway's own journal, if that is new.
     seed: u64,
 }
@@ -147,6 +153,7 @@ impl Pod {
         let host = Arc::new(JournalHost {
             gateway,
             open,
+            closed: Arc::default(),
             seed,
         });
         let settings = store::Settings {
@@ -275,6 +282,7 @@ struct OpenedJournal {
     handle: JournalHandle,
     tasks: Tasks,
     open: OpenJournals,
+    closed: Arc<Mutex<Vec<Weak<Wal>>>>,
 }
 
 impl Host for JournalHost {
@@ -326,6 +334,7 @@ impl Host for JournalHost {
                 handle,
                 tasks,
                 open,
+                closed: Arc::clone(&self.closed),
             }) as Arc<dyn RunningJournal>)
         }
         .boxed()
@@ -354,6 +363,7 @@ impl RunningJournal for OpenedJournal {
                 .ok();
             self.wal.close().await;
             self.open.lock().remove(&self.name);
+            self.closed.lock().push(Arc::downgrade(&self.wal));
         }
         .boxed()
     }
