@@ -129,8 +129,8 @@ test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare th
 public-api: ## Add new paths of the library to contracts/rust-api.txt; removes none
 	@UPDATE_GOLDEN=1 $(MAKE) test-docs
 
-tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, Kafka, Gitea, SeaweedFS and mdBook (from KUBEBUILDER_ASSETS, the user's cache, Go, Maven or conda-forge)
-	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server kafka gitea seaweedfs mdbook
+tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, Kafka, Gitea, SeaweedFS, MinIO, Garage, Azurite and mdBook (from KUBEBUILDER_ASSETS, the user's cache, Go, Maven or conda-forge)
+	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server kafka gitea seaweedfs minio garage azurite mdbook
 
 data: ## Provide the test data of other projects, buf, a generator of clients, Mermaid, and the page's browser driver (from the user's cache, or fetched with Go and npm)
 	./tools/provide.sh cel-spec go-playground octokit page receivers bolt buf openapi-client mermaid

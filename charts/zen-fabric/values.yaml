@@ -80,7 +80,7 @@ gateway:
   # Object storage for the gateways' journals. If a gateway is lost with its volume, another one sends its events
   # (docs/store.md).
   store:
-    # Bucket and prefix, such as s3://acme-webhooks/prod-eu; gs:// and az:// are untested. Each fleet needs a prefix of
+    # Bucket and prefix, such as s3://acme-webhooks/prod-eu, or with gs:// or az://. Each fleet needs a prefix of
     # its own. Empty: no store.
     url: ""
     # URL of an S3-compatible server, such as https://s3.example.com. Empty: the cloud's own.

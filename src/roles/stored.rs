@@ -19,6 +19,7 @@ use axum::Router;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use parking_lot::{Mutex, RwLock};
+use secrecy::ExposeSecret as _;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
@@ -105,10 +106,13 @@ pub(super) fn prepare(
         let why = "--journal-sync (ZEN_FABRIC_JOURNAL_SYNC) turns syncing off, so nothing would be uploaded: unset it";
         return Err(store_failed(why));
     }
+    let login = config.gateway.egress_proxy_auth.as_ref();
     let location = store::Location {
         url: url.clone(),
         endpoint: settings.endpoint.clone(),
         ca_files: config.gateway.fetch_ca.iter().cloned().collect(),
+        proxy: config.gateway.egress_proxy.clone(),
+        proxy_login: login.map(|it| base::secret::trimmed(it.expose_secret()).to_owned().into()),
     };
     let bucket = Bucket::open(&location, key_file).map_err(store_failed)?;
     let choice = Arc::new(JournalChoice::new(settings.mode));

@@ -9,6 +9,7 @@ mod loss;
 mod moves;
 mod outage;
 mod ring;
+mod servers;
 pub(crate) mod service;
 mod starts;
 

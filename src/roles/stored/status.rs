@@ -8,23 +8,30 @@ use super::StoredJournals;
 use crate::roles::ingress::own_journal_name;
 use journal::Journal as _;
 use ops::{
-    admin::journals::{JournalState, JournalStatus, StoreStatus},
+    admin::journals::{JournalState, JournalStatus, SetAsideCache, StoreStatus},
     metrics::to_f64,
 };
 
 impl StoredJournals {
     pub(in crate::roles) fn status(&self) -> StoreStatus {
-        let (problem, journals) = match self.keeper.get().map(store::Keeper::status) {
-            Some(status) => (status.problem, status.journals),
-            None => (self.start_problem.lock().clone(), Vec::new()),
-        };
-        let mut status = StoreStatus::new(journals.into_iter().map(journal_status).collect());
+        let kept = self.keeper.get().map_or_else(
+            || store::Status {
+                problem: self.start_problem.lock().clone(),
+                ..store::Status::default()
+            },
+            store::Keeper::status,
+        );
+        let mut status = StoreStatus::new(kept.journals.into_iter().map(journal_status).collect());
         for journal in &mut status.journals {
             let open = self.open.read().get(&journal.name).cloned();
             journal.problem = (journal.problem.take()).or_else(|| open?.handle.problem());
         }
         status.available = self.choice.is_store_available();
-        status.problem = problem;
+        (status.problem, status.warnings) = (kept.problem, kept.warnings);
+        let set_aside = kept.set_aside.into_iter();
+        status.set_aside = set_aside
+            .map(|it| SetAsideCache::new(it.name, it.bytes, it.reason))
+            .collect();
         status.local_waiting = self.neighbours.ingress.local.wal.stats().backlog;
         status
     }

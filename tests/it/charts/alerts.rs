@@ -211,6 +211,29 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
         ("", ""),
     ),
     (
+        "ZenFabricCacheSetAside",
+        &[
+            r#"store_caches_set_aside{pod="gateway-0"} 0x4 1"#,
+            r#"store_caches_set_aside{pod="gateway-1"} 0x5"#,
+        ],
+        ("pod", "gateway-0"),
+    ),
+    (
+        "ZenFabricStoreProblem",
+        &[
+            r#"store_problems{pod="gateway-0"} 1x20"#,
+            r#"store_available{pod="gateway-0"} 1x20"#,
+            r#"store_problems{pod="gateway-1"} 1x20"#,
+            r#"store_available{pod="gateway-1"} 0x20"#,
+        ],
+        ("pod", "gateway-0"),
+    ),
+    (
+        "ZenFabricStoreProblem",
+        &[r#"store_objects_uploaded_again_total{pod="gateway-0"} 0x5 2x20"#],
+        ("pod", "gateway-0"),
+    ),
+    (
         "ZenFabricStoreSlow",
         &[
             r#"store_commit_seconds_bucket{pod="gateway-0",le="0.1"} 0+40x9"#,

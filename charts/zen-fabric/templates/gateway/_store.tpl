@@ -46,6 +46,9 @@
 {{- if and $store.endpoint (not (hasPrefix "s3://" $store.url)) -}}
 {{- fail "gateway.store.endpoint names an S3-compatible server: remove it, or let gateway.store.url begin with s3://" -}}
 {{- end -}}
+{{- if regexMatch `^[a-z0-9]+://([^/]*:|[^/]*\.(amazonaws\.com|googleapis\.com|core\.windows\.net)(/|$))` $store.url -}}
+{{- fail "gateway.store.url names a server, but must begin with the bucket or container, such as s3://acme-webhooks/prod-eu. Name an S3-compatible server in gateway.store.endpoint" -}}
+{{- end -}}
 {{- if gt (int $gateway.replicas) 8 -}}
 {{- fail (printf "gateway.replicas is %v, but a store has journals for at most 8 gateways: lower it" $gateway.replicas) -}}
 {{- end -}}

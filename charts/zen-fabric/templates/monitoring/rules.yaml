@@ -141,6 +141,22 @@ spec:
           annotations:
             summary: No gateway serves one of the journals in the store, so its events wait.
             runbook_url: {{ $rules.runbookUrl }}#zenfabricjournalunserved
+        - alert: ZenFabricCacheSetAside
+          expr: zen_fabric_store_caches_set_aside{ {{- $here -}} } > 0
+          labels: { severity: critical }
+          annotations:
+            summary: "{{`The store's copy of a journal was damaged or older, so the volume of {{ $labels.pod }} may have the only copy of events.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabriccachesetaside
+        - alert: ZenFabricStoreProblem
+          # A gateway that can't use the store at all has its own alert.
+          expr: |-
+            (zen_fabric_store_problems{ {{- $here -}} } > 0 and on (pod) zen_fabric_store_available{ {{- $here -}} } == 1)
+              or increase(zen_fabric_store_objects_uploaded_again_total{ {{- $here -}} }[1h]) > 0
+          for: 15m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{`{{ $labels.pod }} can write events, but the store refuses some requests or loses objects.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricstoreproblem
         - alert: ZenFabricStoreSlow
           expr: histogram_quantile(0.5, sum by (pod, le) (rate(zen_fabric_store_commit_seconds_bucket{ {{- $here -}} }[5m]))) > 0.1
           for: 15m

@@ -230,13 +230,18 @@ async fn check_processes(
         findings.extend(metrics::check(url, answer, args.certificates));
     }
     if !args.metrics_url.is_empty() {
-        findings.extend(store::check(journal_lists, Asked::Some));
-        return Ok(findings);
+        return add_store_findings(findings, store::check(journal_lists, Asked::Some), streams);
     }
     let runs_in_cluster = args.cluster.access(environment) == Some(ClusterAccess::Pod);
     // The Pods are found by the chart's labels, so a fleet that was installed without the chart has none.
     let pods = admin_pods::list_running(fleet_client, "core,gateway").await;
     let pods = pods.unwrap_or_default();
+    if pods.is_empty() {
+        writeln!(
+            streams.err,
+            "note: certificates, journals and clocks weren't checked, because no running Pod has the chart's labels. Name each gateway and core with --metrics-url"
+        )?;
+    }
     let get = async |pod: &admin_pods::AdminPod, path: &str| {
         if runs_in_cluster {
             admin_pods::get(&http, &pod.url(), path).await
@@ -264,7 +269,18 @@ async fn check_processes(
         replaced.add(answer.as_deref().unwrap_or_default());
         findings.extend(metrics::check(&pod.name, answer, args.certificates));
     }
-    findings.extend(store::check(journal_lists, Asked::All));
+    add_store_findings(findings, store::check(journal_lists, Asked::All), streams)
+}
+
+fn add_store_findings(
+    mut findings: Vec<Finding>,
+    (of_store, notes): (Vec<Finding>, Vec<String>),
+    streams: &mut Streams<'_>,
+) -> Result<Vec<Finding>, Failure> {
+    for note in notes {
+        writeln!(streams.err, "note: {note}")?;
+    }
+    findings.extend(of_store);
     Ok(findings)
 }
 

@@ -80,6 +80,9 @@ fn print_gateway(gateway: &gateway::Status, out: &mut dyn io::Write) -> io::Resu
 
 fn print_store(store: &StoreStatus, out: &mut dyn io::Write) -> io::Result<()> {
     match &store.problem {
+        Some(problem) if store.available => {
+            writeln!(out, "store     is available, but: {problem}")?;
+        }
         Some(problem) => writeln!(out, "store     can't be used: {problem}")?,
         None if store.available => writeln!(out, "store     is available")?,
         None => writeln!(out, "store     takes no new events from this gateway")?,
@@ -89,6 +92,16 @@ fn print_store(store: &StoreStatus, out: &mut dyn io::Write) -> io::Result<()> {
         "local     {} of the waiting events are only on this gateway's disk",
         store.local_waiting
     )?;
+    for warning in &store.warnings {
+        writeln!(out, "warning   {warning}")?;
+    }
+    for cache in &store.set_aside {
+        let (name, bytes, reason) = (&cache.name, cache.bytes, &cache.reason);
+        writeln!(
+            out,
+            "aside     set-aside/{name} ({bytes} bytes) may be the only copy of events: {reason}"
+        )?;
+    }
     let rows = store.journals.iter().map(|journal| {
         [
             journal.name.clone(),

@@ -240,7 +240,10 @@ impl PageServer {
         let namespaces = names.filter_map(|name| Some(name.split_once('/')?.0.to_owned()));
         let store = self.store.as_ref().map(|status| status());
         let StoreStatus {
-            problem, journals, ..
+            available,
+            problem,
+            journals,
+            ..
         } = store.unwrap_or_default();
         let stored_journals = ui::journals_to_ask(journals);
         Context {
@@ -253,7 +256,7 @@ impl PageServer {
             ]
             .concat(),
             stored_journals,
-            store_problem: problem,
+            store_problem: problem.filter(|_| !available),
             is_admin_port: true,
         }
     }

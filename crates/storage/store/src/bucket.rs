@@ -6,23 +6,21 @@ use std::{
     sync::Arc,
 };
 
-use object_store::{
-    Certificate, ClientOptions, ObjectStore, RetryConfig,
-    aws::{AmazonS3Builder, AmazonS3ConfigKey},
-    azure::MicrosoftAzureBuilder,
-    gcp::GoogleCloudStorageBuilder,
-};
 use url::Url;
 use zeroize::Zeroizing;
 
 use crate::{
     StartError,
+    cloud::{Cloud, Target, credentials::Renewal, http::Connector, variables::Variables},
     keys::Keys,
     objects::{Objects, Prefixed},
 };
 
+/// Ends of the clouds' host names, which people write where the bucket belongs.
+const SERVER_NAMES: [&str; 3] = [".amazonaws.com", ".googleapis.com", ".core.windows.net"];
+
 /// Where the store is.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Location {
     /// `s3://`, `gs://` or `az://`, the bucket, and the fleet's prefix.
     pub url: String,
@@ -30,6 +28,10 @@ pub struct Location {
     pub endpoint: Option<String>,
     /// PEM files with authorities that are trusted besides the system's.
     pub ca_files: Vec<PathBuf>,
+    /// URL of the proxy through which public hosts are reached.
+    pub proxy: Option<String>,
+    /// Has the form `user:password`.
+    pub proxy_login: Option<Zeroizing<String>>,
 }
 
 /// Leaves the URLs out: nobody has checked yet that they have no password.
@@ -45,6 +47,10 @@ pub struct Bucket {
     pub(crate) url: String,
     pub(crate) objects: Arc<dyn Objects>,
     pub(crate) keys: Arc<Keys>,
+    /// `None`: requests need no credentials, as in a simulation.
+    pub(crate) renewal: Option<Arc<dyn Renewal>>,
+    /// A sentence for each variable that is set in vain.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl fmt::Debug for Bucket {
@@ -61,7 +67,26 @@ impl Bucket {
     /// # Errors
     /// A URL, a file or a variable can't be used. The message repeats none of their content.
     pub fn open(location: &Location, key_file: &Path) -> Result<Self, StartError> {
+        let bucket = Self::open_with(location, key_file, Variables::of_process())?;
+        for warning in &bucket.warnings {
+            tracing::warn!("{warning}");
+        }
+        Ok(bucket)
+    }
+
+    pub(crate) fn open_with(
+        location: &Location,
+        key_file: &Path,
+        mut variables: Variables,
+    ) -> Result<Self, StartError> {
         let url = parse_url("--store", &location.url, &["s3", "gs", "az"])?;
+        let bucket = url.host_str().unwrap_or_default();
+        if url.port().is_some() || SERVER_NAMES.iter().any(|it| bucket.ends_with(it)) {
+            return Err(StartError(
+                "--store names a server, but must begin with the bucket or container: write it like s3://bucket/prod, and name an S3-compatible server with --store-endpoint"
+                    .to_owned(),
+            ));
+        }
         let endpoint = location.endpoint.as_deref();
         let endpoint = endpoint.map(|it| parse_url("--store-endpoint", it, &["https", "http"]));
         let endpoint = endpoint.transpose()?;
@@ -78,17 +103,36 @@ impl Bucket {
             ));
         };
         let keys = Arc::new(read_keys(key_file)?);
-        let options = client_options(&location.ca_files)?;
-        let store = connect(&url, endpoint.as_ref(), options).map_err(unusable_variables)?;
+        let target = Target {
+            bucket,
+            endpoint: endpoint.as_ref(),
+            connector: Connector::new(location, &mut variables)?,
+        };
+        let cloud = Cloud::of_scheme(url.scheme());
+        let client = cloud.connect(&target, &mut variables)?;
         Ok(Self {
             url: url.into(),
-            objects: Arc::new(Prefixed::new(store, prefix.as_ref())),
+            renewal: Some(Arc::clone(&client.renewal)),
+            objects: Arc::new(Prefixed::of_cloud(cloud, client, prefix.as_ref())),
             keys,
+            warnings: variables.warnings,
         })
+    }
+
+    /// Returns a bucket that needs no credentials.
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn of(url: &str, objects: Arc<dyn Objects>, keys: Keys) -> Self {
+        Self {
+            url: url.to_owned(),
+            objects,
+            keys: Arc::new(keys),
+            renewal: None,
+            warnings: Vec::new(),
+        }
     }
 }
 
-fn parse_url(flag: &str, text: &str, schemes: &[&str]) -> Result<Url, StartError> {
+pub(crate) fn parse_url(flag: &str, text: &str, schemes: &[&str]) -> Result<Url, StartError> {
     // A secret with a slash ends the authority early, so the parser wouldn't see it as a password.
     if text.contains('@') {
         return Err(StartError(format!(
@@ -120,75 +164,4 @@ fn read_keys(file: &Path) -> Result<Keys, StartError> {
             file.display()
         ))
     })
-}
-
-fn client_options(ca_files: &[PathBuf]) -> Result<ClientOptions, StartError> {
-    // Each request gets a timeout that fits its size.
-    let mut options = ClientOptions::new().with_timeout_disabled();
-    for file in ca_files {
-        let unusable = |why: &dyn fmt::Display| {
-            let file = file.display();
-            StartError(format!("cannot read the certificates in {file}: {why}"))
-        };
-        let pem = fs::read(file).map_err(|error| unusable(&error))?;
-        // The parser skips a certificate that is indented, or follows a byte order mark.
-        let pem = String::from_utf8_lossy(&pem);
-        let lines: Vec<_> = pem.lines().map(base::secret::trimmed).collect();
-        let pem = lines.join("\n");
-        for certificate in
-            Certificate::from_pem_bundle(pem.as_bytes()).map_err(|error| unusable(&error))?
-        {
-            options = options.with_root_certificate(certificate);
-        }
-    }
-    Ok(options)
-}
-
-fn connect(
-    url: &Url,
-    endpoint: Option<&Url>,
-    options: ClientOptions,
-) -> object_store::Result<Arc<dyn ObjectStore>> {
-    let bucket = url.host_str().unwrap_or_default();
-    let no_retries = RetryConfig {
-        max_retries: 0,
-        ..RetryConfig::default()
-    };
-    Ok(match url.scheme() {
-        "gs" => {
-            let builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket);
-            let builder = builder.with_client_options(options).with_retry(no_retries);
-            Arc::new(builder.build()?)
-        }
-        "az" => {
-            let builder = MicrosoftAzureBuilder::from_env().with_container_name(bucket);
-            let builder = builder.with_client_options(options).with_retry(no_retries);
-            Arc::new(builder.build()?)
-        }
-        _ => {
-            let builder = AmazonS3Builder::from_env().with_bucket_name(bucket);
-            let mut builder = builder.with_client_options(options).with_retry(no_retries);
-            if let Some(endpoint) = endpoint {
-                // This setting wins over all variables that name an endpoint.
-                builder = builder
-                    .with_config(AmazonS3ConfigKey::S3Endpoint, endpoint.as_str())
-                    .with_virtual_hosted_style_request(false)
-                    .with_allow_http(endpoint.scheme() == "http");
-            }
-            Arc::new(builder.build()?)
-        }
-    })
-}
-
-/// Describes a failure to set the client up. The library's own text may quote a credential, so it is only searched.
-fn unusable_variables(error: object_store::Error) -> StartError {
-    let text = error.to_string();
-    let why = if text.contains("Missing AccessKeyId") || text.contains("Missing SecretAccessKey") {
-        "set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither"
-    } else if text.contains("Account must be specified") {
-        "set AZURE_STORAGE_ACCOUNT_NAME"
-    } else {
-        "check the variables that begin with AWS_, GOOGLE_ or AZURE_, the files that they name, and that the system has CA certificates"
-    };
-    StartError(format!("cannot set up the client for --store: {why}"))
 }

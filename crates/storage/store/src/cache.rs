@@ -1,10 +1,22 @@
-//! Manages the folders in which journals are cached: `NAME/journal/` and `NAME/history/`.
+//! Manages the folders in which journals are cached: `NAME/journal/` and `NAME/history/`. A cache that is set aside
+//! moves to the folder `set-aside` beside them all.
 
-use std::{error::Error as _, fs, io, path::PathBuf, sync::Arc};
+use std::{
+    error::Error as _,
+    fs, io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use base::disk::{Disk, RealDisk};
 
-use crate::head::DiskSpace;
+use crate::{SetAsideCache, head::DiskSpace};
+
+/// The file by which a disk locks its folder.
+pub(crate) const LOCK_FILE: &str = "lock";
+
+/// The file in a cache that says why it was set aside.
+const REASON_FILE: &str = "reason.txt";
 
 base::with_names! {
     /// One of the two folders of a stored journal.
@@ -32,11 +44,25 @@ pub(crate) trait Caches: Send + Sync + 'static {
     fn open(&self, journal: &str, area: Area) -> io::Result<Arc<dyn Disk>>;
     fn exists(&self, journal: &str) -> bool;
     fn remove(&self, journal: &str) -> io::Result<()>;
+    /// Moves a cache to where no gateway uses or deletes it.
+    fn set_aside(&self, journal: &str, new_name: &str, reason: &str) -> io::Result<()>;
+    fn list_set_aside(&self) -> Vec<SetAsideCache>;
     /// Returns the space of the disk, on which what is cached of `journal` counts as free.
     fn space_for(&self, journal: &str) -> io::Result<DiskSpace>;
 }
 
 pub(crate) struct CacheDir(pub(crate) PathBuf);
+
+impl CacheDir {
+    fn set_aside_dir(&self) -> PathBuf {
+        self.0.with_file_name("set-aside")
+    }
+}
+
+fn bytes_in(folder: &Path) -> u64 {
+    let files = fs::read_dir(folder).into_iter().flatten().flatten();
+    files.filter_map(|it| Some(it.metadata().ok()?.len())).sum()
+}
 
 impl Caches for CacheDir {
     fn open(&self, journal: &str, area: Area) -> io::Result<Arc<dyn Disk>> {
@@ -60,12 +86,44 @@ impl Caches for CacheDir {
         }
     }
 
+    fn set_aside(&self, journal: &str, new_name: &str, reason: &str) -> io::Result<()> {
+        let target = self.set_aside_dir().join(new_name);
+        fs::create_dir_all(self.set_aside_dir())?;
+        fs::rename(self.0.join(journal), &target)?;
+        // A full disk may lack room for it, but the log has the reason too.
+        fs::write(target.join(REASON_FILE), reason).ok();
+        Ok(())
+    }
+
+    fn list_set_aside(&self) -> Vec<SetAsideCache> {
+        let describe = |entry: fs::DirEntry| {
+            let folder = entry.path();
+            let reason = fs::read_to_string(folder.join(REASON_FILE));
+            SetAsideCache {
+                name: entry.file_name().to_string_lossy().into_owned(),
+                bytes: Area::ALL
+                    .map(|it| bytes_in(&folder.join(it.name())))
+                    .iter()
+                    .sum(),
+                reason: reason.unwrap_or_else(|_| "the gateway's log had the reason".to_owned()),
+            }
+        };
+        let entries = fs::read_dir(self.set_aside_dir())
+            .into_iter()
+            .flatten()
+            .flatten();
+        let mut caches: Vec<_> = entries
+            .filter(|it| it.path().is_dir())
+            .map(describe)
+            .collect();
+        caches.sort_by(|one, other| one.name.cmp(&other.name));
+        caches
+    }
+
     fn space_for(&self, journal: &str) -> io::Result<DiskSpace> {
         let existing = self.0.ancestors().find(|dir| dir.is_dir());
         let disk = rustix::fs::statvfs(existing.unwrap_or_else(|| ".".as_ref()))?;
-        let files = fs::read_dir(self.0.join(journal).join(Area::Journal.name()));
-        let sizes = files.into_iter().flatten().flatten();
-        let cached: u64 = sizes.filter_map(|it| Some(it.metadata().ok()?.len())).sum();
+        let cached = bytes_in(&self.0.join(journal).join(Area::Journal.name()));
         // As for `df`, blocks that are reserved for others don't count.
         let usable = disk.f_blocks.saturating_sub(disk.f_bfree) + disk.f_bavail;
         Ok(DiskSpace {

@@ -1,7 +1,7 @@
-//! Writes checkpoints, which replace the commits before them, and deletes what they replace.
+//! Writes checkpoints, which replace the commits before them.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashSet},
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
 };
@@ -14,7 +14,6 @@ use crate::{
     context::{PARALLEL_REQUESTS, blocking, random_id},
     file::{Block, Layout},
     format::{Checkpoint, CheckpointId, StoredBlock, StoredFile},
-    objects::Listed,
     volume::{Fault, Node, Volume},
 };
 
@@ -54,7 +53,7 @@ impl Snapshot {
 pub(crate) struct Uploaded {
     pub(crate) id: CheckpointId,
     pub(crate) key_ids: BTreeSet<String>,
-    checkpoint: Checkpoint,
+    pub(crate) checkpoint: Checkpoint,
 }
 
 impl Volume {
@@ -85,19 +84,28 @@ impl Volume {
             epoch: self.epoch,
             id: random_id(),
         };
-        let (keys, name) = (self.context.keys(), self.data.checkpoint(&id));
-        let object = serde_json::to_vec(&checkpoint)
-            .map_err(|error| error.to_string())
-            .and_then(|json| keys.encrypt(&name, &json))
-            .map_err(Fault::Failed)?;
-        self.context.client.overwrite(&name, &object).await;
+        self.put_checkpoint(&id, &checkpoint).await?;
         let key_ids = checkpoint.blocks().map(|block| block.key_id.clone());
-        let key_ids = key_ids.chain([keys.current_id()]).collect();
+        let key_ids = key_ids.chain([self.context.keys().current_id()]).collect();
         Ok(Uploaded {
             id,
             key_ids,
             checkpoint,
         })
+    }
+
+    pub(crate) async fn put_checkpoint(
+        &self,
+        id: &CheckpointId,
+        checkpoint: &Checkpoint,
+    ) -> Result<(), Fault> {
+        let name = self.data.checkpoint(id);
+        let object = serde_json::to_vec(checkpoint)
+            .map_err(|error| error.to_string())
+            .and_then(|json| self.context.keys().encrypt(&name, &json))
+            .map_err(Fault::Failed)?;
+        self.context.client.overwrite(&name, &object).await;
+        Ok(())
     }
 
     /// `None`: bytes of the snapshot were overwritten or cut off before they were read.
@@ -194,28 +202,5 @@ impl Volume {
         };
         let object = keys.encrypt(&self.data.block(&block), &plain);
         Ok(Some((block, object.map_err(Fault::Failed)?)))
-    }
-
-    /// Deletes what a checkpoint replaces. The head must name it.
-    pub(crate) async fn delete_replaced(&self, current: &Uploaded) {
-        let blocks = current.checkpoint.blocks().map(|it| self.data.block(it));
-        let needed: HashSet<_> = blocks.chain([self.data.checkpoint(&current.id)]).collect();
-        let is_replaced = |object: &Listed| match self.data.parse(&object.name) {
-            None => false,
-            // A successor has written it.
-            Some((epoch, _)) if epoch > self.epoch => planted!(CleanLaterEpochs),
-            // A seal stops its epoch's writer, however late that wakes.
-            Some((_, Some(_))) if object.bytes == 0 => planted!(CleanSeals),
-            Some((epoch, Some(number))) => {
-                epoch < self.epoch
-                    || number <= current.checkpoint.commit
-                    || planted!(CleanLaterCommits)
-            }
-            Some((_, None)) => !needed.contains(&object.name),
-        };
-        let client = &self.context.client;
-        let listed = client.list(self.data.name()).await.into_iter();
-        let replaced: Vec<_> = listed.filter(is_replaced).map(|it| it.name).collect();
-        client.delete(self.data.name(), &replaced).await;
     }
 }

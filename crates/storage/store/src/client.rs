@@ -1,12 +1,15 @@
 //! Repeats requests to the store until their outcome is known, and remembers what goes wrong.
 
+mod trouble;
 mod waits;
 
 use std::{
-    collections::BTreeMap,
     future::pending,
-    sync::Arc,
-    time::{Duration, Instant},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
 };
 
 use base::{backoff::doubled, mistakes::is_planted};
@@ -15,14 +18,16 @@ use object_store::{PutMode, UpdateVersion};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 use tokio::time::{sleep, timeout};
-use tracing::{info, warn};
 
 pub(crate) use self::waits::{OpenRequest, SMALL_OVERDUE_AFTER, overdue_after};
-use self::waits::{SMALL_BYTES, Waits};
+use self::{
+    trouble::Trouble,
+    waits::{SMALL_BYTES, Waits},
+};
 use crate::{
     Bucket,
     failure::Failure,
-    objects::{Listed, Object, Objects, Request},
+    objects::{Listed, Object, Objects, Operation, Request},
     pulse::Pulse,
 };
 
@@ -37,6 +42,12 @@ const MAX_DOUBLINGS: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
+/// Pause after a lasting refusal of a large request, each attempt of which costs bandwidth.
+const LARGE_PAUSE: Duration = Duration::from_secs(2);
+
+/// Number of attempts of a request that isn't repeated until it succeeds. A timeout ends them, or counts as two.
+const FEW_ATTEMPTS: u32 = 4;
+
 /// Size for which a listing or a deletion gets time: 5 s at first.
 const LISTING_BYTES: u64 = 4 << 20;
 
@@ -45,19 +56,6 @@ const DELETIONS_PER_REQUEST: usize = 50;
 
 /// Number of refusals of a write whose condition holds, from which the store is blamed. S3 refuses now and then.
 const SUSPECT_REFUSALS: u32 = 5;
-
-/// Least time between two log lines about failures, of which an outage has dozens a second.
-const LOG_EVERY: Duration = Duration::from_secs(10);
-
-base::with_names! {
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-    enum Operation: name {
-        Put = "put",
-        Get = "get",
-        List = "list",
-        Delete = "delete",
-    }
-}
 
 /// Outcome of a conditional write.
 #[derive(Debug)]
@@ -74,15 +72,10 @@ pub(crate) struct Client {
     requests: IntCounterVec,
     waits: Arc<Mutex<Waits>>,
     trouble: Mutex<Trouble>,
-}
-
-#[derive(Default)]
-struct Trouble {
-    /// For each operation whose last request has failed, the reason.
-    problems: BTreeMap<Operation, String>,
-    logged_at: Option<Instant>,
-    /// True if the log's last word on the store is a failure.
-    is_logged: bool,
+    /// Ceph and Spaces take `If-Match` only without quotes, and R2 only with them.
+    strips_quotes: AtomicBool,
+    /// False until a write with `If-Match` has succeeded. Both forms are tried meanwhile.
+    is_etag_form_settled: AtomicBool,
 }
 
 impl Client {
@@ -94,11 +87,23 @@ impl Client {
             requests,
             waits: Arc::default(),
             trouble: Mutex::default(),
+            strips_quotes: AtomicBool::new(false),
+            is_etag_form_settled: AtomicBool::new(false),
         }
     }
 
     pub(crate) fn problem(&self) -> Option<String> {
-        self.trouble.lock().problems.values().next().cloned()
+        let of_open_request = self.waits.lock().problem();
+        of_open_request.or_else(|| self.trouble.lock().problem())
+    }
+
+    pub(crate) fn settle_etag_form(&self) {
+        self.is_etag_form_settled.store(true, Relaxed);
+    }
+
+    /// Returns whether the write of an object whose name `is_meant` is overdue, and older than a lease.
+    pub(crate) fn has_stuck_write(&self, is_meant: impl Fn(&str) -> bool) -> bool {
+        self.waits.lock().has_stuck_write(&self.pulse, is_meant)
     }
 
     /// Returns whether a request has had no outcome for too long, whatever the reason.
@@ -106,23 +111,57 @@ impl Client {
         self.waits.lock().has_overdue_request(&self.pulse)
     }
 
-    /// Begins a request of about `bytes`, which may take several attempts.
-    pub(crate) fn begin(&self, bytes: u64) -> OpenRequest {
-        OpenRequest::new(&self.waits, self.pulse.clock.instant(), bytes)
+    /// Begins a request of about `bytes`, which may take several attempts. `written` names the object of a write.
+    pub(crate) fn begin(&self, bytes: u64, written: Option<&str>) -> OpenRequest {
+        OpenRequest::new(&self.waits, self.pulse.clock.instant(), bytes, written)
     }
 
-    /// Reads a small object, with one attempt.
+    /// Reads a small object. It is repeated after quick failures, and takes 2 s at most.
     pub(crate) async fn try_get(&self, name: &str) -> Result<Option<Object>, Failure> {
-        let request = self.objects.get(name);
-        self.attempt(Operation::Get, name, 2 * TIMEOUT, request)
-            .await
+        let (deadline, mut attempts) = (self.pulse.clock.instant() + 2 * TIMEOUT, 1);
+        loop {
+            let limit = deadline.saturating_duration_since(self.pulse.clock.instant());
+            let request = self.objects.get(name);
+            let answer = self
+                .attempt((Operation::Get, name), None, limit, request)
+                .await;
+            let has_time = self.pulse.clock.instant() + TIMEOUT < deadline;
+            if !(matches!(answer, Err(Failure::Passing(_))) && has_time && attempts < FEW_ATTEMPTS)
+                || planted!(FailedReadRestartsSilence)
+            {
+                return answer;
+            }
+            sleep(FIRST_PAUSE).await;
+            attempts += 1;
+        }
     }
 
     /// Lists a few objects, with one attempt.
     pub(crate) async fn try_list(&self, folder: &str) -> Result<Vec<Listed>, Failure> {
         let request = self.objects.list(folder);
-        self.attempt(Operation::List, folder, 2 * TIMEOUT, request)
+        self.attempt((Operation::List, folder), None, 2 * TIMEOUT, request)
             .await
+    }
+
+    /// Writes an object, whatever is there, with a few attempts.
+    pub(crate) async fn try_overwrite(&self, name: &str, bytes: Bytes) -> Result<(), Failure> {
+        let mut attempts = 0;
+        loop {
+            let limit = time_limit(bytes.len() as u64, attempts / 2);
+            let request = self.objects.put(name, bytes.clone(), PutMode::Overwrite);
+            let answer = self
+                .attempt((Operation::Put, name), None, limit, request)
+                .await;
+            attempts += match &answer {
+                Ok(_) | Err(Failure::Lasting(_)) => FEW_ATTEMPTS,
+                Err(Failure::Timeout) => 2,
+                Err(Failure::Passing(_)) => 1,
+            };
+            if attempts >= FEW_ATTEMPTS {
+                return answer.map(drop);
+            }
+            sleep(LONGEST_PAUSE).await;
+        }
     }
 
     /// Reads an object of about `bytes`, however many attempts that takes.
@@ -144,6 +183,14 @@ impl Client {
         bytes: &Bytes,
         mode: &PutMode,
     ) -> Option<UpdateVersion> {
+        let mut mode = mode.clone();
+        if let PutMode::Update(UpdateVersion {
+            e_tag: Some(tag), ..
+        }) = &mut mode
+            && self.strips_quotes.load(Relaxed)
+        {
+            tag.retain(|it| it != '"');
+        }
         let request = || self.objects.put(name, bytes.clone(), mode.clone());
         self.insist(Operation::Put, name, bytes.len() as u64, request)
             .await
@@ -169,7 +216,7 @@ impl Client {
         let condition = |it: Option<&Object>| {
             it.map_or(PutMode::Create, |it| PutMode::Update(it.version.clone()))
         };
-        let _open = self.begin(bytes.len() as u64);
+        let open = self.begin(bytes.len() as u64, Some(name));
         let mut mode = condition(previous);
         let mut refusals = 0;
         loop {
@@ -187,8 +234,13 @@ impl Client {
                 return Written::No(found);
             }
             mode = condition(found.as_ref());
+            if refusals % 2 == 1 && found.is_some() && !self.is_etag_form_settled.load(Relaxed) {
+                self.strips_quotes.fetch_not(Relaxed);
+            }
             if refusals >= SUSPECT_REFUSALS {
-                self.note_failure(Operation::Put, name, &Failure::Conditions);
+                let why = "the store refuses conditional writes whose condition holds. Use a store that supports If-Match and If-None-Match";
+                let failure = Failure::Lasting(why.to_owned());
+                self.note_failure((Operation::Put, name), Some(&open), &failure);
             }
             sleep(doubled(FIRST_PAUSE, refusals, LONGEST_PAUSE)).await;
             refusals += 1;
@@ -197,10 +249,28 @@ impl Client {
 
     /// Creates a commit's object, as [`Client::write_if`] does. A small one is sent a second time if it is slow, and
     /// the first success decides. A head must never be written so: GCS takes one write of an object a second.
-    pub(crate) async fn create_commit(&self, name: &str, bytes: Bytes) -> Written {
+    ///
+    /// `on_refusals` is called if a large one has been refused repeatedly.
+    pub(crate) async fn create_commit(
+        &self,
+        name: &str,
+        bytes: Bytes,
+        on_refusals: impl FnOnce(),
+    ) -> Written {
         let writing = self.write_if(name, bytes.clone(), None);
         if bytes.len() as u64 >= SMALL_BYTES || is_planted("NoEarlyRepeat") {
-            return writing.await;
+            let watching = async {
+                while !self.waits.lock().is_write_refused(name) {
+                    sleep(LONGEST_PAUSE).await;
+                }
+                on_refusals();
+                pending().await
+            };
+            return tokio::select! {
+                biased;
+                written = writing => written,
+                never = watching => never,
+            };
         }
         let (began_at, repeat_after) =
             (self.pulse.clock.instant(), self.waits.lock().repeat_after());
@@ -225,7 +295,10 @@ impl Client {
     async fn try_create(&self, name: &str, bytes: Bytes) -> Option<Object> {
         let request = self.objects.put(name, bytes.clone(), PutMode::Create);
         let limit = time_limit(bytes.len() as u64, 0);
-        match self.attempt(Operation::Put, name, limit, request).await {
+        match self
+            .attempt((Operation::Put, name), None, limit, request)
+            .await
+        {
             Ok(Some(version)) => Some(Object { bytes, version }),
             Ok(None) => self
                 .try_get(name)
@@ -236,24 +309,26 @@ impl Client {
         }
     }
 
-    /// Deletes objects below `folder`. It gives up after a few attempts, since the next checkpoint tries again.
-    pub(crate) async fn delete(&self, folder: &str, names: &[String]) {
+    /// Deletes objects below `folder`, and returns whether they are gone. It gives up after a few attempts.
+    pub(crate) async fn delete(&self, folder: &str, names: &[String]) -> bool {
         for names in names.chunks(DELETIONS_PER_REQUEST) {
             let mut failures = 0;
             loop {
                 let limit = time_limit(LISTING_BYTES, failures);
                 let request = self.objects.delete(names);
                 match self
-                    .attempt(Operation::Delete, folder, limit, request)
+                    .attempt((Operation::Delete, folder), None, limit, request)
                     .await
                 {
                     Ok(()) => break,
-                    Err(_) if failures == MAX_DOUBLINGS => return,
+                    Err(Failure::Lasting(_)) => return false,
+                    Err(_) if failures == MAX_DOUBLINGS => return false,
                     Err(_) => sleep(LONGEST_PAUSE).await,
                 }
                 failures += 1;
             }
         }
+        true
     }
 
     async fn insist<'a, T>(
@@ -263,21 +338,28 @@ impl Client {
         bytes: u64,
         request: impl Fn() -> Request<'a, T>,
     ) -> T {
-        let (_open, mut failures) = (self.begin(bytes), 0);
+        let open = self.begin(bytes, (operation == Operation::Put).then_some(name));
+        let mut failures = 0;
         loop {
             let limit = time_limit(bytes, failures);
-            if let Ok(answer) = self.attempt(operation, name, limit, request()).await {
-                return answer;
-            }
-            sleep(doubled(FIRST_PAUSE, failures, LONGEST_PAUSE)).await;
+            let pause = match self
+                .attempt((operation, name), Some(&open), limit, request())
+                .await
+            {
+                Ok(answer) => return answer,
+                Err(Failure::Lasting(_)) if bytes >= SMALL_BYTES && failures > 0 => LARGE_PAUSE,
+                Err(_) => doubled(FIRST_PAUSE, failures, LONGEST_PAUSE),
+            };
+            sleep(pause).await;
             failures = failures.saturating_add(1);
         }
     }
 
+    /// `open` is the request to which the attempt belongs, if that is repeated until it succeeds.
     async fn attempt<T>(
         &self,
-        operation: Operation,
-        name: &str,
+        (operation, name): (Operation, &str),
+        open: Option<&OpenRequest>,
         limit: Duration,
         request: Request<'_, T>,
     ) -> Result<T, Failure> {
@@ -291,31 +373,39 @@ impl Client {
         let labels = [operation.name(), result];
         self.requests.with_label_values(&labels).inc();
         match &answer {
-            Ok(_) => self.note_success(operation),
-            Err(failure) => self.note_failure(operation, name, failure),
+            Ok(_) => self.note_success(operation, open),
+            Err(failure) => self.note_failure((operation, name), open, failure),
         }
         answer
     }
 
-    fn note_success(&self, operation: Operation) {
+    fn note_success(&self, operation: Operation, open: Option<&OpenRequest>) {
+        if let Some(open) = open {
+            open.note_success();
+        }
+        let is_well = self.waits.lock().problem().is_none();
         let mut trouble = self.trouble.lock();
-        trouble.problems.remove(&operation);
-        if trouble.problems.is_empty() && std::mem::take(&mut trouble.is_logged) {
-            info!(store = self.url, "the store answers again");
+        trouble.note_success(operation);
+        if is_well {
+            trouble.log_recovery(&self.url);
         }
     }
 
-    fn note_failure(&self, operation: Operation, name: &str, failure: &Failure) {
+    fn note_failure(
+        &self,
+        (operation, name): (Operation, &str),
+        open: Option<&OpenRequest>,
+        failure: &Failure,
+    ) {
         let problem = format!("cannot {} {}/{name}: {failure}", operation.name(), self.url);
         let now = self.pulse.clock.instant();
-        let mut trouble = self.trouble.lock();
-        if trouble.logged_at.is_none_or(|at| now >= at + LOG_EVERY) {
-            warn!(problem, "a request to the store has failed");
-            (trouble.logged_at, trouble.is_logged) = (Some(now), true);
-        }
-        // A late deletion harms no journal. A missing right lets the bucket grow for ever.
-        if operation != Operation::Delete || matches!(failure, Failure::Credentials(_)) {
-            trouble.problems.insert(operation, problem);
+        self.trouble.lock().log_failure(&problem, now);
+        match open {
+            Some(open) => open.note_failure(failure, problem),
+            None => self
+                .trouble
+                .lock()
+                .note_failure(operation, failure, problem),
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::{
     convert::Infallible,
     mem,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -176,7 +177,7 @@ impl Volume {
     }
 
     /// Uploads commits until another gateway has sealed this epoch.
-    pub(crate) async fn run_commits(&self) -> Result<Infallible, Fault> {
+    pub(crate) async fn run_commits(self: &Arc<Self>) -> Result<Infallible, Fault> {
         loop {
             self.wait_until_due().await;
             let taken = self.take_backlog();
@@ -186,6 +187,7 @@ impl Volume {
                 }
                 self.upload(taken.number, taken.encoded).await?;
                 self.note_stored(taken.number, taken.changes);
+                self.mark_commit(taken.number).await;
             }
             if let Some((sender, snapshot)) = taken.snapshot {
                 sender.send(snapshot).ok();
@@ -244,9 +246,14 @@ impl Volume {
         let began_at = context.now();
         self.lease
             .set_open_commit(Some((began_at, object.len() as u64)));
+        // After two refusals, its size no longer explains why it takes long.
+        let on_refusals = || self.lease.set_open_commit(Some((began_at, 0)));
         if planted!(CommitOverwrites) {
             context.client.overwrite(&name, &object).await;
-        } else if let Written::No(_) = context.client.create_commit(&name, object).await
+        } else if let Written::No(_) = context
+            .client
+            .create_commit(&name, object, on_refusals)
+            .await
             && !planted!(RefusalMeansStored)
         {
             return Err(Fault::Fenced);

@@ -7,6 +7,7 @@ use std::{
 };
 
 use base::{tasks::Tasks, time::Clock};
+use parking_lot::Mutex;
 use tokio::{
     runtime::{Handle, RuntimeFlavor},
     sync::{Semaphore, SemaphorePermit},
@@ -14,8 +15,8 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Host, Settings, cache::Caches, client::Client, format::BLOCK_BYTES, keys::Keys,
-    metrics::Metrics, pulse::Pulse,
+    Host, SetAsideCache, Settings, cache::Caches, client::Client, format::BLOCK_BYTES, keys::Keys,
+    metrics::Metrics, probe::UploadProbe, pulse::Pulse,
 };
 
 /// Number of requests that one restore or checkpoint has open. 500 commits then take 16 round trips.
@@ -61,6 +62,8 @@ pub(crate) struct Context {
     /// Cancelled when the gateway is about to stop or retire.
     pub(crate) leaving: CancellationToken,
     pub(crate) transfers: Semaphore,
+    pub(crate) upload_probe: UploadProbe,
+    pub(crate) set_aside: Mutex<Vec<SetAsideCache>>,
 }
 
 impl Context {

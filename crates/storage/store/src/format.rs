@@ -1,8 +1,10 @@
 //! Defines the names of the objects, and the content of commits and checkpoints. It does no I/O.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use serde::{Deserialize, Serialize};
+
+use crate::{keys::OVERHEAD_BYTES, objects::Listed};
 
 /// Version of heads and of all that is in `data/`. A release takes no journal of a format that it doesn't know.
 pub(crate) const FORMAT: u8 = 1;
@@ -18,6 +20,11 @@ pub(crate) fn head_name(journal: &str) -> String {
 
 pub(crate) fn wanted_name(journal: &str) -> String {
     format!("wanted/{journal}")
+}
+
+/// Returns what a gateway writes to `wanted/NAME` to offer itself to a holder that is stuck since this beat.
+pub(crate) fn offer_text(stuck_at_beat: u64) -> String {
+    format!("stuck {stuck_at_beat}")
 }
 
 /// Returns whether `name` can be one part of an object's name, and the name of a folder.
@@ -37,10 +44,6 @@ impl DataFolder {
 
     pub(crate) fn name(&self) -> &str {
         &self.0
-    }
-
-    pub(crate) fn epoch(&self, epoch: u64) -> String {
-        format!("{}/{epoch}", self.0)
     }
 
     pub(crate) fn commit(&self, epoch: u64, number: u64) -> String {
@@ -66,6 +69,15 @@ impl DataFolder {
             _ => return None,
         };
         Some((epoch.parse().ok()?, number))
+    }
+
+    /// Returns the bytes of each listed commit of an epoch, by its number. Seals are left out.
+    pub(crate) fn commit_sizes(&self, epoch: u64, listed: &[Listed]) -> BTreeMap<u64, u64> {
+        let size = |object: &Listed| {
+            let (_, number) = self.parse(&object.name).filter(|it| it.0 == epoch)?;
+            number.zip(Some(object.bytes).filter(|bytes| *bytes > 0))
+        };
+        listed.iter().filter_map(size).collect()
     }
 }
 
@@ -100,7 +112,38 @@ pub(crate) struct StoredBlock {
     pub(crate) key_id: String,
 }
 
+/// A block of a checkpoint, and the bytes of the file that it has.
+#[derive(Clone, Debug)]
+pub(crate) struct PlacedBlock {
+    pub(crate) path: String,
+    pub(crate) bytes: Range<u64>,
+    pub(crate) block: Arc<StoredBlock>,
+}
+
+impl PlacedBlock {
+    pub(crate) const fn object_bytes(&self) -> u64 {
+        self.bytes.end.saturating_sub(self.bytes.start) + OVERHEAD_BYTES
+    }
+}
+
 impl Checkpoint {
+    pub(crate) fn placed_blocks(&self, block_bytes: u64) -> Vec<PlacedBlock> {
+        let mut placed = Vec::new();
+        for (path, file) in &self.files {
+            placed.extend(
+                file.blocks
+                    .iter()
+                    .zip(0..)
+                    .map(|(block, index)| PlacedBlock {
+                        path: path.clone(),
+                        bytes: index * block_bytes..file.length.min((index + 1) * block_bytes),
+                        block: Arc::clone(block),
+                    }),
+            );
+        }
+        placed
+    }
+
     pub(crate) fn blocks(&self) -> impl Iterator<Item = &StoredBlock> {
         let files = self.files.values();
         files.flat_map(|file| &file.blocks).map(Arc::as_ref)

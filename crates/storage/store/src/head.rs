@@ -66,6 +66,9 @@ pub(crate) struct Head {
     pub(crate) key_ids: BTreeSet<String>,
     pub(crate) waiting: u64,
     pub(crate) bytes: u64,
+    /// The first beat at which the holder couldn't commit, while that lasts. Release 0.3 ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stuck_at_beat: Option<u64>,
 }
 
 impl Head {
@@ -92,9 +95,23 @@ impl Head {
             ));
         }
         let head = serde_json::from_slice::<Self>(json).ok();
-        head.filter(|head| is_plain_name(&head.id)).ok_or_else(|| {
+        head.filter(Self::is_consistent).ok_or_else(|| {
             "its head isn't what a gateway has written: put an undamaged copy back".to_owned()
         })
+    }
+
+    fn is_consistent(&self) -> bool {
+        let fits_checkpoint = match &self.checkpoint {
+            Some(checkpoint) => checkpoint.epoch <= self.epoch,
+            None => (self.commit, self.waiting, self.bytes) == (0, 0, 0),
+        };
+        fits_checkpoint && is_plain_name(&self.id)
+    }
+
+    /// Returns whether the holder has restored the journal, and stored it as its own.
+    fn is_restored(&self) -> bool {
+        let checkpoint = self.checkpoint.as_ref();
+        checkpoint.is_some_and(|it| it.epoch == self.epoch)
     }
 
     /// Returns the head by which `holder` takes the journal.
@@ -106,6 +123,7 @@ impl Head {
             incarnation,
             beat: self.beat.wrapping_add(1),
             phase: Phase::Held,
+            stuck_at_beat: None,
             ..self
         }
     }
@@ -152,6 +170,8 @@ pub(crate) fn objection_to_creating(
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Watch {
     read_at: Instant,
+    /// End of the last read, even if it has failed.
+    tried_at: Instant,
     changed_at: Instant,
     /// Since when silence counts against the holder. `None`: this gateway has trouble with the store itself.
     blamed_since: Option<Instant>,
@@ -162,6 +182,7 @@ impl Watch {
     pub(crate) const fn new(now: Instant) -> Self {
         Self {
             read_at: now,
+            tried_at: now,
             changed_at: now,
             blamed_since: None,
             has_seen_change: false,
@@ -176,14 +197,20 @@ impl Watch {
 
     /// Notes that a read has ended at `now`. That is later than the holder's lease began.
     pub(crate) fn note_read(&mut self, now: Instant) {
-        if now > self.read_at + LONGEST_GAP {
-            self.note_trouble();
-        }
+        self.note_attempt(now);
         self.read_at = now;
         self.blamed_since.get_or_insert(now);
     }
 
-    /// Notes a failed read, or that this gateway lacks its own lease. The holder may have the same trouble.
+    /// Notes that this gateway runs. A failed read restarts no silence: equal bytes before and after it prove that.
+    pub(crate) fn note_attempt(&mut self, now: Instant) {
+        if now > self.tried_at + LONGEST_GAP {
+            self.note_trouble();
+        }
+        self.tried_at = now;
+    }
+
+    /// Notes that this gateway lacks its own lease. The holder may have the same trouble.
     pub(crate) fn note_trouble(&mut self) {
         if !planted!(OutageCountsAsSilence) {
             self.blamed_since = None;
@@ -223,6 +250,8 @@ pub(crate) enum Step {
     Prefetch,
     /// Fetch the blocks, and then ask the adopter for the journal.
     AskBack,
+    /// Show a holder that can't commit that this gateway can.
+    Offer,
     DeleteCache,
 }
 
@@ -235,7 +264,8 @@ pub(crate) fn next_step(head: &Head, watch: &Watch, role: GatewayRole) -> Step {
         (GatewayRole::Owner | GatewayRole::Adopter, _) if watch.is_abandoned() => Step::Take,
         (GatewayRole::Owner, _) => Step::AskBack,
         (GatewayRole::Adopter, Phase::Leaving) => Step::Prefetch,
-        (_, Phase::Held) if watch.is_renewed() => Step::DeleteCache,
+        (GatewayRole::Adopter, Phase::Held) if head.stuck_at_beat.is_some() => Step::Offer,
+        (_, Phase::Held) if watch.is_renewed() && head.is_restored() => Step::DeleteCache,
         _ => Step::Wait,
     }
 }
@@ -250,7 +280,7 @@ pub(crate) struct DiskSpace {
 pub(crate) fn lack_of_room(bytes: u64, used: u64, limit: u64, disk: DiskSpace) -> Option<String> {
     if used.saturating_add(bytes) > limit {
         return Some(format!(
-            "its {bytes} bytes don't fit beside the {used} bytes of this gateway's journals: raise --journal-total-bytes, or add a gateway"
+            "its {bytes} bytes don't fit beside the {used} bytes of this gateway's journals, with the caches that are set aside: raise --journal-total-bytes, or add a gateway"
         ));
     }
     // Until compaction, the journal's files may hold as many finished bytes as live ones. The quarter is for new events.

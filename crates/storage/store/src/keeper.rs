@@ -1,6 +1,7 @@
 //! Watches the heads of all journals, and starts what `head` decides: takeovers, downloads and deletions of caches.
 
 mod jobs;
+mod report;
 mod round;
 
 use std::{
@@ -23,7 +24,7 @@ use tracing::warn;
 
 use self::jobs::Job;
 use crate::{
-    Host, JournalState, JournalStatus, Settings, StartError, Status,
+    Host, Lease, Settings, StartError, Status,
     cache::{CacheDir, Caches},
     client::{Client, OpenRequest},
     context::{Context, Sizes, TRANSFER_BYTES},
@@ -31,6 +32,7 @@ use crate::{
     head::{Head, Watch},
     metrics::Metrics,
     objects::Object,
+    probe::UploadProbe,
     pulse::Pulse,
     tenure::{RELEASE_WITHIN, Tenure},
 };
@@ -45,6 +47,8 @@ pub struct Keeper(Arc<Shared>);
 struct Shared {
     context: Arc<Context>,
     had_own_cache: bool,
+    /// Shows that the store takes this gateway's writes while its own journal is damaged, so that it may adopt others.
+    spare_lease: Lease,
     refusal: watch::Sender<Option<StartError>>,
     view: Mutex<View>,
 }
@@ -67,6 +71,8 @@ struct Journal {
     sighting: Option<Sighting>,
     /// What this gateway does with the journal's cache. Jobs of one journal never overlap.
     job: Option<Arc<Job>>,
+    /// True if the last job that was started deletes the cache.
+    is_deleting: bool,
     /// Epoch and checkpoint of the head whose blocks were last fetched ahead.
     prefetched: Option<(u64, Option<CheckpointId>)>,
     rests_until: Option<Instant>,
@@ -76,6 +82,8 @@ struct Journal {
     ended_epoch: Option<u64>,
     /// Why this gateway didn't take the journal, or gave it up. It stays until the journal is open again.
     problem: Option<String>,
+    /// True if that problem lies in the store, and not in this gateway.
+    has_damaged_data: bool,
 }
 
 struct Sighting {
@@ -122,6 +130,7 @@ impl Keeper {
         let (requests, pulse) = (metrics.requests.clone(), Pulse::new(Arc::clone(&clock)));
         let shared = Arc::new(Shared {
             had_own_cache: caches.exists(&settings.own_journal),
+            spare_lease: Lease::new(pulse.clone()),
             context: Arc::new(Context {
                 client: Client::new(&settings.bucket, pulse.clone(), requests),
                 settings,
@@ -135,16 +144,26 @@ impl Keeper {
                 runtime: Handle::current(),
                 leaving: tasks.token().child_token(),
                 transfers: Semaphore::new(TRANSFER_BYTES as usize),
+                upload_probe: UploadProbe::default(),
+                set_aside: Mutex::default(),
             }),
             refusal: watch::Sender::default(),
             view: Mutex::default(),
         });
+        if let Some(renewal) = shared.context.settings.bucket.renewal.clone() {
+            let stop = tasks.token();
+            tasks.spawn("store credentials", async move {
+                stop.run_until_cancelled(renewal.run()).await;
+            });
+        }
         let (watching, stop) = (Arc::clone(&shared), tasks.token());
         tasks.spawn("store keeper", async move {
             let refusal = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
                 never = watching.context.pulse.run() => never,
+                never = watching.run_reports() => never,
+                never = watching.renew_spare_lease() => never,
                 refusal = watching.watch_heads() => refusal,
             };
             watching.view.lock().objection = Some(refusal.to_string());
@@ -229,52 +248,7 @@ impl Shared {
             && !own.is_some_and(is_troubled)
             && self.twin_problem(view).is_none()
             && !self.context.client.has_overdue_request()
-    }
-
-    /// Returns a problem if a living gateway of this one's name holds its journal. That one never hands it back.
-    fn twin_problem(&self, view: &View) -> Option<String> {
-        let settings = &self.context.settings;
-        let own = &settings.own_journal;
-        let journal = view.journals.get(own).filter(|it| it.tenure().is_none())?;
-        let Sighting { head, watch, .. } = journal.sighting.as_ref()?;
-        let head = head
-            .as_ref()
-            .ok()
-            .filter(|it| it.holder == settings.holder)?;
-        (watch.is_renewed() && journal.is_served(head, watch)).then(|| {
-            format!(
-                "another gateway of the same name holds journal {own}: stop that one, or give each its own --store-journal"
-            )
-        })
-    }
-
-    fn status(&self) -> Status {
-        let own = &self.context.settings.own_journal;
-        let view = self.view.lock();
-        let problem = view.objection.clone().or_else(|| self.twin_problem(&view));
-        let described = view.journals.iter().filter_map(|(name, journal)| {
-            let running = journal.tenure().and_then(|tenure| tenure.running());
-            Some((journal.status(name)?, running))
-        });
-        let described: Vec<_> = described.collect();
-        // The journals have locks of their own.
-        drop(view);
-        let mut journals = Vec::new();
-        for (mut status, running) in described {
-            if let Some(running) = running {
-                status.waiting = running.usage().waiting;
-                status.state = if status.name == *own {
-                    JournalState::Own
-                } else {
-                    JournalState::Adopted
-                };
-            }
-            journals.push(status);
-        }
-        Status {
-            problem: problem.or_else(|| self.context.client.problem()),
-            journals,
-        }
+            && !self.context.upload_probe.bars_takeovers()
     }
 }
 
@@ -292,27 +266,9 @@ impl Journal {
         (self.problem.is_some() || has_bad_head) && !self.is_open()
     }
 
-    /// Describes the journal as if it weren't open. `None`: it has no head.
-    fn status(&self, name: &str) -> Option<JournalStatus> {
-        let describe = |head: &Head, state, problem| JournalStatus {
-            name: name.to_owned(),
-            holder: head.holder.clone(),
-            epoch: head.epoch,
-            waiting: head.waiting,
-            state,
-            problem,
-        };
-        if let Some(head) = self.tenure().and_then(|tenure| tenure.head()) {
-            return Some(describe(&head, JournalState::Restoring, None));
-        }
-        let sighting = self.sighting.as_ref()?;
-        Some(match &sighting.head {
-            Err(why) => describe(&Head::default(), JournalState::Unserved, Some(why.clone())),
-            Ok(head) if self.is_served(head, &sighting.watch) => {
-                describe(head, JournalState::Elsewhere, None)
-            }
-            Ok(head) => describe(head, JournalState::Unserved, self.problem.clone()),
-        })
+    fn is_damaged(&self) -> bool {
+        let has_bad_head = self.sighting.as_ref().is_some_and(|it| it.head.is_err());
+        (self.has_damaged_data || has_bad_head) && !self.is_open()
     }
 
     /// Remembers why this gateway doesn't serve the journal, and logs that when it begins.

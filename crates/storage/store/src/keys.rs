@@ -21,6 +21,10 @@ const KEY_BYTES: usize = 32;
 const ID_BYTES: usize = 8;
 const SALT_BYTES: usize = 32;
 const HEADER_BYTES: usize = 1 + ID_BYTES + SALT_BYTES;
+const TAG_BYTES: usize = 16;
+
+/// Bytes by which an object is longer than its content.
+pub(crate) const OVERHEAD_BYTES: u64 = (HEADER_BYTES + TAG_BYTES) as u64;
 
 /// Each object has a key of its own, which encrypts nothing else, so one nonce serves all.
 const NONCE: [u8; 12] = [0; 12];
@@ -44,6 +48,21 @@ impl Key {
         (secret.len() == KEY_BYTES).then_some(Self { id, secret })
     }
 
+    fn encrypt(&self, name: &str, plain: &[u8]) -> Result<Bytes, String> {
+        let salt: [u8; SALT_BYTES] = rand::random();
+        let mut object = Vec::with_capacity(HEADER_BYTES + plain.len() + TAG_BYTES);
+        for part in [&[FORMAT][..], &self.id, &salt, plain] {
+            object.extend_from_slice(part);
+        }
+        let content = object.get_mut(HEADER_BYTES..).unwrap_or_default();
+        let nonce = Nonce::assume_unique_for_key(NONCE);
+        let tag = (self.for_object(&salt))
+            .and_then(|key| key.seal_in_place_separate_tag(nonce, Aad::from(name), content))
+            .map_err(|Unspecified| format!("{name} can't be encrypted"))?;
+        object.extend_from_slice(tag.as_ref());
+        Ok(object.into())
+    }
+
     fn for_object(&self, salt: &[u8]) -> Result<LessSafeKey, Unspecified> {
         let extracted = Salt::new(HKDF_SHA256, salt).extract(&self.secret);
         let label: [&[u8]; 1] = [b"zen-fabric store object"];
@@ -55,7 +74,7 @@ impl Key {
 impl Keys {
     /// Reads a key file. The error names a line, but never quotes it.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let lines = (1..).zip(text.lines().map(str::trim));
+        let lines = (1..).zip(text.lines().map(base::secret::trimmed));
         let mut keys = lines.filter(|(_, line)| !line.is_empty()).map(|(n, line)| {
             Key::parse(line).ok_or_else(|| format!("line {n} isn't {KEY_BYTES} bytes in base64"))
         });
@@ -75,18 +94,14 @@ impl Keys {
 
     /// Encrypts the content of the object `name`. Under another name it can't be decrypted.
     pub(crate) fn encrypt(&self, name: &str, plain: &[u8]) -> Result<Bytes, String> {
-        let salt: [u8; SALT_BYTES] = rand::random();
-        let mut object = Vec::with_capacity(HEADER_BYTES + plain.len() + AES_256_GCM.tag_len());
-        for part in [&[FORMAT][..], &self.first.id, &salt, plain] {
-            object.extend_from_slice(part);
-        }
-        let content = object.get_mut(HEADER_BYTES..).unwrap_or_default();
-        let nonce = Nonce::assume_unique_for_key(NONCE);
-        let tag = (self.first.for_object(&salt))
-            .and_then(|key| key.seal_in_place_separate_tag(nonce, Aad::from(name), content))
-            .map_err(|Unspecified| format!("{name} can't be encrypted"))?;
-        object.extend_from_slice(tag.as_ref());
-        Ok(object.into())
+        self.first.encrypt(name, plain)
+    }
+
+    /// Like [`Keys::encrypt`], with the key that a checkpoint names for the object.
+    pub(crate) fn encrypt_with(&self, id: &str, name: &str, plain: &[u8]) -> Result<Bytes, String> {
+        let key = self.all().find(|key| hex(&key.id) == id);
+        let key = key.ok_or_else(|| format!("--store-key-file lacks the key {id}"))?;
+        key.encrypt(name, plain)
     }
 
     pub(crate) fn decrypt(&self, name: &str, object: Bytes) -> Result<Bytes, String> {

@@ -10,6 +10,8 @@
 //! - `keeper` watches the heads of all journals, and `head` decides which of them to take.
 //! - `tenure` is one gateway's time with one journal, from the takeover to the release.
 //! - `volume` has that journal's files, and the changes that wait for the next commit.
+//! - `inspection` protects a cache from a damaged store, and `upkeep` mends the store from a cache.
+//! - `cloud` makes the connection, and `failure` says why a request has failed.
 //! - `format` and `keys` say what the objects contain, and `client` repeats requests until their outcome is known.
 //!
 //! docs/dev/store.md explains the format and the protocol.
@@ -31,6 +33,7 @@ mod bucket;
 mod cache;
 mod checkpoint;
 mod client;
+mod cloud;
 mod commits;
 mod context;
 mod disk;
@@ -39,9 +42,11 @@ mod file;
 mod format;
 mod head;
 mod host;
+mod inspection;
 mod keeper;
 mod keys;
 mod lease;
+mod mark;
 mod metrics;
 mod objects;
 mod probe;
@@ -53,10 +58,11 @@ mod tenure;
 pub mod testing;
 #[cfg(test)]
 mod tests;
+mod upkeep;
 mod volume;
 
 pub use bucket::{Bucket, Location};
 pub use host::{HeldJournal, Host, RunningJournal, Settings, Usage};
 pub use keeper::Keeper;
 pub use lease::Lease;
-pub use status::{JournalState, JournalStatus, StartError, Status};
+pub use status::{JournalState, JournalStatus, SetAsideCache, StartError, Status};

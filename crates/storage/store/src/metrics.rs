@@ -1,10 +1,10 @@
 //! Registers the metrics of the store.
 
 use prometheus::{
-    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGaugeVec, Opts, Registry,
+    Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
 
-use crate::{JournalState, JournalStatus};
+use crate::{JournalState, Status};
 
 /// Upper bounds in seconds: from a server on the same machine to the 3 s for which a sender waits in a stall, and
 /// beyond. An alert compares the median with 0.1.
@@ -15,9 +15,12 @@ const COMMIT_BUCKETS: &[f64] = &[
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     journals: IntGaugeVec,
+    problems: IntGauge,
+    set_aside: IntGauge,
     pub(crate) commit_seconds: Histogram,
     pub(crate) requests: IntCounterVec,
     pub(crate) takeovers: IntCounter,
+    pub(crate) uploaded_again: IntCounter,
 }
 
 impl Metrics {
@@ -39,20 +42,46 @@ impl Metrics {
                 "store_takeovers_total",
                 "Times that this gateway has taken a stored journal, its own included",
             )?,
+            problems: IntGauge::new(
+                "store_problems",
+                "Problems with the store, or with a journal that this gateway serves, which `check` names",
+            )?,
+            set_aside: IntGauge::new(
+                "store_caches_set_aside",
+                "Caches that this gateway keeps because the store's copy was damaged or older",
+            )?,
+            uploaded_again: IntCounter::new(
+                "store_objects_uploaded_again_total",
+                "Objects that were missing from the store, and that this gateway has uploaded again",
+            )?,
         };
         registry.register(Box::new(metrics.journals.clone()))?;
         registry.register(Box::new(metrics.commit_seconds.clone()))?;
         registry.register(Box::new(metrics.requests.clone()))?;
         registry.register(Box::new(metrics.takeovers.clone()))?;
-        metrics.count_journals(&[]);
+        registry.register(Box::new(metrics.problems.clone()))?;
+        registry.register(Box::new(metrics.set_aside.clone()))?;
+        registry.register(Box::new(metrics.uploaded_again.clone()))?;
+        metrics.show(&Status::default());
         Ok(metrics)
     }
 
-    pub(crate) fn count_journals(&self, journals: &[JournalStatus]) {
+    pub(crate) fn show(&self, status: &Status) {
+        let set =
+            |gauge: &IntGauge, count: usize| gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
         for state in JournalState::ALL {
-            let count = journals.iter().filter(|it| it.state == state).count();
-            let gauge = self.journals.with_label_values(&[state.name()]);
-            gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+            let count = status
+                .journals
+                .iter()
+                .filter(|it| it.state == state)
+                .count();
+            set(&self.journals.with_label_values(&[state.name()]), count);
         }
+        let served = status.journals.iter();
+        let served =
+            served.filter(|it| matches!(it.state, JournalState::Own | JournalState::Adopted));
+        let problems = served.map(|it| &it.problem).chain([&status.problem]);
+        set(&self.problems, problems.flatten().count());
+        set(&self.set_aside, status.set_aside.len());
     }
 }

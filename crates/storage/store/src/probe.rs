@@ -1,15 +1,26 @@
-//! Finds out whether the store obeys conditions. One that ignores them would let two gateways write one journal.
+//! Tries the requests that a gateway will need: conditional writes, a write as large as a block, and a deletion.
+
+use std::time::Duration;
 
 use bytes::Bytes;
 use object_store::PutMode;
+use parking_lot::Mutex;
+use tokio::{sync::Notify, time::timeout};
+use tracing::warn;
 
 use crate::{
     StartError,
     client::Written,
     context::{Context, random_id},
+    format::DataFolder,
 };
 
+/// Pause before a failed probe is repeated.
+const RETRY_EVERY: Duration = Duration::from_secs(20);
+
 /// Tries both conditions on the object `probe/NAME`. It waits for as long as the store is down.
+///
+/// A store that ignores them would let two gateways write one journal.
 pub(crate) async fn check_conditions(context: &Context) -> Result<(), StartError> {
     let client = &context.client;
     let name = format!("probe/{}", context.settings.own_journal);
@@ -29,6 +40,7 @@ pub(crate) async fn check_conditions(context: &Context) -> Result<(), StartError
         let Written::Yes(_) = client.write_if(&name, fresh(), Some(&outdated)).await else {
             continue;
         };
+        client.settle_etag_form();
         let if_outdated = PutMode::Update(outdated.version);
         for (mode, header) in [
             (PutMode::Create, "If-None-Match"),
@@ -39,5 +51,93 @@ pub(crate) async fn check_conditions(context: &Context) -> Result<(), StartError
             }
         }
         return Ok(());
+    }
+}
+
+/// What this gateway knows about its own ability to upload. A failure stops no start.
+#[derive(Default)]
+pub(crate) struct UploadProbe {
+    size_problem: Mutex<Option<String>>,
+    /// Name of the journal that this gateway has given up because it couldn't commit, until a probe passes.
+    given_up: Mutex<Option<String>>,
+    repeat: Notify,
+}
+
+impl UploadProbe {
+    pub(crate) fn problem(&self) -> Option<String> {
+        let given_up = self.given_up.lock().clone().map(|journal| {
+            format!(
+                "it has left journal {journal} to another gateway, because its own commits don't arrive. It takes no journal until a trial upload works: check this node's network, such as its MTU, and its proxy"
+            )
+        });
+        given_up.or_else(|| self.size_problem.lock().clone())
+    }
+
+    pub(crate) fn bars_takeovers(&self) -> bool {
+        self.given_up.lock().is_some()
+    }
+
+    pub(crate) fn note_given_up(&self, journal: &str) {
+        *self.given_up.lock() = Some(journal.to_owned());
+        self.repeat.notify_one();
+    }
+}
+
+impl Context {
+    /// Probes at the start, after the gateway has given a journal up, and until a probe passes.
+    pub(crate) async fn run_upload_probes(&self) -> ! {
+        let probe = &self.upload_probe;
+        loop {
+            let has_uploaded = self.probe_upload().await;
+            if has_uploaded {
+                *probe.given_up.lock() = None;
+            }
+            let has_deleted = self.delete_probe().await;
+            if has_uploaded && has_deleted {
+                probe.repeat.notified().await;
+            } else {
+                timeout(RETRY_EVERY, probe.repeat.notified()).await.ok();
+            }
+        }
+    }
+
+    /// Named like a commit, so that it meets the rules and the faults that commits meet.
+    fn probe_name(&self) -> String {
+        DataFolder::of(&format!("probe-{}", self.settings.own_journal)).commit(0, 1)
+    }
+
+    /// Returns whether a write as large as a block arrives.
+    pub(crate) async fn probe_upload(&self) -> bool {
+        let (name, bytes) = (self.probe_name(), self.sizes.block_bytes);
+        let zeros = vec![0; usize::try_from(bytes).unwrap_or_default()];
+        // Encrypted, so that nothing on the way can compress it.
+        let object = self.keys().encrypt(&name, &zeros).unwrap_or_default();
+        drop(zeros);
+        let size_problem = &self.upload_probe.size_problem;
+        let Err(failure) = self.client.try_overwrite(&name, object).await else {
+            *size_problem.lock() = None;
+            return true;
+        };
+        // In an outage, the size isn't to blame.
+        if self
+            .client
+            .try_overwrite(&name, random_id().into())
+            .await
+            .is_ok()
+        {
+            let problem = format!(
+                "a write of {bytes} bytes fails although small ones work, so checkpoints and large events will fail: {failure}"
+            );
+            if size_problem.lock().replace(problem.clone()).is_none() {
+                warn!(problem, "a trial upload to the store has failed");
+            }
+        }
+        false
+    }
+
+    /// A failure becomes the client's problem.
+    pub(crate) async fn delete_probe(&self) -> bool {
+        let name = self.probe_name();
+        self.client.delete(&name, std::slice::from_ref(&name)).await
     }
 }

@@ -12,14 +12,71 @@ use futures::future::try_join_all;
 use crate::{
     cache::Area,
     client::Written,
-    context::{PARALLEL_REQUESTS, TRANSFER_BYTES, blocking},
-    format::{Checkpoint, CheckpointId, FileChange},
+    context::{Context, PARALLEL_REQUESTS, TRANSFER_BYTES, blocking},
+    format::{Checkpoint, CheckpointId, DataFolder, FileChange, PlacedBlock},
     head::Head,
+    objects::Listed,
     volume::{Fault, Volume},
 };
 
 /// Size for which the download of a checkpoint gets time: that of some 25,000 blocks.
 const CHECKPOINT_BYTES: u64 = 4 << 20;
+
+impl Context {
+    /// Reads an object of about `bytes` that must exist. It is still encrypted.
+    pub(crate) async fn download(&self, name: &str, bytes: u64) -> Result<Bytes, Fault> {
+        let object = self.client.get(name, bytes).await;
+        let object = object.ok_or_else(|| Fault::Damaged(format!("{name} is missing")))?;
+        Ok(object.bytes)
+    }
+
+    pub(crate) async fn download_checkpoint(
+        &self,
+        data: &DataFolder,
+        id: &CheckpointId,
+    ) -> Result<Checkpoint, Fault> {
+        let name = data.checkpoint(id);
+        let object = self.download(&name, CHECKPOINT_BYTES).await?;
+        let json = self.keys().decrypt(&name, object);
+        serde_json::from_slice(&json.map_err(Fault::Damaged)?)
+            .map_err(|error| Fault::Damaged(format!("{name} isn't a checkpoint: {error}")))
+    }
+
+    /// Returns whether the store has an object of the block's size. A listing may lag, so only a read denies that.
+    pub(crate) async fn has_block(
+        &self,
+        name: &str,
+        placed: &PlacedBlock,
+        listed_sizes: &BTreeMap<&str, u64>,
+    ) -> bool {
+        let bytes = placed.object_bytes();
+        if listed_sizes.get(name) == Some(&bytes) {
+            return true;
+        }
+        let _memory = self.reserve(bytes).await;
+        let found = self.client.get(name, bytes).await;
+        found.is_some_and(|it| it.bytes.len() as u64 == bytes)
+    }
+}
+
+/// Fails if the store has objects that the head can't have led to. A restore would ignore them, and then delete them.
+///
+/// No holder commits before the head names a checkpoint of its epoch, and a journal's first checkpoint has no blocks.
+pub(crate) fn check_head_is_current(
+    head: &Head,
+    data: &DataFolder,
+    listed: &[Listed],
+) -> Result<(), Fault> {
+    let is_newer = |object: &&Listed| match (data.parse(&object.name), &head.checkpoint) {
+        (Some((epoch, Some(_))), Some(checkpoint)) => epoch > checkpoint.epoch,
+        (Some((_, commit)), None) => commit.is_some() || object.name.contains("/block-"),
+        _ => false,
+    };
+    listed.iter().find(is_newer).map_or(Ok(()), |object| {
+        let name = &object.name;
+        Err(Fault::Damaged(format!("its head is older than {name}")))
+    })
+}
 
 impl Volume {
     /// Makes the cache have the journal's files as of a checkpoint, and returns the number of its commit. The blocks
@@ -29,7 +86,7 @@ impl Volume {
         id: Option<&CheckpointId>,
     ) -> Result<u64, Fault> {
         let checkpoint = match id {
-            Some(id) => self.download_checkpoint(id).await?,
+            Some(id) => self.context.download_checkpoint(&self.data, id).await?,
             None => Checkpoint::default(),
         };
         let mut blocks = Vec::new();
@@ -48,10 +105,14 @@ impl Volume {
 
     /// Restores all that earlier holders have committed, and makes sure that they commit nothing more.
     pub(crate) async fn restore(self: &Arc<Self>, head: &Head) -> Result<(), Fault> {
+        let listed = self.context.client.list(self.data.name()).await;
+        check_head_is_current(head, &self.data, &listed)?;
         let commit = self.load_checkpoint(head.checkpoint.as_ref()).await?;
-        // No holder commits before the head names a checkpoint of its epoch, so no other epoch can have commits.
         if let Some(CheckpointId { epoch, .. }) = head.checkpoint {
-            let next = self.replay_known(epoch, commit + 1, head.commit).await?;
+            let sizes = self.data.commit_sizes(epoch, &listed);
+            let next = self
+                .replay_known(epoch, &sizes, commit + 1, head.commit)
+                .await?;
             if !planted!(NoSeal) {
                 self.seal(epoch, next).await?;
             }
@@ -60,26 +121,14 @@ impl Volume {
         Ok(())
     }
 
-    async fn download_checkpoint(&self, id: &CheckpointId) -> Result<Checkpoint, Fault> {
-        let name = self.data.checkpoint(id);
-        let object = self.download(&name, CHECKPOINT_BYTES).await?;
-        let json = self.context.keys().decrypt(&name, object);
-        serde_json::from_slice(&json.map_err(Fault::Damaged)?)
-            .map_err(|error| Fault::Damaged(format!("{name} isn't a checkpoint: {error}")))
-    }
-
     /// Applies the commits from `next` on that are listed, or that the head knows of. Returns the number behind them.
     async fn replay_known(
         self: &Arc<Self>,
         epoch: u64,
+        sizes: &BTreeMap<u64, u64>,
         mut next: u64,
         last_in_head: u64,
     ) -> Result<u64, Fault> {
-        let listed = self.context.client.list(&self.data.epoch(epoch)).await;
-        let commits = listed.iter().filter(|object| object.bytes > 0);
-        let sizes: BTreeMap<u64, u64> = commits
-            .filter_map(|object| Some((self.data.parse(&object.name)?.1?, object.bytes)))
-            .collect();
         let last_listed = sizes.keys().next_back().copied();
         let last = last_in_head.max(last_listed.unwrap_or(0));
         while next <= last {
@@ -92,7 +141,7 @@ impl Volume {
                 let bytes = sizes.get(&next).copied().unwrap_or(0);
                 let name = self.data.commit(epoch, next);
                 downloads.push(async move {
-                    let object = self.download(&name, bytes).await?;
+                    let object = self.context.download(&name, bytes).await?;
                     Ok::<_, Fault>((name, object))
                 });
                 (next, total_bytes) = (next + 1, total_bytes + bytes);
@@ -178,6 +227,9 @@ impl Volume {
     }
 }
 
-fn decode<'a>(name: &str, commit: &'a [u8]) -> Result<Vec<(&'a str, FileChange<'a>)>, Fault> {
+pub(crate) fn decode<'a>(
+    name: &str,
+    commit: &'a [u8],
+) -> Result<Vec<(&'a str, FileChange<'a>)>, Fault> {
     FileChange::decode_all(commit).ok_or_else(|| Fault::Damaged(format!("{name} isn't a commit")))
 }

@@ -9,6 +9,9 @@ pub struct StartError(pub(crate) String);
 pub struct Status {
     /// Why this gateway can't use the store, and what to do about it.
     pub problem: Option<String>,
+    /// What works today, but needs a person's attention.
+    pub warnings: Vec<String>,
+    pub set_aside: Vec<SetAsideCache>,
     /// One for each head, by name.
     pub journals: Vec<JournalStatus>,
 }
@@ -22,8 +25,18 @@ pub struct JournalStatus {
     /// Number of events that aren't finished. Of another gateway's journal it is as old as the head.
     pub waiting: u64,
     pub state: JournalState,
-    /// Why this gateway doesn't serve a journal that nobody serves.
+    /// Why this gateway doesn't serve a journal that nobody serves, or what is wrong with one that is served.
     pub problem: Option<String>,
+}
+
+/// A cache that may be the only good copy of its journal. It stays until a person removes it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SetAsideCache {
+    /// Name of its folder in `set-aside`: the journal's, a dot, and the Unix time in milliseconds.
+    pub name: String,
+    pub bytes: u64,
+    /// What was wrong with the store's copy.
+    pub reason: String,
 }
 
 base::with_names! {

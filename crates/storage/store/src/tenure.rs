@@ -1,5 +1,6 @@
 //! Runs one gateway's time with one journal: the takeover, the restore, the serving, and the close.
 
+mod handover;
 mod renewal;
 
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
@@ -19,7 +20,7 @@ use crate::{
     checkpoint::Uploaded,
     context::{Context, blocking, random_id},
     disk::StoredDisk,
-    format::{head_name, wanted_name},
+    format::head_name,
     head::{Head, Phase},
     objects::Object,
     volume::{Fault, Volume},
@@ -32,8 +33,9 @@ const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 /// Time for a last write of the head. Without that write, the others wait for 10 s of silence.
 const LAST_WRITE_WITHIN: Duration = Duration::from_secs(2);
 
-/// Interval at which an adopter looks whether the journal's gateway wants it back. Senders wait there meanwhile.
-const WANTED_POLL: Duration = Duration::from_millis(500);
+/// Interval at which a journal that writes no checkpoint looks for missing objects, and that while it has trouble.
+const UPKEEP_EVERY: Duration = Duration::from_mins(10);
+const UPKEEP_IN_TROUBLE_EVERY: Duration = Duration::from_mins(1);
 
 /// Longest time from the request to release a journal until its tenure has ended.
 pub(crate) const RELEASE_WITHIN: Duration = CLOSE_WITHIN
@@ -50,6 +52,8 @@ pub(crate) struct Tenure {
     written: watch::Sender<Option<Head>>,
     wishes: watch::Sender<Wishes>,
     running: Mutex<Option<Arc<dyn RunningJournal>>>,
+    /// Name of a block that is missing from the store and from the cache.
+    lost_block: Mutex<Option<String>>,
 }
 
 /// Aborts a volume if its tenure is dropped, so that no thread waits for a commit for ever.
@@ -71,6 +75,7 @@ impl Tenure {
             written: watch::Sender::default(),
             wishes: watch::Sender::default(),
             running: Mutex::default(),
+            lost_block: Mutex::default(),
         })
     }
 
@@ -82,12 +87,22 @@ impl Tenure {
         self.running.lock().clone()
     }
 
+    pub(crate) fn problem(&self) -> Option<String> {
+        let name = self.lost_block.lock().clone()?;
+        Some(format!(
+            "{name} is missing from the store and from the cache. Put a copy back, and check that no lifecycle rule deletes objects"
+        ))
+    }
+
     fn is_own(&self) -> bool {
         self.name == self.context.settings.own_journal
     }
 
     /// Takes the journal if its head still is `found`, or creates it, and serves it. Returns why that has ended.
     pub(crate) async fn run(self: &Arc<Self>, found: Option<(Head, Object)>) -> Fault {
+        if let Err(fault) = self.context.protect_cache(&self.name, &self.release).await {
+            return fault;
+        }
         let gives_up = async {
             self.release.cancelled().await;
             sleep(LAST_WRITE_WITHIN).await;
@@ -155,7 +170,7 @@ impl Tenure {
 
     /// Restores and opens the journal, and closes it again. Returns the phase in which to hand it over, if any.
     async fn serve(self: &Arc<Self>, volume: &Arc<Volume>, head: &Head) -> Option<Phase> {
-        let mut asked = pin!(self.asked_to_hand_over(head.epoch));
+        let mut asked = pin!(self.asked_to_hand_over(volume));
         let prepared = tokio::select! {
             biased;
             phase = &mut asked => return Some(phase),
@@ -209,6 +224,7 @@ impl Tenure {
         // A successor looks for commits only in the epoch of the head's checkpoint.
         if !planted!(ServeBeforeCheckpoint) {
             self.publish(&first).await;
+            volume.mark_as_held().await?;
         }
         let checkpoints = Arc::clone(self).run_checkpoints(Arc::clone(volume), first);
         self.spawn_for(volume, "store checkpoints", checkpoints);
@@ -243,15 +259,40 @@ impl Tenure {
         mut current: Uploaded,
     ) -> Result<Infallible, Fault> {
         loop {
-            if !planted!(ServeBeforeCheckpoint) {
-                volume.delete_replaced(&current).await;
+            if planted!(ServeBeforeCheckpoint) {
+                volume.wait_until_checkpoint_is_due().await;
+            } else {
+                self.keep_up_until_checkpoint_is_due(&volume, &current)
+                    .await?;
             }
-            volume.wait_until_checkpoint_is_due().await;
             current = volume.upload_checkpoint().await?;
             if planted!(CleanBeforePublish) {
-                volume.delete_replaced(&current).await;
+                volume.keep_up(&current).await?;
             }
             self.publish(&current).await;
+        }
+    }
+
+    async fn keep_up_until_checkpoint_is_due(
+        &self,
+        volume: &Arc<Volume>,
+        current: &Uploaded,
+    ) -> Result<(), Fault> {
+        loop {
+            let undone = volume.keep_up(current).await?;
+            let pause = if undone.lost_block.is_some() || undone.has_failed_deletion {
+                UPKEEP_IN_TROUBLE_EVERY
+            } else {
+                UPKEEP_EVERY
+            };
+            let previous = std::mem::replace(&mut *self.lost_block.lock(), undone.lost_block);
+            if let (None, Some(problem)) = (previous, self.problem()) {
+                warn!(journal = self.name, problem, "a stored journal is damaged");
+            }
+            let due = timeout(pause, volume.wait_until_checkpoint_is_due());
+            if undone.needs_checkpoint || due.await.is_ok() {
+                return Ok(());
+            }
         }
     }
 
@@ -268,28 +309,6 @@ impl Tenure {
             let Err(fault) = volume.unless_aborted(work).await;
             volume.abort(fault);
         });
-    }
-
-    /// Waits until this gateway stops, or the gateway whose journal it has adopted wants that back.
-    async fn asked_to_hand_over(&self, epoch: u64) -> Phase {
-        let wanted = async {
-            if self.is_own() || planted!(NeverHandBack) {
-                return std::future::pending().await;
-            }
-            let (name, epoch) = (wanted_name(&self.name), epoch.to_string());
-            loop {
-                sleep(WANTED_POLL).await;
-                let wanted = self.context.client.try_get(&name).await;
-                if matches!(wanted, Ok(Some(wanted)) if wanted.bytes == epoch) {
-                    return;
-                }
-            }
-        };
-        tokio::select! {
-            biased;
-            () = self.release.cancelled() => Phase::Released,
-            () = wanted => Phase::Returned,
-        }
     }
 
     /// Returns the true reason for a fault. Objects are also missing when a successor has cleaned up.

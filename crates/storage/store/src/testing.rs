@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 
 use crate::{
-    Bucket, HeldJournal, Host, Keeper, Settings,
+    Bucket, HeldJournal, Host, Keeper, SetAsideCache, Settings,
     cache::{Area, Caches},
     context::Sizes,
     head::DiskSpace,
@@ -58,11 +58,12 @@ impl MemoryStore {
     /// Returns the bucket as a gateway behind `network` sees it, whose key file has `keys`.
     pub fn connect(&self, network: Arc<dyn Network>, keys: &str) -> Result<Bucket, String> {
         let objects = self.objects();
-        Ok(Bucket {
-            url: "s3://memory/fleet".to_owned(),
-            objects: Arc::new(Connection { objects, network }),
-            keys: Arc::new(Keys::parse(keys)?),
-        })
+        let connection = Arc::new(Connection { objects, network });
+        Ok(Bucket::of(
+            "s3://memory/fleet",
+            connection,
+            Keys::parse(keys)?,
+        ))
     }
 }
 
@@ -113,7 +114,7 @@ impl Objects for Connection {
     }
 }
 
-/// The caches of one gateway, by journal and area.
+/// The caches of one gateway, by journal and area. One that is set aside is kept under `NEW-NAME REASON`.
 #[derive(Default)]
 pub struct MemoryCaches(pub(crate) Mutex<BTreeMap<(String, &'static str), SimDisk>>);
 
@@ -124,6 +125,13 @@ impl fmt::Debug for MemoryCaches {
 }
 
 impl MemoryCaches {
+    #[cfg(test)]
+    pub(crate) fn after_kill(&self) -> Self {
+        let disks = self.0.lock();
+        let forked = disks.iter().map(|(key, disk)| (key.clone(), disk.fork()));
+        Self(Mutex::new(forked.collect()))
+    }
+
     /// Returns what a power cut leaves of the caches.
     #[must_use]
     pub fn after_power_cut(&self) -> Self {
@@ -151,6 +159,32 @@ impl Caches for MemoryCaches {
     fn remove(&self, journal: &str) -> io::Result<()> {
         self.0.lock().retain(|(name, _), _| name != journal);
         Ok(())
+    }
+
+    fn set_aside(&self, journal: &str, new_name: &str, reason: &str) -> io::Result<()> {
+        let mut disks = self.0.lock();
+        for area in Area::ALL.map(Area::name) {
+            if let Some(disk) = disks.remove(&(journal.to_owned(), area)) {
+                disks.insert((format!("{new_name} {reason}"), area), disk);
+            }
+        }
+        Ok(())
+    }
+
+    fn list_set_aside(&self) -> Vec<SetAsideCache> {
+        let disks = self.0.lock();
+        let journals = disks
+            .iter()
+            .filter(|((_, area), _)| *area == Area::Journal.name());
+        let describe = |((key, _), disk): (&(String, &str), &SimDisk)| {
+            let (name, reason) = key.split_once(' ')?;
+            Some(SetAsideCache {
+                name: name.to_owned(),
+                bytes: disk.files().iter().map(|(_, len)| *len as u64).sum(),
+                reason: reason.to_owned(),
+            })
+        };
+        journals.filter_map(describe).collect()
     }
 
     fn space_for(&self, _: &str) -> io::Result<DiskSpace> {

@@ -1,8 +1,12 @@
 //! Tests the crate on a store in memory. The simulation can plant mistakes in the code, which `planted!` asks for.
 
+mod connections;
+mod damage;
 mod fleet;
 mod formats;
+mod identities;
 mod messages;
+mod mock;
 mod network;
 mod scenes;
 mod simulation;
@@ -38,6 +42,14 @@ base::with_names! {
         TakeBackAtOnce,
         NeverHandBack,
         AnybodyTakesReturned,
+        FailedReadRestartsSilence,
+        StuckHolderKeeps,
+        StuckOwnerTakesBack,
+        OfferWithoutProbe,
+        LaggingHeadMeansOlder,
+        NeverUploadsAgain,
+        TrimsWithoutInspection,
+        LaterEpochMeansNewer,
     }
 }
 

@@ -18,12 +18,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     Lease,
-    cache::Area,
+    cache::{Area, LOCK_FILE},
     commits::Backlog,
     context::{Context, blocking},
     file::Layout,
     format::{DataFolder, FileChange, StoredFile},
     head::Head,
+    mark::{MARK_FILE, Mark, Position},
 };
 
 /// Why a volume takes no more changes.
@@ -94,7 +95,10 @@ pub(crate) struct Volume {
     pub(crate) data: DataFolder,
     pub(crate) epoch: u64,
     pub(crate) lease: Lease,
-    journal_cache: Arc<dyn Disk>,
+    /// Where this epoch begins, and the open mark once the cache is this epoch's.
+    pub(crate) start: Position,
+    pub(crate) mark: OnceLock<Arc<dyn DiskFile>>,
+    pub(crate) journal_cache: Arc<dyn Disk>,
     history_cache: Arc<dyn Disk>,
     /// Held while a path is looked up or changed, so that `files` and the cache agree.
     directory: Mutex<()>,
@@ -138,6 +142,13 @@ impl Volume {
             data: DataFolder::of(&head.id),
             epoch: head.epoch,
             lease,
+            start: Position {
+                journal_id: head.id.clone(),
+                epoch: head.epoch,
+                incarnation: head.incarnation.clone(),
+                commit: 0,
+            },
+            mark: OnceLock::new(),
             journal_cache,
             history_cache,
             directory: Mutex::default(),
@@ -214,12 +225,15 @@ impl Volume {
     }
 
     /// Begins with the files of a checkpoint, all blocks unchecked. The cache's other files and bytes are deleted:
-    /// they may never have been committed.
+    /// they may never have been committed. [`Context::protect_cache`] must have come first.
     pub(crate) fn lay_out(&self, files: &BTreeMap<String, StoredFile>) -> Result<(), Fault> {
         let _entered = self.enter()?;
+        Mark::Copy.write_to(self.cache(Area::Journal))?;
         for area in Area::ALL {
             for name in self.cache(area).list()? {
-                if name != "lock" && !files.contains_key(&area.path(&name)) {
+                if ![LOCK_FILE, MARK_FILE].contains(&name.as_str())
+                    && !files.contains_key(&area.path(&name))
+                {
                     self.cache(area).remove(&name)?;
                 }
             }

@@ -6,38 +6,81 @@ use super::Finding;
 use crate::journals::{Asked, Lists};
 use ops::admin::journals::{JournalState, StoreStatus};
 
-/// Judges the answers to `GET /journals` of the gateways with a store, each with the gateway's name.
-pub(super) fn check(answers: Vec<(&str, Result<Bytes, String>)>, asked: Asked) -> Vec<Finding> {
-    let (mut findings, mut lists) = (Vec::new(), Vec::new());
+/// Judges the answers to `GET /journals` of the gateways with a store, each with the gateway's name. Returns findings
+/// and notes.
+pub(super) fn check(
+    answers: Vec<(&str, Result<Bytes, String>)>,
+    asked: Asked,
+) -> (Vec<Finding>, Vec<String>) {
+    let (mut findings, mut notes, mut lists) = (Vec::new(), Vec::new(), Vec::new());
     for (gateway, answer) in answers {
         let parse = |body: Bytes| serde_json::from_slice(&body).map_err(|it| it.to_string());
         let list: Result<StoreStatus, _> = answer.and_then(parse);
-        let complaint = match &list {
-            Ok(list) => list.problem.as_ref().map(|it| ("can't use the store", it)),
-            Err(why) => Some(("doesn't list its journals", why)),
+        let complaints = match &list {
+            Ok(list) => complaints(list),
+            Err(why) => vec![format!("doesn't list its journals: {why}")],
         };
-        if let Some((what, why)) = complaint {
-            findings.push(Finding::failed(format!("gateway {gateway} {what}: {why}")));
-        }
-        for journal in list.iter().flat_map(|list| &list.journals) {
-            let is_served = matches!(journal.state, JournalState::Own | JournalState::Adopted);
-            if let Some(why) = journal.problem.as_ref().filter(|_| is_served) {
-                let name = &journal.name;
-                let text = format!("gateway {gateway} serves journal {name}, but {why}");
-                findings.push(Finding::failed(text));
-            }
-        }
+        let complaints = complaints.iter();
+        findings.extend(complaints.map(|it| Finding::failed(format!("gateway {gateway} {it}"))));
+        let warnings = list.iter().flat_map(|list| &list.warnings);
+        notes.extend(warnings.map(|it| format!("gateway {gateway}: {it}")));
         lists.push(list.ok());
     }
     let lists = Lists(lists);
-    let unserved = lists.unserved(asked);
-    let count = lists.names().len();
-    if unserved.is_empty() && count > 0 {
-        let text = format!("all {count} journals in the store are served");
+    let (names, expected) = (lists.names(), lists.expected(asked).collect());
+    let left_out: Vec<_> = names.difference(&expected).copied().collect();
+    if !left_out.is_empty() {
+        notes.push(format!(
+            "only the heads of these journals were checked, because --metrics-url doesn't name their holders: {}",
+            left_out.join(", ")
+        ));
+    }
+    findings.extend(lists.unserved(asked).into_iter().map(Finding::failed));
+    if findings.is_empty() && !names.is_empty() {
+        let text = format!("all {} journals in the store are served", names.len());
         findings.push(Finding::passed(text));
     }
-    findings.extend(unserved.into_iter().map(Finding::failed));
-    findings
+    (findings, notes)
+}
+
+/// Returns what is wrong with one gateway, as sentences without their subject.
+fn complaints(status: &StoreStatus) -> Vec<String> {
+    let has_own = status
+        .journals
+        .iter()
+        .any(|it| it.state == JournalState::Own);
+    let of_store = match (&status.problem, status.available) {
+        (Some(why), false) => Some(format!("can't use the store: {why}")),
+        (Some(why), true) => Some(format!("has trouble with the store: {why}")),
+        (None, false) if has_own => Some(
+            "can't use the store: its journal takes no events, because a write is overdue, or cores haven't found it yet".to_owned(),
+        ),
+        (None, _) => None,
+    };
+    let of_journals = status.journals.iter().filter_map(|journal| {
+        let (name, why) = (&journal.name, journal.problem.as_ref()?);
+        match journal.state {
+            JournalState::Own | JournalState::Adopted => {
+                Some(format!("serves journal {name}, but {why}"))
+            }
+            JournalState::Elsewhere => Some(format!(
+                "sees that journal {name} is held by {}, but {why}",
+                journal.holder
+            )),
+            JournalState::Restoring | JournalState::Unserved | _ => None,
+        }
+    });
+    let of_caches = status.set_aside.iter().map(|cache| {
+        format!(
+            "has set the cache {} aside, which may be the only copy of accepted events: {}. Follow the runbook ZenFabricCacheSetAside before you remove it",
+            cache.name, cache.reason
+        )
+    });
+    of_store
+        .into_iter()
+        .chain(of_journals)
+        .chain(of_caches)
+        .collect()
 }
 
 #[cfg(test)]
@@ -47,21 +90,24 @@ mod tests {
     use super::*;
 
     /// Returns the list of a gateway, from the state and the epoch of the journals `a` and `b`.
-    fn list(problem: Option<&str>, journals: [(&str, u64); 2]) -> Result<Bytes, String> {
+    fn list(journals: [(&str, u64); 2]) -> Result<Bytes, String> {
         let entry = |(name, (state, epoch))| json!({ "name": name, "holder": "gw", "epoch": epoch, "waiting": 0, "state": state });
         let journals = Vec::from_iter(["a", "b"].into_iter().zip(journals).map(entry));
-        let list = json!({ "available": true, "problem": problem, "localWaiting": 0, "journals": journals });
+        let list = json!({ "available": true, "localWaiting": 0, "journals": journals });
         Ok(list.to_string().into())
     }
 
     #[test]
     fn each_journal_needs_a_gateway_that_serves_it() {
         let served = [Finding::passed("all 2 journals in the store are served")];
-        let first = || ("a", list(None, [("Own", 1), ("Elsewhere", 2)]));
-        let second = |state, epoch| ("b", list(None, [("Elsewhere", 1), (state, epoch)]));
-        assert_eq!(check(vec![first(), second("Own", 2)], Asked::All), served);
-        assert_eq!(check(vec![first()], Asked::Some), served);
-        assert_eq!(check(Vec::new(), Asked::All), []);
+        let first = || ("a", list([("Own", 1), ("Elsewhere", 2)]));
+        let second = |state, epoch| ("b", list([("Elsewhere", 1), (state, epoch)]));
+        let (findings, notes) = check(vec![first(), second("Own", 2)], Asked::All);
+        assert_eq!((&findings[..], notes.len()), (&served[..], 0));
+        let (findings, notes) = check(vec![first()], Asked::Some);
+        assert_eq!(findings, served);
+        assert!(notes[0].ends_with("doesn't name their holders: b"));
+        assert_eq!(check(Vec::new(), Asked::All).0, []);
         for (answers, asked) in [
             (vec![first()], Asked::All),
             (vec![first(), second("Restoring", 2)], Asked::Some),
@@ -69,7 +115,7 @@ mod tests {
             // It hasn't noticed that it was replaced.
             (vec![first(), second("Own", 1)], Asked::All),
         ] {
-            let [Finding { ok, text }] = &check(answers, asked)[..] else {
+            let [Finding { ok, text }] = &check(answers, asked).0[..] else {
                 panic!("not one finding");
             };
             assert!(!ok && text.starts_with("journal b is not served: "));
@@ -77,10 +123,31 @@ mod tests {
     }
 
     #[test]
-    fn a_gateway_without_the_store_is_named() {
-        let answer = list(Some("no answer"), [("Own", 1), ("Adopted", 2)]);
-        let findings = check(vec![("gw", answer)], Asked::All);
-        let expected = Finding::failed("gateway gw can't use the store: no answer");
-        assert_eq!(findings[0], expected);
+    fn a_gateway_with_trouble_fails_the_check_alone() {
+        let cache = json!({ "name": "a.17", "bytes": 9, "reason": "data/x is missing" });
+        for (change, words) in [
+            (
+                json!({ "available": false, "problem": "no answer" }),
+                "gw can't use the store: no answer",
+            ),
+            (
+                json!({ "problem": "cannot delete" }),
+                "gw has trouble with the store: cannot delete",
+            ),
+            (json!({ "available": false }), "a write is overdue"),
+            (json!({ "setAside": [cache] }), "cache a.17 aside"),
+        ] {
+            let well = list([("Own", 1), ("Adopted", 2)]).unwrap();
+            let mut status: serde_json::Map<_, _> = serde_json::from_slice(&well).unwrap();
+            status.extend(change.as_object().unwrap().clone());
+            status.insert("warnings".to_owned(), json!(["AWS_X isn't used"]));
+            let answer = Ok(json!(status).to_string().into());
+            let (findings, notes) = check(vec![("gw", answer)], Asked::All);
+            assert!(
+                matches!(&findings[..], [it] if !it.ok && it.text.contains(words)),
+                "{findings:?}"
+            );
+            assert_eq!(notes, ["gateway gw: AWS_X isn't used"]);
+        }
     }
 }

@@ -77,6 +77,7 @@ async fn forward(
 /// Leaves only who serves which journal. The counts are of all namespaces, and a problem may name the bucket.
 fn for_teams(mut status: StoreStatus) -> StoreStatus {
     (status.local_waiting, status.problem) = (0, None);
+    (status.warnings, status.set_aside) = (Vec::new(), Vec::new());
     for journal in &mut status.journals {
         (journal.waiting, journal.problem) = (0, None);
     }
@@ -94,7 +95,7 @@ mod tests {
 
     fn status() -> StoreStatus {
         let journal = json!({ "name": "gw-0", "holder": "gw-1", "epoch": 2, "waiting": 7, "state": "Adopted", "problem": "s3://bucket" });
-        let status = json!({ "available": true, "problem": "s3://bucket", "localWaiting": 7, "journals": [journal] });
+        let status = json!({ "available": true, "problem": "s3://bucket", "warnings": ["AWS_X"], "setAside": [{ "name": "gw-0.1", "bytes": 1, "reason": "data/1" }], "localWaiting": 7, "journals": [journal] });
         serde_json::from_value(status).unwrap()
     }
 

@@ -83,10 +83,16 @@ const drawJournal = journal => {
 };
 
 /** @param {Store} store */
-const drawStore = ({ journals, localWaiting }) => {
+const drawStore = ({ journals, localWaiting, problem, warnings = [], setAside = [] }) => {
   const local = `The local journal of this gateway, which is only on its disk, has ${count(localWaiting, 'waiting event')}.`;
   const head = listHead(['State', 'Stored journal', 'Gateway'], 'wide');
-  return styled('div', 'card', head, ...journals.map(drawJournal), styled('p', 'foot', local));
+  const notes = [
+    ...(problem ? [`Problem: ${problem}`] : []),
+    ...setAside.map(({ name, reason }) => `The cache ${name} is set aside, and may be the only copy: ${reason}`),
+    ...warnings.map(warning => `Warning: ${warning}`),
+    local,
+  ];
+  return styled('div', 'card', head, ...journals.map(drawJournal), ...notes.map(note => styled('p', 'foot', note)));
 };
 
 /** @param {Fleet} fleet */

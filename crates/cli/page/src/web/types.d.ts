@@ -282,6 +282,8 @@ export interface StoredJournal {
 export interface Store {
   available: boolean;
   problem?: string;
+  warnings?: string[];
+  setAside?: { name: string; bytes: number; reason: string }[];
   localWaiting: number;
   journals: StoredJournal[];
 }

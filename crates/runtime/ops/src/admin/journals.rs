@@ -38,10 +38,37 @@ pub struct StoreStatus {
     /// Why the gateway can't use the store.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub problem: Option<String>,
+    /// What works today, but needs a person's attention, such as a variable that has no effect.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub warnings: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub set_aside: Vec<SetAsideCache>,
     /// Events that wait in the gateway's local journal. They are lost with its disk.
     pub local_waiting: u64,
     /// Every journal in the store, whoever serves it.
     pub journals: Vec<JournalStatus>,
+}
+
+/// A cache on the gateway's volume that may be the only good copy of its journal. It stays until a person removes it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SetAsideCache {
+    /// Name of its folder below `set-aside` in the data directory.
+    pub name: String,
+    pub bytes: u64,
+    /// What was wrong with the store's copy.
+    pub reason: String,
+}
+
+impl SetAsideCache {
+    #[must_use]
+    pub const fn new(name: String, bytes: u64, reason: String) -> Self {
+        Self {
+            name,
+            bytes,
+            reason,
+        }
+    }
 }
 
 /// One stored journal, as one gateway sees it.

@@ -2,15 +2,16 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt as _;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::{Journal, REST, Shared, Sighting};
 use crate::{
     Lease,
-    context::blocking,
-    format::wanted_name,
+    format::{offer_text, wanted_name},
     head::{Head, SILENCE, Step, Watch},
+    inspection::Verdict,
     objects::Object,
     tenure::Tenure,
     volume::{Fault, Volume},
@@ -41,9 +42,9 @@ impl Shared {
     }
 
     async fn end_tenure(&self, name: &str, tenure: &Tenure, fault: Fault) {
-        // Another gateway was faster, or this one stops.
+        // Another gateway was faster, this one stops, or the cache is in the way.
         let Some(head) = tenure.head() else {
-            return;
+            return self.note_fault(name, fault).await;
         };
         let epoch = head.epoch;
         if fault == Fault::Closed {
@@ -82,11 +83,12 @@ impl Shared {
         }
         if matches!(fault, Fault::Cache(_)) {
             // After a failed sync, a block can pass its check from memory, and be wrong on the disk.
-            self.delete_cache(name).await;
+            (self.context.discard_cache(name, &self.context.leaving)).await;
         }
         let mut view = self.view.lock();
         let journal = view.journals.entry(name.to_owned()).or_default();
         (journal.rests_until, journal.prefetched) = (Some(self.context.now() + REST), None);
+        journal.has_damaged_data = matches!(fault, Fault::Damaged(_));
         journal.note_problem(name, fault.to_string());
     }
 
@@ -135,6 +137,10 @@ impl Shared {
         head: &Head,
         stop: &CancellationToken,
     ) -> Result<(), Fault> {
+        // The takeover needs that copy, and no longer inspects a cache that was trimmed.
+        if self.context.protect_cache(name, stop).await? != Verdict::Replaceable {
+            return Ok(());
+        }
         let no_lease = Lease::new(self.context.pulse.clone());
         let volume = Volume::open(&self.context, name, head, no_lease).await?;
         let load = volume.load_checkpoint(head.checkpoint.as_ref());
@@ -143,32 +149,48 @@ impl Shared {
         loaded.unwrap_or(Err(Fault::Closed)).map(drop)
     }
 
+    /// Tells a holder that can't commit that this gateway can, if a trial upload shows that.
+    pub(super) fn start_offer(self: &Arc<Self>, name: &str, journal: &mut Journal, head: &Head) {
+        let Some(beat) = head.stuck_at_beat.filter(|_| journal.job.is_none()) else {
+            return;
+        };
+        let (context, wanted) = (Arc::clone(&self.context), wanted_name(name));
+        let offering = async move {
+            if context.probe_upload().await || planted!(OfferWithoutProbe) {
+                context
+                    .client
+                    .overwrite(&wanted, &offer_text(beat).into())
+                    .await;
+            }
+            context.delete_probe().await;
+            tokio::time::sleep(SILENCE).await;
+        };
+        let stop = self.context.leaving.child_token();
+        let work = stop.clone().run_until_cancelled_owned(offering).map(drop);
+        self.start_job(name, journal, stop, None, work);
+    }
+
     /// Deletes the cache of a journal that another gateway has taken.
     pub(super) fn start_deletion(self: &Arc<Self>, name: &str, journal: &mut Journal) {
         if let Some(job) = &journal.job {
-            job.stop.cancel();
+            if !journal.is_deleting {
+                job.stop.cancel();
+            }
         } else if self.context.caches.exists(name) {
             journal.prefetched = None;
-            let (shared, owned_name) = (Arc::clone(self), name.to_owned());
+            let stop = self.context.leaving.child_token();
+            let (shared, owned_name, stopped) = (Arc::clone(self), name.to_owned(), stop.clone());
             let work = async move {
-                if !shared.delete_cache(&owned_name).await {
-                    let until = shared.context.now() + REST;
+                let context = &shared.context;
+                if !context.discard_cache(&owned_name, &stopped).await && !stopped.is_cancelled() {
+                    let until = context.now() + REST;
                     let mut view = shared.view.lock();
                     view.journals.entry(owned_name).or_default().rests_until = Some(until);
                 }
             };
-            self.start_job(name, journal, CancellationToken::new(), None, work);
+            self.start_job(name, journal, stop, None, work);
+            journal.is_deleting = true;
         }
-    }
-
-    /// Returns whether the cache is gone.
-    async fn delete_cache(&self, name: &str) -> bool {
-        let (caches, journal) = (Arc::clone(&self.context.caches), name.to_owned());
-        let removed = blocking(move || caches.remove(&journal)).await;
-        if let Err(error) = &removed {
-            warn!(journal = name, %error, "can't delete the cache of a stored journal");
-        }
-        removed.is_ok()
     }
 
     /// Stops the journal's current job, and runs `work` when that has ended. `work` must end soon after `stop`.
@@ -186,6 +208,7 @@ impl Shared {
             ended,
             tenure,
         });
+        journal.is_deleting = false;
         let previous = journal.job.replace(Arc::clone(&job));
         let (shared, name, work) = (Arc::clone(self), name.to_owned(), Box::pin(work));
         self.context.tasks.spawn("stored journal", async move {

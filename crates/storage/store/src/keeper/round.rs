@@ -10,10 +10,13 @@ use futures::future::join_all;
 
 use super::{Journal, Shared, Sighting, View};
 use crate::{
-    StartError,
+    Lease, StartError,
+    context::random_id,
     failure::Failure,
     format::{HEADS, head_name, is_plain_name},
-    head::{GatewayRole, Head, Step, Watch, lack_of_room, next_step, objection_to_creating},
+    head::{
+        GatewayRole, Head, RENEW_EVERY, Step, Watch, lack_of_room, next_step, objection_to_creating,
+    },
     objects::{Listed, Object},
     probe::check_conditions,
 };
@@ -47,7 +50,6 @@ impl Shared {
                 settings.own_journal
             ));
         }
-        // The first request also fetches the credentials, so it gets more time.
         let mut names = journal_names(context.client.list(HEADS).await);
         let mut listed_at = context.now();
         let mut is_probed = false;
@@ -68,6 +70,10 @@ impl Shared {
                 if let Err(refusal) = check_conditions(context).await {
                     return refusal;
                 }
+                let (probing, stop) = (Arc::clone(context), context.leaving.clone());
+                context.tasks.spawn("store probe", async move {
+                    stop.run_until_cancelled(probing.run_upload_probes()).await;
+                });
                 // The probe may have waited for the end of an outage, so the heads are read again.
                 is_probed = true;
                 continue;
@@ -76,9 +82,32 @@ impl Shared {
                 let may_create = objection.is_none() && context.now() < listed_at + 2 * LIST_EVERY;
                 self.act(&round, may_create);
             }
-            context.metrics.count_journals(&self.status().journals);
+            context.metrics.show(&self.status());
             self.pause().await;
         }
+    }
+
+    /// Writes `alive/NAME` as often as a head while the gateway's own journal is damaged.
+    pub(super) async fn renew_spare_lease(&self) -> ! {
+        let (context, own) = (&self.context, &self.context.settings.own_journal);
+        loop {
+            let began_at = context.now();
+            let is_damaged = (self.view.lock().journals.get(own)).is_some_and(Journal::is_damaged);
+            if is_damaged && !context.settings.is_retired {
+                let name = format!("alive/{own}");
+                context.client.overwrite(&name, &random_id().into()).await;
+                self.spare_lease.renew(began_at);
+            }
+            context.sleep_until(began_at + RENEW_EVERY).await;
+        }
+    }
+
+    /// Returns whether the lease of the gateway's own journal, or else its spare one, `holds`.
+    fn has_lease(&self, view: &View, holds: fn(&Lease) -> bool) -> bool {
+        let own = view.journals.get(&self.context.settings.own_journal);
+        own.and_then(Journal::tenure)
+            .is_some_and(|it| holds(&it.lease))
+            || holds(&self.spare_lease)
     }
 
     async fn pause(&self) {
@@ -107,7 +136,7 @@ impl Shared {
                 journals.entry(name.clone()).or_default();
             }
             for open in journals.values_mut().filter(|it| it.is_open()) {
-                open.problem = None;
+                (open.problem, open.has_damaged_data) = (None, false);
             }
             let unheld = journals.iter().filter(|(_, it)| it.tenure().is_none());
             unheld.map(|(name, _)| name.clone()).collect()
@@ -138,14 +167,13 @@ impl Shared {
         let (client, own) = (&self.context.client, &self.context.settings.own_journal);
         if name == own {
             let open_read = &mut self.view.lock().own_head_read;
-            open_read.get_or_insert_with(|| client.begin(0));
+            open_read.get_or_insert_with(|| client.begin(0, None));
         }
         let result = client.try_get(&head_name(name)).await;
         let (now, mut view) = (self.context.now(), self.view.lock());
         view.own_head_read
             .take_if(|_| name == own && result.is_ok());
-        let own_tenure = view.journals.get(own).and_then(Journal::tenure);
-        let is_well = name == own || own_tenure.is_some_and(|it| it.lease.is_valid());
+        let is_well = name == own || self.has_lease(&view, Lease::is_valid);
         let journal = view.journals.entry(name.to_owned()).or_default();
         if matches!(result, Ok(None))
             && let Some(Sighting { head: Ok(head), .. }) = &journal.sighting
@@ -157,10 +185,13 @@ impl Shared {
             );
         }
         let exists = result.map(|object| journal.note_read(object, now));
-        if let Some(sighting) = journal.sighting.as_mut()
-            && (exists.is_err() || !is_well)
-        {
-            sighting.watch.note_trouble();
+        if let Some(Sighting { watch, .. }) = journal.sighting.as_mut() {
+            if !is_well || (exists.is_err() && planted!(FailedReadRestartsSilence)) {
+                watch.note_trouble();
+            } else if name != own {
+                // The owner has no lease that would tell it of an outage, so only its successful reads count.
+                watch.note_attempt(now);
+            }
         }
         exists
     }
@@ -195,7 +226,11 @@ impl Shared {
 
     fn act(self: &Arc<Self>, round: &Round, may_create: bool) {
         let (context, own) = (&self.context, &self.context.settings.own_journal);
-        let local_bytes = context.host.local_bytes();
+        let set_aside: u64 = context.set_aside.lock().iter().map(|it| it.bytes).sum();
+        let local_bytes = context.host.local_bytes().saturating_add(set_aside);
+        let is_stuck = context
+            .client
+            .has_stuck_write(|name| name.contains("/commit-"));
         let mut view = self.view.lock();
         // A release sets this before it takes the lock, so it misses no job.
         if context.leaving.is_cancelled() {
@@ -205,12 +240,13 @@ impl Shared {
             let journal = view.journals.entry(own.clone()).or_default();
             self.start_tenure(own, journal, None);
         }
-        let own_tenure = view.journals.get(own).and_then(Journal::tenure);
-        let is_fresh = own_tenure.is_some_and(|it| it.lease.is_fresh());
+        let may_adopt = self.has_lease(&view, Lease::is_fresh) && !is_stuck;
         for name in &round.read {
-            let role = if name == own {
+            let role = if context.upload_probe.bars_takeovers() {
+                GatewayRole::Bystander
+            } else if name == own {
                 GatewayRole::Owner
-            } else if is_fresh || planted!(OutageCountsAsSilence) {
+            } else if may_adopt || planted!(OutageCountsAsSilence) {
                 GatewayRole::Adopter
             } else {
                 GatewayRole::Bystander
@@ -243,7 +279,7 @@ impl Shared {
             return;
         }
         if role != GatewayRole::Owner
-            && matches!(step, Step::Take | Step::Prefetch)
+            && matches!(step, Step::Take | Step::Prefetch | Step::Offer)
             && let Some(problem) = self.lack_of_room(name, &head, used)
         {
             return journal.note_problem(name, problem);
@@ -252,6 +288,7 @@ impl Shared {
             Step::Wait => {}
             Step::Take => self.start_tenure(name, journal, Some((head, object))),
             Step::Prefetch | Step::AskBack => self.start_prefetch(name, journal, head, step),
+            Step::Offer => self.start_offer(name, journal, &head),
             Step::DeleteCache => {
                 journal.problem = None;
                 self.start_deletion(name, journal);

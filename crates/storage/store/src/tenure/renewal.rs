@@ -68,6 +68,8 @@ impl Tenure {
             (head.checkpoint, head.key_ids) = (Some(checkpoint), key_ids);
             head.commit = volume.state.lock().backlog.last_commit;
         }
+        let stuck_at_beat = head.stuck_at_beat.unwrap_or(head.beat);
+        head.stuck_at_beat = self.is_stuck(volume).then_some(stuck_at_beat);
         if let Some(running) = self.running() {
             let usage = running.usage();
             (head.waiting, head.bytes) = (usage.waiting, usage.bytes);

@@ -332,7 +332,7 @@ impl RandomJournal {
     }
 
     /// Changes a file, appends an entry, and acknowledges it when it is committed.
-    async fn append(&self) -> io::Result<()> {
+    pub(super) async fn append(&self) -> io::Result<()> {
         let (store, journal) = (&self.link.store, &self.journal);
         let choice = store.below(4) as usize;
         let (path, sibling) = (OTHER_FILES[choice], OTHER_FILES[choice ^ 1]);

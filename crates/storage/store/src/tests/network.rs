@@ -34,10 +34,16 @@ pub(super) struct Weather {
     pub(super) is_full: bool,
     /// Percentage of answers that are lost, and of conditional writes that get a 409 and write nothing.
     pub(super) losses: u64,
+    /// Percentage of requests that get a 503, and have no effect.
+    pub(super) errors: u64,
     /// Some requests take seconds, some arrive long after their timeout, and some freeze their gateway.
     pub(super) is_rough: bool,
     pub(super) ignores_if_none_match: bool,
     pub(super) ignores_if_match: bool,
+    /// `ETag`s have quotes, but `If-Match` holds only without them, as on Ceph.
+    pub(super) wants_bare_etags: bool,
+    /// Writes of more bytes below `data/` get a 413.
+    pub(super) body_limit: Option<usize>,
 }
 
 pub(super) struct Store {
@@ -55,7 +61,7 @@ pub(super) struct Store {
 /// As on S3, equal bytes have an equal `ETag`.
 fn version_of(bytes: &[u8]) -> UpdateVersion {
     UpdateVersion {
-        e_tag: Some(Volume::sha256(bytes)),
+        e_tag: Some(format!("\"{}\"", Volume::sha256(bytes))),
         version: None,
     }
 }
@@ -107,12 +113,26 @@ impl Store {
     pub(super) fn names_with(&self, part: &str) -> Vec<String> {
         let all = self.list("data").into_iter().filter(|it| it.bytes > 0);
         all.map(|it| it.name)
-            .filter(|it| it.contains(part))
+            .filter(|it| it.contains(part) && !it.contains("/probe-"))
             .collect()
     }
 
     pub(super) fn remove(&self, names: &[String]) {
         at_once(self.objects.delete(names));
+    }
+
+    pub(super) fn backup(&self) -> Vec<(String, Bytes)> {
+        let all = ["data", "heads"].into_iter().flat_map(|it| self.list(it));
+        all.map(|it| (it.name.clone(), self.read(&it.name).unwrap()))
+            .collect()
+    }
+
+    pub(super) fn put_back(&self, backup: &[(String, Bytes)]) {
+        self.remove(&Vec::from_iter(self.backup().into_iter().map(|it| it.0)));
+        for (name, bytes) in backup {
+            self.write(name, bytes.clone());
+        }
+        self.heads.lock().clear();
     }
 
     pub(super) fn head(&self, journal: &str) -> Head {
@@ -126,14 +146,18 @@ impl Store {
             _ if self.below(100) < weather.losses => false,
             PutMode::Create => found.is_none() || weather.ignores_if_none_match,
             PutMode::Update(version) => {
-                found.is_some_and(|it| version_of(&it) == *version) || weather.ignores_if_match
+                let tag = found.and_then(|it| version_of(&it).e_tag);
+                let bare = tag.as_ref().map(|it| it.replace('"', ""));
+                let wanted = if weather.wants_bare_etags { bare } else { tag };
+                (wanted.is_some() && wanted == version.e_tag) || weather.ignores_if_match
             }
         };
         if !holds {
             return None;
         }
         if let Some(journal) = name.strip_prefix("heads/") {
-            let (head, now) = (Head::parse(&bytes).unwrap(), self.clock.instant());
+            let head: Head = serde_json::from_slice(&bytes).unwrap();
+            let now = self.clock.instant();
             let written = (head.clone(), now);
             if let Some((old, _)) = self.heads.lock().insert(journal.to_owned(), written) {
                 let rise = u64::from(old.incarnation != head.incarnation);
@@ -166,6 +190,8 @@ pub(super) struct Trouble {
     pub(super) cut: Option<Instant>,
     /// Requests arrive, but answers don't.
     pub(super) deaf: Option<Instant>,
+    /// Writes below `data/` hang, as with a wrong MTU.
+    pub(super) drops_data: bool,
     /// Writes of heads get a 409, once the gateway isn't deaf. Commits go on.
     pub(super) heads_refused: Option<Instant>,
 }
@@ -186,11 +212,8 @@ impl Link {
     }
 
     pub(super) fn bucket(&self, keys: &str) -> Bucket {
-        Bucket {
-            url: "s3://test/fleet/eu".to_owned(),
-            objects: Arc::new(self.clone()),
-            keys: Arc::new(Keys::parse(keys).unwrap()),
-        }
+        let keys = Keys::parse(keys).unwrap();
+        Bucket::of("s3://test/fleet/eu", Arc::new(self.clone()), keys)
     }
 
     fn has(&self, fault: impl Fn(&Trouble) -> Option<Instant>) -> bool {
@@ -229,7 +252,11 @@ impl Link {
                 return pending().await;
             }
             if weather.is_full && is_write {
-                return Err(Failure::Answer("status 507".to_owned()));
+                return Err(Failure::Passing("status 507".to_owned()));
+            }
+            if weather.errors > 0 && store.below(100) < weather.errors {
+                self.travel(weather).await;
+                return Err(Failure::Passing("status 503".to_owned()));
             }
             if weather.is_rough && store.below(1_000) < 3 {
                 let until = store.clock.instant() + store.millis(5_000, 30_000);
@@ -247,7 +274,7 @@ impl Link {
             self.travel(weather).await;
             self.awake().await;
             if self.has(|it| it.deaf) || store.below(100) < weather.losses {
-                return Err(Failure::Unreachable);
+                return Err(Failure::Passing("the answer is lost".to_owned()));
             }
             Ok(answer)
         }
@@ -257,6 +284,13 @@ impl Link {
 
 impl Objects for Link {
     fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> Request<'_, Option<UpdateVersion>> {
+        if name.starts_with("data/") && self.trouble.lock().drops_data {
+            return pending().boxed();
+        }
+        let body_limit = self.store.weather.lock().body_limit;
+        if name.starts_with("data/") && body_limit.is_some_and(|limit| bytes.len() > limit) {
+            return std::future::ready(Err(Failure::Lasting("status 413".to_owned()))).boxed();
+        }
         let is_refused = name.starts_with("heads/")
             && self.has(|it| it.heads_refused)
             && !self.has(|it| it.deaf);

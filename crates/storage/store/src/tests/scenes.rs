@@ -12,12 +12,12 @@ use super::{
 };
 use crate::{JournalState, cache::Caches as _, failure::Failure, head::Phase};
 
-fn empty() -> MemoryCaches {
+pub(super) fn empty() -> MemoryCaches {
     MemoryCaches::default()
 }
 
 /// Starts gateways, which write for 20 s and then idle.
-async fn fleet_of<const N: usize>(names: [&str; N]) -> (Fleet, [Pod; N]) {
+pub(super) async fn fleet_of<const N: usize>(names: [&str; N]) -> (Fleet, [Pod; N]) {
     let fleet = Fleet::new(1);
     let pods = names.map(|name| fleet.start(name, empty()));
     write_for(&fleet, 20).await;
@@ -25,7 +25,7 @@ async fn fleet_of<const N: usize>(names: [&str; N]) -> (Fleet, [Pod; N]) {
     (fleet, pods)
 }
 
-async fn write_for(fleet: &Fleet, seconds: u64) {
+pub(super) async fn write_for(fleet: &Fleet, seconds: u64) {
     fleet.ledger.lock().is_busy = true;
     fleet.run_for(seconds).await.unwrap();
     fleet.ledger.lock().is_busy = false;
@@ -46,7 +46,7 @@ async fn assert_refused(fleet: &Fleet, pod: &Pod, words: &str) {
     );
 }
 
-fn problem_of(pod: &Pod, journal: &str) -> String {
+pub(super) fn problem_of(pod: &Pod, journal: &str) -> String {
     let journals = pod.keeper.status().journals;
     let journal = journals.into_iter().find(|it| it.name == journal).unwrap();
     assert_eq!(journal.state, JournalState::Unserved);
@@ -343,19 +343,63 @@ async fn a_failed_sync_of_the_cache_is_followed_by_a_restore() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failed_deletion_is_a_problem_only_if_the_right_is_missing() {
+async fn a_failed_deletion_is_a_problem_if_the_right_is_missing_or_it_keeps_failing() {
     let (fleet, [pod]) = fleet_of(["g0"]).await;
     let trouble = &pod.gateway.link.trouble;
     trouble.lock().deletion = Some(|| Failure::Timeout);
-    write_for(&fleet, 20).await;
+    write_for(&fleet, 8).await;
     assert_eq!(pod.keeper.status().problem, None);
-    trouble.lock().deletion = Some(|| Failure::Credentials("status 403".to_owned()));
     write_for(&fleet, 20).await;
+    assert!(pod.keeper.status().problem.unwrap().contains("in time"));
+    trouble.lock().deletion = Some(|| Failure::Lasting("status 403".to_owned()));
+    write_for(&fleet, 8).await;
     let problem = pod.keeper.status().problem.unwrap();
-    assert!(problem.starts_with("cannot delete"), "{problem}");
+    assert!(
+        problem.starts_with("cannot delete") && problem.ends_with("403"),
+        "{problem}"
+    );
     trouble.lock().deletion = None;
     write_for(&fleet, 1).await;
     fleet.run_for(15).await.unwrap();
     assert_eq!(pod.keeper.status().problem, None);
     assert_eq!(fleet.store.names_with("/commit-"), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_wants_etags_without_quotes_works_also_after_a_restart() {
+    let fleet = Fleet::new(1);
+    fleet.store.weather.lock().wants_bare_etags = true;
+    for _ in 0..2 {
+        let pod = fleet.start("g0", empty());
+        write_for(&fleet, 20).await;
+        assert!(pod.serves("g0") && pod.keeper.status().problem.is_none());
+        pod.kill();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_limit_on_bodies_is_found_at_the_start_and_stops_nothing() {
+    let fleet = Fleet::new(1);
+    fleet.store.weather.lock().body_limit = Some(310);
+    let pod = fleet.start("g0", empty());
+    fleet.run_for(5).await.unwrap();
+    let problem = pod.keeper.status().problem.unwrap();
+    assert!(problem.contains("although small ones work") && pod.serves("g0"));
+    fleet.store.weather.lock().body_limit = None;
+    fleet.run_for(21).await.unwrap();
+    assert_eq!(pod.keeper.status().problem, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_commit_that_is_refused_stalls_as_soon_as_a_small_one() {
+    let (fleet, [pod]) = fleet_of(["g0"]).await;
+    fleet.store.weather.lock().body_limit = Some(1 << 20);
+    let running = std::sync::Arc::clone(&pod.gateway.journals.lock()["g0"]);
+    let file = running.journal.journal_disk.create("large", 0).unwrap();
+    file.write_at(0, &vec![1; 6 << 20]).unwrap();
+    timeout(Duration::from_secs(3), running.journal.commit())
+        .await
+        .unwrap_err();
+    assert!(running.journal.lease.is_valid() && !running.journal.lease.is_available());
+    assert!(pod.keeper.status().problem.unwrap().ends_with("413"));
 }

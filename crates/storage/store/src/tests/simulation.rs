@@ -19,13 +19,14 @@ const SEEDS_FOR_A_MISTAKE: u64 = 300;
 /// test prints the seeds that find them now.
 const fn first_seed(mistake: Mistake) -> u64 {
     match mistake {
-        Mistake::CommitOverwrites | Mistake::NoSeal => 2,
-        Mistake::RefusalMeansStored | Mistake::CleanSeals => 3,
-        Mistake::TakeWithoutCondition => 7,
-        Mistake::RefusalMeansSealed => 24,
-        Mistake::CleanLaterEpochs => 37,
-        Mistake::SealOverwrites => 51,
-        Mistake::CheckpointIgnoresRewrites => 73,
+        Mistake::NoSeal | Mistake::LaggingHeadMeansOlder | Mistake::AnybodyTakesReturned => 2,
+        Mistake::CommitOverwrites | Mistake::CleanSeals => 3,
+        Mistake::RefusalMeansStored => 6,
+        Mistake::TakeWithoutCondition => 10,
+        Mistake::RefusalMeansSealed => 29,
+        Mistake::CleanLaterEpochs => 35,
+        Mistake::SealOverwrites => 56,
+        Mistake::CheckpointIgnoresRewrites => 75,
         _ => 0,
     }
 }
@@ -51,7 +52,99 @@ impl History {
     }
 
     fn restart(&mut self, index: usize, caches: MemoryCaches) {
+        self.require_no_alarm(&self.pods[index]);
         self.pods[index] = self.fleet.start(NAMES[index], caches);
+    }
+
+    fn require_no_alarm(&self, pod: &Pod) {
+        let (status, store) = (pod.keeper.status(), &self.fleet.store);
+        store.require(
+            status.set_aside.is_empty(),
+            "an ordinary fault sets a cache aside",
+        );
+        store.require(
+            status.warnings.is_empty(),
+            "an object is uploaded again in vain",
+        );
+    }
+
+    /// A store that fails some requests moves no journal, and delays an adoption by seconds at most.
+    async fn throttling(&mut self) -> Verdict {
+        let takeovers = self.fleet.takeovers();
+        self.fleet.ledger.lock().is_busy = true;
+        self.set_weather(|it| it.errors = 30);
+        self.fleet.run_for(10).await?;
+        require(self.fleet.takeovers() == takeovers, "errors move a journal")?;
+        self.pods[2].kill();
+        self.fleet.run_for(20).await?;
+        require(self.is_served("g2"), "errors prevent an adoption")?;
+        self.set_weather(|it| it.errors = 0);
+        self.restart(2, self.pods[2].caches.after_power_cut());
+        self.fleet.run_for(12).await
+    }
+
+    /// A journal leaves a gateway that can't commit, but only for one that can.
+    async fn hanging_commits(&self) -> Verdict {
+        let fleet = &self.fleet;
+        let set_hanging = |pods: &[Pod], drops_data| {
+            for pod in pods {
+                pod.gateway.link.trouble.lock().drops_data = drops_data;
+            }
+        };
+        let takeovers = fleet.takeovers();
+        set_hanging(&self.pods[..1], true);
+        fleet.run_for(60).await?;
+        let is_moved = !self.pods[0].serves("g0") && self.is_served("g0");
+        require(is_moved, "a gateway that can't commit keeps its journal")?;
+        require(fleet.takeovers() == takeovers + 1, "a journal wanders")?;
+        require(
+            self.pods[0].keeper.status().problem.is_some(),
+            "a stuck gateway says nothing",
+        )?;
+        set_hanging(&self.pods, false);
+        fleet.run_for(40).await?;
+        require(
+            self.pods[0].serves("g0"),
+            "a mended gateway stays without its journal",
+        )?;
+        // The others are idle, so only a probe shows that they couldn't commit either.
+        fleet.ledger.lock().is_busy = false;
+        fleet.run_for(10).await?;
+        set_hanging(&self.pods, true);
+        let journal = std::sync::Arc::clone(&self.pods[0].gateway.journals.lock()["g0"]);
+        let appending = tokio::time::timeout(Duration::from_secs(50), journal.append());
+        require(
+            appending.await.is_err(),
+            "a journal moves although nobody can commit",
+        )?;
+        set_hanging(&self.pods, false);
+        fleet.run_for(20).await?;
+        require(fleet.takeovers() == takeovers + 2, "a journal wanders")
+    }
+
+    /// A holder replaces lost blocks, and a cache outlasts a bucket that goes back.
+    async fn damage(&mut self) -> Verdict {
+        let store = std::sync::Arc::clone(&self.fleet.store);
+        self.pods.iter().for_each(|pod| self.require_no_alarm(pod));
+        self.fleet.ledger.lock().is_busy = true;
+        let mut blocks = store.names_with("/block-");
+        let id = store.head("g1").id;
+        blocks.retain(|name| name.contains(&id));
+        store.remove(&blocks);
+        self.fleet.run_for(20).await?;
+        let is_noticed = !self.pods[1].keeper.status().warnings.is_empty();
+        require(is_noticed, "a missing block goes unnoticed")?;
+        let backup = store.backup();
+        self.fleet.run_for(8).await?;
+        self.pods.iter().for_each(Pod::kill);
+        store.put_back(&backup);
+        // From here on, acknowledged entries are missing from the store.
+        self.pods[0] = self.fleet.start("g0", MemoryCaches::default());
+        self.fleet.run_for(store.below(2) * 40).await.ok();
+        self.pods[2] = self.fleet.start("g2", self.pods[2].caches.after_kill());
+        self.fleet.run_for(15).await.ok();
+        let set_aside = self.pods[2].keeper.status().set_aside;
+        require(set_aside.len() == 1, "an older bucket replaces a cache")
     }
 
     /// Neither idleness nor an outage moves a journal, and senders are answered throughout.
@@ -111,7 +204,7 @@ impl History {
 
     async fn random_fault(&mut self) -> Verdict {
         let store = std::sync::Arc::clone(&self.fleet.store);
-        let (index, fault) = (store.below(3) as usize, store.below(12));
+        let (index, fault) = (store.below(3) as usize, store.below(14));
         let (pod, now) = (&self.pods[index], store.clock.instant());
         let until = Some(now + store.millis(1_000, 40_000));
         let trouble = &pod.gateway.link.trouble;
@@ -133,7 +226,9 @@ impl History {
                 self.restart(index, MemoryCaches::default());
             }
             10 => self.pods.iter().for_each(Pod::kill),
-            _ => self.set_weather(|it| it.is_rough ^= true),
+            11 => self.set_weather(|it| it.is_rough ^= true),
+            12 => trouble.lock().drops_data ^= true,
+            _ => self.set_weather(|it| it.errors ^= 30),
         }
         self.fleet.run(store.millis(0, 14_000)).await
     }
@@ -159,13 +254,35 @@ impl History {
         for (pod, own) in self.pods.iter().zip(NAMES) {
             let has_only_own = NAMES.iter().all(|it| pod.serves(it) == (*it == own));
             require(has_only_own, "a gateway doesn't get its journal back")?;
+            self.require_no_alarm(pod);
         }
-        Ok(())
+        self.fleet.run_for(0).await
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Plot {
+    /// Outages, moves, and random faults of gateways and requests.
+    Faults,
+    /// Throttling, commits that hang, and damage to the bucket.
+    BadDay,
+}
+
+const fn plot_for(mistake: Mistake) -> Plot {
+    match mistake {
+        Mistake::FailedReadRestartsSilence
+        | Mistake::StuckHolderKeeps
+        | Mistake::StuckOwnerTakesBack
+        | Mistake::OfferWithoutProbe
+        | Mistake::NeverUploadsAgain
+        | Mistake::TrimsWithoutInspection
+        | Mistake::LaterEpochMeansNewer => Plot::BadDay,
+        _ => Plot::Faults,
     }
 }
 
 /// Returns the numbers of acknowledged entries and of takeovers.
-fn simulate(seed: u64, mistake: Option<Mistake>) -> Result<(usize, u64), String> {
+fn simulate(seed: u64, plot: Plot, mistake: Option<Mistake>) -> Result<(usize, u64), String> {
     PLANTED.set(mistake);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
@@ -173,14 +290,24 @@ fn simulate(seed: u64, mistake: Option<Mistake>) -> Result<(usize, u64), String>
         let fleet = Fleet::new(seed);
         let pods = NAMES.map(|name| fleet.start(name, MemoryCaches::default()));
         let mut history = History { fleet, pods };
-        history.outages().await?;
-        history.planned_move().await?;
-        history.loss().await?;
-        history.set_weather(|it| (it.is_rough, it.losses) = (true, 3));
-        for _ in 0..25 {
-            history.random_fault().await?;
+        match plot {
+            Plot::Faults => {
+                history.outages().await?;
+                history.planned_move().await?;
+                history.loss().await?;
+                history.set_weather(|it| (it.is_rough, it.losses) = (true, 3));
+                for _ in 0..25 {
+                    history.random_fault().await?;
+                }
+                history.recovery().await?;
+            }
+            Plot::BadDay => {
+                history.fleet.run_for(10).await?;
+                history.throttling().await?;
+                history.hanging_commits().await?;
+                history.damage().await?;
+            }
         }
-        history.recovery().await?;
         let ledger = history.fleet.ledger.lock();
         let acknowledged = ledger.acknowledged.values().map(Vec::len).sum();
         require(ledger.stored_answers > 0, "no sender's event was stored")?;
@@ -194,10 +321,20 @@ fn variable(name: &str) -> Option<u64> {
 
 #[test]
 fn no_acknowledged_entry_is_lost_or_forked() {
+    simulate_seeds(Plot::Faults, 1);
+}
+
+#[test]
+fn a_bad_day_stops_no_adoption_and_costs_no_cache() {
+    // These histories differ less from each other.
+    simulate_seeds(Plot::BadDay, 8);
+}
+
+fn simulate_seeds(plot: Plot, divisor: u64) {
     let first = variable("ZEN_STORE_SEED").unwrap_or(0);
     let (mut entries, mut takeovers) = (0, 0);
-    for seed in first..first + variable("ZEN_STORE_SEEDS").unwrap_or(5) {
-        let counts = simulate(seed, None).unwrap_or_else(|rule| {
+    for seed in first..first + variable("ZEN_STORE_SEEDS").unwrap_or(5).div_ceil(divisor) {
+        let counts = simulate(seed, plot, None).unwrap_or_else(|rule| {
             panic!("{rule}. Repeat it with ZEN_STORE_SEED={seed} ZEN_STORE_SEEDS=1")
         });
         (entries, takeovers) = (entries + counts.0, takeovers + counts.1);
@@ -209,7 +346,12 @@ fn no_acknowledged_entry_is_lost_or_forked() {
 fn every_planted_mistake_is_found() {
     let mut missed = Vec::new();
     for mistake in Mistake::ALL {
-        let find = |seed| Some((seed, simulate(seed, Some(mistake)).err()?));
+        let find = |seed| {
+            Some((
+                seed,
+                simulate(seed, plot_for(mistake), Some(mistake)).err()?,
+            ))
+        };
         let first = first_seed(mistake);
         match (first..first + SEEDS_FOR_A_MISTAKE).find_map(find) {
             Some((seed, rule)) => eprintln!("{}: seed {seed}: {rule}", mistake.name()),

@@ -14,7 +14,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::{Fault, OpenFile, Volume};
 use crate::{
     context::{PARALLEL_REQUESTS, blocking},
-    format::StoredBlock,
+    format::{PlacedBlock, StoredBlock},
 };
 
 impl Volume {
@@ -43,7 +43,7 @@ impl Volume {
         let Some((file, block)) = blocking(check).await? else {
             return Ok(());
         };
-        let object = self.download(&self.data.block(&block), len).await?;
+        let object = self.context.download(&self.data.block(&block), len).await?;
         let volume = Arc::clone(&self);
         blocking(move || volume.install(&file, index, object)).await
     }
@@ -63,7 +63,9 @@ impl Volume {
             let volume = Arc::clone(self);
             let download = async move {
                 let name = volume.data.block(&block);
-                let download = volume.download(&name, volume.context.sizes.block_bytes);
+                let download = volume
+                    .context
+                    .download(&name, volume.context.sizes.block_bytes);
                 sender.send(volume.unless_aborted(download).await).ok();
             };
             {
@@ -74,13 +76,6 @@ impl Volume {
             self.install(file, index, object)?;
         }
         Ok(())
-    }
-
-    /// Reads an object of about `bytes` that must exist. It is still encrypted.
-    pub(crate) async fn download(&self, name: &str, bytes: u64) -> Result<Bytes, Fault> {
-        let object = self.context.client.get(name, bytes).await;
-        let object = object.ok_or_else(|| Fault::Damaged(format!("{name} is missing")))?;
-        Ok(object.bytes)
     }
 
     /// Compares the cache with an unchecked block. Returns the block if it must be fetched.
@@ -134,6 +129,12 @@ impl Volume {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
         Ok(content)
+    }
+
+    /// Returns the content of a checkpoint's block, if a cached file still has it.
+    pub(crate) fn read_block(cached: &dyn DiskFile, placed: &PlacedBlock) -> Option<Vec<u8>> {
+        let content = Self::read_all(cached, placed.bytes.clone()).ok()?;
+        (Self::sha256(&content) == placed.block.sha256).then_some(content)
     }
 
     pub(crate) fn sha256(content: &[u8]) -> String {

@@ -1,0 +1,140 @@
+//! Keeps the objects of a held journal in order: it uploads again what is missing, and deletes what is replaced.
+
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
+
+use tracing::warn;
+
+use crate::{
+    checkpoint::Uploaded,
+    context::blocking,
+    file::Block,
+    format::PlacedBlock,
+    objects::Listed,
+    volume::{Fault, Volume},
+};
+
+/// What one round of upkeep has left undone.
+#[derive(Debug, Default)]
+pub(crate) struct Undone {
+    /// A block that is missing from the store and from the cache.
+    pub(crate) lost_block: Option<String>,
+    /// True if a block is missing that the next checkpoint won't name.
+    pub(crate) needs_checkpoint: bool,
+    pub(crate) has_failed_deletion: bool,
+}
+
+impl Volume {
+    /// The head must name the `current` checkpoint.
+    pub(crate) async fn keep_up(self: &Arc<Self>, current: &Uploaded) -> Result<Undone, Fault> {
+        let listed = self.context.client.list(self.data.name()).await;
+        let mut undone = Undone::default();
+        if !planted!(NeverUploadsAgain) {
+            self.upload_missing(current, &listed, &mut undone).await?;
+        }
+        undone.has_failed_deletion = !self.delete_replaced(current, listed).await;
+        Ok(undone)
+    }
+
+    async fn upload_missing(
+        self: &Arc<Self>,
+        current: &Uploaded,
+        listed: &[Listed],
+        undone: &mut Undone,
+    ) -> Result<(), Fault> {
+        let context = &self.context;
+        let sizes: BTreeMap<_, _> = listed.iter().map(Listed::as_pair).collect();
+        for placed in current.checkpoint.placed_blocks(context.sizes.block_bytes) {
+            let name = self.data.block(&placed.block);
+            // Without the lease, a successor may have deleted it.
+            if context.has_block(&name, &placed, &sizes).await || !self.lease.is_valid() {
+                continue;
+            }
+            if self.upload_from_cache(&name, &placed).await? {
+                self.note_upload(&name);
+            } else if self.needs_block(&placed) {
+                undone.lost_block = Some(name);
+            } else {
+                undone.needs_checkpoint = true;
+            }
+        }
+        let name = self.data.checkpoint(&current.id);
+        if !sizes.contains_key(name.as_str())
+            && context.client.get(&name, 0).await.is_none()
+            && self.lease.is_valid()
+        {
+            self.put_checkpoint(&current.id, &current.checkpoint)
+                .await?;
+            self.note_upload(&name);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the cache has the block.
+    async fn upload_from_cache(
+        self: &Arc<Self>,
+        name: &str,
+        placed: &PlacedBlock,
+    ) -> Result<bool, Fault> {
+        // The block is in memory twice while it is encrypted.
+        let _memory = self.context.reserve(2 * placed.object_bytes()).await;
+        let (volume, wanted) = (Arc::clone(self), placed.clone());
+        let read = move || {
+            let file = volume.open_file(&wanted.path).ok()?;
+            let _entered = volume.enter().ok()?;
+            Self::read_block(file.cached.as_ref(), &wanted)
+        };
+        let Some(plain) = blocking(read).await else {
+            return Ok(false);
+        };
+        let object = (self.context.keys()).encrypt_with(&placed.block.key_id, name, &plain);
+        let object = object.map_err(Fault::Failed)?;
+        self.context.client.overwrite(name, &object).await;
+        Ok(true)
+    }
+
+    fn needs_block(&self, placed: &PlacedBlock) -> bool {
+        let is_it = |block: &Block| match block {
+            Block::Cached(stored) | Block::Stored(stored) => *stored == placed.block,
+            Block::Changed(_) => false,
+        };
+        let state = self.state.lock();
+        let mut nodes = state.files.values();
+        nodes.any(|node| node.meta.lock().layout.blocks().iter().any(is_it))
+    }
+
+    fn note_upload(&self, object: &str) {
+        warn!(
+            object,
+            "an object was missing from the store, and is uploaded again. Check that no lifecycle rule deletes objects"
+        );
+        self.context.metrics.uploaded_again.inc();
+    }
+
+    /// Returns whether all that the checkpoint replaces is gone.
+    async fn delete_replaced(&self, current: &Uploaded, listed: Vec<Listed>) -> bool {
+        let blocks = current.checkpoint.blocks().map(|it| self.data.block(it));
+        let needed: HashSet<_> = blocks.chain([self.data.checkpoint(&current.id)]).collect();
+        let is_replaced = |object: &Listed| match self.data.parse(&object.name) {
+            None => false,
+            // A successor has written it.
+            Some((epoch, _)) if epoch > self.epoch => planted!(CleanLaterEpochs),
+            // A seal stops its epoch's writer, however late that wakes.
+            Some((_, Some(_))) if object.bytes == 0 => planted!(CleanSeals),
+            Some((epoch, Some(number))) => {
+                epoch < self.epoch
+                    || number <= current.checkpoint.commit
+                    || planted!(CleanLaterCommits)
+            }
+            Some((_, None)) => !needed.contains(&object.name),
+        };
+        let replaced = listed.into_iter().filter(is_replaced);
+        let replaced: Vec<_> = replaced.map(|it| it.name).collect();
+        self.context
+            .client
+            .delete(self.data.name(), &replaced)
+            .await
+    }
+}
