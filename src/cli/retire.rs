@@ -57,6 +57,10 @@ enum Error {
         "the gateway still accepts requests after {waited:?}, until load balancers have noticed. You can repeat this command"
     )]
     StillAccepting { waited: Duration },
+    #[error(
+        "no event waits, but keep the gateway's volume: it has the cache set-aside/{cache}, which may be the only copy of accepted events. Follow the runbook ZenFabricCacheSetAside, and repeat this command"
+    )]
+    HasSetAsideCache { cache: String },
     #[error("only a `zen-fabric gateway` can be retired")]
     NoGateway,
 }
@@ -168,6 +172,10 @@ pub(super) async fn run(
         }
     }
     let status = client.gateway_status().await.unwrap_or_default();
+    if let Some(cache) = status.store.iter().flat_map(|it| &it.set_aside).next() {
+        let cache = cache.name.clone();
+        return Err(Error::HasSetAsideCache { cache }.into());
+    }
     for line in closing_lines(retirement.letters, &status) {
         writeln!(streams.out, "{line}")?;
     }

@@ -92,6 +92,10 @@ const MISTAKES: &[(&str, &[&str])] = &[
         "gateway.store.url=gs://webhooks,gateway.store.endpoint=https://s3.example.com",
         &["gateway.store.endpoint", "S3-compatible"],
     ),
+    (
+        "gateway.store.url=s3://minio.storage:9000/webhooks",
+        &["gateway.store.url names a server"],
+    ),
     ("gateway.store.mode=always", &[".gateway.store.mode"]),
     ("gateway.store.interval=0ms", &[".gateway.store.interval"]),
     ("gateway.store.interval=2s", &[".gateway.store.interval"]),

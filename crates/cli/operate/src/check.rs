@@ -239,7 +239,7 @@ async fn check_processes(
     if pods.is_empty() {
         writeln!(
             streams.err,
-            "note: certificates, journals and clocks weren't checked, because no running Pod has the chart's labels. Name each gateway and core with --metrics-url"
+            "note: no journal, store or certificate was checked, because no running Pod has the chart's labels. Name each gateway and core with --metrics-url"
         )?;
     }
     let get = async |pod: &admin_pods::AdminPod, path: &str| {

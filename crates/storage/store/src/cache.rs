@@ -10,7 +10,7 @@ use std::{
 
 use base::disk::{Disk, RealDisk};
 
-use crate::{SetAsideCache, head::DiskSpace};
+use crate::{SetAsideCache, format::is_plain_name, head::DiskSpace};
 
 /// The file by which a disk locks its folder.
 pub(crate) const LOCK_FILE: &str = "lock";
@@ -43,6 +43,8 @@ pub(crate) trait Caches: Send + Sync + 'static {
     /// Opens a folder, which is created if it is missing.
     fn open(&self, journal: &str, area: Area) -> io::Result<Arc<dyn Disk>>;
     fn exists(&self, journal: &str) -> bool;
+    /// Returns the names of all journals that have a cache.
+    fn journals(&self) -> Vec<String>;
     fn remove(&self, journal: &str) -> io::Result<()>;
     /// Moves a cache to where no gateway uses or deletes it.
     fn set_aside(&self, journal: &str, new_name: &str, reason: &str) -> io::Result<()>;
@@ -77,6 +79,14 @@ impl Caches for CacheDir {
 
     fn exists(&self, journal: &str) -> bool {
         self.0.join(journal).is_dir()
+    }
+
+    fn journals(&self) -> Vec<String> {
+        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        let names = entries.filter_map(|it| it.file_name().into_string().ok());
+        names
+            .filter(|it| is_plain_name(it) && self.exists(it))
+            .collect()
     }
 
     fn remove(&self, journal: &str) -> io::Result<()> {

@@ -54,12 +54,12 @@ impl Cause {
     pub(crate) fn of(error: &object_store::Error) -> Self {
         let request = cause::<RetryError>(error);
         let text = request.map(ToString::to_string).unwrap_or_default();
+        // The text begins with "Error performing METHOD URL".
+        let url = text.split([' ', '?']).nth(3);
+        let url = url.filter(|it| it.starts_with("http") && !it.contains('@'));
         let redirect = text.contains("redirect without LOCATION").then_some(301);
         let status = request.and_then(RetryError::status);
         if let Some(status) = status.map(|it| it.as_u16()).or(redirect) {
-            // The text begins with "Error performing METHOD URL".
-            let url = text.split([' ', '?']).nth(3);
-            let url = url.filter(|it| it.starts_with("http") && !it.contains('@'));
             return Self::Response(Response {
                 status,
                 code: error_code(error).map(str::to_owned),
@@ -68,24 +68,25 @@ impl Cause {
         }
         match cause::<HttpError>(error) {
             Some(error) if error.kind() == HttpErrorKind::InvalidRequest => Self::Unsendable,
-            Some(error) => Self::of_connection(error),
+            Some(error) => Self::of_connection(error, url),
             None => Self::Other,
         }
     }
 
-    fn of_connection(error: &HttpError) -> Self {
+    fn of_connection(error: &HttpError, url: Option<&str>) -> Self {
         let chain: Vec<_> = causes(error).map(ToString::to_string).collect();
         let (all, root) = (chain.join(": "), chain.last().cloned().unwrap_or_default());
         let name_ca = "name it with --fetch-ca (the chart's gateway.trustedCa)";
         if let Some(advice) = pki::advice(&all, name_ca, "gateways have none for the store") {
             return Self::Tls(format!("TLS has failed ({root}); {advice}"));
         }
+        let host = url.and_then(|it| it.split('/').nth(2));
         Self::Unreachable(if all.contains("tunnel") {
             format!("the proxy of --egress-proxy or HTTPS_PROXY gives no connection: {root}")
         } else if all.contains("dns error") {
-            "DNS doesn't know its host".to_owned()
+            format!("DNS doesn't know {}", host.unwrap_or("its host"))
         } else {
-            root
+            host.map_or_else(|| root.clone(), |host| format!("{host}: {root}"))
         })
     }
 }
@@ -147,7 +148,7 @@ impl Failure {
                 )
             }
             (_, "NoSuchBucket" | "ContainerNotFound" | "InvalidBucketName") => format!(
-                "the bucket doesn't exist ({response} from {url}). Create it, or correct --store, which begins with the name of the bucket or container"
+                "the bucket doesn't exist ({response} from {url}). Create it, or correct --store, which begins with the name of the bucket or container, and not with a server or an account"
             ),
             (413, _) | (_, "EntityTooLarge") => format!(
                 "the store, or a proxy in front of it, refuses a body as too large ({response}). Allow a size of 128 MiB: in nginx with client_max_body_size, in ingress-nginx with proxy-body-size"
@@ -177,7 +178,7 @@ impl Failure {
                 cloud.permission(operation)
             ),
             _ => format!(
-                "{url} has answered with {response}, which doesn't fit the request. Check the scheme, host and port in {}{}",
+                "{url} has answered with {response}, which doesn't fit the request. Check the scheme, host and port in {}, and that no bucket or container is part of that URL{}",
                 cloud.endpoint_settings(),
                 if cloud == Cloud::Amazon {
                     VIRTUAL_HOSTED_ADVICE

@@ -156,7 +156,7 @@ pub(crate) fn objection_to_creating(
 ) -> Option<String> {
     if has_cache {
         return Some(format!(
-            "journal {name} has a cache on this disk, but is missing from the store: check that --store names the same bucket and prefix as before. To begin an empty journal, delete the folder store/{name} in the data directory"
+            "journal {name} has a cache on this disk, but is missing from the store: check that --store names the same bucket and prefix as before. Otherwise the cache may be the only copy of its events. To keep it and begin an empty journal, move the folder store/{name} in the data directory to set-aside/{name}"
         ));
     }
     (journals >= MAX_JOURNALS).then(|| {

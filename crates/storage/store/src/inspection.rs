@@ -18,7 +18,7 @@ use crate::{
     format::{Checkpoint, DataFolder, PlacedBlock, head_name},
     head::Head,
     mark::{Mark, Position},
-    objects::Listed,
+    objects::{Listed, Object},
     restore::{check_head_is_current, decode},
     volume::{Fault, Volume},
 };
@@ -160,7 +160,7 @@ impl Inspection<'_> {
         {
             let Position { epoch, commit, .. } = position;
             return Err(Fault::Damaged(format!(
-                "the store lacks commit {commit} of epoch {epoch}, which this gateway has stored"
+                "the store's copy is older, and ends before commit {commit} of epoch {epoch}"
             )));
         }
         check_head_is_current(self.head, &self.data, &self.listed)?;
@@ -174,7 +174,7 @@ impl Inspection<'_> {
         self.check_blocks(&checkpoint, &changed).await
     }
 
-    /// Judges by the head and the seals. The commits of the checkpoint's own epoch are read afterwards.
+    /// Returns whether the store's commits end before the marked one. A gap in front of their end is found afterwards.
     async fn is_older_than(&self, position: &Position) -> bool {
         let head = self.head;
         let epoch = head.checkpoint.as_ref().map_or(0, |it| it.epoch);
@@ -185,7 +185,14 @@ impl Inspection<'_> {
             return true;
         }
         if epoch == position.epoch {
-            return planted!(LaggingHeadMeansOlder) && head.commit < position.commit;
+            let listed = self.data.commit_sizes(epoch, &self.listed);
+            let is_listed = listed.range(position.commit..).next().is_some();
+            if head.commit >= position.commit || planted!(LaggingHeadMeansOlder) {
+                return head.commit < position.commit;
+            }
+            let marked = self.data.commit(epoch, position.commit);
+            let is_stored = |found: Option<Object>| found.is_some_and(|it| !it.bytes.is_empty());
+            return !is_listed && !is_stored(self.context.client.get(&marked, 0).await);
         }
         // A successor has restored all commits in front of the epoch's seal, and no seal is ever deleted.
         let seals = self.listed.iter().filter(|it| it.bytes == 0);

@@ -266,6 +266,10 @@ impl Journal {
         (self.problem.is_some() || has_bad_head) && !self.is_open()
     }
 
+    fn rests(&self, now: Instant) -> bool {
+        self.rests_until.is_some_and(|at| now < at)
+    }
+
     fn is_damaged(&self) -> bool {
         let has_bad_head = self.sighting.as_ref().is_some_and(|it| it.head.is_err());
         (self.has_damaged_data || has_bad_head) && !self.is_open()

@@ -5,7 +5,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use object_store::PutMode;
 use parking_lot::Mutex;
-use tokio::{sync::Notify, time::timeout};
+use tokio::{
+    sync::Notify,
+    time::{sleep, timeout},
+};
 use tracing::warn;
 
 use crate::{
@@ -13,10 +16,11 @@ use crate::{
     client::Written,
     context::{Context, random_id},
     format::DataFolder,
+    head::SILENCE,
 };
 
 /// Pause before a failed probe is repeated.
-const RETRY_EVERY: Duration = Duration::from_secs(20);
+const RETRY_EVERY: Duration = Duration::from_secs(15);
 
 /// Tries both conditions on the object `probe/NAME`. It waits for as long as the store is down.
 ///
@@ -58,14 +62,14 @@ pub(crate) async fn check_conditions(context: &Context) -> Result<(), StartError
 #[derive(Default)]
 pub(crate) struct UploadProbe {
     size_problem: Mutex<Option<String>>,
-    /// Name of the journal that this gateway has given up because it couldn't commit, until a probe passes.
-    given_up: Mutex<Option<String>>,
+    /// The journal that this gateway has given up because it couldn't commit, until a probe passes.
+    given_up: Mutex<Option<(String, DataFolder)>>,
     repeat: Notify,
 }
 
 impl UploadProbe {
     pub(crate) fn problem(&self) -> Option<String> {
-        let given_up = self.given_up.lock().clone().map(|journal| {
+        let given_up = self.given_up.lock().clone().map(|(journal, _)| {
             format!(
                 "it has left journal {journal} to another gateway, because its own commits don't arrive. It takes no journal until a trial upload works: check this node's network, such as its MTU, and its proxy"
             )
@@ -77,8 +81,8 @@ impl UploadProbe {
         self.given_up.lock().is_some()
     }
 
-    pub(crate) fn note_given_up(&self, journal: &str) {
-        *self.given_up.lock() = Some(journal.to_owned());
+    pub(crate) fn note_given_up(&self, journal: &str, data: &DataFolder) {
+        *self.given_up.lock() = Some((journal.to_owned(), data.clone()));
         self.repeat.notify_one();
     }
 }
@@ -88,11 +92,18 @@ impl Context {
     pub(crate) async fn run_upload_probes(&self) -> ! {
         let probe = &self.upload_probe;
         loop {
-            let has_uploaded = self.probe_upload().await;
-            if has_uploaded {
+            let given_up = probe.given_up.lock().clone();
+            let is_barred = given_up.is_some();
+            if is_barred {
+                // The gateway that has offered itself goes first.
+                sleep(SILENCE).await;
+            }
+            let data = given_up.map_or_else(|| DataFolder::of("none"), |(_, data)| data);
+            let has_uploaded = self.probe_upload(&data).await;
+            if has_uploaded && is_barred {
                 *probe.given_up.lock() = None;
             }
-            let has_deleted = self.delete_probe().await;
+            let has_deleted = self.delete_probe(&data).await;
             if has_uploaded && has_deleted {
                 probe.repeat.notified().await;
             } else {
@@ -101,14 +112,18 @@ impl Context {
         }
     }
 
-    /// Named like a commit, so that it meets the rules and the faults that commits meet.
-    fn probe_name(&self) -> String {
-        DataFolder::of(&format!("probe-{}", self.settings.own_journal)).commit(0, 1)
+    /// Named like a commit of that journal, so that it meets the same rules and faults. A restore ignores it.
+    fn probe_name(&self, data: &DataFolder) -> String {
+        format!(
+            "{}/probe-{}/commit-1",
+            data.name(),
+            self.settings.own_journal
+        )
     }
 
     /// Returns whether a write as large as a block arrives.
-    pub(crate) async fn probe_upload(&self) -> bool {
-        let (name, bytes) = (self.probe_name(), self.sizes.block_bytes);
+    pub(crate) async fn probe_upload(&self, data: &DataFolder) -> bool {
+        let (name, bytes) = (self.probe_name(data), self.sizes.block_bytes);
         let zeros = vec![0; usize::try_from(bytes).unwrap_or_default()];
         // Encrypted, so that nothing on the way can compress it.
         let object = self.keys().encrypt(&name, &zeros).unwrap_or_default();
@@ -136,8 +151,8 @@ impl Context {
     }
 
     /// A failure becomes the client's problem.
-    pub(crate) async fn delete_probe(&self) -> bool {
-        let name = self.probe_name();
+    pub(crate) async fn delete_probe(&self, data: &DataFolder) -> bool {
+        let name = self.probe_name(data);
         self.client.delete(&name, std::slice::from_ref(&name)).await
     }
 }

@@ -22,6 +22,7 @@ use crate::{
     disk::StoredDisk,
     format::head_name,
     head::{Head, Phase},
+    inspection::Verdict,
     objects::Object,
     volume::{Fault, Volume},
 };
@@ -100,9 +101,10 @@ impl Tenure {
 
     /// Takes the journal if its head still is `found`, or creates it, and serves it. Returns why that has ended.
     pub(crate) async fn run(self: &Arc<Self>, found: Option<(Head, Object)>) -> Fault {
-        if let Err(fault) = self.context.protect_cache(&self.name, &self.release).await {
-            return fault;
-        }
+        let verdict = match self.context.protect_cache(&self.name, &self.release).await {
+            Ok(verdict) => verdict,
+            Err(fault) => return fault,
+        };
         let gives_up = async {
             self.release.cancelled().await;
             sleep(LAST_WRITE_WITHIN).await;
@@ -113,7 +115,7 @@ impl Tenure {
             () = gives_up => Err(Fault::Closed),
         };
         let fault = match taken {
-            Ok((head, object)) => self.hold(head, object).await,
+            Ok((head, object)) => self.hold(head, object, verdict).await,
             Err(fault) => fault,
         };
         self.lease.end();
@@ -135,9 +137,9 @@ impl Tenure {
         Ok((head, object))
     }
 
-    async fn hold(self: &Arc<Self>, head: Head, object: Object) -> Fault {
-        let context = &self.context;
-        let volume = match Volume::open(context, &self.name, &head, self.lease.clone()).await {
+    async fn hold(self: &Arc<Self>, head: Head, object: Object, verdict: Verdict) -> Fault {
+        let (context, lease) = (&self.context, self.lease.clone());
+        let volume = match Volume::open(context, &self.name, &head, lease, verdict).await {
             Ok(volume) => volume,
             Err(fault) => return fault,
         };

@@ -156,6 +156,12 @@ impl Caches for MemoryCaches {
         self.0.lock().keys().any(|(name, _)| name == journal)
     }
 
+    fn journals(&self) -> Vec<String> {
+        let disks = self.0.lock();
+        let names = disks.keys().map(|(name, _)| name.clone());
+        names.filter(|name| !name.contains(' ')).collect()
+    }
+
     fn remove(&self, journal: &str) -> io::Result<()> {
         self.0.lock().retain(|(name, _), _| name != journal);
         Ok(())

@@ -24,6 +24,7 @@ use crate::{
     file::Layout,
     format::{DataFolder, FileChange, StoredFile},
     head::Head,
+    inspection::Verdict,
     mark::{MARK_FILE, Mark, Position},
 };
 
@@ -124,16 +125,21 @@ impl fmt::Debug for Volume {
 }
 
 impl Volume {
-    /// Opens the cache of the journal `name`. The volume has no files until it is restored.
+    /// Opens the cache of the journal `name`, on which [`Context::protect_cache`] has given its `verdict`. The volume
+    /// has no files until it is restored.
     pub(crate) async fn open(
         context: &Arc<Context>,
         name: &str,
         head: &Head,
         lease: Lease,
+        verdict: Verdict,
     ) -> Result<Arc<Self>, Fault> {
         let (caches, name) = (Arc::clone(&context.caches), name.to_owned());
         let open_both = move || {
             let journal = caches.open(&name, Area::Journal)?;
+            if verdict == Verdict::Replaceable {
+                Mark::Copy.write_to(journal.as_ref())?;
+            }
             io::Result::Ok((journal, caches.open(&name, Area::History)?))
         };
         let (journal_cache, history_cache) = blocking(open_both).await?;
@@ -225,10 +231,9 @@ impl Volume {
     }
 
     /// Begins with the files of a checkpoint, all blocks unchecked. The cache's other files and bytes are deleted:
-    /// they may never have been committed. [`Context::protect_cache`] must have come first.
+    /// they may never have been committed.
     pub(crate) fn lay_out(&self, files: &BTreeMap<String, StoredFile>) -> Result<(), Fault> {
         let _entered = self.enter()?;
-        Mark::Copy.write_to(self.cache(Area::Journal))?;
         for area in Area::ALL {
             for name in self.cache(area).list()? {
                 if ![LOCK_FILE, MARK_FILE].contains(&name.as_str())

@@ -94,9 +94,8 @@ fn choose_endpoint(
         let host = endpoint.host_str().unwrap_or_default();
         if !host.starts_with(&format!("{}.", target.bucket)) && variables.take_flag(VIRTUAL_HOSTED)
         {
-            variables.warnings.push(format!(
-                "the store doesn't use the variable {VIRTUAL_HOSTED}: begin the host in --store-endpoint with the bucket, as in https://BUCKET.s3.example.com"
-            ));
+            let why = "begin the host in --store-endpoint with the bucket, as in https://BUCKET.s3.example.com";
+            variables.warn_unused(VIRTUAL_HOSTED, why);
         }
         return Ok(Some(endpoint.clone()));
     }

@@ -18,6 +18,9 @@ const ENDPOINT: &str = "AZURE_STORAGE_ENDPOINT";
 const TOKEN_FILE: &str = "AZURE_FEDERATED_TOKEN_FILE";
 const SECRET: &str = "AZURE_CLIENT_SECRET";
 
+/// In the order in which they count.
+const CREDENTIALS: [&str; 4] = [ACCOUNT_KEY, TOKEN_FILE, SECRET, "AZURE_STORAGE_SAS_TOKEN"];
+
 /// The variables of the Azure CLI that have a key.
 const CLI_KEY: &str = "AZURE_STORAGE_KEY";
 const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
@@ -30,22 +33,17 @@ const METADATA: Source = Source::new(
     "Azure's metadata service",
     "It is asked because nothing else is set: give the Pods the label azure.workload.identity/use and the ServiceAccount a client id, or set AZURE_STORAGE_ACCOUNT_KEY (the chart's gateway.store.credentialsSecret)",
 );
+const LACKS_IDS: Source = Source::new(
+    "Azure's metadata service",
+    "It is asked because AZURE_CLIENT_ID or AZURE_TENANT_ID is missing: with workload identity, give the ServiceAccount the annotation azure.workload.identity/client-id",
+);
 
 pub(super) fn connect(
     target: &Target<'_>,
     variables: &mut Variables,
 ) -> Result<CloudClient, StartError> {
     translate_cli_variables(variables);
-    let source = if variables.has(TOKEN_FILE) || variables.has(SECRET) {
-        let token_file = variables.get(TOKEN_FILE);
-        let token_file = token_file.map(|path| (TOKEN_FILE, path.to_owned()));
-        Source {
-            token_file,
-            ..ENTRA
-        }
-    } else {
-        METADATA
-    };
+    let source = choose_source(variables);
     let endpoint = variables.get(ENDPOINT).map(str::to_owned);
     let options = client_options(endpoint.as_deref(), "AZURE_ALLOW_HTTP", variables);
     let mut builder = MicrosoftAzureBuilder::new()
@@ -68,9 +66,43 @@ pub(super) fn connect(
     })
 }
 
+/// Chooses as the library does, and warns of the credentials that lose.
+fn choose_source(variables: &mut Variables) -> Source {
+    for name in ["CLIENT_ID", "TENANT_ID", "CLIENT_SECRET"] {
+        variables.alias(&format!("AZURE_STORAGE_{name}"), &format!("AZURE_{name}"));
+    }
+    let has_ids = variables.has("AZURE_CLIENT_ID") && variables.has("AZURE_TENANT_ID");
+    let set: Vec<_> = CREDENTIALS
+        .into_iter()
+        .filter(|it| variables.has(it))
+        .collect();
+    let is_usable = |name: &&str| has_ids || ![TOKEN_FILE, SECRET].contains(name);
+    let winner = set.iter().copied().find(is_usable);
+    let is_automatic = !variables.has("AZURE_CREDENTIAL_TYPE");
+    for name in set.iter().filter(|it| is_automatic && Some(**it) != winner) {
+        let why = winner.map_or_else(
+            || "it needs AZURE_CLIENT_ID and AZURE_TENANT_ID".to_owned(),
+            |it| format!("{it} is set"),
+        );
+        variables.warn_unused(name, &why);
+    }
+    match winner {
+        Some(TOKEN_FILE) => Source {
+            token_file: variables
+                .get(TOKEN_FILE)
+                .map(|it| (TOKEN_FILE, it.to_owned())),
+            ..ENTRA
+        },
+        Some(SECRET) => ENTRA,
+        Some(_) => Source::VARIABLES,
+        None if set.is_empty() => METADATA,
+        None => LACKS_IDS,
+    }
+}
+
 fn translate_cli_variables(variables: &mut Variables) {
     variables.alias("IDENTITY_ENDPOINT", "AZURE_MSI_ENDPOINT");
-    let mut credentials = [ACCOUNT_KEY, TOKEN_FILE, SECRET, "AZURE_STORAGE_SAS_TOKEN"].into_iter();
+    let mut credentials = CREDENTIALS.into_iter();
     if variables.has(ACCOUNT)
         && let Some(winner) = credentials.find(|it| variables.has(it))
     {

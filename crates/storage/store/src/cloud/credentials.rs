@@ -64,7 +64,7 @@ impl Source {
             }
             Cause::Tls(why) => format!("no credentials from {name}: {why}"),
             Cause::Unreachable(why) => format!(
-                "no credentials from {name}, which can't be reached ({why}). Check that network policies admit it. {remedy}"
+                "no credentials from {name}, which can't be reached ({why}). {remedy}. If that is right, check that network policies admit it"
             ),
             Cause::Unsendable | Cause::Other => format!("no credentials from {name}. {remedy}"),
         }

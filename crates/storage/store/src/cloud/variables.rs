@@ -72,10 +72,14 @@ impl Variables {
     pub(crate) fn ignore(&mut self, names: &[&str], why: &str) {
         for name in names {
             if self.take(name).is_some() {
-                let warning = format!("the store doesn't use the variable {name}: {why}");
-                self.warnings.push(warning);
+                self.warn_unused(name, why);
             }
         }
+    }
+
+    pub(crate) fn warn_unused(&mut self, name: &str, why: &str) {
+        let warning = format!("the store doesn't use the variable {name}: {why}");
+        self.warnings.push(warning);
     }
 
     /// Takes the variables with this prefix that the library knows and `is_used` admits, and warns of the others.

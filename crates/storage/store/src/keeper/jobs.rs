@@ -9,7 +9,7 @@ use tracing::{info, warn};
 use super::{Journal, REST, Shared, Sighting};
 use crate::{
     Lease,
-    format::{offer_text, wanted_name},
+    format::{DataFolder, offer_text, wanted_name},
     head::{Head, SILENCE, Step, Watch},
     inspection::Verdict,
     objects::Object,
@@ -137,12 +137,13 @@ impl Shared {
         head: &Head,
         stop: &CancellationToken,
     ) -> Result<(), Fault> {
-        // The takeover needs that copy, and no longer inspects a cache that was trimmed.
+        // Such a cache stays whole until the takeover needs it.
         if self.context.protect_cache(name, stop).await? != Verdict::Replaceable {
             return Ok(());
         }
         let no_lease = Lease::new(self.context.pulse.clone());
-        let volume = Volume::open(&self.context, name, head, no_lease).await?;
+        let volume =
+            Volume::open(&self.context, name, head, no_lease, Verdict::Replaceable).await?;
         let load = volume.load_checkpoint(head.checkpoint.as_ref());
         let loaded = stop.run_until_cancelled(load).await;
         volume.close().await;
@@ -155,14 +156,15 @@ impl Shared {
             return;
         };
         let (context, wanted) = (Arc::clone(&self.context), wanted_name(name));
+        let data = DataFolder::of(&head.id);
         let offering = async move {
-            if context.probe_upload().await || planted!(OfferWithoutProbe) {
+            if context.probe_upload(&data).await || planted!(OfferWithoutProbe) {
                 context
                     .client
                     .overwrite(&wanted, &offer_text(beat).into())
                     .await;
             }
-            context.delete_probe().await;
+            context.delete_probe(&data).await;
             tokio::time::sleep(SILENCE).await;
         };
         let stop = self.context.leaving.child_token();

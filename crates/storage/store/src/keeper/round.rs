@@ -36,6 +36,8 @@ struct Round {
     read: Vec<String>,
     /// True if the gateway's own journal has no head.
     lacks_own: bool,
+    /// The other journals that have none.
+    headless: Vec<String>,
     /// True if no read has failed.
     is_complete: bool,
 }
@@ -50,14 +52,14 @@ impl Shared {
                 settings.own_journal
             ));
         }
-        let mut names = journal_names(context.client.list(HEADS).await);
+        let mut names = self.journal_names(&context.client.list(HEADS).await);
         let mut listed_at = context.now();
         let mut is_probed = false;
         loop {
             if context.now() >= listed_at + LIST_EVERY
                 && let Ok(listed) = context.client.try_list(HEADS).await
             {
-                (names, listed_at) = (journal_names(listed), context.now());
+                (names, listed_at) = (self.journal_names(&listed), context.now());
             }
             let round = self.read_heads(&names).await;
             let objection = self.note_objection(&round);
@@ -110,6 +112,19 @@ impl Shared {
             || holds(&self.spare_lease)
     }
 
+    /// Returns the journals that have a head, or a cache on this gateway.
+    fn journal_names(&self, heads: &[Listed]) -> BTreeSet<String> {
+        let name = |head: &Listed| {
+            let name = head.name.strip_prefix(HEADS)?.strip_prefix('/')?;
+            is_plain_name(name).then(|| name.to_owned())
+        };
+        heads
+            .iter()
+            .filter_map(name)
+            .chain(self.context.caches.journals())
+            .collect()
+    }
+
     async fn pause(&self) {
         let (context, own) = (&self.context, &self.context.settings.own_journal);
         for _ in 0..QUICK_PAUSES_PER_ROUND {
@@ -146,16 +161,21 @@ impl Shared {
         let mut round = Round {
             read: Vec::new(),
             lacks_own: false,
+            headless: Vec::new(),
             is_complete: true,
         };
         for (name, exists) in names.into_iter().zip(results) {
             match exists {
                 Ok(true) => round.read.push(name),
-                Ok(false) => round.lacks_own |= name == *own,
+                Ok(false) if name == *own => round.lacks_own = true,
+                Ok(false) => round.headless.push(name),
                 Err(_) => round.is_complete = false,
             }
         }
-        let is_known = |_: &String, it: &mut Journal| it.sighting.is_some() || it.job.is_some();
+        let now = self.context.now();
+        let is_known = |_: &String, it: &mut Journal| {
+            it.sighting.is_some() || it.job.is_some() || it.rests(now)
+        };
         let mut view = self.view.lock();
         view.journals.retain(is_known);
         view.has_read_heads |= round.is_complete;
@@ -207,7 +227,11 @@ impl Shared {
         let mut objection = heads.find_map(|(name, head)| self.objection(name, head));
         if objection.is_none() && round.lacks_own && !context.settings.is_retired {
             let has_cache = context.caches.exists(own);
-            objection = objection_to_creating(own, has_cache, view.journals.len());
+            let with_heads = view
+                .journals
+                .values()
+                .filter(|it| it.sighting.is_some() || it.tenure().is_some());
+            objection = objection_to_creating(own, has_cache, with_heads.count());
         }
         if let Some(problem) = &objection
             && view.has_held_own
@@ -239,6 +263,13 @@ impl Shared {
         if round.lacks_own && may_create {
             let journal = view.journals.entry(own.clone()).or_default();
             self.start_tenure(own, journal, None);
+        }
+        // Only in a store that is known to be the right one. The inspection sets such a cache aside.
+        for name in round.headless.iter().filter(|_| may_create) {
+            let journal = view.journals.entry(name.clone()).or_default();
+            if !journal.rests(context.now()) {
+                self.start_deletion(name, journal);
+            }
         }
         let may_adopt = self.has_lease(&view, Lease::is_fresh) && !is_stuck;
         for name in &round.read {
@@ -272,10 +303,7 @@ impl Shared {
         if let Some(objection) = self.objection(name, &head) {
             return journal.note_problem(name, objection);
         }
-        if journal
-            .rests_until
-            .is_some_and(|at| self.context.now() < at)
-        {
+        if journal.rests(self.context.now()) {
             return;
         }
         if role != GatewayRole::Owner
@@ -345,12 +373,4 @@ impl Journal {
         });
         true
     }
-}
-
-fn journal_names(heads: Vec<Listed>) -> BTreeSet<String> {
-    let name = |head: &Listed| {
-        let name = head.name.strip_prefix(HEADS)?.strip_prefix('/')?;
-        is_plain_name(name).then(|| name.to_owned())
-    };
-    heads.iter().filter_map(name).collect()
 }

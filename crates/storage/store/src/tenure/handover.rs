@@ -25,7 +25,7 @@ impl Tenure {
             () = self.replaceable(volume) => {
                 warn!(journal = self.name, "can't commit, and leaves the journal to a gateway that can");
                 if !planted!(StuckOwnerTakesBack) {
-                    self.context.upload_probe.note_given_up(&self.name);
+                    self.context.upload_probe.note_given_up(&self.name, &volume.data);
                 }
                 // Closing would wait for the commit.
                 volume.abort(Fault::Closed);

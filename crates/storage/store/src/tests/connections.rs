@@ -117,6 +117,27 @@ async fn the_variables_of_the_azure_cli_work() {
     }
 }
 
+#[test]
+fn azure_credentials_without_effect_are_named() {
+    let account = ("AZURE_STORAGE_ACCOUNT_NAME", "acme");
+    let (token, key) = (
+        ("AZURE_FEDERATED_TOKEN_FILE", "token"),
+        ("AZURE_STORAGE_ACCOUNT_KEY", "a2V5"),
+    );
+    for (variables, words) in [
+        (&[account, token][..], "needs AZURE_CLIENT_ID"),
+        (&[account, token, key], "AZURE_STORAGE_ACCOUNT_KEY is set"),
+    ] {
+        let warnings = try_open(&location("az://zen", None), variables)
+            .unwrap()
+            .warnings;
+        assert!(
+            matches!(&warnings[..], [it] if it.contains(token.0) && it.contains(words)),
+            "{warnings:?}"
+        );
+    }
+}
+
 #[tokio::test]
 async fn a_server_without_the_request_for_many_deletions_gets_single_ones() {
     let respond = |request: &str| match request.starts_with("POST") {

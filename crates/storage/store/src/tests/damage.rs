@@ -61,7 +61,10 @@ async fn a_cache_is_set_aside_if_the_store_lacks_an_object() {
             forget_mark(&pod);
         }
         let lost = objects_of(&fleet, "g0", kind).remove(0);
-        let restarted = restart(&fleet, &pod, || fleet.store.remove(&[lost.clone()])).await;
+        let restarted = restart(&fleet, &pod, || {
+            fleet.store.remove(std::slice::from_ref(&lost))
+        })
+        .await;
         assert_set_aside(&pod, &restarted, &lost);
         assert!(problem_of(&restarted, "g0").contains("damaged"));
     }
@@ -88,8 +91,25 @@ async fn a_bucket_that_has_gone_back_is_noticed_whoever_has_taken_it_since() {
         let _adopter = is_adopted_first.then(|| fleet.start("g1", empty()));
         fleet.run_for(40).await.ok();
         let restarted = restart(&fleet, &pod, || {}).await;
-        assert_set_aside(&pod, &restarted, "commit");
+        assert_set_aside(&pod, &restarted, "older");
         assert!(restarted.serves("g0"), "it goes on with what the store has");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_cache_of_an_adopted_journal_whose_head_is_deleted_is_set_aside() {
+    for is_restarted in [false, true] {
+        let (fleet, [mut adopter, lost]) = busy_fleet(["g0", "g1"]).await;
+        lost.kill();
+        fleet.run_for(15).await.unwrap();
+        fleet.store.remove(&["heads/g1".to_owned()]);
+        if is_restarted {
+            adopter = restart(&fleet, &adopter, || {}).await;
+        }
+        fleet.run_for(10).await.unwrap();
+        let cache = adopter.keeper.status().set_aside.remove(0);
+        assert_eq!(cache.reason, "heads/g1 is missing");
+        assert!(adopter.serves("g0"));
     }
 }
 

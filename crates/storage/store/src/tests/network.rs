@@ -42,6 +42,8 @@ pub(super) struct Weather {
     pub(super) ignores_if_match: bool,
     /// `ETag`s have quotes, but `If-Match` holds only without them, as on Ceph.
     pub(super) wants_bare_etags: bool,
+    /// Writes into the folder of the journal `g0` get a 503, as when S3 throttles a prefix.
+    pub(super) throttles_g0: bool,
     /// Writes of more bytes below `data/` get a 413.
     pub(super) body_limit: Option<usize>,
 }
@@ -286,6 +288,9 @@ impl Objects for Link {
     fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> Request<'_, Option<UpdateVersion>> {
         if name.starts_with("data/") && self.trouble.lock().drops_data {
             return pending().boxed();
+        }
+        if self.store.weather.lock().throttles_g0 && name.contains(&self.store.head("g0").id) {
+            return std::future::ready(Err(Failure::Passing("status 503".to_owned()))).boxed();
         }
         let body_limit = self.store.weather.lock().body_limit;
         if name.starts_with("data/") && body_limit.is_some_and(|limit| bytes.len() > limit) {

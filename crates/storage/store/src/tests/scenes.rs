@@ -403,3 +403,14 @@ async fn a_large_commit_that_is_refused_stalls_as_soon_as_a_small_one() {
     assert!(running.journal.lease.is_valid() && !running.journal.lease.is_available());
     assert!(pod.keeper.status().problem.unwrap().ends_with("413"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_journal_whose_folder_is_throttled_stays_where_it_is() {
+    let (fleet, [holder, other]) = fleet_of(["g0", "g1"]).await;
+    fleet.store.weather.lock().throttles_g0 = true;
+    write_for(&fleet, 90).await;
+    assert_eq!(fleet.store.head("g0").epoch, 1);
+    assert!(holder.keeper.status().problem.unwrap().ends_with("503"));
+    let seen = other.keeper.status().journals.remove(0).problem;
+    assert_eq!(seen.unwrap(), "its holder can't commit");
+}
