@@ -296,8 +296,8 @@ fn the_rules_bite() {
 const FOLDERS: [&str; 10] = [
     "model",
     "mapping",
-    "storage",
     "security",
+    "storage",
     "runtime",
     "ha",
     "outputs",
