@@ -16,8 +16,9 @@ NAMES_ROWS = $(filter-out -%,$(firstword $(ARGS)))
 PROGRAMS_kafka := kafka
 PROGRAMS_nats := nats-server
 PROGRAMS_peers := nats-server bento argo-events seaweedfs
+PROGRAMS_production := nats-server bento seaweedfs
 PROGRAMS_store := seaweedfs
-ROW_PROGRAMS = $(foreach row,$(if $(NAMES_ROWS),$(patsubst peers-%,peers,$(patsubst store-%,store,$(ARGS))),kafka nats peers store),$(PROGRAMS_$(row)))
+ROW_PROGRAMS = $(foreach row,$(if $(NAMES_ROWS),$(foreach name,$(ARGS),$(firstword $(subst -, ,$(name)))),kafka nats peers store),$(PROGRAMS_$(row)))
 # `off` skips the profile-guided optimization of the shipped program, which takes half of its build.
 PGO ?= $(if $(filter image,$(MAKECMDGOALS)),off,on)
 image dist release shipped: export PGO := $(PGO)

@@ -6,7 +6,7 @@
 # DIR gets `zen-fabric`, and its debug symbols beside it. $ZEN_FABRIC_BINARY names a binary that is there already.
 #
 # With PGO=on, the program for this machine's architecture is built twice: first to count which of its code runs under
-# `loadtest --train`, then optimized by those counts. That needs `make harness`.
+# `loadtest --train`, then optimized by those counts. That needs `make harness`, Go, and micromamba or conda.
 set -euo pipefail
 umask 022
 
@@ -30,6 +30,7 @@ train() {
     profile=$built/pgo/$(cksum <"$counting" | tr ' ' -).profdata
     [[ ! -e $profile ]] || return 0
     rm -rf "$counts" "$built"/pgo/*.profdata
+    tools/provide.sh etcd kube-apiserver kubectl seaweedfs >&2
     LLVM_PROFILE_FILE=$counts/%p.profraw \
         "$built/harness/loadtest" --train --binary "$counting" --scratch "$built/loadtest" >&2
     "$llvm_tools/llvm-profdata" merge --output "$counts/merged" "$counts"/*.profraw

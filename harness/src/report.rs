@@ -203,6 +203,20 @@ impl Measured {
         Self::from_samples(row, what, unit, &[value].into_iter().collect(), bar)
     }
 
+    /// Creates the result for a ratio that was measured once in each of several alternating rounds. Their median is
+    /// held against the goal.
+    #[must_use]
+    pub fn from_rounds(row: &str, what: &str, ratios: &[f64], bar: &Bar) -> Self {
+        let ratios: Samples = ratios.iter().copied().collect();
+        let mut measured = Self::from_value(row, what, "×", percentile(&ratios, 50), bar);
+        if let Some(all) = ratios.summary() {
+            let [min, max] = [all.min, all.max].map(format_number);
+            let (median, rounds) = (measured.result, all.count);
+            measured.result = format!("{median} ({min} to {max} in {rounds} rounds)");
+        }
+        measured
+    }
+
     /// Adds a figure that explains the result.
     #[must_use]
     pub fn with(mut self, name: &str, value: impl ToString) -> Self {

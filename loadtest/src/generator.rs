@@ -93,8 +93,8 @@ pub(crate) struct Sender {
     pub(crate) tls: Option<Arc<rustls::ClientConfig>>,
     /// The only status that acknowledges an event.
     pub(crate) success: u16,
-    requests: Requests,
-    connections: usize,
+    pub(crate) requests: Requests,
+    pub(crate) connections: usize,
     pub(crate) ledger: Ledger,
 }
 

@@ -65,7 +65,22 @@ const MORE: &str = include_str!("report/more.md");
 
 const HEADLINES: &[Headline] = &[
     Headline {
-        question: "Events of 1 KiB that Zen Fabric verifies, syncs and delivers for a minute",
+        question: "Events of 1 KiB that three gateways with ring, store, `sign` and `keepFor` deliver for a minute",
+        name: "production-sustained",
+        what: "Zen Fabric",
+    },
+    Headline {
+        question: "Their CPU in a burst, against Bento on three synced replicas",
+        name: "production",
+        what: "CPU of an event",
+    },
+    Headline {
+        question: "Their rate in a burst, against the same",
+        name: "production",
+        what: "events a second",
+    },
+    Headline {
+        question: "Events of 1 KiB that one plain gateway verifies, syncs and delivers for a minute",
         name: "peers-sustained",
         what: "Zen Fabric",
     },

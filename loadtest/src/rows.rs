@@ -21,7 +21,14 @@ use crate::rig::Bench;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Row {
-    /// The same forwarding by Argo Events and by Bento, each with NATS `JetStream`. Argo Events needs user namespaces
+    /// Three gateways with ring, store, `sign` and `keepFor`, beside Bento on three synced replicas: CPU, rate, latency and bill
+    Production,
+    /// The same bursts with bodies of 8 KiB
+    #[value(name = "production-8k")]
+    ProductionLarge,
+    /// The highest rate that this set-up delivers for a minute without a growing backlog
+    ProductionSustained,
+    /// Forwarding by a plain gateway, by Argo Events and by Bento, each with NATS `JetStream`. Argo Events needs user namespaces
     Peers,
     /// The highest rate that each of these delivers for a minute without a growing backlog
     PeersSustained,
@@ -82,6 +89,13 @@ impl Row {
 
     pub(crate) async fn measure(self, bench: &Bench, results: &mut Results) -> Result<()> {
         match self {
+            Self::Production => Box::pin(peers::production::measure(bench, results)).await,
+            Self::ProductionLarge => {
+                Box::pin(peers::production::measure_large(bench, results)).await
+            }
+            Self::ProductionSustained => {
+                results.add([Box::pin(peers::production::measure_sustained(bench)).await?])
+            }
             Self::Peers => results.add(peers::burst::measure(bench).await?),
             Self::PeersSustained => peers::sustained::measure(bench, results).await,
             Self::PeersReplicated => results.add(peers::burst::measure_replicated(bench).await?),

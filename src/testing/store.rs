@@ -1,6 +1,7 @@
 //! A real S3 server for tests, on the loopback interface. It is `SeaweedFS`, which `make tools` provides.
 
 mod link;
+mod traffic;
 
 use std::{
     ffi::OsString,
@@ -14,7 +15,7 @@ use std::{
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use tempfile::TempDir;
 
-pub use self::link::Link;
+pub use self::{link::Link, traffic::Traffic};
 use super::{brokers::free_port, cluster::Process, provided};
 
 /// Variables with which a gateway logs in. Without static credentials, it would ask a cloud's metadata service.

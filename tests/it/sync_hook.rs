@@ -11,6 +11,10 @@ use zen_fabric::{
 pub(crate) trait SyncHook: fmt::Debug + Send + Sync + 'static {
     /// Lets a sync of a file go on, delays it, or lets it fail.
     fn sync(&self) -> io::Result<()>;
+
+    fn is_costly(&self) -> bool {
+        false
+    }
 }
 
 /// A file, or a whole disk, whose syncs go through `syncs`.
@@ -46,6 +50,9 @@ impl<S: SyncHook> Disk for Hooked<SimDisk, S> {
     }
     fn sync_dir(&self) -> io::Result<()> {
         self.inner.sync_dir()
+    }
+    fn has_costly_syncs(&self) -> bool {
+        self.syncs.is_costly()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io::Write as _;
 
 use harness::{endpoints::SECRET, ledger::DeliveryId};
-use zen_fabric::gateway::sign;
+use zen_fabric::{gateway::sign, testing::seeded::Seeded};
 
 /// Number of different bodies. Each names another repository.
 const BODIES: usize = 1_024;
@@ -25,21 +25,35 @@ impl Requests {
     }
 
     pub(crate) fn github_of_size(path: &str, body_bytes: usize) -> Self {
+        Self::github_with(path, |number| body(number, body_bytes))
+    }
+
+    /// Like [`Requests::github_of_size`], with bodies that list commits, and that compress no better than real ones.
+    pub(crate) fn github_varied(path: &str, body_bytes: usize) -> Self {
+        Self::github_with(path, |number| varied_body(number, body_bytes))
+    }
+
+    fn github_with(path: &str, body: impl Fn(usize) -> String) -> Self {
         let sign = |body: &[u8]| sign::github(SECRET.as_bytes(), body);
         let header = |body: &[u8]| format!("X-Hub-Signature-256: {}\r\n", sign(body));
-        Self::of_size(path, "X-GitHub-Delivery", body_bytes, header)
+        Self::with_bodies(path, "X-GitHub-Delivery", body, header)
     }
 
     /// Prepares requests to a path. `id` names the header with the delivery id, and `sign` returns the header lines
     /// that prove who sends a body.
     pub(crate) fn new(path: &str, id: &str, sign: impl Fn(&[u8]) -> String) -> Self {
-        Self::of_size(path, id, BYTES, sign)
+        Self::with_bodies(path, id, |number| body(number, BYTES), sign)
     }
 
-    fn of_size(path: &str, id: &str, body_bytes: usize, sign: impl Fn(&[u8]) -> String) -> Self {
+    fn with_bodies(
+        path: &str,
+        id: &str,
+        body: impl Fn(usize) -> String,
+        sign: impl Fn(&[u8]) -> String,
+    ) -> Self {
         let mut id_at = 0;
         let request = |number| {
-            let body = body(number, body_bytes);
+            let body = body(number);
             let start = format!("POST {path} HTTP/1.1\r\n{id}: ");
             id_at = start.len();
             let rest = format!(
@@ -77,4 +91,47 @@ fn body(number: usize, bytes: usize) -> String {
         )
     };
     frame(&"x".repeat(bytes.saturating_sub(frame("").len())))
+}
+
+/// Returns the body of a GitHub push event with as many commits as fit, each with its own hashes, time and author.
+fn varied_body(number: usize, bytes: usize) -> String {
+    let mut random = Seeded::new(number as u64);
+    let mut hash = |digits: usize| -> String {
+        let digit = |_| char::from_digit(u32::try_from(random.below(16)).ok()?, 16);
+        (0..digits).filter_map(digit).collect()
+    };
+    let frame = |commits: &[String], after: &str| {
+        let commits = commits.join(",");
+        format!(
+            r#"{{"ref":"refs/heads/main","repository":{{"full_name":"load/repository-{number:05}"}},"sender":{{"login":"load"}},"commits":[{commits}],"after":"{after}"}}"#
+        )
+    };
+    let mut commits = Vec::new();
+    while frame(&commits, "").len() <= bytes {
+        let (id, tree, author, file) = (hash(40), hash(40), hash(8), hash(12));
+        let (minute, second) = (number % 60, commits.len() % 60);
+        commits.push(format!(
+            r#"{{"id":"{id}","tree_id":"{tree}","timestamp":"2026-01-05T09:{minute:02}:{second:02}Z","author":{{"username":"user-{author}"}},"modified":["src/{file}.rs"]}}"#
+        ));
+    }
+    commits.pop();
+    let rest = bytes.saturating_sub(frame(&commits, "").len());
+    frame(&commits, &hash(rest))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::varied_body;
+
+    #[test]
+    fn varied_bodies_are_json_of_their_size() {
+        for bytes in [1_024, 8_192] {
+            let [one, other] = [0, 1].map(|number| varied_body(number, bytes));
+            let commits = |body: &str| {
+                assert_eq!(body.len(), bytes);
+                serde_json::from_str::<serde_json::Value>(body).unwrap()["commits"].take()
+            };
+            assert_ne!(commits(&one)[0]["id"], commits(&other)[0]["id"]);
+        }
+    }
 }

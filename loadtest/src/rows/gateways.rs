@@ -27,7 +27,7 @@ const CONNECTIONS: usize = 512;
 const BACKLOG_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A running fleet, and its folder.
-pub(super) struct Rig {
+pub(crate) struct Rig {
     pub(super) forwarding: ForwardingFleet,
     _dir: TempDir,
 }
@@ -76,7 +76,7 @@ impl Rig {
         self.forwarding.receiver.received.lock().requests
     }
 
-    async fn until_requests(&self, requests: u64) -> Result<()> {
+    pub(super) async fn until_requests(&self, requests: u64) -> Result<()> {
         let has_them = async || Ok(self.requests() >= requests);
         eventually("the receiver has the events", BACKLOG_TIMEOUT, has_them).await
     }

@@ -1,8 +1,9 @@
 //! Measures forwarding beside what a user would pick instead. Each system verifies GitHub's signature, stores the
-//! event before it answers, and delivers it to the same kind of receiver. None signs what it delivers.
+//! event before it answers, and delivers it to the same kind of receiver. Only in `production` does one sign what it delivers.
 
 pub(super) mod burst;
 mod on_jetstream;
+pub(super) mod production;
 pub(super) mod sustained;
 
 use std::{any::Any, sync::Arc};
@@ -15,12 +16,12 @@ use harness::{
     error::{Attempt as _, Result},
     ledger::count,
     objects::{DESTINATIONS, eventually},
-    process::Node,
+    process::{Node, cpu_of},
     receiver::{HEALTHY, Received, Receiver},
 };
 use parking_lot::Mutex;
 use serde_json::json;
-use zen_fabric::ops::samples::Samples;
+use zen_fabric::{ops::samples::Samples, testing::store::Traffic};
 
 use self::on_jetstream::Bus;
 use super::{forward::forwarder, gateways};
@@ -47,6 +48,8 @@ struct Running {
     pids: Vec<u32>,
     /// The processes of its store or broker.
     storage_pids: Vec<u32>,
+    /// Returns the requests to the system's store so far, if they are counted.
+    traffic: Option<Box<dyn Fn() -> Traffic>>,
     _processes: Box<dyn Any>,
 }
 
@@ -66,6 +69,11 @@ impl Running {
     fn backlog(&self) -> u64 {
         let arrived = self.received.lock().arrivals.len();
         count(self.sender.ledger.acknowledged().saturating_sub(arrived))
+    }
+
+    /// Returns the CPU seconds of the system's own processes, and those of its store or broker.
+    fn cpu(&self) -> [f64; 2] {
+        [&self.pids, &self.storage_pids].map(|pids| pids.iter().copied().map(cpu_of).sum())
     }
 
     async fn until_delivered(&self) -> Result<()> {
@@ -94,6 +102,7 @@ async fn zen_fabric(bench: &Bench) -> Result<Running> {
         received: Arc::clone(&receiver.received),
         pids: rig.pids(),
         storage_pids: Vec::new(),
+        traffic: None,
         _processes: Box::new((rig, receiver)),
     })
 }
@@ -121,6 +130,7 @@ async fn zen_fabric_with_store(bench: &Bench) -> Result<Running> {
         received: Arc::clone(&forwarding.receiver.received),
         pids: core_pids.chain([gateway_pid]).flatten().collect(),
         storage_pids: forwarding.store_pid().into_iter().collect(),
+        traffic: None,
         _processes: Box::new(rig),
     })
 }

@@ -194,6 +194,10 @@ impl RunningJournal for MountedJournal {
         }
     }
 
+    fn compact(&self) -> BoxFuture<'_, ()> {
+        self.journal.wal.compact().boxed()
+    }
+
     fn failed(&self) -> BoxFuture<'_, String> {
         let describe = |task| format!("its task `{task}` panicked; the log says where");
         self.journal.wait_for_panic().map(describe).boxed()

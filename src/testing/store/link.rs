@@ -1,17 +1,20 @@
-//! A TCP proxy in front of the store, which can cut it off and delay its PUTs.
+//! A TCP proxy in front of the store, which can cut it off, delay its PUTs and count its requests.
 
 use std::{
     io::Result,
     net::{Ipv4Addr, SocketAddr},
+    sync::Arc,
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream, tcp},
     sync::watch,
 };
 
+use super::Traffic;
 use base::tasks::Tasks;
 
 /// Bytes that the proxy holds for each direction of a connection.
@@ -22,6 +25,7 @@ const BUFFER_BYTES: usize = 64 * 1_024;
 pub struct Link {
     pub(super) address: SocketAddr,
     state: watch::Sender<State>,
+    traffic: Arc<Mutex<Traffic>>,
     tasks: Tasks,
 }
 
@@ -40,19 +44,28 @@ impl Link {
         let link = Self {
             address: listener.local_addr()?,
             state,
+            traffic: Arc::default(),
             tasks: Tasks::new(),
         };
         let (stop, tasks) = (link.tasks.token(), link.tasks.clone());
+        let traffic = Arc::clone(&link.traffic);
         link.tasks.spawn("link to the store", async move {
             while let Some(Ok((client, _))) = stop.run_until_cancelled(listener.accept()).await {
-                let (state, stop) = (watched.clone(), stop.clone());
+                let (state, stop, traffic) = (watched.clone(), stop.clone(), Arc::clone(&traffic));
                 tasks.spawn_contained("connection to the store", async move {
                     // The client sees every error as a closed connection.
-                    drop(stop.run_until_cancelled(serve(client, server, state)).await);
+                    let serving = serve(client, server, state, &traffic);
+                    drop(stop.run_until_cancelled(serving).await);
                 });
             }
         });
         Ok(link)
+    }
+
+    /// Returns what has passed so far.
+    #[must_use]
+    pub fn traffic(&self) -> Traffic {
+        self.traffic.lock().clone()
     }
 
     /// Lets nothing through, and closes no connection. What was sent meanwhile arrives late, after [`Link::mend`].
@@ -86,6 +99,7 @@ async fn serve(
     mut client: TcpStream,
     server: SocketAddr,
     state: watch::Receiver<State>,
+    traffic: &Mutex<Traffic>,
 ) -> Result<()> {
     let mut server = TcpStream::connect(server).await?;
     client.set_nodelay(true)?;
@@ -96,8 +110,8 @@ async fn serve(
     tokio::select! {
         biased;
         _ = changes.wait_for(|state| *state == State::Refusing) => Ok(()),
-        ended = pump(from_client, to_server, state.clone()) => ended,
-        ended = pump(from_server, to_client, state.clone()) => ended,
+        ended = pump(from_client, to_server, state.clone(), Some(traffic)) => ended,
+        ended = pump(from_server, to_client, state.clone(), None) => ended,
     }
 }
 
@@ -106,6 +120,7 @@ async fn pump(
     mut from: tcp::ReadHalf<'_>,
     mut to: tcp::WriteHalf<'_>,
     mut state: watch::Receiver<State>,
+    traffic: Option<&Mutex<Traffic>>,
 ) -> Result<()> {
     let mut bytes = Vec::with_capacity(BUFFER_BYTES);
     while from.read_buf(&mut bytes).await? > 0 {
@@ -114,6 +129,9 @@ async fn pump(
             break;
         };
         // A client sends a request only after the last answer, so each begins a read.
+        if let Some(traffic) = traffic {
+            traffic.lock().count(&bytes);
+        }
         if bytes.starts_with(b"PUT /") && !put_delay.is_zero() {
             tokio::time::sleep(put_delay).await;
         }

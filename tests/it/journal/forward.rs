@@ -1,6 +1,8 @@
 //! Tests the queues in which copies of events wait for Destinations.
 
+mod compaction;
 mod dead_letters;
+mod deferred;
 mod dropping;
 mod filtered;
 
@@ -11,7 +13,7 @@ use zen_fabric::{
     journal::{
         AppendError, Appended, Bucket, Event, IngestorUid, Journal, Letter, Position, SpecDigest,
         forward::ForwardQueues,
-        wal::{Options, Wal},
+        wal::{Options, Wal, disk::Disk},
     },
     testing::{
         disk::{Faults, SimDisk},
@@ -59,7 +61,11 @@ struct Stepped {
 
 impl Stepped {
     fn open(disk: &SimDisk, options: Options) -> Self {
-        let wal = Wal::open_manual(Arc::new(disk.clone()), options, Arc::new(clock()), 7).unwrap();
+        Self::open_on(Arc::new(disk.clone()), options)
+    }
+
+    fn open_on(disk: Arc<dyn Disk>, options: Options) -> Self {
+        let wal = Wal::open_manual(disk, options, Arc::new(clock()), 7).unwrap();
         let journal = Self {
             queues: wal.forward_queues().unwrap(),
             wal,

@@ -53,7 +53,7 @@ const LINTS: &str = "\
 
 /// Methods that answer with a stream. Each needs an associated type in its server's trait, and Rust allows no default
 /// for that. So another such method would break the servers that others have written.
-const STREAMING_METHODS: [&str; 5] = ["follow", "watch", "talk", "journals", "store"];
+const STREAMING_METHODS: [&str; 6] = ["follow", "watch", "talk", "journals", "store", "exchange"];
 
 /// Body of a method that a server doesn't implement.
 const DEFAULT_BODY: &str = " {

@@ -138,25 +138,31 @@ pub(super) fn body_length(head: &pb::Head) -> Result<usize, Malformed> {
 
 /// Decodes an event of another region from its first message (its head) and its body.
 pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<ForwardedEvent, Malformed> {
-    let id = head.event_id;
-    if id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
-        return Err(Malformed("an event's id is visible ASCII"));
-    }
-    let traceparent = head.traceparent;
-    let traceparent = traceparent.filter(|text| parse_traceparent(text).is_some());
     let header = |header: pb::Header| (header.name.into(), header.value.into());
     Ok(ForwardedEvent {
         namespace: head.namespace,
         name: head.name,
-        event_id: id.into(),
+        event_id: decode_id(head.event_id)?,
         // A reused id with another body is a new event if `apart`, and a duplicate if `rewritten`.
         apart: head.apart,
         rewritten: head.rewritten,
-        traceparent: traceparent.map(Into::into),
+        traceparent: decode_traceparent(head.traceparent),
         headers: head.headers.into_iter().map(header).collect(),
         query: head.query.into(),
         body,
     })
+}
+
+pub(super) fn decode_id(id: String) -> Result<Arc<str>, Malformed> {
+    if id.is_empty() || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return Err(Malformed("an event's id is visible ASCII"));
+    }
+    Ok(id.into())
+}
+
+pub(super) fn decode_traceparent(text: Option<String>) -> Option<Box<str>> {
+    let valid = text.filter(|text| parse_traceparent(text).is_some());
+    valid.map(Into::into)
 }
 
 /// Decodes another region's answer to a hand-over. `again` marks a duplicate that the region had stored before.

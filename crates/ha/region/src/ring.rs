@@ -1,16 +1,23 @@
 //! Finds the members of the ring, which gives each delivery one gateway of this fleet: its owner.
 //!
 //! ```text
-//!  --ring ──every 2 s──▶ a Peer for each address ──Stand──▶ members ──▶ owner of a key
-//!                                                ──Store──▶ server ──▶ RingHost: the gateway there
+//!  --ring ──every 2 s──▶ a Peer for each address ──Stand─────▶ members ──▶ owner of a key
+//!                                                ──Exchange──▶ server ──▶ RingHost: the gateway there
+//!                                                ──Store─────▶ ▲
 //! ```
+//!
+//! Most events share one stream, `Exchange`. A large one, or one whose sender waits for more, gets a call of its own.
 //!
 //! Nobody votes. Gateways whose views differ store a repeated delivery twice, and lose nothing.
 
+mod batches;
+mod connection;
 mod dialer;
 mod event;
 mod peer;
 mod server;
+#[cfg(test)]
+mod tests;
 
 use std::{collections::BTreeMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
 

@@ -55,10 +55,8 @@ impl Uptime {
     }
 
     /// Returns the time since the last probe whose answer the caller had when it sent this event.
-    pub(super) fn age_of(&self, head: &pb::Head) -> Option<Duration> {
-        Some(Duration::from_millis(
-            self.millis().saturating_sub(head.served?),
-        ))
+    pub(super) fn age_of(&self, served: Option<u64>) -> Option<Duration> {
+        Some(Duration::from_millis(self.millis().saturating_sub(served?)))
     }
 }
 
@@ -119,7 +117,7 @@ impl RegionService {
         let reservation = reservation
             .ok_or_else(|| Status::resource_exhausted("too many events come at once"))?;
         let body = receive_body(first.body, length, &mut chunks).await?;
-        let age = self.uptime.age_of(&head);
+        let age = self.uptime.age_of(head.served);
         Ok(ReceivedEvent {
             is_too_late: age.is_some_and(|age| is_too_late(age, length)),
             terms: Terms::of(&head),

@@ -12,6 +12,7 @@ mod copies;
 mod deliver;
 mod detach;
 mod forwarded;
+mod head;
 pub(crate) mod owner;
 pub(crate) mod region;
 mod reply;

@@ -10,6 +10,7 @@
 //! | `pod` | the process around a gateway |
 //! | `fleet` | senders, a load balancer and the receivers |
 //! | `episodes` | faults and load, each with the rules that must hold meanwhile |
+//! | `cost` | calm times, and the requests and bytes that they may cost |
 //!
 //! `ZEN_GATEWAY_SEEDS=N` runs N histories, and `ZEN_GATEWAY_SEED=S` begins with that one. A seed fixes the faults and
 //! the traffic. The order of hash maps and the jitter of retries differ from run to run.
@@ -20,6 +21,7 @@
 )]
 
 mod cluster;
+mod cost;
 mod episodes;
 mod fleet;
 mod network;

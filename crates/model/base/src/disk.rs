@@ -28,6 +28,12 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     /// Blocks until a sync could begin at once. A writer calls it before it collects what to write, so that a disk
     /// which spaces its syncs gets all that has arrived meanwhile.
     fn wait_for_turn(&self) {}
+    /// Returns whether each sync is paid for, as a request to object storage is. A write for which nobody waits should
+    /// then share the sync of another.
+    #[doc(hidden)]
+    fn has_costly_syncs(&self) -> bool {
+        false
+    }
 }
 
 /// An open file.
@@ -45,4 +51,9 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     /// Sets the length of the file, in bytes.
     fn truncate(&self, len: u64) -> io::Result<()>;
     fn len(&self) -> io::Result<u64>;
+    /// Returns how many bytes that are durable already must be written again if the file grows.
+    #[doc(hidden)]
+    fn bytes_rewritten_by_append(&self) -> u64 {
+        0
+    }
 }

@@ -78,6 +78,13 @@ impl PackedHeaders {
         Some(Self { count, bytes })
     }
 
+    /// Returns what [`PackedHeaders::split_from`] takes, without a copy.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_bytes(&self) -> Bytes {
+        self.bytes.clone()
+    }
+
     /// Returns a name or a value of these headers without a copy.
     #[must_use]
     pub fn share(&self, text: &[u8]) -> Bytes {

@@ -18,7 +18,7 @@ use tokio::sync::{Notify, watch};
 use self::transfer::{Transfer, TransferLimits};
 use crate::{History, names::Lineage, shared_limit::Member, store::Owner};
 use base::{HISTORY_QUEUE, IngestorUid, mistakes::is_planted, wait::sleep_until};
-use journal::Tally;
+use journal::{Tally, forward::MAX_DEFERRAL};
 use ops::metrics::Registrar;
 
 /// Pause between two rounds. Each costs a sync for every Ingestor with new events.
@@ -30,6 +30,9 @@ const BUSY_BYTES: u64 = 256 * 1_024;
 
 /// Longest time for which a search waits until the events that were accepted before it are in the files.
 const MAX_CATCH_UP: Duration = Duration::from_secs(2);
+
+/// Longest time for which a search waits until the deliveries before it are recorded. It allows for two uploads.
+const MAX_MARKS_WAIT: Duration = Duration::from_millis(300);
 
 /// The part of the recorder that searches and transfers use.
 #[derive(Debug, Default)]
@@ -100,7 +103,7 @@ impl History {
             }
             let progress = &self.recorder.progress;
             progress.send_modify(|it| it.begun_rounds += 1);
-            let is_busy = self.round(&mut transfers).await >= BUSY_BYTES;
+            let is_busy = self.round(&mut transfers, MAX_DEFERRAL).await >= BUSY_BYTES;
             self.report(&member).await;
             progress.send_modify(|it| it.ended_rounds += 1);
             round_at = clock.instant() + if is_busy { BUSY_PAUSE } else { PAUSE };
@@ -110,14 +113,21 @@ impl History {
     /// Writes the attempts that are only in memory. It is to be called when the gateway's tasks have stopped, since
     /// requests under way end last, and before the journal is closed.
     pub async fn flush(&self) {
+        self.gateway.queues.commit_deferred().await;
         // A transfer that was cut off has left its lines behind, which come first.
         for _ in 0..2 {
             if !self.attempts.take(|_| true).is_empty() {
                 let mut transfers = Transfers::default();
-                self.round(&mut transfers).await;
+                self.round(&mut transfers, Duration::ZERO).await;
                 transfers.running.count().await;
             }
         }
+    }
+
+    /// Waits until the journal no longer shows events as waiting whose marks it has deferred.
+    pub(crate) async fn wait_for_marks(&self) {
+        let marked = self.gateway.queues.commit_deferred();
+        tokio::time::timeout(MAX_MARKS_WAIT, marked).await.ok();
     }
 
     /// Waits for a round that begins after this call. Returns false if that takes too long.
@@ -142,6 +152,7 @@ impl History {
 
     /// Asks for a round, and waits until it has ended and `is_done` holds. Returns false if that takes too long.
     async fn wait_for_round(&self, is_done: impl Fn(&RecorderProgress) -> bool) -> bool {
+        self.wait_for_marks().await;
         let mut progress = self.recorder.progress.subscribe();
         let earlier_rounds = progress.borrow().begun_rounds;
         self.recorder.round_wanted.notify_one();
@@ -150,7 +161,7 @@ impl History {
     }
 
     /// Deletes what is due, and starts a transfer for each Ingestor that needs one. Returns the bytes that wait.
-    async fn round<'a>(&'a self, transfers: &mut Transfers<'a>) -> u64 {
+    async fn round<'a>(&'a self, transfers: &mut Transfers<'a>, deferral: Duration) -> u64 {
         // Taken first, so that the events of all these attempts are among those of this round.
         let attempts = self.attempts.take(|uid| !transfers.ingestors.contains(uid));
         let mut attempts: HashMap<_, _> = attempts.into_iter().collect();
@@ -186,6 +197,7 @@ impl History {
                     uid,
                     tally,
                     attempts,
+                    deferral,
                 };
                 if is_planted("HistoryCommitsOneByOne") {
                     transfers.ingestors.remove(&transfer.run().await);

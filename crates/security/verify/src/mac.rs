@@ -1,35 +1,16 @@
 //! Computes HMACs by all keys that are valid at the same time, and compares them with signatures.
+//!
+//! AWS-LC does the hashing. On a CPU without SHA instructions, its assembly is about twice as fast as portable code.
 
 use std::fmt;
 
-use hmac::{Hmac, KeyInit, Mac};
-use sha1::Sha1;
-use sha2::{Sha256, Sha512};
+use aws_lc_rs::hmac::{self, Context, Key, Tag};
 use subtle::ConstantTimeEq as _;
 
 use api::ingestor::HmacAlgorithm;
 
 /// HMAC keys, one for each secret, hashed in advance. The library wipes the keys when they are dropped.
 pub(super) struct Keys(Vec<Key>);
-
-/// HMAC key of one secret, as the initial state of the computation.
-enum Key {
-    Sha1(Hmac<Sha1>),
-    Sha256(Hmac<Sha256>),
-    Sha512(Hmac<Sha512>),
-}
-
-/// An HMAC. Its length depends on the algorithm.
-pub(super) struct Tag {
-    bytes: [u8; 64],
-    length: usize,
-}
-
-impl AsRef<[u8]> for Tag {
-    fn as_ref(&self) -> &[u8] {
-        self.bytes.get(..self.length).unwrap_or_default()
-    }
-}
 
 impl fmt::Debug for Keys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -43,7 +24,7 @@ impl Keys {
         secrets: impl IntoIterator<Item = &'a [u8]>,
     ) -> Self {
         let secrets = secrets.into_iter();
-        Self(secrets.map(|secret| Key::new(algorithm, secret)).collect())
+        Self(secrets.map(|secret| new_key(algorithm, secret)).collect())
     }
 
     pub(super) const fn len(&self) -> usize {
@@ -92,46 +73,24 @@ pub(super) fn mac(algorithm: HmacAlgorithm, key: &[u8], pieces: &[&[u8]]) -> Vec
 
 /// Returns the HMAC as [`mac`] does, without an allocation.
 pub(super) fn tag_by(algorithm: HmacAlgorithm, key: &[u8], pieces: &[&[u8]]) -> Tag {
-    tag(&Key::new(algorithm, key), pieces)
+    tag(&new_key(algorithm, key), pieces)
 }
 
-impl Key {
-    fn new(algorithm: HmacAlgorithm, secret: &[u8]) -> Self {
-        match algorithm {
-            HmacAlgorithm::Sha1 => Self::Sha1(init_mac(secret)),
-            HmacAlgorithm::Sha256 => Self::Sha256(init_mac(secret)),
-            HmacAlgorithm::Sha512 => Self::Sha512(init_mac(secret)),
-        }
-    }
-}
-
-#[expect(clippy::expect_used, reason = "an HMAC takes a key of any length")]
-fn init_mac<M: KeyInit>(secret: &[u8]) -> M {
-    M::new_from_slice(secret).expect("any length")
+fn new_key(algorithm: HmacAlgorithm, secret: &[u8]) -> Key {
+    let algorithm = match algorithm {
+        HmacAlgorithm::Sha1 => hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY,
+        HmacAlgorithm::Sha256 => hmac::HMAC_SHA256,
+        HmacAlgorithm::Sha512 => hmac::HMAC_SHA512,
+    };
+    Key::new(algorithm, secret)
 }
 
 fn tag(key: &Key, pieces: &[&[u8]]) -> Tag {
-    match key {
-        Key::Sha1(key) => compute_tag(key, pieces),
-        Key::Sha256(key) => compute_tag(key, pieces),
-        Key::Sha512(key) => compute_tag(key, pieces),
-    }
-}
-
-fn compute_tag<M: Mac + Clone>(key: &M, pieces: &[&[u8]]) -> Tag {
-    let mut mac = key.clone();
+    let mut context = Context::with_key(key);
     for piece in pieces {
-        mac.update(piece);
+        context.update(piece);
     }
-    let digest = mac.finalize().into_bytes();
-    let mut bytes = [0; 64];
-    for (to, from) in bytes.iter_mut().zip(&digest) {
-        *to = *from;
-    }
-    Tag {
-        bytes,
-        length: digest.len(),
-    }
+    context.sign()
 }
 
 /// Compares two texts in constant time, so that the time doesn't reveal where they differ.

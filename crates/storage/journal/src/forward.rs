@@ -3,7 +3,7 @@
 //! A queue's id is `<Ingestor's UID>/<Destination's name>`. Cores never see such an id. All queues of an Ingestor use
 //! its one share of the journal, and are forgotten with it.
 
-use std::{fmt, num::NonZeroUsize, sync::Arc};
+use std::{fmt, num::NonZeroUsize, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
 
@@ -12,6 +12,11 @@ use base::{
     Event, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId, locks::FairGuard,
     packed,
 };
+
+/// Longest time for which the record of a delivery waits to share a commit. With the commit's own time, that is 1 s. It
+/// is shorter than the store's wait with the history's files, so that both leave together.
+#[doc(hidden)]
+pub const MAX_DEFERRAL: Duration = Duration::from_millis(900);
 
 /// A copy of an event that waits in a forward queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +111,23 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         queue: &'a QueueId,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<(), SubscriptionError>>;
+
+    /// Like [`ForwardQueues::mark_sent`]. If syncs are costly, it waits up to `deferral` for a commit that happens anyway.
+    #[doc(hidden)]
+    fn mark_sent_deferred<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+        _deferral: Duration,
+    ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
+        self.mark_sent(queue, positions)
+    }
+
+    /// Ends the deferral of the marks of all queues at once. The future ends with their commit, and may be dropped.
+    #[doc(hidden)]
+    fn commit_deferred(&self) -> BoxFuture<'static, ()> {
+        async {}.boxed()
+    }
 
     /// Turns a copy into a dead letter. Returns false if it was discarded, or stays queued since its namespace has no
     /// room for that.

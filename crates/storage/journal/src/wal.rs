@@ -22,6 +22,7 @@ mod cache;
 mod claims;
 mod commit_result;
 mod committer;
+mod compaction;
 mod engine;
 mod entry;
 mod format;

@@ -9,16 +9,36 @@ use std::{
 use base::disk::DiskFile;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
+use tokio::sync::Semaphore;
 
 use crate::{
-    context::{PARALLEL_REQUESTS, blocking, random_id},
+    cache::Area,
+    context::{PARALLEL_REQUESTS, TRANSFER_BYTES, blocking, random_id},
     file::{Block, Layout},
-    format::{Checkpoint, CheckpointId, StoredBlock, StoredFile},
+    format::{BLOCK_BYTES, Checkpoint, CheckpointId, StoredBlock, StoredFile},
     volume::{Fault, Node, Volume},
 };
 
 /// Interval at which a holder looks whether a checkpoint is due.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+/// Bytes of commits in that time from which a journal is in a burst. A checkpoint would then take CPU and bandwidth from
+/// events, and upload a backlog that is finished seconds later.
+const BURST_BYTES: u64 = 256 << 10;
+
+/// Least number of bytes that a compaction must save. It costs three commits, which delay events a little.
+const MIN_COMPACTION_GAIN: u64 = 8 << 20;
+
+/// Part of its blocks that a checkpoint beside commits uploads at once, if that is more than one block: one in so many.
+const BACKGROUND_DIVISOR: u64 = 8;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pace {
+    /// The journal is closed until the checkpoint is stored.
+    Urgent,
+    /// Commits go on. Behind all blocks at once, they would wait for the link or the store's CPU.
+    Background,
+}
 
 /// The files as they were after one commit. Their bytes are read later, while appends go on.
 pub(crate) struct Snapshot {
@@ -47,6 +67,18 @@ impl Snapshot {
         let files = files.iter().map(of_file).collect();
         Self { commit, files }
     }
+
+    fn bytes_at_once(&self, pace: Pace) -> u32 {
+        let changed: u64 = self.files.iter().map(|it| it.layout.changed_bytes()).sum();
+        match pace {
+            Pace::Urgent => TRANSFER_BYTES,
+            Pace::Background => to_u32((changed / BACKGROUND_DIVISOR).max(BLOCK_BYTES)),
+        }
+    }
+}
+
+fn to_u32(bytes: u64) -> u32 {
+    u32::try_from(bytes).unwrap_or(u32::MAX)
 }
 
 /// A checkpoint that is in the store. It counts once the head names it.
@@ -59,24 +91,40 @@ pub(crate) struct Uploaded {
 impl Volume {
     pub(crate) async fn wait_until_checkpoint_is_due(&self) {
         let sizes = self.context.sizes;
+        // Journals with the same load would otherwise upload their checkpoints in the same second, again and again.
+        let jitter = rand::random_range(0..=sizes.checkpoint_commits / 8);
+        let mut bytes_before = 0;
         loop {
             let growth = self.state.lock().backlog.since_checkpoint;
             let is_old = |since| self.context.now() >= since + sizes.checkpoint_after;
+            let is_in_burst = growth.bytes >= bytes_before + BURST_BYTES;
+            let max_bytes = sizes.checkpoint_bytes * if is_in_burst { 2 } else { 1 };
             if growth.since.is_some_and(is_old)
-                || growth.commits >= sizes.checkpoint_commits
-                || growth.bytes >= sizes.checkpoint_bytes
+                || growth.commits + jitter >= sizes.checkpoint_commits
+                || growth.bytes >= max_bytes
             {
                 return;
             }
+            bytes_before = growth.bytes;
             tokio::time::sleep(CHECK_EVERY).await;
         }
     }
 
+    /// Returns whether a checkpoint uploads much less if the journal first drops all but its `live_bytes`. Those are
+    /// then uploaded twice: in commits, and in blocks.
+    pub(crate) fn does_compaction_pay(&self, live_bytes: u64) -> bool {
+        let state = self.state.lock();
+        let files = state.files.iter();
+        let of_journal = files.filter(|(path, _)| Area::Journal.file_at(path).is_some());
+        let changed = of_journal.map(|(_, node)| node.meta.lock().layout.changed_bytes());
+        changed.sum::<u64>() >= 2 * live_bytes + MIN_COMPACTION_GAIN
+    }
+
     /// Uploads the changed blocks, and then the checkpoint that names all blocks.
-    pub(crate) async fn upload_checkpoint(self: &Arc<Self>) -> Result<Uploaded, Fault> {
+    pub(crate) async fn upload_checkpoint(self: &Arc<Self>, pace: Pace) -> Result<Uploaded, Fault> {
         let checkpoint = loop {
             let snapshot = self.snapshot().await?;
-            if let Some(checkpoint) = self.upload_blocks(&snapshot).await? {
+            if let Some(checkpoint) = self.upload_blocks(&snapshot, pace).await? {
                 break checkpoint;
             }
         };
@@ -112,14 +160,16 @@ impl Volume {
     async fn upload_blocks(
         self: &Arc<Self>,
         snapshot: &Snapshot,
+        pace: Pace,
     ) -> Result<Option<Checkpoint>, Fault> {
         let (volume, files) = (Arc::clone(self), snapshot.files.clone());
         blocking(move || volume.sync_cache(&files)).await?;
+        let window = &Semaphore::new(snapshot.bytes_at_once(pace) as usize);
         let mut uploads = Vec::new();
         for (number, file) in snapshot.files.iter().enumerate() {
             for (index, block) in file.layout.blocks().iter().enumerate() {
                 if matches!(block, Block::Changed(_)) {
-                    let upload = Arc::clone(self).upload_block(Arc::clone(file), index);
+                    let upload = Arc::clone(self).upload_block(Arc::clone(file), index, window);
                     uploads.push(async move { ((number, index), upload.await) });
                 }
             }
@@ -164,10 +214,14 @@ impl Volume {
         self: Arc<Self>,
         file: Arc<FileSnapshot>,
         index: usize,
+        window: &Semaphore,
     ) -> Result<Option<StoredBlock>, Fault> {
         let bytes = file.layout.bytes_of(index);
+        let len = bytes.end - bytes.start;
+        // The semaphore is never closed.
+        let _turn = window.acquire_many(to_u32(len)).await.ok();
         // The block is in memory twice while it is encrypted.
-        let _memory = self.context.reserve(2 * (bytes.end - bytes.start)).await;
+        let _memory = self.context.reserve(2 * len).await;
         let volume = Arc::clone(&self);
         let Some((block, object)) = blocking(move || volume.pack_block(&file, index)).await? else {
             return Ok(None);

@@ -30,7 +30,7 @@ pub(crate) const TRANSFER_BYTES: u32 = 32 << 20;
 pub(crate) struct Sizes {
     pub(crate) block_bytes: u64,
     /// A checkpoint follows a change after this time, or after so many commits or bytes. These bound what a takeover
-    /// must replay.
+    /// must replay. A burst that goes on may have twice the bytes.
     pub(crate) checkpoint_after: Duration,
     pub(crate) checkpoint_commits: u64,
     pub(crate) checkpoint_bytes: u64,
@@ -40,7 +40,7 @@ impl Default for Sizes {
     fn default() -> Self {
         Self {
             block_bytes: BLOCK_BYTES,
-            checkpoint_after: Duration::from_mins(1),
+            checkpoint_after: Duration::from_mins(10),
             checkpoint_commits: 500,
             checkpoint_bytes: 64 << 20,
         }

@@ -59,6 +59,10 @@ impl Disk for StoredDisk {
     fn wait_for_turn(&self) {
         self.volume.wait_for_turn();
     }
+
+    fn has_costly_syncs(&self) -> bool {
+        true
+    }
 }
 
 #[derive(Debug)]
@@ -99,5 +103,14 @@ impl DiskFile for StoredDiskFile {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.file.node.meta.lock().layout.length())
+    }
+
+    fn bytes_rewritten_by_append(&self) -> u64 {
+        self.file
+            .node
+            .meta
+            .lock()
+            .layout
+            .stored_part_of_last_block()
     }
 }

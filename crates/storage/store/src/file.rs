@@ -19,6 +19,8 @@ pub(crate) struct Layout {
     block_bytes: u64,
     /// Bytes that were written. The file in the cache may be longer, by its preallocation or a failed write.
     length: u64,
+    /// Length in the last checkpoint.
+    stored_length: u64,
     blocks: Vec<Block>,
     changes: u64,
     /// Number of the last change that touched existing bytes, as no append does.
@@ -30,6 +32,7 @@ impl Layout {
         Self {
             block_bytes,
             length: 0,
+            stored_length: 0,
             blocks: Vec::new(),
             changes: 0,
             last_rewrite: 0,
@@ -41,6 +44,7 @@ impl Layout {
         let fits = file.length.div_ceil(block_bytes) == file.blocks.len() as u64;
         fits.then(|| Self {
             length: file.length,
+            stored_length: file.length,
             blocks: file.blocks.iter().cloned().map(Block::Stored).collect(),
             ..Self::empty(block_bytes)
         })
@@ -57,6 +61,20 @@ impl Layout {
     pub(crate) fn bytes_of(&self, index: usize) -> Range<u64> {
         let start = index as u64 * self.block_bytes;
         start..self.length.min(start + self.block_bytes)
+    }
+
+    /// Returns the size of the blocks that the next checkpoint uploads.
+    pub(crate) fn changed_bytes(&self) -> u64 {
+        let blocks = self.blocks.iter().enumerate();
+        let changed = blocks.filter(|(_, block)| matches!(block, Block::Changed(_)));
+        let ranges = changed.map(|(index, _)| self.bytes_of(index));
+        ranges.map(|bytes| bytes.end - bytes.start).sum()
+    }
+
+    /// Returns how much of the block into which an append goes has been in a checkpoint already.
+    pub(crate) fn stored_part_of_last_block(&self) -> u64 {
+        let start = self.length - self.length % self.block_bytes;
+        self.stored_length.min(self.length).saturating_sub(start)
     }
 
     /// Returns the bytes that a write changes: its own, and the gap in front of it.
@@ -118,6 +136,7 @@ impl Layout {
                 *block = Block::Cached(Arc::clone(stored));
             }
         }
+        self.stored_length = earlier.length;
         self.changes == earlier.changes
     }
 

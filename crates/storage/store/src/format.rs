@@ -14,6 +14,9 @@ pub(crate) const BLOCK_BYTES: u64 = 4 << 20;
 
 pub(crate) const HEADS: &str = "heads";
 
+/// Changes whenever a journal is created. Reading it costs a twelfth of a listing of the heads.
+pub(crate) const JOINED: &str = "joined";
+
 pub(crate) fn head_name(journal: &str) -> String {
     format!("{HEADS}/{journal}")
 }

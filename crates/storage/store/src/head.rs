@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::{CheckpointId, FORMAT, is_plain_name};
 
-/// Time between two writes of a head. Three in a row may fail before the lease ends.
-pub(crate) const RENEW_EVERY: Duration = Duration::from_secs(2);
+/// Time between two writes of a head, which are most of an idle fleet's bill. It leaves a write 5.5 s of the lease.
+pub(crate) const RENEW_EVERY: Duration = Duration::from_millis(2_500);
 
 /// Time for which a holder may send, from its first attempt of the last successful write of the head.
 pub(crate) const LEASE: Duration = Duration::from_secs(8);

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use base::disk::Disk;
-use futures::future::BoxFuture;
+use futures::{FutureExt as _, future::BoxFuture};
 
 use crate::{Bucket, Lease};
 
@@ -40,6 +40,10 @@ pub trait Host: Send + Sync + 'static {
 pub trait RunningJournal: Send + Sync + 'static {
     /// Returns the numbers for the journal's head. It is also called during and after [`RunningJournal::close`].
     fn usage(&self) -> Usage;
+    /// Removes the bytes of finished events from the journal's files, as far as it can.
+    fn compact(&self) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
     /// Waits until one of its tasks has panicked, and says which.
     fn failed(&self) -> BoxFuture<'_, String>;
     /// Begins no more requests, ends the open ones, and closes the journal. While the store is down, that hangs until

@@ -17,10 +17,10 @@ use self::renewal::Wishes;
 use crate::{
     HeldJournal, Lease, RunningJournal,
     cache::Area,
-    checkpoint::Uploaded,
+    checkpoint::{Pace, Uploaded},
     context::{Context, blocking, random_id},
     disk::StoredDisk,
-    format::head_name,
+    format::{JOINED, head_name},
     head::{Head, Phase},
     inspection::Verdict,
     objects::Object,
@@ -217,12 +217,16 @@ impl Tenure {
 
     /// Restores the journal, and begins this epoch with a checkpoint.
     async fn prepare(self: &Arc<Self>, volume: &Arc<Volume>, head: &Head) -> Result<(), Fault> {
+        if head.checkpoint.is_none() {
+            let client = &self.context.client;
+            client.overwrite(JOINED, &random_id().into()).await;
+        }
         volume.restore(head).await?;
         let committing = Arc::clone(volume);
         self.spawn_for(volume, "store commits", async move {
             committing.run_commits().await
         });
-        let first = volume.upload_checkpoint().await?;
+        let first = volume.upload_checkpoint(Pace::Urgent).await?;
         // A successor looks for commits only in the epoch of the head's checkpoint.
         if !planted!(ServeBeforeCheckpoint) {
             self.publish(&first).await;
@@ -267,7 +271,12 @@ impl Tenure {
                 self.keep_up_until_checkpoint_is_due(&volume, &current)
                     .await?;
             }
-            current = volume.upload_checkpoint().await?;
+            let running = self.running();
+            if let Some(running) = running.filter(|it| volume.does_compaction_pay(it.usage().bytes))
+            {
+                running.compact().await;
+            }
+            current = volume.upload_checkpoint(Pace::Background).await?;
             if planted!(CleanBeforePublish) {
                 volume.keep_up(&current).await?;
             }

@@ -1,7 +1,8 @@
 //! Gives a program the work from which the compiler learns what to optimize. `tools/program.sh` runs it.
 //!
-//! It needs no other program, so it leaves out the store, the ring and the brokers.
+//! It needs kube-apiserver, etcd and `SeaweedFS`, and leaves out the brokers.
 
+use futures::future::try_join_all;
 use harness::{
     error::Result,
     objects::DESTINATIONS,
@@ -13,12 +14,27 @@ use super::{CONNECTIONS, Cost, dropper, forwarder};
 use crate::{
     generator::{Pace, Requests, Sender, Window},
     rig::{Api, Bench, TIMEOUT, path_of, webhook},
+    rows::{gateways::require_no_errors, peers::production},
 };
 
 /// Each process writes its counts when it exits, so none is killed.
 pub(crate) async fn run(bench: &Bench) -> Result<()> {
     plain(bench).await?;
-    with_tls_and_history(bench).await
+    with_tls_and_history(bench).await?;
+    Box::pin(as_in_production(bench)).await
+}
+
+/// Only the gateways write counts here. The cores have theirs from `dev`.
+async fn as_in_production(bench: &Bench) -> Result<()> {
+    let (mut rig, mut sender) = production::start_fleet(bench, 1_024).await?;
+    // Enough for a checkpoint of each journal.
+    require_no_errors(&sender.send(Pace::Closed, Window::events(66_000))?)?;
+    require_no_errors(&sender.send(Pace::Open(200), Window::seconds(0, 5))?)?;
+    rig.until_requests(sender.ledger.sent()).await?;
+    let gateways = rig.forwarding.fleet.gateways();
+    try_join_all(gateways.map(|it| it.drain(TIMEOUT)))
+        .await
+        .map(drop)
 }
 
 async fn plain(bench: &Bench) -> Result<()> {

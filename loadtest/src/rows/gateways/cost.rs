@@ -40,7 +40,8 @@ struct Contender {
     sender: Sender,
     events: u64,
     seconds: f64,
-    cpu_seconds: f64,
+    /// The CPU seconds of each turn.
+    turns: Vec<f64>,
 }
 
 impl Contender {
@@ -56,7 +57,7 @@ impl Contender {
             rig,
             events: 0,
             seconds: 0.0,
-            cpu_seconds: 0.0,
+            turns: Vec::new(),
         })
     }
 
@@ -94,12 +95,19 @@ impl Contender {
         self.events = self.sender.ledger.sent();
         self.rig.until_requests(self.events).await?;
         self.seconds += start.elapsed().as_secs_f64();
-        self.cpu_seconds += self.cpu() - cpu_before;
+        let cpu = self.cpu() - cpu_before;
+        self.turns.push(cpu);
         Ok(())
     }
 
     fn micros(&self) -> f64 {
-        1e6 * self.cpu_seconds / float(self.events)
+        1e6 * self.turns.iter().sum::<f64>() / float(self.events)
+    }
+
+    /// Returns the CPU of each turn, divided by that of the `other` fleet in the same round.
+    fn against(&self, other: &Self) -> Vec<f64> {
+        let rounds = self.turns.iter().zip(&other.turns);
+        rounds.map(|(own, others)| own / others).collect()
     }
 
     fn text(&self) -> String {
@@ -153,7 +161,7 @@ pub(crate) async fn scaling(bench: &Bench, results: &mut Results) -> Result<()> 
             ..Measured::default()
         };
         let what = format!("the same with four gateways against one, {ring} the ring");
-        let ratio = Measured::from_value("gateways", &what, "×", four / one, &bar);
+        let ratio = Measured::from_rounds("gateways", &what, &fleets[2].against(&fleets[0]), &bar);
         results.add([figures, ratio])?;
     }
     Ok(())
@@ -177,8 +185,7 @@ pub(crate) async fn ring_cpu(bench: &Bench) -> Result<Measured> {
         return Err(Error::new(text));
     }
     let what = "CPU of a forwarded event with a ring of three gateways, against none";
-    let ratio = with.micros() / without.micros();
-    let measured = Measured::from_value("ring", what, "×", ratio, &Bar::max(1.8));
+    let measured = Measured::from_rounds("ring", what, &with.against(&without), &Bar::max(1.3));
     Ok(measured
         .with("with", with.text())
         .with("without", without.text())
@@ -188,8 +195,8 @@ pub(crate) async fn ring_cpu(bench: &Bench) -> Result<Measured> {
 pub(crate) async fn store_cpu(bench: &Bench) -> Result<Measured> {
     let (without, with) = compare(bench, Setup::default(), bench.store_events).await?;
     let what = "CPU of a forwarded event with a store, against none";
-    let ratio = with.micros() / without.micros();
-    let measured = Measured::from_value("store-cpu", what, "×", ratio, &Bar::max(1.3));
+    let ratios = with.against(&without);
+    let measured = Measured::from_rounds("store-cpu", what, &ratios, &Bar::max(1.3));
     Ok(measured
         .with("with", with.text())
         .with("without", without.text()))

@@ -5,7 +5,7 @@ use std::time::Duration;
 use harness::{
     clock::Moment,
     error::{Attempt as _, Result},
-    process::{cpu_of, proportional_memory_of},
+    process::proportional_memory_of,
     report::{Bar, Measured, format_number, percentile},
 };
 
@@ -22,7 +22,7 @@ use crate::{
 /// Every second round takes the systems in reverse order.
 const ROUNDS: usize = 3;
 
-const WARM_UP: Window = Window {
+pub(super) const WARM_UP: Window = Window {
     at_most: 2_000,
     ..Window::seconds(0, 1)
 };
@@ -33,7 +33,7 @@ pub(super) const BURST: Window = Window {
 };
 
 /// Time after the last delivery whose CPU still counts: acknowledgements and statuses follow it.
-const SETTLING: Duration = Duration::from_secs(1);
+pub(super) const SETTLING: Duration = Duration::from_secs(1);
 
 /// Events a second at which the time to the service is measured. Every system keeps up with that.
 const LIGHT_RATE: u32 = 100;
@@ -62,7 +62,7 @@ pub(super) const SINGLE: [(System, &str); 4] = [
     ),
 ];
 
-const REPLICATED: [(System, &str); 3] = [
+pub(super) const REPLICATED: [(System, &str); 3] = [
     (
         System::ZenFabricWithStore,
         "Zen Fabric, with one copy on its volume and one in SeaweedFS, which doesn't sync it",
@@ -91,7 +91,7 @@ fn median(bursts: &[Burst], figure: fn(&Burst) -> f64) -> f64 {
     percentile(&bursts.iter().map(figure).collect(), 50)
 }
 
-fn figures(row: &str, what: &str, result: String) -> Measured {
+pub(super) fn figures(row: &str, what: &str, result: String) -> Measured {
     Measured {
         row: row.to_owned(),
         what: what.to_owned(),
@@ -111,15 +111,13 @@ fn rates(bursts: &[Burst]) -> String {
 
 /// Compares the CPU of the first system with that of the second.
 fn against_bento(row: &str, what: &str, bursts: &[Vec<Burst>], goal: f64) -> Measured {
-    let cpu = |index: usize| median(&bursts[index], |it| it.cpu_micros);
     let rounds = bursts[0].iter().zip(&bursts[1]);
-    let rounds = rounds.map(|(own, bento)| format_number(own.cpu_micros / bento.cpu_micros));
-    Measured::from_value(row, what, "×", cpu(0) / cpu(1), &Bar::max(goal))
-        .with("each round", rounds.collect::<Vec<_>>().join(", "))
+    let ratios = rounds.map(|(own, bento)| own.cpu_micros / bento.cpu_micros);
+    Measured::from_rounds(row, what, &ratios.collect::<Vec<_>>(), &Bar::max(goal))
 }
 
 /// Returns the indexes of so many systems, in the order in which they take their turns.
-fn turns(systems: usize) -> impl Iterator<Item = usize> {
+pub(super) fn turns(systems: usize) -> impl Iterator<Item = usize> {
     let round = move |round: usize| {
         let is_reversed = round % 2 == 1;
         (0..systems).map(move |at| if is_reversed { systems - 1 - at } else { at })
@@ -186,11 +184,7 @@ pub(super) async fn start_warm(bench: &Bench, system: System) -> Result<Running>
 
 /// Sends at full speed. Fails unless each request is acknowledged, and each event arrives.
 pub(super) async fn send_burst(running: &mut Running, window: Window) -> Result<Burst> {
-    let cpu = |running: &Running| {
-        [&running.pids, &running.storage_pids]
-            .map(|pids| pids.iter().copied().map(cpu_of).sum::<f64>())
-    };
-    let (cpu_before, sent_before) = (cpu(running), running.sender.ledger.sent());
+    let (cpu_before, sent_before) = (running.cpu(), running.sender.ledger.sent());
     let start = Moment::now();
     let outcome = running.sender.send(Pace::Closed, window)?;
     require_no_errors(&outcome)?;
@@ -200,7 +194,7 @@ pub(super) async fn send_burst(running: &mut Running, window: Window) -> Result<
     let events = float(running.sender.ledger.sent() - sent_before);
     let seconds = start.elapsed().as_secs_f64();
     tokio::time::sleep(SETTLING).await;
-    let cpu_after = cpu(running);
+    let cpu_after = running.cpu();
     let [own, storage] = [0, 1].map(|part| 1e6 * (cpu_after[part] - cpu_before[part]) / events);
     Ok(Burst {
         accepted_per_second: events / outcome.elapsed.as_secs_f64(),

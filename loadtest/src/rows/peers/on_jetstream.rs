@@ -27,7 +27,7 @@ use zen_fabric::testing::{cluster::Process, provided};
 use super::{CONNECTIONS, Running};
 use crate::generator::{Requests, Sender};
 
-const PATH: &str = "/hook";
+pub(super) const PATH: &str = "/hook";
 
 /// Name and subject of the stream in the settings of Bento.
 const STREAM: &str = "hooks";
@@ -164,6 +164,7 @@ impl Peer {
             received: Arc::clone(&self.receiver.received),
             pids: storage_pids.split_off(self.servers.len()),
             storage_pids,
+            traffic: None,
             _processes: Box::new(self),
         })
     }

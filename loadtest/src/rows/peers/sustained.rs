@@ -7,7 +7,7 @@ use harness::{
 
 use super::{
     Running,
-    burst::{BURST, SINGLE, send_burst, start_warm},
+    burst::{BURST, SINGLE, send_burst, start_warm, turns},
 };
 use crate::{
     chart,
@@ -15,12 +15,17 @@ use crate::{
     rig::{Bench, float},
 };
 
+const ROW: &str = "peers-sustained";
+
 /// The minute is sent in parts of ten seconds, so that a rate that is too high is given up early.
 const PARTS: usize = 6;
 const PART: Window = Window::seconds(0, 10);
 
 /// Longest time from the last request of a part that was due until its answer, in seconds. It is 1 % of the part.
 const MAX_LATENESS: f64 = 0.1;
+
+/// Seconds that a store adds to that: a sender waits for two commits, however low the rate is.
+const COMMITS_WAIT: f64 = 0.1;
 
 /// Largest backlog at the end of a part, in seconds of the rate. It is 1 % of the minute.
 const MAX_BACKLOG: f64 = 0.6;
@@ -35,23 +40,33 @@ const STEP: f64 = 0.9;
 const MAX_TRIES: usize = 12;
 
 pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
-    let mut rates = Vec::new();
     // Argo Events takes part only with its default, which is its faster setting.
-    for (system, what) in [SINGLE[0], SINGLE[1], SINGLE[3]] {
+    let systems = [SINGLE[0], SINGLE[1], SINGLE[3]];
+    let mut rounds = systems.map(|_| Vec::new());
+    for index in turns(systems.len()) {
+        let (system, what) = systems[index];
         let mut running = start_warm(bench, system).await?;
-        let (rate, measured) = highest_rate(&mut running, what).await?;
-        rates.push(rate);
-        results.add([measured])?;
+        let first_rate = FIRST_RATE * send_burst(&mut running, BURST).await?.delivered_per_second;
+        rounds[index].push(highest_rate(&mut running, first_rate, (ROW, what)).await?);
     }
-    let ratio = rates[0] / rates[1].max(rates[2]);
+    let [own, bento, argo] = &rounds;
+    let all = own.iter().zip(bento).zip(argo);
+    let ratios = all.map(|((own, bento), argo)| own.0 / bento.0.max(argo.0));
     let what = "sustained events a second, against the best peer";
-    let ratio = Measured::from_value("peers-sustained", what, "×", ratio, &Bar::min(3.0));
-    results.add([ratio])
+    let ratio = Measured::from_rounds(ROW, what, &ratios.collect::<Vec<_>>(), &Bar::min(3.0));
+    let medians = rounds.map(|mut rounds| {
+        rounds.sort_by(|one, other| one.0.total_cmp(&other.0));
+        rounds.swap_remove(rounds.len() / 2).1
+    });
+    results.add(medians.into_iter().chain([ratio]))
 }
 
 /// Lowers a rate that is too high, and raises one that isn't, until it has two neighbours of which only one passes.
-async fn highest_rate(running: &mut Running, what: &str) -> Result<(f64, Measured)> {
-    let mut rate = FIRST_RATE * send_burst(running, BURST).await?.delivered_per_second;
+pub(super) async fn highest_rate(
+    running: &mut Running,
+    mut rate: f64,
+    (row, what): (&str, &str),
+) -> Result<(f64, Measured)> {
     let (mut passed, mut too_high) = (None, None);
     for _ in 0..MAX_TRIES {
         let first = running.sender.ledger.sent();
@@ -67,7 +82,7 @@ async fn highest_rate(running: &mut Running, what: &str) -> Result<(f64, Measure
         if let (Some((rate, delays)), Some(too_high)) = (&passed, too_high) {
             let [p50, p99] = [50, 99].map(|percent| format_number(percentile(delays, percent)));
             let measured = Measured {
-                row: "peers-sustained".to_owned(),
+                row: row.to_owned(),
                 what: what.to_owned(),
                 result: format!("sustains {rate:.0}/s; p50 {p50} ms, p99 {p99} ms to the service"),
                 ..Measured::default()
@@ -92,8 +107,9 @@ fn keeps_up(running: &mut Running, rate: f64) -> Result<bool> {
     for _ in 0..PARTS {
         let outcome = running.sender.send(pace, PART)?;
         let lateness = outcome.elapsed.saturating_sub(PART.measure).as_secs_f64();
+        let max_lateness = MAX_LATENESS + running.traffic.as_ref().map_or(0.0, |_| COMMITS_WAIT);
         let backlog = float(running.backlog()) / rate;
-        if !outcome.errors.is_empty() || lateness > MAX_LATENESS || backlog > MAX_BACKLOG {
+        if !outcome.errors.is_empty() || lateness > max_lateness || backlog > MAX_BACKLOG {
             return Ok(false);
         }
     }

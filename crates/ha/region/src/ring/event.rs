@@ -1,30 +1,46 @@
-//! Defines what a gateway hands to the owner of a delivery and gets back, and converts the event to its message.
+//! Defines what a gateway hands to the owner of a delivery and gets back, and converts the event to its messages.
 
-use std::{fmt, net::IpAddr, time::Duration};
+use std::{fmt, net::IpAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
 use super::{MAX_BODY_BYTES, SenderAnswer};
 use crate::{
-    codec::{self, ForwardedEvent, Malformed, Terms},
-    pb,
+    codec::{self, ForwardedEvent, Malformed, Terms, printable},
+    pb::{self, store_response::Step},
 };
-use base::{IngestorUid, KeyHash};
+use base::{Headers as _, IngestorUid, KeyHash, PackedHeaders, PayloadDigest};
 
 /// Maximum size of a message, in bytes: a whole body, and the room that regions have for a head.
 pub(super) const MAX_MESSAGE_BYTES: usize = MAX_BODY_BYTES + codec::MAX_MESSAGE_BYTES;
 
+/// Largest body in a batch, in bytes. The owner works on a stream's events one by one, so a larger one would delay others.
+const MAX_BATCHED_BODY_BYTES: usize = 64 * 1_024;
+
 /// Bytes that a call takes beside its event: the buffers of gRPC, and its futures.
 const CALL_OVERHEAD: usize = 16 * 1_024;
 
-#[derive(Debug)]
+const INCOMPLETE: Malformed = Malformed("an event has its head, key, digest and whole body");
+
+/// A verified request, as the gateway that has its sender would store it.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RingEvent {
-    pub event: ForwardedEvent,
+    pub namespace: String,
     pub ingestor: IngestorUid,
-    pub key: KeyHash,
     /// Digest of the Ingestor's outputs. An owner with another one could omit a Destination.
     pub output: u64,
+    pub event_id: Arc<str>,
+    pub key: KeyHash,
+    /// These two are as in [`ForwardedEvent`].
+    pub apart: bool,
+    pub rewritten: bool,
+    pub traceparent: Option<Box<str>>,
+    pub headers: PackedHeaders,
+    pub query: Box<str>,
+    pub body: Bytes,
+    /// `None`: it has come by `Store`, so `headers` may lack the event's type too.
+    pub digest: Option<PayloadDigest>,
     pub client: Option<IpAddr>,
     pub request_id: Option<String>,
     /// Seconds of `Prefer: wait`.
@@ -57,6 +73,30 @@ impl fmt::Debug for LaterAnswer {
     }
 }
 
+impl OwnerOutcome {
+    /// Returns the first response, and what follows it.
+    pub(super) fn encode(self) -> (pb::StoreResponse, Option<LaterAnswer>) {
+        let (step, later) = match self {
+            Self::Stored(answer, later) => (Step::Stored(answer), later),
+            Self::Conflict => (Step::Conflict(pb::Conflict {}), None),
+            Self::Refused(why) => (Step::Refused(why), None),
+            Self::Stalled => (Step::Refused("its store stalls".to_owned()), None),
+        };
+        (pb::StoreResponse { step: Some(step) }, later)
+    }
+
+    pub(super) fn decode(first: Option<pb::StoreResponse>) -> Self {
+        match first.and_then(|it| it.step) {
+            Some(Step::Stored(answer)) => Self::Stored(answer, None),
+            Some(Step::Conflict(_)) => Self::Conflict,
+            Some(Step::Refused(why)) => Self::Refused(printable(&why)),
+            Some(Step::Answer(_) | Step::NotDelivered(_)) | None => {
+                Self::Refused("it didn't say what became of the event".to_owned())
+            }
+        }
+    }
+}
+
 impl RingEvent {
     pub const fn has_waiting_sender(&self) -> bool {
         self.after.is_some() || self.wait_seconds.is_some()
@@ -64,48 +104,119 @@ impl RingEvent {
 
     /// Returns the bytes that the event counts against the limit of those under way.
     pub(super) fn size(&self) -> u32 {
-        let headers = self.event.headers.iter();
-        let headers: usize = headers.map(|(name, value)| name.len() + value.len()).sum();
-        u32::try_from(self.event.body.len() + headers + CALL_OVERHEAD).unwrap_or(u32::MAX)
+        let bytes = self.body.len() + self.headers.packed_len() + CALL_OVERHEAD;
+        u32::try_from(bytes).unwrap_or(u32::MAX)
     }
 
-    pub(super) fn encode(self, owner_uptime: u64) -> pb::Piece {
-        let mut head = codec::encode_head(&self.event, Terms::default(), owner_uptime);
+    /// Returns the event's part of a batch, without its number. `None`: it needs a call of its own.
+    pub(super) fn to_batched(&self, owner_uptime: u64) -> Option<pb::BatchedEvent> {
+        let fits = self.body.len() <= MAX_BATCHED_BODY_BYTES && !self.has_waiting_sender();
+        let digest = self.digest.filter(|_| fits)?;
+        Some(pb::BatchedEvent {
+            number: 0,
+            served: owner_uptime,
+            namespace: self.namespace.clone(),
+            ingestor_uid: self.ingestor.0.as_ref().to_owned(),
+            output: self.output,
+            event_id: self.event_id.as_ref().to_owned(),
+            key: Bytes::copy_from_slice(&self.key.0),
+            apart: self.apart,
+            rewritten: self.rewritten,
+            client: self.client.map(|address| address.to_string()),
+            request_id: self.request_id.clone(),
+            traceparent: self.traceparent.as_deref().map(str::to_owned),
+            headers: self.headers.to_bytes(),
+            header_count: u32::try_from(self.headers.pairs().len()).ok()?,
+            query: self.query.as_ref().to_owned(),
+            body: self.body.clone(),
+            digest: Bytes::copy_from_slice(&digest.0),
+        })
+    }
+
+    pub(super) fn from_batched(mut event: pb::BatchedEvent) -> Result<Self, Malformed> {
+        let headers = PackedHeaders::split_from(&mut event.headers, event.header_count as usize);
+        Ok(Self {
+            namespace: event.namespace,
+            ingestor: IngestorUid(event.ingestor_uid.into()),
+            output: event.output,
+            event_id: codec::decode_id(event.event_id)?,
+            key: KeyHash(*event.key.first_chunk().ok_or(INCOMPLETE)?),
+            apart: event.apart,
+            rewritten: event.rewritten,
+            traceparent: codec::decode_traceparent(event.traceparent),
+            headers: headers.ok_or(INCOMPLETE)?,
+            query: event.query.into(),
+            body: event.body,
+            digest: Some(PayloadDigest(
+                *event.digest.first_chunk().ok_or(INCOMPLETE)?,
+            )),
+            client: event.client.and_then(|address| address.parse().ok()),
+            request_id: event.request_id,
+            wait_seconds: None,
+            after: None,
+            reply_within: None,
+        })
+    }
+
+    pub(super) fn to_piece(&self, owner_uptime: u64) -> pb::Piece {
+        let headers = self.headers.pairs();
+        let event = ForwardedEvent {
+            namespace: self.namespace.clone(),
+            // An owner finds the Ingestor by its UID.
+            name: String::new(),
+            event_id: Arc::clone(&self.event_id),
+            apart: self.apart,
+            rewritten: self.rewritten,
+            traceparent: self.traceparent.clone(),
+            headers: (headers.map(|(name, value)| (name.into(), value.into()))).collect(),
+            query: self.query.clone(),
+            body: self.body.clone(),
+        };
+        let mut head = codec::encode_head(&event, Terms::default(), owner_uptime);
         head.output = Some(self.output);
         head.ring = Some(pb::RingHead {
             ingestor_uid: self.ingestor.0.as_ref().to_owned(),
             key: Bytes::copy_from_slice(&self.key.0),
             client: self.client.map(|address| address.to_string()),
-            request_id: self.request_id,
+            request_id: self.request_id.clone(),
             wait_seconds: self.wait_seconds,
-            after: self.after,
+            after: self.after.clone(),
             reply_within_millis: self
                 .reply_within
                 .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
         });
         pb::Piece {
             head: Some(head),
-            body: self.event.body,
+            body: event.body,
         }
     }
 
-    pub(super) fn decode(piece: pb::Piece) -> Result<Self, Malformed> {
-        let incomplete = Malformed("an event has its head, key, digest and whole body");
-        let mut head = piece.head.ok_or(incomplete)?;
-        let ring = head.ring.take().ok_or(incomplete)?;
+    pub(super) fn from_piece(piece: pb::Piece) -> Result<Self, Malformed> {
+        let mut head = piece.head.ok_or(INCOMPLETE)?;
+        let ring = head.ring.take().ok_or(INCOMPLETE)?;
         if codec::body_length(&head)? != piece.body.len() {
-            return Err(incomplete);
+            return Err(INCOMPLETE);
         }
+        let output = head.output.ok_or(INCOMPLETE)?;
+        let event = codec::decode_event(head, piece.body)?;
         Ok(Self {
+            namespace: event.namespace,
             ingestor: IngestorUid(ring.ingestor_uid.into()),
-            key: KeyHash(*ring.key.first_chunk().ok_or(incomplete)?),
-            output: head.output.ok_or(incomplete)?,
+            output,
+            event_id: event.event_id,
+            key: KeyHash(*ring.key.first_chunk().ok_or(INCOMPLETE)?),
+            apart: event.apart,
+            rewritten: event.rewritten,
+            traceparent: event.traceparent,
+            headers: event.headers.pairs().collect(),
+            query: event.query,
+            body: event.body,
+            digest: None,
             client: ring.client.and_then(|address| address.parse().ok()),
             request_id: ring.request_id,
             wait_seconds: ring.wait_seconds,
             after: ring.after,
             reply_within: ring.reply_within_millis.map(Duration::from_millis),
-            event: codec::decode_event(head, piece.body)?,
         })
     }
 }

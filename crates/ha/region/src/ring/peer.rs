@@ -7,19 +7,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tonic::{Status, Streaming};
 use tracing::warn;
 
-use super::{LaterAnswer, OwnerOutcome, Ring, RingEvent, STORE_TIMEOUT, Transport};
+use super::{OwnerOutcome, Ring, RingEvent, STORE_TIMEOUT, connection::Connection};
 use crate::{
     codec::printable,
     health::{PROBE_INTERVAL, PROBE_TIMEOUT},
     link::{AnyError, describe_failure, is_gateway_error},
-    pb::{self, membership::State, ring_client::RingClient, store_response::Step},
+    pb::{self, membership::State},
 };
 use base::{LogId, mistakes::is_planted};
 
@@ -60,18 +58,11 @@ pub struct Peer {
 #[derive(Debug)]
 struct PeerState {
     /// The connection on which the last probe succeeded, or why there is none.
-    connection: Result<Connection, String>,
+    connection: Result<Arc<Connection>, String>,
     last_answer: pb::Membership,
     /// When the gateway has last said what became of an event.
     stored_at: Option<Instant>,
     suspended_until: Option<Instant>,
-}
-
-#[derive(Clone, Debug)]
-struct Connection {
-    client: RingClient<Transport>,
-    /// Cancelled when the connection is given up, so that no sender goes on waiting for a frozen owner.
-    lost: CancellationToken,
 }
 
 impl Peer {
@@ -114,7 +105,7 @@ impl Peer {
         (answer.process != ring.process).then(|| (printable(&answer.name), membership))
     }
 
-    async fn probe_regularly(&self, ring: &Ring) -> ! {
+    async fn probe_regularly(self: &Arc<Self>, ring: &Arc<Ring>) -> ! {
         loop {
             if let Err(error) = self.probe_until_silent(ring).await {
                 self.disconnect(&describe_failure(&error));
@@ -125,7 +116,7 @@ impl Peer {
     }
 
     /// A probe may wait behind events. While the gateway answers those, giving it up would only duplicate the others.
-    async fn probe_until_silent(&self, ring: &Ring) -> Result<(), AnyError> {
+    async fn probe_until_silent(self: &Arc<Self>, ring: &Arc<Ring>) -> Result<(), AnyError> {
         let (mut probing, mut left) = (pin!(self.probe(ring)), PROBE_TIMEOUT);
         loop {
             let elapsed = match timeout(left, &mut probing).await {
@@ -138,26 +129,42 @@ impl Peer {
         }
     }
 
-    async fn probe(&self, ring: &Ring) -> Result<(), AnyError> {
+    async fn probe(self: &Arc<Self>, ring: &Arc<Ring>) -> Result<(), AnyError> {
         let existing = self.state.lock().connection.clone();
-        let mut connection = match existing {
-            Ok(connection) => connection,
+        let (connection, answer) = match existing {
+            Ok(connection) => {
+                let answer = connection.stand().await?;
+                (connection, answer)
+            }
             Err(_) => self.connect(ring).await?,
         };
-        let answer = connection.client.stand(pb::StandRequest {}).await?;
         let mut state = self.state.lock();
         if !connection.lost.is_cancelled() {
-            state.last_answer = answer.into_inner();
-            state.connection = Ok(connection);
+            (state.connection, state.last_answer) = (Ok(connection), answer);
         }
         Ok(())
     }
 
-    async fn connect(&self, ring: &Ring) -> Result<Connection, AnyError> {
-        Ok(Connection {
-            client: RingClient::new(ring.dialer.dial(self.address).await?),
-            lost: self.stop.child_token(),
-        })
+    /// Returns a new connection, and the answer to its first probe.
+    async fn connect(
+        self: &Arc<Self>,
+        ring: &Arc<Ring>,
+    ) -> Result<(Arc<Connection>, pb::Membership), AnyError> {
+        let transport = ring.dialer.dial(self.address).await?;
+        let mut connection = Connection::new(transport, self.stop.child_token());
+        let answer = connection.stand().await?;
+        if let Some(receiving) = connection.open_stream(answer.is_stalled.is_some()).await? {
+            let (peer, lost) = (Arc::clone(self), connection.lost.clone());
+            let members = Arc::clone(ring);
+            ring.tasks.spawn("ring stream", async move {
+                if let Some(status) = lost.run_until_cancelled(receiving).await {
+                    lost.cancel();
+                    peer.disconnect(status.message());
+                    members.update_members();
+                }
+            });
+        }
+        Ok((Arc::new(connection), answer))
     }
 
     fn disconnect(&self, why: &str) {
@@ -176,14 +183,14 @@ impl Peer {
     }
 
     /// Asks this gateway once to store an event.
-    pub async fn store(&self, ring: &Ring, event: RingEvent, patience: Patience) -> OwnerOutcome {
+    pub async fn store(&self, ring: &Ring, event: &RingEvent, patience: Patience) -> OwnerOutcome {
         let Some(_reservation) = ring
             .outgoing_bytes
-            .try_take_in(&event.event.namespace, event.size())
+            .try_take_in(&event.namespace, event.size())
         else {
             return OwnerOutcome::Refused("too many events are under way".to_owned());
         };
-        let (mut connection, uptime, reports_stalls) = {
+        let (connection, uptime, reports_stalls) = {
             let state = self.state.lock();
             let answer = &state.last_answer;
             match state.connection.clone() {
@@ -199,7 +206,7 @@ impl Peer {
             STORE_TIMEOUT + for_bytes
         };
         let limit = patience.deadline.map_or(usual, |it| it.min(usual));
-        let lost = connection.lost.clone();
+        let lost = &connection.lost;
         let result = tokio::select! {
             biased;
             result = timeout(limit, connection.store(event, uptime)) => result,
@@ -239,49 +246,4 @@ impl Peer {
             sleep(STALL_POLL).await;
         }
     }
-}
-
-impl Connection {
-    async fn store(&mut self, event: RingEvent, uptime: u64) -> Result<OwnerOutcome, Status> {
-        let has_waiting_sender = event.has_waiting_sender();
-        let mut steps = self.client.store(event.encode(uptime)).await?.into_inner();
-        let outcome = match steps.message().await?.and_then(|it| it.step) {
-            Some(Step::Stored(answer)) if has_waiting_sender => {
-                return Ok(OwnerOutcome::Stored(
-                    answer,
-                    Some(later_answer(steps, self.lost.clone())),
-                ));
-            }
-            Some(Step::Stored(answer)) => OwnerOutcome::Stored(answer, None),
-            Some(Step::Conflict(_)) => OwnerOutcome::Conflict,
-            Some(Step::Refused(why)) => OwnerOutcome::Refused(printable(&why)),
-            Some(Step::Answer(_) | Step::NotDelivered(_)) | None => {
-                OwnerOutcome::Refused("it didn't say what became of the event".to_owned())
-            }
-        };
-        read_end(&mut steps).await;
-        Ok(outcome)
-    }
-}
-
-fn later_answer(mut steps: Streaming<pb::StoreResponse>, lost: CancellationToken) -> LaterAnswer {
-    let reading = async move {
-        let step = steps.message().await.ok()??.step?;
-        read_end(&mut steps).await;
-        match step {
-            Step::Answer(answer) => Some(Ok(answer)),
-            Step::NotDelivered(why) => Some(Err(printable(&why))),
-            Step::Stored(_) | Step::Refused(_) | Step::Conflict(_) => None,
-        }
-    };
-    LaterAnswer(
-        lost.run_until_cancelled_owned(reading)
-            .map(Option::flatten)
-            .boxed(),
-    )
-}
-
-/// Reads the trailers. A stream that is dropped before them is reset, and HTTP/2 servers limit resets.
-async fn read_end(steps: &mut Streaming<pb::StoreResponse>) {
-    steps.message().await.ok();
 }

@@ -1,12 +1,13 @@
 //! Serves the other gateways of the ring: answers their probes, and stores the events that this one owns.
 
-use std::sync::Arc;
+use std::{iter, sync::Arc};
 
 use futures::{
-    StreamExt as _,
-    stream::{self, BoxStream},
+    FutureExt as _, StreamExt as _,
+    stream::{self, BoxStream, FuturesUnordered},
 };
-use tonic::{Request, Response, Status, service::Routes};
+use tokio::sync::mpsc;
+use tonic::{Request, Response, Status, Streaming, service::Routes};
 
 use super::{
     MAX_PENDING_BYTES, OwnerOutcome, Ring, RingEvent, RingHost, STORE_TIMEOUT,
@@ -14,49 +15,89 @@ use super::{
 };
 use crate::{
     health::PROBE_INTERVAL,
-    pb::{self, membership::State, store_response::Step},
+    pb::{
+        self, membership::State, ring_server::RingServer, ring_stream_server::RingStreamServer,
+        store_response::Step,
+    },
     server::{TOO_LATE, Uptime, malformed},
 };
-use base::pool::FairPool;
+use base::{pool::FairPool, tasks::Tasks};
 
-struct RingService {
+/// Number of outcomes in one message, which then has less than 1 MiB.
+const MAX_OUTCOMES: usize = 1_024;
+
+/// Number of messages with outcomes that wait for a caller. With more, its stream isn't read.
+const MAX_UNSENT_MESSAGES: usize = 4;
+
+#[derive(Clone)]
+struct RingService(Arc<Shared>);
+
+struct Shared {
     name: String,
     process: u64,
     host: Arc<dyn RingHost>,
     uptime: Uptime,
     incoming_bytes: FairPool,
+    tasks: Tasks,
 }
 
 pub(super) fn routes(ring: &Ring, host: Arc<dyn RingHost>) -> Routes {
-    let service = pb::ring_server::RingServer::new(RingService {
+    let service = RingService(Arc::new(Shared {
         name: ring.name.clone(),
         process: ring.process,
         host,
         uptime: Uptime::start(&ring.clock),
         incoming_bytes: FairPool::new(MAX_PENDING_BYTES),
-    });
-    Routes::new(service.max_decoding_message_size(MAX_MESSAGE_BYTES))
+        tasks: ring.tasks.clone(),
+    }));
+    let calls = RingServer::new(service.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let stream = RingStreamServer::new(service).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    Routes::new(calls).add_service(stream)
 }
 
-impl RingService {
-    async fn store_piece(&self, piece: pb::Piece) -> Result<OwnerOutcome, Status> {
-        let age = piece
-            .head
-            .as_ref()
-            .and_then(|head| self.uptime.age_of(head));
-        if age > Some(PROBE_INTERVAL + STORE_TIMEOUT) {
-            return Ok(OwnerOutcome::Refused(TOO_LATE.to_owned()));
+impl Shared {
+    async fn store(&self, event: RingEvent, served: Option<u64>) -> OwnerOutcome {
+        if self.uptime.age_of(served) > Some(PROBE_INTERVAL + STORE_TIMEOUT) {
+            return OwnerOutcome::Refused(TOO_LATE.to_owned());
         }
-        let event = RingEvent::decode(piece).map_err(malformed)?;
-        let Some(_reservation) = self
-            .incoming_bytes
-            .try_take_in(&event.event.namespace, event.size())
-        else {
-            return Ok(OwnerOutcome::Refused(
-                "too many events come at once".to_owned(),
-            ));
+        let reservation = (self.incoming_bytes).try_take_in(&event.namespace, event.size());
+        let Some(_reservation) = reservation else {
+            return OwnerOutcome::Refused("too many events come at once".to_owned());
         };
-        Ok(self.host.store(event).await)
+        self.host.store(event).await
+    }
+
+    async fn store_batched(&self, event: pb::BatchedEvent) -> pb::BatchedOutcome {
+        let (number, served) = (event.number, event.served);
+        let outcome = match RingEvent::from_batched(event) {
+            Ok(event) => self.store(event, Some(served)).await,
+            Err(error) => OwnerOutcome::Refused(error.to_string()),
+        };
+        let response = Some(outcome.encode().0);
+        pb::BatchedOutcome { number, response }
+    }
+
+    /// Stores the events of a stream until its caller has gone. The outcomes of one commit leave in one message.
+    async fn exchange(
+        &self,
+        mut incoming: Streaming<pb::EventBatch>,
+        outgoing: mpsc::Sender<pb::OutcomeBatch>,
+    ) -> Option<()> {
+        let mut storing = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                biased;
+                Some(first) = storing.next() => {
+                    let others = iter::from_fn(|| storing.next().now_or_never()?);
+                    let outcomes = iter::once(first).chain(others).take(MAX_OUTCOMES).collect();
+                    outgoing.send(pb::OutcomeBatch { outcomes }).await.ok()?;
+                }
+                batch = incoming.message() => {
+                    let events = batch.ok()??.events.into_iter();
+                    storing.extend(events.map(|event| self.store_batched(event)));
+                }
+            }
+        }
     }
 }
 
@@ -68,12 +109,13 @@ impl pb::ring_server::Ring for RingService {
         &self,
         _: Request<pb::StandRequest>,
     ) -> Result<Response<pb::Membership>, Status> {
-        let membership = self.host.membership();
+        let shared = &self.0;
+        let membership = shared.host.membership();
         Ok(Response::new(pb::Membership {
-            name: self.name.clone(),
-            process: self.process,
-            served: self.uptime.millis(),
-            is_stalled: self.host.is_stalled(),
+            name: shared.name.clone(),
+            process: shared.process,
+            served: shared.uptime.millis(),
+            is_stalled: shared.host.is_stalled(),
             state: Some(
                 membership.map_or_else(State::Problem, |journal| State::Journal(journal.0)),
             ),
@@ -84,16 +126,34 @@ impl pb::ring_server::Ring for RingService {
         &self,
         request: Request<pb::Piece>,
     ) -> Result<Response<Self::StoreStream>, Status> {
-        let (first, later) = match self.store_piece(request.into_inner()).await? {
-            OwnerOutcome::Stored(answer, later) => (Step::Stored(answer), later),
-            OwnerOutcome::Conflict => (Step::Conflict(pb::Conflict {}), None),
-            OwnerOutcome::Refused(why) => (Step::Refused(why), None),
-            OwnerOutcome::Stalled => (Step::Refused("its store stalls".to_owned()), None),
-        };
+        let piece = request.into_inner();
+        let served = piece.head.as_ref().and_then(|head| head.served);
+        let event = RingEvent::from_piece(piece).map_err(malformed)?;
+        let (first, later) = self.0.store(event, served).await.encode();
         let second = stream::iter(later).filter_map(|later| later.0);
-        let second = second.map(|answer| answer.map_or_else(Step::NotDelivered, Step::Answer));
-        let steps = stream::iter([first]).chain(second);
-        let responses = steps.map(|step| pb::StoreResponse { step: Some(step) });
+        let second = second.map(|answer| pb::StoreResponse {
+            step: Some(answer.map_or_else(Step::NotDelivered, Step::Answer)),
+        });
+        let responses = stream::iter([first]).chain(second);
+        Ok(Response::new(responses.map(Ok).boxed()))
+    }
+}
+
+#[tonic::async_trait]
+impl pb::ring_stream_server::RingStream for RingService {
+    type ExchangeStream = BoxStream<'static, Result<pb::OutcomeBatch, Status>>;
+
+    async fn exchange(
+        &self,
+        request: Request<Streaming<pb::EventBatch>>,
+    ) -> Result<Response<Self::ExchangeStream>, Status> {
+        let (outgoing, mut outcomes) = mpsc::channel(MAX_UNSENT_MESSAGES);
+        let (shared, stop) = (Arc::clone(&self.0), self.0.tasks.token());
+        self.0.tasks.spawn_contained("ring exchange", async move {
+            let exchanging = shared.exchange(request.into_inner(), outgoing);
+            stop.run_until_cancelled(exchanging).await;
+        });
+        let responses = stream::poll_fn(move |context| outcomes.poll_recv(context));
         Ok(Response::new(responses.map(Ok).boxed()))
     }
 }

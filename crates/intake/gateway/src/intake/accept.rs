@@ -8,12 +8,12 @@ use std::{
 
 use bytes::Bytes;
 use http::{StatusCode, header::CONTENT_ENCODING, request::Parts};
-use sha2::{Digest as _, Sha256};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tracing::{Instrument as _, Span};
 
 use super::{
     deliver::{StoreOutcome, VerifiedRequest},
+    head::StoredHead,
     region::{self, RegionChoice},
     reply::ReplyDeadlines,
     ring::Holder,
@@ -25,7 +25,7 @@ use crate::{
     intake::Intake,
     request::{self, PendingRequest, certificates, random_uuid},
 };
-use base::{Millis, PayloadDigest, RecordId};
+use base::{Millis, RecordId};
 use decide::body;
 use endpoint::{
     encoding, handshake,
@@ -36,7 +36,7 @@ use endpoint::{
 };
 use journal::{AppendError, OutcomeKind, port::Log};
 use ops::telemetry::context;
-use verify::{Accepted, Rejected, Rejection};
+use verify::{Accepted, Rejected, Rejection, sign::payload_digest};
 
 /// Maximum growth of a body that is unpacked before its signature has been verified, as a factor. JSON shrinks to a
 /// tenth or so. A few bytes that unpack to megabytes are an attack, and cost the gateway more than the attacker.
@@ -83,8 +83,9 @@ impl Intake {
         let mut verified = run_blocking_if(is_slow_to_verify, check)?;
         verified.request_id = Some(pending.id);
         verified.reply_deadlines = ReplyDeadlines::of(route, pending.arrived_at);
+        verified.wait_seconds = prefer::wait_seconds(&head.headers, self.limits.max_wait.as_secs());
         let submission = Submission {
-            head,
+            head: &StoredHead::of_request(head, route, &verified.body),
             route,
             spec,
             verified: &verified,
@@ -111,7 +112,7 @@ impl Intake {
                     route,
                     &stored,
                     answer,
-                    self.preferred_wait(head),
+                    verified.wait_seconds,
                     Duration::ZERO,
                 )
                 .await
@@ -121,11 +122,6 @@ impl Intake {
                 Box::pin(self.wait_for_owner(submission, answer, later)).await
             }
         }
-    }
-
-    /// Returns the seconds of `Prefer: wait`, within the gateway's limit.
-    pub(super) fn preferred_wait(&self, head: &Parts) -> Option<u64> {
-        prefer::wait_seconds(&head.headers, self.limits.max_wait.as_secs())
     }
 
     /// Holds an answer back for `response.after`, or else for `Prefer: wait`. `waited` is the part of the former's
@@ -213,7 +209,7 @@ impl Intake {
         } else {
             ResponseFormat::for_sender(accepted.scheme, content_type)
         };
-        let digest = PayloadDigest(Sha256::digest(body).into());
+        let digest = payload_digest(body);
         let sources = IdSources {
             accepted,
             headers: &head.headers,
@@ -231,6 +227,7 @@ impl Intake {
             verified_at: now,
             client: Some(client),
             request_id: None,
+            wait_seconds: None,
             reply_deadlines: None,
             traceparent: traceparent.map(String::into_boxed_str),
             format,

@@ -1,15 +1,10 @@
 //! Stores a verified request in the journal as a new event. A repeated delivery reprocesses the event's dead letters.
 
-use std::{borrow::Cow, net::IpAddr, sync::Arc};
+use std::{net::IpAddr, sync::Arc};
 
 use bytes::Bytes;
-use decide::{
-    body,
-    forward::{METHOD_HEADER, stored_value},
-    pipeline::WHOLE,
-};
+use decide::pipeline::WHOLE;
 use futures::{StreamExt as _, stream};
-use http::{HeaderMap, Method, header::CONTENT_TYPE, request::Parts};
 use tracing::{info, warn};
 
 use crate::{
@@ -23,7 +18,6 @@ use base::{
     with_headers,
 };
 use endpoint::{
-    encoding, media,
     replay::{self, Changed, Delivery},
     routes::{Route, Spec},
 };
@@ -50,6 +44,8 @@ pub(super) struct VerifiedRequest<'a> {
     pub(super) client: Option<IpAddr>,
     /// The `X-Request-Id` of the answer. `None`: another region answers.
     pub(super) request_id: Option<&'a str>,
+    /// Seconds of `Prefer: wait`, within the gateway's limit.
+    pub(super) wait_seconds: Option<u64>,
     /// Set if the Ingestor has `reply`.
     pub(super) reply_deadlines: Option<ReplyDeadlines>,
     pub(super) traceparent: Option<Box<str>>,
@@ -96,30 +92,9 @@ impl VerifiedRequest<'_> {
         VerifiedRequest { request_id, ..self }
     }
 
-    /// Returns the headers of the request that are stored in the journal.
-    pub(super) fn headers<'a>(head: &'a Parts, route: &Route) -> Vec<(&'a str, Cow<'a, str>)> {
-        let mut headers = stored_headers(&head.headers, route);
-        if let Some(assumed) = media::assumed_type(&head.headers) {
-            headers.retain(|(name, _)| *name != CONTENT_TYPE.as_str());
-            headers.push((CONTENT_TYPE.as_str(), assumed.into()));
-        }
-        let of_packed_body = encoding::headers_of_packed_body(&head.headers);
-        headers.retain(|(name, _)| !of_packed_body.contains(name) && *name != METHOD_HEADER);
-        if head.method != Method::POST {
-            headers.push((METHOD_HEADER, head.method.as_str().into()));
-        }
-        headers
-    }
-
     /// Builds the journal's event, without its headers. `spec` and `payload` are digests. `key` is the idempotency key,
     /// which holds for `window`. Its flag `named` says that the Observation's name follows from the event's id.
-    pub(super) fn event(
-        &self,
-        delivery: &Delivery,
-        head: &Parts,
-        route: &Route,
-        spec: &Spec,
-    ) -> Event {
+    fn event(&self, delivery: &Delivery, query: &str, route: &Route, spec: &Spec) -> Event {
         Event {
             ingestor: route.ingestor.clone(),
             spec: spec.digest,
@@ -134,7 +109,7 @@ impl VerifiedRequest<'_> {
             origin: Origin::Request,
             traceparent: self.traceparent.clone(),
             headers: Vec::new(),
-            query: stored_query(head.uri.query().unwrap_or_default(), route),
+            query: query.into(),
             body: self.body.clone(),
         }
     }
@@ -156,11 +131,9 @@ impl OpenJournal {
             verified,
             ..
         } = submission;
-        let mut headers = VerifiedRequest::headers(head, route);
-        endpoint::event_type::record(&route.endpoint, &mut headers, &verified.body);
         let append = |delivery: &Delivery, memory| {
-            let event = verified.event(delivery, head, route, spec);
-            self.append(event, &headers, submission, memory)
+            let event = verified.event(delivery, &head.query, route, spec);
+            self.append(event, submission, memory)
         };
         // It stays out of the append, which outlives a sender that hangs up.
         let register = |delivery: &Delivery| {
@@ -196,7 +169,6 @@ impl OpenJournal {
     async fn append(
         self: &Arc<Self>,
         event: Event,
-        headers: &[(&str, Cow<'_, str>)],
         submission: Submission<'_>,
         memory: Option<BodyMemory>,
     ) -> AppendOutcome {
@@ -206,6 +178,7 @@ impl OpenJournal {
             verified,
             ..
         } = submission;
+        let headers = submission.head.headers.as_slice();
         let is_duplicate_despite_body = verified.on_changed_body == Changed::Same;
         let (ingestor_name, client) = (Arc::clone(&route.endpoint.title), verified.client);
         let store = Arc::clone(self);
@@ -371,38 +344,3 @@ impl OpenJournal {
 }
 
 type AppendOutcome = (Result<Delivered, AppendError>, Option<BodyMemory>);
-
-/// Returns the headers of a request that are stored in the journal: all except those with credentials.
-fn stored_headers<'a>(headers: &'a HeaderMap, route: &Route) -> Vec<(&'a str, Cow<'a, str>)> {
-    let mut stored = Vec::with_capacity(headers.len());
-    for (name, value) in headers {
-        let has_credential = route.endpoint.hidden.contains(name)
-            || route.repeats_secret(value.as_bytes())
-            || route.endpoint.has_key_parameter(value.as_bytes());
-        if !has_credential {
-            stored.push((name.as_str(), stored_value(value.as_bytes())));
-        }
-    }
-    stored
-}
-
-/// Returns the URL's query as the journal stores it: without parameters that contain a secret of the endpoint, or
-/// the hash of one by which a registered hook is known.
-fn stored_query(query: &str, route: &Route) -> Box<str> {
-    if query.is_empty() {
-        return Box::default();
-    }
-    let is_kept = |parameter: &&str| {
-        if route.endpoint.registered_at.is_some() && hooks::is_key_parameter(parameter) {
-            return false;
-        }
-        let mut decoded = body::pairs(parameter).into_iter().flatten();
-        !decoded.any(|(name, value)| {
-            route.endpoint.is_key_parameter(&name)
-                || route.repeats_secret(name.as_bytes())
-                || route.repeats_secret(value.as_bytes())
-        })
-    };
-    let stored: Vec<_> = query.split('&').filter(is_kept).collect();
-    stored.join("&").into()
-}

@@ -2,38 +2,75 @@
 //!
 //! Two flags say what a reused id with another body is: a new event (`apart`), a duplicate (`rewritten`), or a conflict.
 
-use http::request::Parts;
-use sha2::{Digest as _, Sha256};
+use std::{sync::Arc, time::Duration};
 
-use super::{deliver::VerifiedRequest, store::Submission};
+use http::request::Parts;
+
+use super::{deliver::VerifiedRequest, reply::ReplyDeadlines, store::Submission};
 use crate::answer::ResponseFormat;
-use base::{Millis, PayloadDigest};
+use base::{Headers as _, KeyHash, Millis, time::Clock};
 use endpoint::{
-    replay::{self, Changed},
+    replay::{self, Changed, Delivery},
     routes::Route,
 };
 use journal::port::owned;
-use region::ForwardedEvent;
+use region::{ForwardedEvent, ring::RingEvent};
+use verify::sign::payload_digest;
 
 impl Submission<'_> {
     pub(super) fn to_forwarded(self) -> ForwardedEvent {
-        let (head, route, verified) = (self.head, self.route, self.verified);
-        let event = verified.event(&verified.delivery, head, route, self.spec);
+        let (endpoint, verified) = (&self.route.endpoint, self.verified);
         ForwardedEvent {
-            namespace: route.endpoint.namespace.clone(),
-            name: route.endpoint.name.clone(),
-            event_id: event.event_id,
+            namespace: endpoint.namespace.clone(),
+            name: endpoint.name.clone(),
+            event_id: Arc::clone(&verified.delivery.event_id),
             apart: verified.on_changed_body == Changed::Other,
             rewritten: verified.on_changed_body == Changed::Same,
-            traceparent: event.traceparent,
-            headers: owned(&VerifiedRequest::headers(head, route)),
-            query: event.query,
-            body: event.body,
+            traceparent: verified.traceparent.clone(),
+            headers: owned(&self.head.headers),
+            query: self.head.query.clone(),
+            body: verified.body.clone(),
+        }
+    }
+
+    pub(super) fn to_ring_event(
+        self,
+        key: KeyHash,
+        output: u64,
+        reply_within: Option<Duration>,
+    ) -> RingEvent {
+        let (endpoint, verified) = (&self.route.endpoint, self.verified);
+        RingEvent {
+            namespace: endpoint.namespace.clone(),
+            ingestor: self.route.ingestor.clone(),
+            output,
+            event_id: Arc::clone(&verified.delivery.event_id),
+            key,
+            apart: verified.on_changed_body == Changed::Other,
+            rewritten: verified.on_changed_body == Changed::Same,
+            traceparent: verified.traceparent.clone(),
+            headers: self.head.headers.pairs().collect(),
+            query: self.head.query.clone(),
+            body: verified.body.clone(),
+            digest: Some(verified.digest),
+            client: verified.client,
+            request_id: verified.request_id.map(str::to_owned),
+            wait_seconds: verified.wait_seconds,
+            after: endpoint.after.as_ref().map(|(name, _)| name.clone()),
+            reply_within,
         }
     }
 }
 
-impl VerifiedRequest<'_> {
+const fn changed_by(rewritten: bool, apart: bool) -> Changed {
+    match (rewritten, apart) {
+        (true, _) => Changed::Same,
+        (false, true) => Changed::Other,
+        (false, false) => Changed::Conflict,
+    }
+}
+
+impl<'a> VerifiedRequest<'a> {
     pub(super) fn of_forwarded(
         event: ForwardedEvent,
         route: &Route,
@@ -42,21 +79,38 @@ impl VerifiedRequest<'_> {
         let head = rebuild_head(&event).ok_or("its header can't be read")?;
         let verified = Self {
             delivery: replay::handed_over_delivery(&route.ingestor, &event.event_id, &head.headers),
-            on_changed_body: match (event.rewritten, event.apart) {
-                (true, _) => Changed::Same,
-                (false, true) => Changed::Other,
-                (false, false) => Changed::Conflict,
-            },
-            digest: PayloadDigest(Sha256::digest(&event.body).into()),
+            on_changed_body: changed_by(event.rewritten, event.apart),
+            digest: payload_digest(&event.body),
             verified_at: now,
             client: None,
             request_id: None,
+            wait_seconds: None,
             reply_deadlines: None,
             traceparent: event.traceparent,
             format: ResponseFormat::Json,
             body: event.body,
         };
         Ok((head, verified))
+    }
+
+    pub(super) fn of_ring_event(event: &'a RingEvent, clock: &dyn Clock) -> Self {
+        let deadlines = |left| ReplyDeadlines::new(clock.instant(), left);
+        Self {
+            delivery: Delivery {
+                event_id: Arc::clone(&event.event_id),
+                key: Some(event.key),
+            },
+            on_changed_body: changed_by(event.rewritten, event.apart),
+            digest: event.digest.unwrap_or_else(|| payload_digest(&event.body)),
+            verified_at: clock.now(),
+            client: event.client,
+            request_id: event.request_id.as_deref(),
+            wait_seconds: event.wait_seconds,
+            reply_deadlines: event.reply_within.map(deadlines),
+            traceparent: event.traceparent.clone(),
+            format: ResponseFormat::Json,
+            body: event.body.clone(),
+        }
     }
 }
 

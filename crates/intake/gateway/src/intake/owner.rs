@@ -11,7 +11,8 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Intake,
     deliver::VerifiedRequest,
-    reply::{self, ReplyDeadlines},
+    head::StoredHead,
+    reply,
     store::{NotStored, Reach, Stored, Submission, open_spec},
 };
 use crate::{answer::Answer, journals::OpenJournal};
@@ -75,15 +76,9 @@ impl RingOwner {
             return Err("too many senders wait there".to_owned());
         }
         let (has_waiting_sender, clock) = (event.has_waiting_sender(), &self.intake.clock);
-        let (head, mut verified) = VerifiedRequest::of_forwarded(event.event, &route, clock.now())?;
-        verified.delivery.key = Some(event.key);
-        verified.client = event.client;
-        verified.reply_deadlines = event
-            .reply_within
-            .map(|it| ReplyDeadlines::new(clock.instant(), it));
-        verified.request_id = event.request_id.as_deref();
+        let verified = VerifiedRequest::of_ring_event(&event, &**clock);
         let submission = Submission {
-            head: &head,
+            head: &StoredHead::of_ring_event(&event, &route),
             route: &route,
             spec,
             verified: &verified,

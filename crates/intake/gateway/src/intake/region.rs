@@ -7,6 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     deliver::VerifiedRequest,
+    head::StoredHead,
     ring::Holder,
     store::{NotStored, Reach, Submission, open_spec},
 };
@@ -233,7 +234,7 @@ impl Intake {
         }
         let (head, verified) = VerifiedRequest::of_forwarded(event, route, self.clock.now())?;
         let submission = Submission {
-            head: &head,
+            head: &StoredHead::of_request(&head, route, &verified.body),
             route,
             spec,
             verified: &verified,

@@ -10,6 +10,7 @@ use tracing::debug;
 use super::{
     Intake,
     confirm::not_delivered_problem,
+    head::StoredHead,
     store::{NotStored, Reach, Stored, Submission},
 };
 use crate::{
@@ -92,20 +93,8 @@ impl Intake {
             joined.own.inc();
             return None;
         };
-        let event = Box::new(RingEvent {
-            event: submission.to_forwarded(),
-            ingestor: route.ingestor.clone(),
-            key,
-            output: manifest.digests.output,
-            client: verified.client,
-            request_id: verified.request_id.map(str::to_owned),
-            // The sender of an event from another region doesn't wait.
-            wait_seconds: verified
-                .client
-                .and_then(|_| self.preferred_wait(submission.head)),
-            after: route.endpoint.after.as_ref().map(|(name, _)| name.clone()),
-            reply_within: verified.reply_deadlines.map(|it| self.time_until(it.reply)),
-        });
+        let reply_within = verified.reply_deadlines.map(|it| self.time_until(it.reply));
+        let event = Box::new(submission.to_ring_event(key, manifest.digests.output, reply_within));
         let joined = joined.clone();
         Some(OtherOwner {
             joined,
@@ -122,19 +111,17 @@ impl Intake {
         memory: Option<BodyMemory>,
     ) -> Result<Holder, NotStored> {
         let (intake, began_at) = (Arc::clone(self), submission.began_at);
-        let (head, route) = (submission.head.clone(), Arc::clone(submission.route));
-        let spec = submission.spec.clone();
+        let (route, spec) = (Arc::clone(submission.route), submission.spec.clone());
         let verified = submission.verified.clone().with_request_id(None);
         let running = Box::pin(async move {
-            let request_id = owner.event.request_id.clone();
             let submission = Submission {
-                head: &head,
+                head: &StoredHead::of_ring_event(&owner.event, &route),
                 route: &route,
                 spec: &spec,
-                verified: &verified.with_request_id(request_id.as_deref()),
+                verified: &verified.with_request_id(owner.event.request_id.as_deref()),
                 began_at,
             };
-            intake.ask_owner(submission, owner, memory).await
+            intake.ask_owner(submission, &owner, memory).await
         });
         self.local.despite_hang_up(running, Result::is_err).await
     }
@@ -146,7 +133,7 @@ impl Intake {
             joined,
             peer,
             event,
-        }: OtherOwner,
+        }: &OtherOwner,
         memory: Option<BodyMemory>,
     ) -> Result<Holder, NotStored> {
         let (route, verified) = (submission.route, submission.verified);
@@ -160,7 +147,7 @@ impl Intake {
                 in_stall: self.time_left_in_stall(submission.began_at),
                 deadline: deadline.flatten(),
             };
-            peer.store(&joined.ring, *event, patience).await
+            peer.store(&joined.ring, event, patience).await
         };
         let (why, reach) = match outcome {
             OwnerOutcome::Stored(answer, later) => {
@@ -183,7 +170,8 @@ impl Intake {
         };
         debug!(ingestor = %route.endpoint.title, %why, "an event is stored here instead of at its owner");
         joined.fallback.inc();
-        let storing = self.store_here(submission, reach, memory);
+        // This future is boxed, so that it doesn't enlarge that of every hand-over.
+        let storing = Box::pin(self.store_here(submission, reach, memory));
         storing.await.map(Holder::ThisGateway)
     }
 
@@ -195,14 +183,14 @@ impl Intake {
         stored_answer: Answer,
         later: LaterAnswer,
     ) -> Result<Answer, Problem> {
-        let (head, route, verified) = (submission.head, submission.route, submission.verified);
+        let (route, verified) = (submission.route, submission.verified);
         if let Some(deadlines) = verified.reply_deadlines {
             return self
                 .wait_for_owners_reply(route, deadlines, stored_answer, later)
                 .await;
         }
         let (after, started_at) = (route.endpoint.after.as_ref(), self.clock.instant());
-        let preferred = Duration::from_secs(self.preferred_wait(head).unwrap_or_default());
+        let preferred = Duration::from_secs(verified.wait_seconds.unwrap_or_default());
         let timeout = after.map_or(preferred, |(_, timeout)| *timeout);
         let ended = tokio::select! {
             biased;

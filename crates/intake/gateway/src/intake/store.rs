@@ -11,12 +11,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use http::request::Parts;
 use tokio::time::sleep;
 
 use super::{
     Intake, closed_problem, confirm,
     deliver::{Delivered, VerifiedRequest},
+    head::StoredHead,
     ring::Holder,
 };
 use crate::{
@@ -43,7 +43,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A verified request on its way into a journal.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Submission<'a> {
-    pub(super) head: &'a Parts,
+    pub(super) head: &'a StoredHead<'a>,
     pub(super) route: &'a Arc<Route>,
     pub(super) spec: &'a Spec,
     pub(super) verified: &'a VerifiedRequest<'a>,

@@ -40,6 +40,8 @@ pub(super) struct StoreLink {
     pub(super) is_down: watch::Sender<bool>,
     /// The next slow writes, each with a part of its object's name, and whether only its response is slow.
     pub(super) slow_puts: Mutex<VecDeque<(&'static str, bool)>>,
+    /// While this is set, it gets the name of each request, and the bytes of a write.
+    pub(super) requests: Mutex<Option<Vec<(String, Option<usize>)>>>,
     /// Number of writes under way, by object.
     open_puts: Mutex<BTreeMap<String, u32>>,
     last_slow_put: Mutex<Option<Instant>>,
@@ -93,6 +95,10 @@ impl StoreLink {
 impl Network for StoreLink {
     fn carry<'a>(&'a self, transfer: Transfer<'a>) -> BoxFuture<'a, ()> {
         async move {
+            if let (Some(requests), false) = (&mut *self.requests.lock(), transfer.is_response) {
+                let written = transfer.is_put.then_some(transfer.bytes);
+                requests.push((transfer.name.to_owned(), written));
+            }
             let _open = transfer.is_put.then(|| self.open_put(transfer));
             if transfer.is_put && self.is_slow(transfer) {
                 sleep(SLOW_PUT).await;

@@ -347,7 +347,15 @@ impl Host for JournalHost {
 
 impl RunningJournal for OpenedJournal {
     fn usage(&self) -> Usage {
-        Usage::default()
+        let stats = self.wal.stats();
+        Usage {
+            waiting: stats.backlog,
+            bytes: stats.live_bytes,
+        }
+    }
+
+    fn compact(&self) -> BoxFuture<'_, ()> {
+        self.wal.compact().boxed()
     }
 
     fn failed(&self) -> BoxFuture<'_, String> {

@@ -15,6 +15,9 @@ use journal::{SubscriptionError, Tally, forward::QueuedCopy, wal::COMMIT_SHARE_B
 /// a small event would wait for it and for the next large body.
 const LARGE_COPY_BYTES: usize = COMMIT_SHARE_BYTES / 2;
 
+/// Size of a chunk up to which its mark waits for a commit that happens anyway.
+const MAX_DEFERRED_BYTES: usize = 256 * 1_024;
+
 /// Age up to which events wait in the journal while the disk is full. It is short, since the journal can't
 /// delete their files meanwhile, and may need that space to take events again.
 const MAX_WAIT_FOR_DISK: Duration = Duration::from_mins(1);
@@ -62,6 +65,8 @@ pub(super) struct Transfer<'a> {
     /// Counts of its queue. Later events are left to the next transfer.
     pub(super) tally: Tally,
     pub(super) attempts: Option<Arc<[u8]>>,
+    /// Time for which its last mark may wait to share a commit.
+    pub(super) deferral: Duration,
 }
 
 impl Transfer<'_> {
@@ -113,7 +118,14 @@ impl Transfer<'_> {
                 // They then share the commit.
                 self.store_attempts().await;
             }
-            queues.mark_sent(&queue, &positions_of(&chunk)).await?;
+            // Other transfers may wait for the share or the turn that a large chunk holds.
+            let deferral = if number >= end && bytes <= MAX_DEFERRED_BYTES {
+                self.deferral
+            } else {
+                Duration::ZERO
+            };
+            let positions = positions_of(&chunk);
+            (queues.mark_sent_deferred(&queue, &positions, deferral)).await?;
         }
         Ok(())
     }

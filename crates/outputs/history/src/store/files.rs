@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     io,
+    sync::Arc,
     time::Duration,
 };
 
@@ -12,7 +13,7 @@ use api::ingestor::{
     FORWARD_MESSAGE,
     history_reasons::{FAILED, FULL},
 };
-use base::{IngestorUid, Millis, Position};
+use base::{IngestorUid, Millis, Position, disk::DiskFile};
 use decide::text::clip;
 use delivery::attempts::accepted_at_of;
 use journal::facts::{ForwardProblem, HistoryState};
@@ -22,6 +23,10 @@ const DISORDER_MS: i64 = 60_000;
 
 /// Time for which a status shows a failure, as it shows a dead letter.
 const FAILURE_SHOWN_FOR: Duration = Duration::from_mins(10);
+
+/// Size from which the end of a file in object storage isn't uploaded again with each checkpoint: a new file begins.
+/// Smaller files would cost more than they save, since each checkpoint names them all.
+const MAX_REWRITTEN_BYTES: u64 = 512 * 1_024;
 
 /// Longest time in one file while an Ingestor's `keepFor` is unknown.
 const SPAN_IF_UNKNOWN: Duration = Duration::from_secs(10);
@@ -174,11 +179,14 @@ impl IngestorFiles {
             let to = file.to.min(file.from.plus(self.span()));
             *len < file_bytes && file.from.0 - DISORDER_MS <= batch.from.0 && batch.to <= to
         };
-        if !(is_next && self.files.back().is_some_and(fits)) {
-            self.begin_file(folder, batch)?;
-        }
-        let (extent, len) = self.files.back().copied().ok_or(io::ErrorKind::NotFound)?;
-        let file = folder.disk.open(&self.name(extent).to_string())?;
+        let may_go_on = is_next && self.files.back().is_some_and(fits);
+        let (file, len) = match may_go_on.then(|| self.open_last(folder)).transpose()? {
+            Some(last) if last.0.bytes_rewritten_by_append() < MAX_REWRITTEN_BYTES => last,
+            Some(_) | None => {
+                self.begin_file(folder, batch)?;
+                self.open_last(folder)?
+            }
+        };
         if let Err(error) = file.write_at(len, encoded).and_then(|()| file.sync()) {
             // A full disk would otherwise get an empty file in each round.
             if len == 0 {
@@ -193,6 +201,12 @@ impl IngestorFiles {
         self.bytes += written;
         self.next_number = Some(batch.number + count);
         Ok(())
+    }
+
+    /// Returns the last file, and its size.
+    fn open_last(&self, folder: &Folder) -> io::Result<(Arc<dyn DiskFile>, u64)> {
+        let (extent, len) = self.files.back().copied().ok_or(io::ErrorKind::NotFound)?;
+        Ok((folder.disk.open(&self.name(extent).to_string())?, len))
     }
 
     fn begin_file(&mut self, folder: &Folder, batch: Extent) -> io::Result<()> {

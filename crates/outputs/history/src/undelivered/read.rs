@@ -106,6 +106,7 @@ impl Undelivered<'_> {
         request: &ListRequest,
         filter: &Filter,
     ) -> Result<Part, Refusal> {
+        self.history.wait_for_marks().await;
         let queues = &self.history.gateway.queues;
         let mut cursor = parse_cursor(request)?.map(Position);
         let with_ingestor = |queue| {

@@ -215,7 +215,15 @@ impl QueueTask {
         self.routes.route = Route::Unread;
         self.admission.give_back(None);
         let ending = async {
-            while let Some(step) = self.steps.next().await {
+            loop {
+                // This begins a mark that is only in `steps` yet, so that the next line covers it.
+                let ended = self.steps.next().now_or_never();
+                drop(self.queue.shared.gateway.queues.commit_deferred());
+                let step = match ended {
+                    Some(step) => step,
+                    None => self.steps.next().await,
+                };
+                let Some(step) = step else { break };
                 if !matches!(step, Step::LookedUp(_)) {
                     self.on_step(step);
                 }

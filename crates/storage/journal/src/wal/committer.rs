@@ -81,13 +81,13 @@ fn commit_until_closed(engine: &Engine) {
         engine.disk.wait_for_turn();
         let next = engine.commit_round();
         let mut state = wait_for_more_events(engine, engine.state());
-        if !state.staged.is_empty() {
+        if state.has_due_entries() {
             continue;
         }
         if state.is_closing {
             return;
         }
-        if next == NextStep::Idle {
+        if next == NextStep::Idle && state.compaction.is_none() {
             state.committer_idle = true;
             // A timeout or a spurious wake-up is harmless: the loop checks for work again.
             let woken = engine.work_added.wait_timeout(state, idle_wait);

@@ -196,14 +196,16 @@ impl Engine {
         {
             writer.trim_failed_at = None;
         }
+        self.begin_compaction(&mut writer, now);
         // Trim first, so that the copy of an old event precedes that event's outcome in the journal.
         let copies = self.trim(&mut writer, now);
-        let mut staged = self.state().take_staged();
+        let mut staged = self.state().take_staged(!copies.is_empty());
         let _fail_on_panic = FailOnPanic::for_commit(&staged);
         let is_idle = staged.is_empty() && copies.is_empty();
         if !is_idle {
             self.commit(&mut writer, &mut staged, copies, now);
         }
+        self.end_compaction(&writer);
         self.sharing.publish_live_bytes(self.state().live_bytes());
         if is_idle && !self.wants_trim(&writer) {
             NextStep::Idle

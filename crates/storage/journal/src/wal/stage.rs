@@ -3,6 +3,7 @@
 //! The index knows only what is durable. Pending entries are counted here, and taken back if their commit fails.
 
 mod admit;
+pub(super) mod deferral;
 pub(super) mod shares;
 
 use std::{
@@ -19,12 +20,14 @@ use super::{
     cache::{Cache, CachedBatch},
     claims::Subscribers,
     commit_result::{CommitFailure, CommitResult},
+    compaction::Compaction,
     disk::DiskFile,
     engine::{Engine, RecentEvents, Waiters},
     entry::{StoredOrigin, single_item_counts},
     format::{self, BATCH_HEADER_LEN, EntryKind, EntryLocation, SegmentId},
     index::{FastMap, Index, NewRecord, to_u64},
     recover::Recovered,
+    stats::ClaimStats,
 };
 use crate::{AppendError, EventOutcome, Fenced, OutcomeKind, SpecText, SubscriptionError};
 use base::{Epoch, Holder, IngestorUid, KeyHash, LetterId, Millis, Position, SpecDigest};
@@ -207,6 +210,8 @@ pub(super) struct StagedCommit {
     pub(super) events_result: Arc<CommitResult>,
     pub(super) control_result: Arc<CommitResult>,
     shares: CommitShares,
+    /// Number of entries in `control` that start no commit.
+    deferred: usize,
 }
 
 impl StagedCommit {
@@ -254,14 +259,7 @@ pub(super) struct State {
     pub(super) syncs: u64,
     pub(super) appended_events: u64,
     pub(super) claim_stats: ClaimStats,
-}
-
-/// Counts since the journal was opened.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct ClaimStats {
-    pub(super) granted: u64,
-    pub(super) refused: u64,
-    pub(super) commits_refused: u64,
+    pub(super) compaction: Option<Compaction>,
 }
 
 impl State {
@@ -293,14 +291,16 @@ impl State {
             syncs: 0,
             appended_events: 0,
             claim_stats: ClaimStats::default(),
+            compaction: None,
         }
     }
 
     /// Returns everything that waits to be written, for a group commit. Later additions belong to the next commit.
-    pub(super) fn take_staged(&mut self) -> StagedCommit {
+    /// Deferred entries stay, unless others are due or the commit `happens_anyway`.
+    pub(super) fn take_staged(&mut self, happens_anyway: bool) -> StagedCommit {
         self.last_commit_events = self.staged.events.entries.len();
         self.staged.shares = CommitShares::default();
-        if self.staged.is_empty() {
+        if !happens_anyway && !self.has_due_entries() {
             return StagedCommit::default();
         }
         // The next commit is likely as large; without this its buffers would be copied several times as they grow.
@@ -461,6 +461,7 @@ impl State {
         }
         // Dropping the senders wakes the callers that wait for an outcome.
         self.waiters.clear();
+        self.compaction = None;
     }
 
     pub(super) fn check_accepting(&self) -> Result<(), AppendError> {

@@ -1,6 +1,14 @@
 use super::{engine::Engine, index::to_u64};
 use crate::{AppendError, Stats};
 
+/// Counts since the journal was opened.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ClaimStats {
+    pub(super) granted: u64,
+    pub(super) refused: u64,
+    pub(super) commits_refused: u64,
+}
+
 impl Engine {
     /// Returns the journal's sizes and counts, for metrics. `keys` are idempotency keys, `letters` dead letters,
     /// `served` the buckets that have a core, `claims` granted takeovers of buckets, and `damaged` lost events.

@@ -15,7 +15,7 @@ use super::{
     index::to_u64,
     memory::{self, Permits, ReadBudget},
     read::{ReadResult, read_entries},
-    stage::State,
+    stage::{State, deferral::Urgency},
 };
 use crate::{
     Claim, EventOutcome, Fenced, FetchLimit, Fetched, LARGE_EVENT_BYTES, Subscription,
@@ -375,6 +375,7 @@ impl Subscription for WalSubscription {
         ingestor: &IngestorUid,
         outcomes: Vec<EventOutcome>,
     ) -> BoxFuture<'_, Result<(), SubscriptionError>> {
-        self.commit_outcomes(ingestor.clone(), outcomes).boxed()
+        self.commit_outcomes(ingestor.clone(), outcomes, Urgency::AtOnce)
+            .boxed()
     }
 }

@@ -10,6 +10,7 @@ use tracing::{debug, warn};
 
 use super::{
     commit_result::CommitFailure,
+    compaction::COMPACTION_BUDGET,
     engine::{Engine, WriterState},
     entry::{self, CompactKey, DeadLetterEntry},
     format::{EntryHeader, EntryKind, EntryLocation, SegmentId},
@@ -46,6 +47,9 @@ impl Engine {
             .as_ref()
             .filter(|_| writer.trim_failed_at.is_none())?;
         let state = self.state();
+        if state.is_compacting() {
+            return Some(COMPACTION_BUDGET);
+        }
         let live_bytes = state.live_bytes();
         let active_bytes = state.index.segment(active.id).bytes;
         let closed_bytes = state.disk_bytes() - active_bytes;

@@ -8,16 +8,16 @@ use std::{
 
 use futures::future::join_all;
 
-use super::{Journal, Shared, Sighting, View};
+use super::{Journal, Shared, Sighting, View, discovery::Discovery};
 use crate::{
     Lease, StartError,
     context::random_id,
     failure::Failure,
-    format::{HEADS, head_name, is_plain_name},
+    format::{head_name, is_plain_name},
     head::{
         GatewayRole, Head, RENEW_EVERY, Step, Watch, lack_of_room, next_step, objection_to_creating,
     },
-    objects::{Listed, Object},
+    objects::Object,
     probe::check_conditions,
 };
 
@@ -26,9 +26,6 @@ const QUICK_PAUSE: Duration = Duration::from_millis(250);
 
 /// At other times the pause is so many of these: 1 s. A released journal waits half of that, on average.
 const QUICK_PAUSES_PER_ROUND: u32 = 4;
-
-/// Time between two listings of the heads. A listing costs as much as a dozen reads.
-const LIST_EVERY: Duration = Duration::from_secs(5);
 
 /// What one round has learned.
 struct Round {
@@ -52,16 +49,12 @@ impl Shared {
                 settings.own_journal
             ));
         }
-        let mut names = self.journal_names(&context.client.list(HEADS).await);
-        let mut listed_at = context.now();
-        let mut is_probed = false;
+        let mut discovery = Discovery::start(context).await;
+        let (mut is_probed, mut lacks_head) = (false, false);
         loop {
-            if context.now() >= listed_at + LIST_EVERY
-                && let Ok(listed) = context.client.try_list(HEADS).await
-            {
-                (names, listed_at) = (self.journal_names(&listed), context.now());
-            }
-            let round = self.read_heads(&names).await;
+            discovery.update(context, lacks_head).await;
+            let round = self.read_heads(&discovery.names).await;
+            lacks_head = round.lacks_own || !round.headless.is_empty();
             let objection = self.note_objection(&round);
             let is_starting = !self.view.lock().has_held_own && !settings.is_retired;
             if let Some(objection) = objection.clone().filter(|_| is_starting) {
@@ -81,7 +74,7 @@ impl Shared {
                 continue;
             }
             if may_act {
-                let may_create = objection.is_none() && context.now() < listed_at + 2 * LIST_EVERY;
+                let may_create = objection.is_none() && discovery.is_fresh(context.now());
                 self.act(&round, may_create);
             }
             context.metrics.show(&self.status());
@@ -110,19 +103,6 @@ impl Shared {
         own.and_then(Journal::tenure)
             .is_some_and(|it| holds(&it.lease))
             || holds(&self.spare_lease)
-    }
-
-    /// Returns the journals that have a head, or a cache on this gateway.
-    fn journal_names(&self, heads: &[Listed]) -> BTreeSet<String> {
-        let name = |head: &Listed| {
-            let name = head.name.strip_prefix(HEADS)?.strip_prefix('/')?;
-            is_plain_name(name).then(|| name.to_owned())
-        };
-        heads
-            .iter()
-            .filter_map(name)
-            .chain(self.context.caches.journals())
-            .collect()
     }
 
     async fn pause(&self) {

@@ -248,6 +248,7 @@ async fn a_later_format_is_left_alone() {
     let (fleet, [pod]) = fleet_of(["g0"]).await;
     let head = Bytes::from(r#"{"format":2}"#);
     fleet.store.write("heads/g1", head.clone());
+    fleet.store.write("joined", "g1".into());
     fleet.run_for(30).await.unwrap();
     assert!(problem_of(&pod, "g1").contains("upgrade the gateway"));
     assert_eq!(fleet.store.read("heads/g1"), Some(head));
@@ -413,4 +414,31 @@ async fn a_journal_whose_folder_is_throttled_stays_where_it_is() {
     assert!(holder.keeper.status().problem.unwrap().ends_with("503"));
     let seen = other.keeper.status().journals.remove(0).problem;
     assert_eq!(seen.unwrap(), "its holder can't commit");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gateway_that_dies_just_after_it_has_joined_is_adopted_without_a_listing_being_due() {
+    for seconds in [0, 13, 26, 39] {
+        let (fleet, [first]) = fleet_of(["g0"]).await;
+        fleet.run_for(seconds).await.unwrap();
+        let newcomer = fleet.start("g1", empty());
+        fleet.run_for(4).await.unwrap();
+        assert!(newcomer.serves("g1"));
+        newcomer.kill();
+        fleet.run_for(15).await.unwrap();
+        assert_eq!(first.state_of("g1"), Some(JournalState::Adopted));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_journal_that_nobody_has_announced_is_found_within_a_minute() {
+    let (fleet, [first, second]) = fleet_of(["g0", "g1"]).await;
+    second.kill();
+    let head = fleet.store.read("heads/g1").unwrap();
+    fleet.store.remove(&["heads/g1".to_owned()]);
+    fleet.run_for(20).await.unwrap();
+    assert_eq!(first.state_of("g1"), None);
+    fleet.store.write("heads/g1", head);
+    fleet.run_for(80).await.unwrap();
+    assert_eq!(first.state_of("g1"), Some(JournalState::Adopted));
 }

@@ -7,13 +7,14 @@ use tracing::warn;
 
 use super::{JOURNAL_RETRY, QueueTask};
 use base::Position;
-use journal::SubscriptionError;
+use journal::{SubscriptionError, forward::MAX_DEFERRAL};
 
 /// Number of sent events that aren't marked yet at which sending stops, as while the disk fails.
 const MAX_UNCOMMITTED: usize = 16_384;
 
 /// Time for which sent events are collected before they are marked in the journal, which costs a sync. A gateway that
-/// is killed sends those again. A queue for which senders or later events wait marks them at once.
+/// is killed sends those again. A stored journal then defers the mark, so that it shares another's upload. A queue for
+/// which senders or later events wait marks them at once.
 const COMMIT_DELAY: Duration = Duration::from_millis(50);
 
 #[derive(Default)]
@@ -33,9 +34,12 @@ impl Commits {
 }
 
 impl QueueTask {
+    fn are_marks_urgent(&self) -> bool {
+        self.ordered.is_some() || self.queue.link.policy.lock().is_awaited
+    }
+
     pub(super) fn commit_soon(&mut self, sent: Position, now: Duration) {
-        let is_urgent = self.queue.link.policy.lock().is_awaited || self.ordered.is_some();
-        let delay = if is_urgent {
+        let delay = if self.are_marks_urgent() {
             Duration::ZERO
         } else {
             COMMIT_DELAY
@@ -61,8 +65,14 @@ impl QueueTask {
         if self.ordered.is_some() {
             commits.running_heads.clone_from(&sent);
         }
+        // It counts from the first of these deliveries, which may have waited for the last commit.
+        let deferral = if self.are_marks_urgent() {
+            Duration::ZERO
+        } else {
+            (due_at + MAX_DEFERRAL).saturating_sub(now + COMMIT_DELAY)
+        };
         self.steps
-            .push(Arc::clone(&self.queue).commit(sent).boxed());
+            .push(Arc::clone(&self.queue).commit(sent, deferral).boxed());
         None
     }
 
@@ -93,7 +103,7 @@ impl QueueTask {
     pub(super) async fn commit_the_rest(&mut self) {
         let sent = std::mem::take(&mut self.commits.waiting);
         if !sent.is_empty() {
-            let committed = Arc::clone(&self.queue).commit(sent).await;
+            let committed = Arc::clone(&self.queue).commit(sent, Duration::ZERO).await;
             self.on_step(committed);
         }
     }

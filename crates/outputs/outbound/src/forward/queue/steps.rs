@@ -1,6 +1,6 @@
 //! The steps of a queue's task that wait: for the API server, the budget, the journal or the receiver.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tracing::warn;
@@ -268,9 +268,10 @@ impl Queue {
     }
 
     /// Marks events as sent, and then drops the oldest of the others if there are too many.
-    pub(super) async fn commit(self: Arc<Self>, sent: Vec<Position>) -> Step {
+    pub(super) async fn commit(self: Arc<Self>, sent: Vec<Position>, deferral: Duration) -> Step {
         let queues = &self.shared.gateway.queues;
-        if let Err(error) = queues.mark_sent(&self.link.id, &sent).await {
+        let marking = queues.mark_sent_deferred(&self.link.id, &sent, deferral);
+        if let Err(error) = marking.await {
             return Step::Committed(Err((sent, error)));
         }
         let Some(parts) = self.link.policy.lock().dropping_entries else {

@@ -82,8 +82,9 @@ impl Engine {
         let turn = self.large_turn.lock(namespace).await;
         // What is staged has waited for the last large write, and must not wait for this one too.
         let staged_commit = {
-            let staged = &self.state().staged;
-            (!staged.is_empty()).then(|| Arc::clone(&staged.control_result))
+            let state = self.state();
+            let commit = &state.staged.control_result;
+            state.has_due_entries().then(|| Arc::clone(commit))
         };
         if let Some(commit) = staged_commit {
             commit.wait().await.ok();

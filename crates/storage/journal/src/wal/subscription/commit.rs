@@ -14,7 +14,7 @@ use crate::{
         format::{ENTRY_HEADER_LEN, EntryKind},
         index::to_u64,
         read::{ReadResult, read_entries},
-        stage::{Effect, State, shares::is_large},
+        stage::{Effect, State, deferral::Urgency, shares::is_large},
     },
 };
 use base::{Bucket, IngestorUid, Letter, Position, locks::FairGuard};
@@ -57,6 +57,7 @@ impl WalSubscription {
         &self,
         ingestor: IngestorUid,
         outcomes: Vec<EventOutcome>,
+        urgency: Urgency,
     ) -> Result<(), SubscriptionError> {
         let (without_letters, with_letters): (Vec<EventOutcome>, Vec<EventOutcome>) = outcomes
             .into_iter()
@@ -66,7 +67,7 @@ impl WalSubscription {
             .buffer_unordered(PARALLEL_LETTERS)
             .try_for_each(|_is_stored| ready(Ok(())));
         let others = self.stage_and_wait(&ingestor, || {
-            ready(self.stage_outcomes(&ingestor, &without_letters))
+            ready(self.stage_outcomes(&ingestor, &without_letters, urgency))
         });
         try_join(letters, others).await.map(drop)
     }
@@ -89,7 +90,10 @@ impl WalSubscription {
                     result => return result.map(|()| true),
                 },
                 // The commit's result is ignored: the next attempt checks again which events have an outcome.
-                Staging::RetryAfter(commit) => drop(commit.wait().await),
+                Staging::RetryAfter(commit) => {
+                    self.engine.end_deferral(&mut self.engine.state());
+                    drop(commit.wait().await);
+                }
             }
         }
     }
@@ -100,6 +104,7 @@ impl WalSubscription {
         &self,
         ingestor: &IngestorUid,
         outcomes: &[EventOutcome],
+        urgency: Urgency,
     ) -> Result<Staging, SubscriptionError> {
         let mut state = self.engine.state();
         let queue = self.claimed_queue(&state, ingestor)?;
@@ -129,7 +134,7 @@ impl WalSubscription {
             reply,
         };
         self.engine
-            .stage_control(&mut state, EntryKind::Commit, 0, &payload, effect);
+            .stage_commit(&mut state, &payload, effect, urgency);
         Ok(Staging::Staged(answer))
     }
 

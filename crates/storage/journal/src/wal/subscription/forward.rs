@@ -5,6 +5,7 @@ mod spare_room;
 use std::{
     num::NonZeroUsize,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -24,6 +25,7 @@ use crate::{
             to_u64,
         },
         read::{EntrySource, ReadResult, read_copies, run_blocking},
+        stage::deferral::Urgency,
     },
 };
 use base::{
@@ -160,7 +162,7 @@ impl WalForwardQueues {
             ..Discarded::default()
         };
         self.subscription
-            .commit_outcomes(queue.clone(), outcomes)
+            .commit_outcomes(queue.clone(), outcomes, Urgency::AtOnce)
             .await?;
         {
             let index = &mut engine.state().index;
@@ -214,7 +216,7 @@ impl WalForwardQueues {
         let dropped = |position| outcome(position, OutcomeKind::Filtered, Vec::new());
         let outcomes = positions.into_iter().map(dropped).collect();
         self.subscription
-            .commit_outcomes(queue.clone(), outcomes)
+            .commit_outcomes(queue.clone(), outcomes, Urgency::AtOnce)
             .await?;
         Ok(count)
     }
@@ -290,11 +292,31 @@ impl ForwardQueues for WalForwardQueues {
         queue: &'a QueueId,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
+        self.mark_sent_deferred(queue, positions, Duration::ZERO)
+    }
+
+    fn mark_sent_deferred<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+        deferral: Duration,
+    ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
         let sent = |position: &Position| outcome(*position, OutcomeKind::Observed, Vec::new());
         let outcomes = positions.iter().map(sent).collect();
-        self.subscription
-            .commit_outcomes(queue.clone(), outcomes)
-            .boxed()
+        let (subscription, queue) = (&self.subscription, queue.clone());
+        let marking = move |urgency| subscription.commit_outcomes(queue, outcomes, urgency);
+        subscription.engine.defer(deferral, marking).boxed()
+    }
+
+    fn commit_deferred(&self) -> BoxFuture<'static, ()> {
+        let engine = &self.subscription.engine;
+        let commit = engine.end_deferral(&mut engine.state());
+        Box::pin(async move {
+            if let Some(commit) = commit {
+                // Whoever has deferred the marks learns of a failure.
+                commit.wait().await.ok();
+            }
+        })
     }
 
     fn give_up<'a>(

@@ -1,0 +1,212 @@
+//! Tests hand-overs between two rings in memory, on a paused clock.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use futures::{
+    FutureExt as _,
+    future::{BoxFuture, join_all, ready},
+};
+use parking_lot::Mutex;
+use prometheus::Registry;
+use tokio::time::{Instant, sleep};
+use tonic::{Status, body::Body, codegen::http::Request, service::Routes};
+use tower::{BoxError, ServiceExt as _};
+
+use super::{Dialer, OwnerOutcome, Patience, Ring, RingEvent, RingHost, SenderAnswer, Transport};
+use base::{
+    IngestorUid, KeyHash, LogId, Millis, PackedHeaders, PayloadDigest, tasks::Tasks,
+    testing::clock::RuntimeClock,
+};
+
+const COMMIT: Duration = Duration::from_millis(20);
+
+/// Notes the events that it gets. The id `conflict` is one, and `slow` is never stored.
+#[derive(Debug, Default)]
+struct Owner(Mutex<Vec<(Instant, RingEvent)>>);
+
+impl RingHost for Owner {
+    fn membership(&self) -> Result<LogId, String> {
+        Ok(LogId(1))
+    }
+
+    fn is_stalled(&self) -> Option<bool> {
+        Some(false)
+    }
+
+    fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome> {
+        self.0.lock().push((Instant::now(), event.clone()));
+        let answer = SenderAnswer {
+            event_id: event.event_id.to_string(),
+            ..SenderAnswer::default()
+        };
+        match &*event.event_id {
+            "conflict" => ready(OwnerOutcome::Conflict).boxed(),
+            "slow" => std::future::pending().boxed(),
+            _ => (sleep(COMMIT).map(|()| OwnerOutcome::Stored(answer, None))).boxed(),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Caller;
+
+impl RingHost for Caller {
+    fn membership(&self) -> Result<LogId, String> {
+        Err("it only hands over".to_owned())
+    }
+
+    fn is_stalled(&self) -> Option<bool> {
+        None
+    }
+
+    fn store(&self, _: RingEvent) -> BoxFuture<'_, OwnerOutcome> {
+        panic!("it is no member")
+    }
+}
+
+/// Leads to the owner. Without `has_stream`, that answers as release 0.3 does.
+#[derive(Debug)]
+struct Network {
+    routes: Routes,
+    has_stream: bool,
+}
+
+impl Dialer for Network {
+    fn dial(&self, _: SocketAddr) -> BoxFuture<'_, Result<Transport, BoxError>> {
+        let (routes, has_stream) = (self.routes.clone(), self.has_stream);
+        let serve = move |request: Request<Body>| {
+            let is_known = has_stream || !request.uri().path().contains("RingStream");
+            let routes = Some(routes.clone()).filter(|_| is_known);
+            let response = routes.unwrap_or_default().oneshot(request);
+            response.map(|response| Ok::<_, Status>(response.unwrap()))
+        };
+        ready(Ok(Transport::new(tower::service_fn(serve)))).boxed()
+    }
+}
+
+struct Pair {
+    caller: Arc<Ring>,
+    owner: Arc<Owner>,
+    owners_tasks: Tasks,
+}
+
+impl Pair {
+    async fn start(has_stream: bool) -> Self {
+        let start = |host: Arc<dyn RingHost>, routes, tasks: &Tasks| {
+            let dialer = Arc::new(Network { routes, has_stream });
+            let clock = Arc::new(RuntimeClock::at(Millis(0)));
+            Ring::without_peers(String::new(), host, dialer, clock, tasks, &Registry::new())
+        };
+        let (owner, owners_tasks) = (Arc::<Owner>::default(), Tasks::new());
+        let host = Arc::<Owner>::clone(&owner);
+        let (_, routes) = start(host, Routes::default(), &owners_tasks).unwrap();
+        let (caller, _) = start(Arc::new(Caller), routes, &Tasks::new()).unwrap();
+        caller.add_peer(([127, 0, 0, 1], 1).into());
+        sleep(Duration::from_millis(100)).await;
+        Self {
+            caller,
+            owner,
+            owners_tasks,
+        }
+    }
+
+    async fn store(&self, event: RingEvent, deadline: Option<Duration>) -> String {
+        let patience = Patience {
+            in_stall: Duration::from_secs(3),
+            deadline,
+        };
+        let peer = self.caller.owner(&event.key).unwrap();
+        match peer.store(&self.caller, &event, patience).await {
+            OwnerOutcome::Stored(answer, _) => answer.event_id,
+            other => format!("{other:?}"),
+        }
+    }
+
+    fn received(&self) -> Vec<RingEvent> {
+        self.owner.0.lock().drain(..).map(|it| it.1).collect()
+    }
+}
+
+fn event(id: &str) -> RingEvent {
+    RingEvent {
+        namespace: "shop".to_owned(),
+        ingestor: IngestorUid("uid".into()),
+        output: 7,
+        event_id: id.into(),
+        key: KeyHash([1; 16]),
+        apart: true,
+        rewritten: false,
+        traceparent: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
+        headers: PackedHeaders::from_iter([("a", "Müller"), ("a", "")]),
+        query: "b=1".into(),
+        body: "{}".into(),
+        digest: Some(PayloadDigest([2; 32])),
+        client: Some([192, 0, 2, 1].into()),
+        request_id: Some("request".to_owned()),
+        wait_seconds: None,
+        after: None,
+        reply_within: None,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn events_share_batches_and_each_gets_its_own_outcome() {
+    let pair = Pair::start(true).await;
+    let send = async |number: u64| {
+        sleep(Duration::from_millis(number)).await;
+        pair.store(event(&number.to_string()), None).await
+    };
+    let start = Instant::now();
+    let answers = join_all((0..40).map(send)).await;
+    assert_eq!(answers, Vec::from_iter((0..40).map(|it| it.to_string())));
+    let mut arrivals: Vec<_> = pair.owner.0.lock().iter().map(|it| it.0).collect();
+    arrivals.dedup();
+    assert_eq!(arrivals[0], start, "the first doesn't wait");
+    assert!(arrivals.len() <= 6, "{} batches", arrivals.len());
+    assert_eq!(pair.received()[0], event("0"));
+    assert_eq!(pair.store(event("conflict"), None).await, "Conflict");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_event_a_waiting_sender_and_an_earlier_release_get_a_call() {
+    let large = RingEvent {
+        body: vec![1; 100_000].into(),
+        ..event("a")
+    };
+    let waiting = RingEvent {
+        wait_seconds: Some(1),
+        ..event("a")
+    };
+    for (has_stream, sent) in [(true, large), (true, waiting), (false, event("a"))] {
+        let pair = Pair::start(has_stream).await;
+        assert_eq!(pair.store(sent.clone(), None).await, "a");
+        let digest = None;
+        assert_eq!(pair.received(), [RingEvent { digest, ..sent }]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_event_holds_up_no_other_and_one_that_is_given_up_is_not_sent() {
+    let pair = Pair::start(true).await;
+    let slow = pair.store(event("slow"), Some(Duration::from_secs(1)));
+    let others = async {
+        sleep(Duration::from_millis(1)).await;
+        let hasty = pair.store(event("hasty"), Some(Duration::from_millis(1)));
+        assert!(hasty.await.contains("no answer came in time"));
+        assert_eq!(pair.store(event("next"), None).await, "next");
+    };
+    let (slow, ()) = tokio::join!(slow, others);
+    assert!(slow.contains("no answer came in time"), "{slow}");
+    assert_eq!(pair.received(), [event("slow"), event("next")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_that_ends_refuses_its_events_and_takes_the_owner_out_at_once() {
+    let pair = Pair::start(true).await;
+    let start = Instant::now();
+    let stop = sleep(COMMIT).map(|()| pair.owners_tasks.token().cancel());
+    let (outcome, ()) = tokio::join!(pair.store(event("slow"), None), stop);
+    assert!(outcome.starts_with("Refused"), "{outcome}");
+    assert_eq!(start.elapsed(), COMMIT);
+    assert!(pair.caller.owner(&KeyHash([1; 16])).is_none());
+}

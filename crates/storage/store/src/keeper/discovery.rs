@@ -1,0 +1,85 @@
+//! Finds the names of all journals, with as few listings as that allows.
+
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+
+use crate::{
+    context::Context,
+    format::{HEADS, JOINED, is_plain_name},
+    objects::Listed,
+};
+
+/// Time between two looks for new journals.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+
+/// Longest time between two listings. They find a head that a person has put back, or that release 0.3 has created.
+const LIST_EVERY: Duration = Duration::from_mins(1);
+
+/// Number of looks that list the heads after a journal was created. The first listing may lag.
+const LISTINGS_AFTER_JOIN: u8 = 2;
+
+pub(super) struct Discovery {
+    heads: Vec<Listed>,
+    /// The journals that have a head, or a cache on this gateway.
+    pub(super) names: BTreeSet<String>,
+    listed_at: Instant,
+    looked_at: Instant,
+    /// What [`JOINED`] had at the last look.
+    joined: Option<Bytes>,
+    owed_listings: u8,
+}
+
+impl Discovery {
+    pub(super) async fn start(context: &Context) -> Self {
+        let heads = context.client.list(HEADS).await;
+        Self {
+            names: journal_names(context, &heads),
+            heads,
+            listed_at: context.now(),
+            looked_at: context.now(),
+            joined: None,
+            owed_listings: 0,
+        }
+    }
+
+    /// Returns whether a journal that isn't named can be taken as absent.
+    pub(super) fn is_fresh(&self, now: Instant) -> bool {
+        now < self.listed_at + 2 * LOOK_EVERY
+    }
+
+    /// Looks for new journals if that is due. `needs_listing`: the caller waits for [`Discovery::is_fresh`].
+    pub(super) async fn update(&mut self, context: &Context, needs_listing: bool) {
+        if context.now() < self.looked_at + LOOK_EVERY {
+            return;
+        }
+        let joined = context.client.try_get(JOINED).await;
+        let is_unknown = joined.is_err();
+        if let Ok(joined) = joined.map(|object| object.map(|it| it.bytes))
+            && joined != self.joined
+        {
+            (self.joined, self.owed_listings) = (joined, LISTINGS_AFTER_JOIN);
+        }
+        let is_old = context.now() >= self.listed_at + LIST_EVERY;
+        if needs_listing || is_unknown || is_old || self.owed_listings > 0 {
+            let Ok(heads) = context.client.try_list(HEADS).await else {
+                return;
+            };
+            (self.heads, self.listed_at) = (heads, context.now());
+            self.owed_listings = self.owed_listings.saturating_sub(1);
+        }
+        (self.names, self.looked_at) = (journal_names(context, &self.heads), context.now());
+    }
+}
+
+fn journal_names(context: &Context, heads: &[Listed]) -> BTreeSet<String> {
+    let name = |head: &Listed| {
+        let name = head.name.strip_prefix(HEADS)?.strip_prefix('/')?;
+        is_plain_name(name).then(|| name.to_owned())
+    };
+    let with_head = heads.iter().filter_map(name);
+    with_head.chain(context.caches.journals()).collect()
+}
