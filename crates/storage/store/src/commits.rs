@@ -7,12 +7,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use crate::{
     checkpoint::Snapshot,
     client::Written,
     format::FileChange,
+    keys::Plaintext,
     volume::{Fault, Volume},
 };
 
@@ -22,12 +24,17 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// Bytes of changes from which a write waits for their commit. The open commit may have as many again.
 const MAX_WAITING_BYTES: usize = 32 << 20;
 
+/// Most memory of a commit that is kept for a later one. The kernel would have to clear and map new memory each time.
+const MAX_SPARE_BYTES: usize = 4 << 20;
+
 /// The changes that wait for a commit, and how far the commits have come. Changes are counted from the takeover.
 #[derive(Default)]
 pub(crate) struct Backlog {
     /// False during the restore, whose changes are in the store already.
     pub(crate) is_recording: bool,
-    encoded: Vec<u8>,
+    encoded: Plaintext,
+    /// Takes the place of `encoded` when the next commit begins.
+    spare: Option<Plaintext>,
     oldest_at: Option<Instant>,
     noted_changes: u64,
     awaited_changes: u64,
@@ -51,7 +58,7 @@ pub(crate) struct Growth {
 
 /// Changes that were taken from the backlog, and are uploaded next.
 struct PendingCommit {
-    encoded: Vec<u8>,
+    encoded: Plaintext,
     number: u64,
     changes: u64,
     snapshot: Option<(oneshot::Sender<Snapshot>, Snapshot)>,
@@ -75,7 +82,7 @@ impl Volume {
         if !backlog.is_recording {
             return;
         }
-        change.encode(path, &mut backlog.encoded);
+        backlog.encoded.append(|commit| change.encode(path, commit));
         backlog.noted_changes += 1;
         if backlog.oldest_at.is_none() {
             backlog.oldest_at = Some(self.context.now());
@@ -185,8 +192,9 @@ impl Volume {
                 if planted!(AnswerBeforePut) {
                     self.note_stored(taken.number - 1, taken.changes);
                 }
-                self.upload(taken.number, taken.encoded).await?;
+                let object = self.upload(taken.number, taken.encoded).await?;
                 self.note_stored(taken.number, taken.changes);
+                self.keep_as_spare(object);
                 self.mark_commit(taken.number).await;
             }
             if let Some((sender, snapshot)) = taken.snapshot {
@@ -215,7 +223,8 @@ impl Volume {
         let now = self.context.now();
         let state = &mut *self.state.lock();
         let backlog = &mut state.backlog;
-        let encoded = mem::take(&mut backlog.encoded);
+        let empty = backlog.spare.take().unwrap_or_default();
+        let encoded = mem::replace(&mut backlog.encoded, empty);
         let mut number = backlog.last_commit;
         if !encoded.is_empty() {
             number += 1;
@@ -237,12 +246,11 @@ impl Volume {
         }
     }
 
-    async fn upload(&self, number: u64, encoded: Vec<u8>) -> Result<(), Fault> {
+    async fn upload(&self, number: u64, encoded: Plaintext) -> Result<Bytes, Fault> {
         let context = &self.context;
         let name = self.data.commit(self.epoch, number);
-        let object = context.keys().encrypt(&name, &encoded);
+        let object = context.keys().encrypt_in_place(&name, encoded);
         let object = object.map_err(Fault::Failed)?;
-        drop(encoded);
         let began_at = context.now();
         self.lease
             .set_open_commit(Some((began_at, object.len() as u64)));
@@ -252,7 +260,7 @@ impl Volume {
             context.client.overwrite(&name, &object).await;
         } else if let Written::No(_) = context
             .client
-            .create_commit(&name, object, on_refusals)
+            .create_commit(&name, object.clone(), on_refusals)
             .await
             && !planted!(RefusalMeansStored)
         {
@@ -261,7 +269,14 @@ impl Volume {
         self.lease.set_open_commit(None);
         let took = context.now().saturating_duration_since(began_at);
         context.metrics.commit_seconds.observe(took.as_secs_f64());
-        Ok(())
+        Ok(object)
+    }
+
+    fn keep_as_spare(&self, object: Bytes) {
+        // Memory that a commit has hardly used is freed, so a quiet journal keeps little.
+        let max_bytes = MAX_SPARE_BYTES.min(object.len().saturating_mul(16));
+        let spare = Plaintext::reusing(object, max_bytes);
+        self.state.lock().backlog.spare = spare;
     }
 
     fn note_stored(&self, number: u64, changes: u64) {

@@ -29,6 +29,44 @@ pub(crate) const OVERHEAD_BYTES: u64 = (HEADER_BYTES + TAG_BYTES) as u64;
 /// Each object has a key of its own, which encrypts nothing else, so one nonce serves all.
 const NONCE: [u8; 12] = [0; 12];
 
+/// The content of an object behind room for its header, so that it is encrypted without a copy.
+pub(crate) struct Plaintext(Vec<u8>);
+
+impl Default for Plaintext {
+    fn default() -> Self {
+        Self::copy_of(&[])
+    }
+}
+
+impl Plaintext {
+    fn copy_of(content: &[u8]) -> Self {
+        let mut buffer = Vec::with_capacity(HEADER_BYTES + content.len() + TAG_BYTES);
+        buffer.resize(HEADER_BYTES, 0);
+        buffer.extend_from_slice(content);
+        Self(buffer)
+    }
+
+    /// Returns an empty content in the memory of `object`. `None`: that is still in use, or has over `max_bytes`.
+    pub(crate) fn reusing(object: Bytes, max_bytes: usize) -> Option<Self> {
+        let mut buffer = Vec::from(object.try_into_mut().ok()?);
+        buffer.resize(HEADER_BYTES, 0);
+        (buffer.capacity() <= max_bytes).then_some(Self(buffer))
+    }
+
+    /// Lets `write` add bytes to the end of the content.
+    pub(crate) fn append(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+        write(&mut self.0);
+    }
+
+    pub(crate) const fn len(&self) -> usize {
+        self.0.len() - HEADER_BYTES
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+}
+
 /// The keys of the key file. The first encrypts, and all decrypt.
 pub(crate) struct Keys {
     first: Key,
@@ -48,12 +86,9 @@ impl Key {
         (secret.len() == KEY_BYTES).then_some(Self { id, secret })
     }
 
-    fn encrypt(&self, name: &str, plain: &[u8]) -> Result<Bytes, String> {
+    fn encrypt(&self, name: &str, Plaintext(mut object): Plaintext) -> Result<Bytes, String> {
         let salt: [u8; SALT_BYTES] = rand::random();
-        let mut object = Vec::with_capacity(HEADER_BYTES + plain.len() + TAG_BYTES);
-        for part in [&[FORMAT][..], &self.id, &salt, plain] {
-            object.extend_from_slice(part);
-        }
+        object.splice(..HEADER_BYTES, [&[FORMAT][..], &self.id, &salt].concat());
         let content = object.get_mut(HEADER_BYTES..).unwrap_or_default();
         let nonce = Nonce::assume_unique_for_key(NONCE);
         let tag = (self.for_object(&salt))
@@ -94,6 +129,10 @@ impl Keys {
 
     /// Encrypts the content of the object `name`. Under another name it can't be decrypted.
     pub(crate) fn encrypt(&self, name: &str, plain: &[u8]) -> Result<Bytes, String> {
+        self.encrypt_in_place(name, Plaintext::copy_of(plain))
+    }
+
+    pub(crate) fn encrypt_in_place(&self, name: &str, plain: Plaintext) -> Result<Bytes, String> {
         self.first.encrypt(name, plain)
     }
 
@@ -101,7 +140,7 @@ impl Keys {
     pub(crate) fn encrypt_with(&self, id: &str, name: &str, plain: &[u8]) -> Result<Bytes, String> {
         let key = self.all().find(|key| hex(&key.id) == id);
         let key = key.ok_or_else(|| format!("--store-key-file lacks the key {id}"))?;
-        key.encrypt(name, plain)
+        key.encrypt(name, Plaintext::copy_of(plain))
     }
 
     pub(crate) fn decrypt(&self, name: &str, object: Bytes) -> Result<Bytes, String> {
