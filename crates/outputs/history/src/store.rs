@@ -12,7 +12,7 @@ use tracing::{debug, warn};
 use self::files::IngestorFiles;
 pub(crate) use self::{files::FileView, folder::Folder};
 use crate::names::{ATTEMPTS_FORMAT, Extent, FileName, Lineage};
-use base::{Event, IngestorUid, LogId, Millis, Position, disk::Disk};
+use base::{IngestorUid, LogId, Millis, PackedEvent, Position, disk::Disk};
 use journal::{Tally, facts::HistoryState};
 
 /// Size at which a new file begins. A search holds one file in memory.
@@ -42,7 +42,7 @@ pub(crate) struct Owner {
 pub(crate) struct Batch {
     /// Number of the queue's events in front of these.
     pub(crate) number: u64,
-    pub(crate) events: Vec<(Position, Event)>,
+    pub(crate) events: Vec<(Position, PackedEvent)>,
 }
 
 pub(crate) struct Store {
@@ -296,7 +296,7 @@ impl Store {
     /// Returns false if the batch has no room, even without all older events of its namespace.
     fn try_append(&mut self, uid: &IngestorUid, batch: &Batch) -> io::Result<bool> {
         let folder = self.folder.clone().map_err(io::Error::other)?;
-        let encoded = folder.codec.encode(&batch.events);
+        let encoded = folder.codec.encode_packed(&batch.events);
         if !self.make_room(&folder, Some(uid), encoded.len() as u64)? {
             return Ok(false);
         }

@@ -113,7 +113,8 @@ impl Bench {
         let positions = self.next_position..self.next_position + count;
         self.next_position += count;
         let body = |n| format!(r#"{{"n":{n},"pad":"{}"}}"#, "x".repeat(padding));
-        let events = positions.map(|n| (Position(n), event(ingestor, body(n), self.now)));
+        let packed = |n| base::packed(&event(ingestor, body(n), self.now));
+        let events = positions.map(|n| (Position(n), packed(n)));
         let tally = self.tallies.get_mut(ingestor).unwrap();
         let number = tally.requests;
         tally.requests += count;

@@ -1,10 +1,10 @@
 //! Encodes the files of the history: the journal's entries of events, one after the other, with nothing around them.
 
 use super::{
-    entry::{put_event_head, read_event},
+    entry::{event_size, put_event_head, read_event},
     format::{CrcSeed, ENTRY_HEADER_LEN, EntryKind, decode_entry, push_entry},
 };
-use base::{Event, Position};
+use base::{Event, EventWith, Headers, PackedEvent, Position};
 
 /// Writes and reads entries. Its salt seeds their checksums, so that no sender's body passes for an entry when a
 /// reader looks for the next one behind damage.
@@ -34,7 +34,21 @@ impl Codec {
     /// Returns the entries of these events.
     #[must_use]
     pub fn encode(self, events: &[(Position, Event)]) -> Vec<u8> {
-        let (mut out, mut payload) = (Vec::new(), Vec::new());
+        self.encode_any(events)
+    }
+
+    /// Like [`Codec::encode`], for events whose headers are as the journal has them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn encode_packed(self, events: &[(Position, PackedEvent)]) -> Vec<u8> {
+        self.encode_any(events)
+    }
+
+    fn encode_any(self, events: &[(Position, EventWith<impl Headers>)]) -> Vec<u8> {
+        let sizes = events
+            .iter()
+            .map(|(_, it)| ENTRY_HEADER_LEN + event_size(it));
+        let (mut out, mut payload) = (Vec::with_capacity(sizes.sum()), Vec::new());
         for (position, event) in events {
             payload.clear();
             put_event_head(&mut payload, event);
