@@ -29,6 +29,8 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
+      # The training for PGO gets its API server and its store from conda-forge.
+      - run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
       - run: make release
       - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
         env: { GH_TOKEN: "${{ github.token }}" }
