@@ -81,7 +81,10 @@ impl Connection {
                 let later = later_answer(steps, self.lost.clone());
                 Ok(OwnerOutcome::Stored(answer, Some(later)))
             }
-            outcome => {
+            outcome @ (OwnerOutcome::Stored(..)
+            | OwnerOutcome::Conflict
+            | OwnerOutcome::Refused(_)
+            | OwnerOutcome::Stalled) => {
                 read_end(&mut steps).await;
                 Ok(outcome)
             }

@@ -1,5 +1,10 @@
 //! Tests hand-overs between two rings in memory, on a paused clock.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "tokio's paused time is the clock of these tests"
+)]
+
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use futures::{

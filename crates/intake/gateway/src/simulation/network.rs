@@ -33,6 +33,9 @@ pub(super) fn upload_time(bytes: usize) -> Duration {
     LATENCY + Duration::from_secs(1) * bytes as u32 / BANDWIDTH
 }
 
+/// The name of an object, and the bytes if it is written.
+type SeenRequest = (String, Option<usize>);
+
 /// One gateway's way to the store.
 #[derive(Default)]
 pub(super) struct StoreLink {
@@ -40,8 +43,8 @@ pub(super) struct StoreLink {
     pub(super) is_down: watch::Sender<bool>,
     /// The next slow writes, each with a part of its object's name, and whether only its response is slow.
     pub(super) slow_puts: Mutex<VecDeque<(&'static str, bool)>>,
-    /// While this is set, it gets the name of each request, and the bytes of a write.
-    pub(super) requests: Mutex<Option<Vec<(String, Option<usize>)>>>,
+    /// While this is set, it gets each request.
+    pub(super) requests: Mutex<Option<Vec<SeenRequest>>>,
     /// Number of writes under way, by object.
     open_puts: Mutex<BTreeMap<String, u32>>,
     last_slow_put: Mutex<Option<Instant>>,
