@@ -26,7 +26,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// events, and upload a backlog that is finished seconds later.
 const BURST_BYTES: u64 = 256 << 10;
 
-/// Least number of bytes that a compaction must save. It costs three commits, which delay events a little.
+/// Least number of bytes that a compaction must save. It costs three commits or more, which delay events a little.
 const MIN_COMPACTION_GAIN: u64 = 8 << 20;
 
 /// Part of its blocks that a checkpoint beside commits uploads at once, if that is more than one block: one in so many.
