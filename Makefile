@@ -34,7 +34,8 @@ help: ## Show what each target does
 run: crates first-build ## Build and start `zen-fabric dev` (data in DATA_DIR, default .zen-fabric/dev)
 	$(CARGO) run $(PROGRAM) -- dev --data-dir $(DATA_DIR) --sample-events
 
-run-regions: crates first-build ## Start two small regions on this machine, and say how to move forwarded events from one to the other (data in .zen-fabric/regions)
+run-regions: crates first-build ## Start two small regions on this machine, and say how to destroy one and recover its events (data in .zen-fabric/regions); with micromamba or conda, each has a store
+	-./tools/provide.sh seaweedfs
 	$(CARGO) build --quiet $(PROGRAM)
 	./tools/regions.sh target/debug/zen-fabric $(dir $(DATA_DIR))regions
 
@@ -218,7 +219,7 @@ load-journal: ## The trimming bar of the journal: 2,000,000 records, one paused 
 	ZEN_JOURNAL_RECORDS=2000000 $(CARGO) test --release --features testing --test it journal::trim
 
 chaos: api-server shipped harness ## Break a fleet of real processes; S=name: that scenario alone, ARGS=--short: each in a minute or two
-	$(if $(filter gateway-loss store-away ring-store,$(or $(S),store-away)),./tools/provide.sh seaweedfs)
+	$(if $(filter gateway-loss store-away ring-store region-loss recovery-faults,$(or $(S),store-away)),./tools/provide.sh seaweedfs)
 	@# For the scenario `clock`, which needs a dynamically linked program.
 	$(CARGO) build $(PROGRAM)
 	$(CHAOS) $(ARGS) run $(S)

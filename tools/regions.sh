@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Starts two small regions on this machine, each with an API, a gateway, a core and a service of its own, and prints
-# what to do. `make run-regions` calls it. Needs curl.
+# what to do. If SeaweedFS is provided, each has a store there. `make run-regions` calls it. Needs curl.
 #
-#   tools/regions.sh PROGRAM DIR [PORT]   the regions' data lies in DIR; ports from PORT on (default 8180) are used
+#   tools/regions.sh PROGRAM DIR [PORT]   the regions' data lies in DIR; 30 ports from PORT on (default 8180) are used
 set -euo pipefail
 
+tools=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 program=$(realpath "$1") dir=$2 port=${3:-8180}
 regions=(eu us)
 mkdir -p "$dir"
@@ -18,13 +19,40 @@ for region in "${regions[@]}"; do
     echo "$region: { address: \"127.0.0.1:$(($(first "$region") + 5))\", ca: $region/region/tls.crt }"
 done >"$dir/regions.yaml"
 
-pids=()
+pids=() store_pid='' store_flags=()
 stop() {
     # They have ended already where Ctrl-C has reached them, too.
     kill "${pids[@]}" 2>/dev/null || true
-    wait
+    ((${#pids[@]} == 0)) || wait "${pids[@]}" 2>/dev/null || true
+    # It goes last, and keeps its data either way.
+    [[ -z $store_pid ]] || kill -KILL "$store_pid" 2>/dev/null || true
+    wait 2>/dev/null
 }
 trap stop EXIT
+
+start_store() {
+    local file store_port=$((port + 20))
+    for file in keys password; do
+        [[ -e $dir/$file ]] || (umask 077 && head -c 32 /dev/urandom | base64 >"$dir/$file")
+    done
+    AWS_SECRET_ACCESS_KEY=$(<"$dir/password")
+    export AWS_ACCESS_KEY_ID=zen AWS_SECRET_ACCESS_KEY AWS_REGION=us-east-1 NO_PROXY=127.0.0.1
+    echo "Starting SeaweedFS, which takes some 20 seconds."
+    rm -f "$dir/store/ready"
+    # In a process group of its own, which Ctrl-C doesn't reach.
+    set -m
+    # shellcheck disable=SC2046 # one argument for each port
+    "$tools/seaweedfs.sh" "$dir/store" $(seq "$store_port" $((store_port + 7))) </dev/null >"$dir/store.log" 2>&1 &
+    store_pid=$!
+    set +m
+    until [[ -e $dir/store/ready ]]; do
+        kill -0 "$store_pid" 2>/dev/null || { tail -n 20 "$dir/store.log" >&2; exit 1; }
+        sleep 0.1
+    done
+    store_flags=(--store-endpoint "http://127.0.0.1:$store_port" --store-key-file "$dir/keys" --store-journal gateway-0
+        --external-store eu=s3://zen/eu --external-store us=s3://zen/us)
+}
+if "$tools/provide.sh" --find seaweedfs >/dev/null 2>&1; then start_store; fi
 
 declare -A pid
 start() { # region
@@ -33,7 +61,8 @@ start() { # region
     rm -f "$dir/$1.json"
     "$program" dev --replicas 1 --data-dir "$dir/$1" --ready-file "$dir/$1.json" --region "$1" \
         --regions "$dir/regions.yaml" --region-port $((at + 5)) --gateway-port "$at" \
-        --admin-port $((at + 1)) --api-port $((at + 2)) </dev/null >"$dir/$1.log" 2>&1 &
+        --admin-port $((at + 1)) --api-port $((at + 2)) \
+        ${store_pid:+--store "s3://zen/$1"} "${store_flags[@]}" </dev/null >"$dir/$1.log" 2>&1 &
     pid[$1]=$!
     pids+=($!)
 }
@@ -91,9 +120,34 @@ for region in "${regions[@]}"; do
     apply "$region" destinations billing \
         '{"apiVersion":"zen.watcher.io/v1","kind":"Destination","metadata":{"name":"billing"},"spec":{"http":{"url":"'"$service"'"}}}'
     apply "$region" ingestors github "$ingestor"
+    apply "$region" destinations slow \
+        '{"apiVersion":"zen.watcher.io/v1","kind":"Destination","metadata":{"name":"slow"},"spec":{"http":{"url":"'"$service"'","rateLimit":{"rate":1}}}}'
+    apply "$region" ingestors orders '{"apiVersion":"zen.watcher.io/v1","kind":"Ingestor","metadata":{"name":"orders"},"spec":{
+        "placement":{"regions":["eu","us"]},"source":{"webhook":{"auth":[{"none":{}}]}},"output":{"destinations":[{"name":"slow"}]}}}'
     tail -n 0 -f "$dir/$region.log" > >(announce "$region") &
     pids+=($!)
 done
+
+loss() {
+    if [[ -z $store_pid ]]; then
+        printf 'Kill eu, and send again: the next events and their Observations are in us.\n\n  kill -9 %s\n\n' "${pid[eu]}"
+        echo "The regions have no store, since SeaweedFS can't be had. So what waits in eu stays there."
+        return
+    fi
+    cat <<TEXT
+Build a backlog in eu. The Ingestor payments/orders forwards only one event a second:
+
+  for n in \$(seq 90); do curl -so /dev/null -H 'Content-Type: application/json' -d "{\\"order\\":\$n}" http://127.0.0.1:$(first eu)/hooks/payments/orders; done
+
+Destroy eu with its journals' disk, and send again: the next events and their Observations are in us.
+
+  kill -9 ${pid[eu]}; rm -r $dir/eu/{journal,store}
+
+Recover its backlog from the bucket. The service in us gets the remaining events:
+
+  $program recover eu --data-dir $dir/us
+TEXT
+}
 
 cat <<TEXT
 Two regions run, eu and us. Both have the Ingestor payments/github, whose spec.placement prefers eu.
@@ -111,9 +165,7 @@ Pause the Destination in eu, and send again: the service in us gets the event. W
 
   kubectl --kubeconfig $dir/eu/kubeconfig --namespace payments patch destination billing --type merge --patch '{"spec":{"enabled":false}}'
 
-Kill eu, and send again: the next events and their Observations are in us.
-
-  kill -9 ${pid[eu]}
+$(loss)
 
 Which regions take events, as us knows:
 

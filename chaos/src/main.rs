@@ -38,7 +38,7 @@ struct Cli {
     /// Run each scenario in a minute or two, to test its steps; only failed checks count, and the figures stay out of the report
     #[arg(long, global = true)]
     short: bool,
-    /// Make the faults of partition, isolate, gossip-blocked, gossip, clock, electors and store-away too strong, and run gateway-loss without a store and ring without a ring, to see these scenarios fail
+    /// Make the faults of partition, isolate, gossip-blocked, gossip, clock, electors and store-away too strong, and run gateway-loss without a store, ring without a ring and region-loss without its command, to see these scenarios fail
     #[arg(long, global = true)]
     too_strong: bool,
     #[command(subcommand)]

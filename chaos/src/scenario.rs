@@ -15,6 +15,7 @@ mod order;
 mod outage;
 mod pause;
 mod quiet;
+mod recovery;
 mod region_copies;
 mod region_drain;
 mod region_failover;
@@ -150,4 +151,8 @@ pub const ALL: &[Scenario] = scenarios! {
         "A sender gets its answer when two regions have stored the event, so one of them can be lost with its disk"
     "region-failover" region_failover::fail_over:
         "New events go to the other region while the service at home is down, and both regions report different manifests"
+    "region-loss" recovery::region_loss:
+        "When all gateways of a region are lost, `recover` delivers their waiting events from another, once and in order"
+    "recovery-faults" recovery::with_faults:
+        "Kills, freezes, second commands and the region's return during a recovery lose nothing, and repeat one batch at most"
 };

@@ -97,6 +97,9 @@ gateway:
     # Least time between two writes of a journal to the store, from 1ms to 1s. A longer one costs less, and senders
     # wait longer.
     interval: 50ms
+  # Stores of other clusters by name, such as {eu: "s3://acme-dublin/eu?region=eu-west-1"}. When such a cluster is lost,
+  # `zen-fabric recover eu` moves its waiting events here. Listing one moves nothing (docs/recovery.md).
+  externalStores: {}
   serviceAccount:
     # For workload identity, such as {eks.amazonaws.com/role-arn: …}.
     annotations: {}

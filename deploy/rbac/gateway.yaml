@@ -66,6 +66,11 @@ rules:
     resources: [configmaps]
     resourceNames: [zen-fabric-region-drained]
     verbs: [get]
+  # By which `zen-fabric recover` shows that an administrator runs it.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [zen-fabric-recovery]
+    verbs: [get]
   # With which `zen-fabric drill` signs. No other Secret here: the key of the fleet's CA is one of them.
   - apiGroups: [""]
     resources: [secrets]

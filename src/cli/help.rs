@@ -26,7 +26,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Operate the fleet",
         &[
-            "status", "ring", "drain", "undrain", "retire", "region", "drill", "abandon",
+            "status", "ring", "drain", "undrain", "retire", "region", "recover", "drill", "abandon",
         ],
     ),
     (

@@ -1,7 +1,10 @@
 //! The subcommands beside [`Command`], which the library has released as an exhaustive enum.
 
 use super::{Command, Environment, Exit, Failure, Streams, block_on, dispatch};
-use operate::verbs::{change, describe, get, suspend};
+use operate::{
+    recover,
+    verbs::{change, describe, get, suspend},
+};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Verb {
@@ -19,6 +22,8 @@ pub(super) enum Verb {
     Suspend(suspend::Args),
     /// Continue deliveries to a suspended Destination
     Resume(suspend::Args),
+    /// Move the waiting events of a stopped cluster from its bucket into this one
+    Recover(Box<recover::Args>),
 }
 
 #[derive(Debug)]
@@ -45,6 +50,7 @@ impl Invocation {
             Verb::Cancel(args) => block_on(change::cancel(&args, &environment, streams)),
             Verb::Suspend(args) => block_on(suspend::suspend(&args, &environment, streams)),
             Verb::Resume(args) => block_on(suspend::resume(&args, &environment, streams)),
+            Verb::Recover(args) => block_on(recover::run(&args, &environment, streams)),
         }
     }
 }

@@ -7,10 +7,14 @@
 
 mod host;
 mod metrics;
+mod moves;
 mod status;
 
 use std::{
     collections::BTreeMap,
+    fs,
+    os::unix::fs::MetadataExt as _,
+    path::Path,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -39,6 +43,7 @@ use ops::{
     admin::journals::{JournalRouters, StoreSource},
     kube::sessions::Sessions,
 };
+use recovery::Recovery;
 use store::{Bucket, Keeper};
 
 /// Time after which a gateway that has used the store before starts without it, so that an outage prevents no restart.
@@ -57,6 +62,7 @@ const CLUSTER_RETRY: Duration = Duration::from_secs(1);
 /// The store's client and keys, before any request to it.
 pub(super) struct PreparedStore {
     bucket: Bucket,
+    external: BTreeMap<String, Bucket>,
     pub(super) choice: Arc<JournalChoice>,
 }
 
@@ -77,6 +83,7 @@ pub(super) struct StoredJournals {
     clock: Arc<dyn Clock>,
     /// The journals that are open, by name. A journal reads this while it holds its own lock.
     open: OpenJournals,
+    recovery: Arc<Recovery>,
     registries: JournalRegistries,
     admin_routers: JournalRouters,
     teams_routers: JournalRouters,
@@ -117,7 +124,12 @@ pub(super) fn prepare(
     let bucket = Bucket::open(&location, key_file).map_err(store_failed)?;
     let choice = Arc::new(JournalChoice::new(settings.mode));
     let gateway = gateway.choosing(Arc::clone(&choice));
-    Ok((gateway, Some(PreparedStore { bucket, choice })))
+    let prepared = PreparedStore {
+        bucket,
+        external: moves::open_external(settings, &location, key_file)?,
+        choice,
+    };
+    Ok((gateway, Some(prepared)))
 }
 
 /// Returns the sum of the bytes that the open journals still need, without that of the journal `except`.
@@ -129,6 +141,13 @@ fn live_bytes(open: &OpenJournals, except: Option<&str>) -> u64 {
     others.map(|(_, journal)| journal.wal.live_bytes()).sum()
 }
 
+/// Names the lock of the local journal in `dir` under the running kernel, which gives it to one process at a time.
+fn lock_id(dir: &Path) -> Option<String> {
+    let boot_id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    let dir = fs::metadata(dir).ok()?;
+    Some(format!("{}/{}/{}", boot_id.trim(), dir.dev(), dir.ino()))
+}
+
 impl StoredJournals {
     /// Begins to take journals in the background. A gateway that `is_retired` only reports who serves them.
     pub(super) fn start(
@@ -138,20 +157,27 @@ impl StoredJournals {
         config: &Config,
         base: &ProcessContext,
     ) -> Result<Arc<Self>, Error> {
+        let (open, leaving, tasks) = (
+            OpenJournals::default(),
+            CancellationToken::new(),
+            Tasks::new(),
+        );
+        let target = moves::Target::new(&prepared.choice, &open, &neighbours.ingress, config);
         let stored = Arc::new(Self {
+            recovery: target.start_recovery(config, &leaving, &tasks, base)?,
             config: config.clone(),
             neighbours,
-            choice: prepared.choice,
+            choice: Arc::clone(&prepared.choice),
             clock: Arc::clone(&base.clock),
-            open: OpenJournals::default(),
+            open,
             registries: JournalRegistries::default(),
             admin_routers: JournalRouters::default(),
             teams_routers: JournalRouters::default(),
             keeper: OnceLock::new(),
             start_problem: Mutex::default(),
             keeper_started: CancellationToken::new(),
-            leaving: CancellationToken::new(),
-            tasks: Tasks::new(),
+            leaving,
+            tasks,
         });
         if is_retired {
             stored.leaving.cancel();
@@ -171,17 +197,21 @@ impl StoredJournals {
             config,
             base,
         );
-        let starting = Arc::clone(&stored).start_keeper(prepared.bucket, base.registry.clone());
+        let starting = Arc::clone(&stored).start_keeper(prepared, base.registry.clone());
         spawn_until_stopped(&stored.tasks, "store: start", starting);
         Ok(stored)
     }
 
-    async fn start_keeper(self: Arc<Self>, bucket: Bucket, registry: prometheus::Registry) {
+    async fn start_keeper(
+        self: Arc<Self>,
+        prepared: PreparedStore,
+        registry: prometheus::Registry,
+    ) {
         let config = &self.config;
         let holder = own_journal_name(config);
         let cluster = self.read_cluster().await;
         let settings = store::Settings {
-            bucket,
+            bucket: prepared.bucket,
             own_journal: holder.clone(),
             holder,
             cluster,
@@ -189,10 +219,17 @@ impl StoredJournals {
             interval: config.store.interval,
             total_bytes: config.journal.total_bytes.0,
             is_retired: self.leaving.is_cancelled(),
+            lock_id: lock_id(&config.journal_dir()),
         };
+        let watching = self
+            .recovery
+            .watch_external(prepared.external, &settings)
+            .await;
         let host = Arc::new(host::JournalHost(Arc::clone(&self)));
         let clock = Arc::clone(&self.clock);
-        let keeper = match Keeper::start(settings, host, clock, &registry, &self.tasks) {
+        let started =
+            watching.and_then(|()| Keeper::start(settings, host, clock, &registry, &self.tasks));
+        let keeper = match started {
             Ok(keeper) => self.keeper.get_or_init(|| keeper),
             Err(error) => {
                 *self.start_problem.lock() = Some(error.to_string());
@@ -266,7 +303,8 @@ impl StoredJournals {
     }
 
     /// Hands all journals over while the gateway drains. Others download them during `delay`, the gateway's notice to
-    /// load balancers. Its own journal goes last, after `draining` has answered the last request.
+    /// load balancers. Its own journal goes last, after `draining` has answered the last request, and
+    /// after the local journal's events have moved into it.
     async fn hand_over(&self, delay: Duration, draining: impl Future<Output = ()>) {
         self.leaving.cancel();
         let Some(keeper) = self.keeper.get() else {
@@ -278,7 +316,8 @@ impl StoredJournals {
             keeper.release_adopted().await;
         };
         tokio::join!(draining, releasing);
-        keeper.release_all().await;
+        self.recovery.empty_local_journal_at_stop().await;
+        tokio::join!(keeper.release_all(), self.recovery.wait_for_release());
     }
 }
 
@@ -329,6 +368,12 @@ pub(super) fn admin_routes(
         stored.map(StoredJournals::status_source),
         config,
     );
-    let of_stored = stored.map(|stored| stored.admin_routers.routes(stored.status_source()));
+    let of_stored = stored.map(|stored| {
+        let (client, fleet) = (ingress.client.clone(), &config.fleet);
+        let announcements = recovery::Announcements::new(client, &fleet.namespace, &fleet.name);
+        let of_recovery = stored.recovery.routes(tokens.admin.clone(), announcements);
+        let of_journals = stored.admin_routers.routes(stored.status_source());
+        of_journals.merge(of_recovery)
+    });
     routes.merge(of_stored.unwrap_or_default())
 }

@@ -134,6 +134,7 @@ const PURE: &[&str] = &[
     "crates/cli/manifests/src/verify/report.rs",
     "crates/cli/judge/",
     "crates/intake/mapping-lints/",
+    "crates/intake/recovery/src/plan.rs",
     "crates/cli/operate/src/drill/forwarding.rs",
     "crates/cli/operate/src/drill/judge.rs",
     "crates/cli/operate/src/drill/ledger.rs",

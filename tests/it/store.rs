@@ -5,9 +5,11 @@
 
 mod dev;
 mod fleet;
+mod local_events;
 mod loss;
 mod moves;
 mod outage;
+mod recovery;
 mod ring;
 mod servers;
 pub(crate) mod service;

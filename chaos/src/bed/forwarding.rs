@@ -38,6 +38,8 @@ pub const DESTINATION: &str = "service";
 /// these together can reach a limit of 100.
 pub const KEYS: u64 = 64;
 
+const PREFIX: &str = "fleet";
+
 const BODY_BYTES: usize = 1_024;
 
 /// Longest wait until a journal has moved. That takes 20 s and its download.
@@ -89,6 +91,45 @@ impl ForwardingFleet {
             Ok(Some((link, store)))
         };
         let (bed, store) = tokio::try_join!(Box::pin(Bed::start(dir)), store)?;
+        let store_flags = store
+            .as_ref()
+            .map(|(link, store)| store.flags(link, PREFIX));
+        Self::start_on(bed, binary, setup, store, store_flags).await
+    }
+
+    /// Starts a fleet in another cluster, with its own prefix in this one's store. That is its external store `name`.
+    pub async fn start_neighbour(
+        &self,
+        dir: &Path,
+        binary: PathBuf,
+        mut setup: Setup,
+        name: &str,
+    ) -> Result<Self> {
+        let (link, store) = self
+            .store
+            .as_ref()
+            .ok_or_else(|| Error::new("find the store"))?;
+        setup
+            .flags
+            .push(format!("--external-store={name}=s3://zen/{PREFIX}"));
+        let bed = Box::pin(Bed::start(dir)).await?;
+        Self::start_on(
+            bed,
+            binary,
+            setup,
+            None,
+            Some(store.flags(link, "neighbour")),
+        )
+        .await
+    }
+
+    async fn start_on(
+        bed: Bed,
+        binary: PathBuf,
+        setup: Setup,
+        store: Option<(Link, Store)>,
+        store_flags: Option<Vec<String>>,
+    ) -> Result<Self> {
         let receiver = Receiver::start(HEALTHY)?;
         let destination = receiver.destination(DESTINATION);
         bed.load.create(DESTINATIONS, &destination).await?;
@@ -96,9 +137,7 @@ impl ForwardingFleet {
         let wiring = Wiring {
             more_gateways: setup.gateways.saturating_sub(1),
             gateway_flags: setup.flags,
-            store_flags: store
-                .as_ref()
-                .map(|(link, store)| store.flags(link, "fleet")),
+            store_flags,
             ring: (0..ring_size)
                 .map(|_| ring::free_address())
                 .collect::<Result<_>>()?,

@@ -23,7 +23,7 @@ const PAUSE_AFTER_RETURN: &str = "longest pause of delivery after the gateway is
 const GATEWAYS: usize = 3;
 
 /// The Destination's limit, in requests a second.
-const RATE: usize = 100;
+pub(super) const RATE: usize = 100;
 
 /// Events a second for each gateway. Together they leave two thirds of [`RATE`] for the backlog of a pause.
 const STEADY: u32 = 10;
@@ -112,7 +112,7 @@ impl World {
         Ok(())
     }
 
-    fn check_order_and_rate(&mut self) {
+    pub(super) fn check_order(&mut self) {
         let (ledger, received) = (self.ledger.lock(), self.forwarding.receiver.received.lock());
         let ordered = ledger.since(0).filter(|(_, it)| it.target == ORDERED);
         let overtakings = overtakings(ordered, &received, KEYS).into_iter().flatten();
@@ -123,7 +123,11 @@ impl World {
         for example in overtakings.iter().take(5) {
             self.figures.note(example);
         }
+    }
 
+    pub(super) fn check_order_and_rate(&mut self) {
+        self.check_order();
+        let received = self.forwarding.receiver.received.lock();
         // Requests reach the receiver after different delays, so the check spans several periods. Each local and each
         // stored journal may have one more.
         let allowed = 5 * RATE * 102 / 100 + 2 * GATEWAYS;

@@ -6,7 +6,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use tracing::warn;
 
-use super::{StoredJournals, live_bytes, metrics::JournalRegistry};
+use super::{StoredJournals, live_bytes, metrics::JournalRegistry, moves};
 use crate::roles::{
     error::Error, ingress, map::MapWatch, served_journal::ServedJournal, spawn_until_stopped,
 };
@@ -110,6 +110,7 @@ impl StoredJournals {
         let mounts = self.mount_routes(&name, &journal);
         self.open.write().insert(name.clone(), Arc::clone(&journal));
         if held.is_own {
+            self.recovery.follow_local_moves(&moves::parts_of(&journal));
             let shard_map = self.neighbours.journal_port.shard_map.clone();
             let offering = offer_to_senders(Arc::clone(&journal), shard_map, held.is_new);
             spawn_until_stopped(tasks, "store: offer", offering);

@@ -6,7 +6,7 @@ use prometheus::{PullingGauge, Registry};
 
 use super::StoredJournals;
 use crate::roles::ingress::own_journal_name;
-use journal::Journal as _;
+use journal::{Journal as _, wal::Wal};
 use ops::{
     admin::journals::{JournalState, JournalStatus, SetAsideCache, StoreStatus},
     metrics::to_f64,
@@ -32,7 +32,8 @@ impl StoredJournals {
         status.set_aside = set_aside
             .map(|it| SetAsideCache::new(it.name, it.bytes, it.reason))
             .collect();
-        status.local_waiting = self.neighbours.ingress.local.wal.stats().backlog;
+        status.local_waiting = local_waiting(&self.neighbours.ingress.local.wal);
+        status.external = self.recovery.external_statuses();
         status
     }
 
@@ -63,10 +64,18 @@ impl StoredJournals {
         let local = Arc::clone(&self.neighbours.ingress.local.wal);
         registry.register(Box::new(PullingGauge::new(
             "store_local_waiting",
-            "Events that wait in the local journal, and would be lost with the gateway's disk",
-            Box::new(move || to_f64(local.stats().backlog)),
+            "Waiting events and unreplayed dead letters in the local journal, which would be lost with the gateway's disk",
+            Box::new(move || to_f64(local_waiting(&local))),
         )?))
     }
+}
+
+/// Counts what would be lost with the local journal.
+fn local_waiting(local: &Wal) -> u64 {
+    let stats = local.stats();
+    let queues = local.forward_queues().filter(|_| stats.letters > 0);
+    let letters = queues.iter().flat_map(|it| it.letter_counts());
+    stats.backlog + letters.map(|(_, it)| it.unreplayed).sum::<u64>()
 }
 
 fn journal_status(journal: store::JournalStatus) -> JournalStatus {

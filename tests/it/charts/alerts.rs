@@ -218,6 +218,35 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
         ],
         ("pod", "gateway-0"),
     ),
+    // The events of gateway-1 can't move yet.
+    (
+        "ZenFabricLocalEventsAtRisk",
+        &[
+            r#"store_local_waiting{pod="gateway-0"} 3x9"#,
+            r#"store_available{pod="gateway-0"} 1x9"#,
+            r#"store_local_waiting{pod="gateway-1"} 3x9"#,
+            r#"store_available{pod="gateway-1"} 0x9"#,
+        ],
+        ("pod", "gateway-0"),
+    ),
+    (
+        "ZenFabricExternalStoreStopped",
+        &[
+            r#"external_store{pod="gateway-0",name="eu",state="Stopped"} 1x9"#,
+            r#"external_store{pod="gateway-1",name="eu",state="Stopped"} 1x9"#,
+            r#"external_store{pod="gateway-0",name="ap",state="Stopped"} 0x9"#,
+            r#"external_store{pod="gateway-0",name="ap",state="Live"} 1x9"#,
+        ],
+        ("name", "eu"),
+    ),
+    (
+        "ZenFabricExternalStoreUnusable",
+        &[
+            r#"external_store{pod="gateway-0",name="eu",state="Unusable"} 1x20"#,
+            r#"external_store{pod="gateway-1",name="eu",state="Unusable"} 0x20"#,
+        ],
+        ("name", "eu"),
+    ),
     (
         "ZenFabricStoreProblem",
         &[

@@ -84,6 +84,7 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ),
     ("gateway.store.url=", &["gateway.store.url is needed"]),
     ("gateway.store.url=webhooks", &[".gateway.store.url"]),
+    ("gateway.externalStores.eu=webhooks", &["externalStores"]),
     (
         "gateway.store.endpoint=https://user:password@s3.example.com",
         &[".gateway.store.endpoint"],

@@ -286,6 +286,7 @@ async fn a_bucket_of_format_1_opens_whole() {
         interval: Duration::from_millis(1),
         total_bytes: 1 << 30,
         is_retired: false,
+        lock_id: None,
     };
     // Its gateway was killed, so the takeover waits for 10 s of silence.
     let keeper =

@@ -1,17 +1,27 @@
 //! Runs gateways with a store and a core as processes of their own, on the embedded API.
 
-use std::{fs, path::PathBuf, sync::Arc, time::Duration};
+use std::{fmt::Debug, fs, path::PathBuf, sync::Arc, time::Duration};
 
+use k8s_openapi::NamespaceResourceScope;
+use kube::{
+    Api,
+    api::{Patch, PatchParams},
+};
 use rustix::process::Signal;
-use serde_json::Value;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use tokio::net::TcpSocket;
-use zen_fabric::testing::store::{ENVIRONMENT, Link, Store};
+use zen_fabric::{
+    api::Ingestor,
+    testing::store::{ENVIRONMENT, Link, Store},
+};
 
 use super::{
-    service::{Service, offer},
+    service::{NAMESPACE, Service, offer},
     shared_store,
 };
 use crate::{
+    command::{Output, zen_fabric},
     common::{api::Cluster, eventually, found},
     e2e::process::{Installation, Process, reserved_port, send_signal},
 };
@@ -23,8 +33,9 @@ pub(super) struct Fleet {
     pub(super) cluster: Cluster,
     pub(super) installation: Installation,
     pub(super) store: Arc<Store>,
-    prefix: &'static str,
-    sent: u64,
+    pub(super) prefix: &'static str,
+    /// The number of the last event.
+    pub(super) sent: u64,
 }
 
 /// What a gateway keeps over its restarts, and its process while it has one.
@@ -123,6 +134,60 @@ impl Fleet {
             tokio::time::sleep(Duration::from_millis(3)).await;
         }
         numbers
+    }
+
+    /// Runs a command on a gateway's data directory.
+    pub(super) async fn run(&self, gateway: usize, line: &str) -> Output {
+        let (data, kubeconfig) = (
+            self.gateways[gateway].data.display(),
+            self.installation.kubeconfig.display(),
+        );
+        let cluster = if line.starts_with("recover") {
+            String::new()
+        } else {
+            format!(" -n {NAMESPACE} --kubeconfig {kubeconfig}")
+        };
+        zen_fabric(&format!("{line} --data-dir {data}{cluster}")).await
+    }
+
+    /// Returns the events that `get events` lists with these flags.
+    pub(super) async fn events(&self, gateway: usize, flags: &str) -> Vec<Value> {
+        let listed = self
+            .run(gateway, format!("get events -o json {flags}").trim())
+            .await
+            .ok();
+        let documents = serde_json::Deserializer::from_str(&listed).into_iter::<Value>();
+        documents.map(Result::unwrap).collect()
+    }
+
+    /// Changes an object of the team by a merge patch of its `spec`.
+    pub(super) async fn change<K>(&self, name: &str, spec: Value)
+    where
+        K: kube::Resource<Scope = NamespaceResourceScope, DynamicType = ()>
+            + Clone
+            + Debug
+            + DeserializeOwned,
+    {
+        let (api, patch) = (
+            Api::<K>::namespaced(self.cluster.client.clone(), NAMESPACE),
+            json!({ "spec": spec }),
+        );
+        api.patch(name, &PatchParams::default(), &Patch::Merge(patch))
+            .await
+            .unwrap();
+    }
+
+    /// Waits until an Ingestor's status has these numbers of queued, sent and waiting events.
+    pub(super) async fn until_counts(&self, ingestor: &str, counts: (i64, i64, i64)) {
+        let ingestors = self.cluster.api::<Ingestor>(NAMESPACE);
+        eventually(&format!("{ingestor} counts {counts:?}"), async || {
+            let status = ingestors.get(ingestor).await.unwrap().status;
+            let entries = status.map(|it| it.destinations).unwrap_or_default();
+            entries
+                .iter()
+                .any(|it| (it.queued, it.sent, it.backlog) == counts)
+        })
+        .await;
     }
 
     /// Waits until one of the gateways `by` has adopted the journal of the gateway `of`.

@@ -76,7 +76,7 @@ async fn the_store_is_turned_on_off_and_on_with_a_backlog() {
     fleet.gateways[0].stop().await;
     fleet.start_gateways(&[0], "").await;
     sent.extend(fleet.send(ORDERED, &[0], 3).await);
-    until_waiting(&fleet, 4, 3).await;
+    until_waiting(&fleet, 0, 7).await;
     fleet.service.come_back();
     fleet.service.until_it_has(&plain).await;
     fleet.service.gets_in_order(&sent).await;

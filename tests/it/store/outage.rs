@@ -17,7 +17,8 @@ const PAST_ADOPTION: Duration = Duration::from_secs(12);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs SeaweedFS: make test-all"]
-async fn with_prefer_events_pass_an_outage_and_outlast_a_scale_down_on_their_volume() {
+async fn with_prefer_events_pass_an_outage_and_a_scale_down_leaves_only_ordered_ones_on_the_volume()
+{
     let mut fleet = Fleet::start("prefer", 2, "").await;
     let mut epochs = Vec::new();
     for gateway in &fleet.gateways {
@@ -35,7 +36,8 @@ async fn with_prefer_events_pass_an_outage_and_outlast_a_scale_down_on_their_vol
     }
 
     fleet.service.go_down();
-    let stranded = fleet.send(PLAIN, &[1], 3).await;
+    let stranded = fleet.send(ORDERED, &[1], 3).await;
+    let moving = fleet.send(PLAIN, &[1], 3).await;
     for gateway in &fleet.gateways {
         gateway.link.mend();
     }
@@ -45,7 +47,7 @@ async fn with_prefer_events_pass_an_outage_and_outlast_a_scale_down_on_their_vol
     let stored = fleet.send(PLAIN, &[1], 3).await;
     fleet.gateways[1].stop().await;
     fleet.service.come_back();
-    fleet.service.until_it_has(&stored).await;
+    fleet.service.until_it_has(&[moving, stored].concat()).await;
     until_backlog(&fleet, 3).await;
     assert!(!fleet.service.arrivals().contains(&stranded[0]));
 
@@ -54,11 +56,11 @@ async fn with_prefer_events_pass_an_outage_and_outlast_a_scale_down_on_their_vol
     until_backlog(&fleet, 0).await;
 }
 
-/// Waits until the Ingestor's status has so many events that aren't sent.
+/// Waits until the ordered Ingestor's status has so many events that aren't sent.
 async fn until_backlog(fleet: &Fleet, events: i64) {
     let ingestors = fleet.cluster.api::<Ingestor>(NAMESPACE);
     eventually(&format!("the backlog is {events}"), async || {
-        let status = ingestors.get(PLAIN).await.unwrap().status;
+        let status = ingestors.get(ORDERED).await.unwrap().status;
         let entries = status.map(|it| it.destinations).unwrap_or_default();
         entries.iter().any(|it| it.backlog == events)
     })

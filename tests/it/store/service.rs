@@ -49,7 +49,8 @@ pub(crate) struct Service {
 
 #[derive(Default)]
 struct Received {
-    is_down: bool,
+    /// The status of all responses, unless the service works.
+    failure: Option<StatusCode>,
     /// Number and `webhook-id` of each accepted request.
     accepted: Vec<(u64, HeaderValue)>,
 }
@@ -60,8 +61,8 @@ async fn receive(
     body: Bytes,
 ) -> (StatusCode, String) {
     let mut state = state.lock().unwrap();
-    if state.is_down {
-        return (StatusCode::SERVICE_UNAVAILABLE, String::new());
+    if let Some(status) = state.failure {
+        return (status, String::new());
     }
     let event: Value = serde_json::from_slice(&body).unwrap();
     let id = headers["webhook-id"].clone();
@@ -119,11 +120,15 @@ impl Service {
     }
 
     pub(crate) fn go_down(&self) {
-        self.state.lock().unwrap().is_down = true;
+        self.state.lock().unwrap().failure = Some(StatusCode::SERVICE_UNAVAILABLE);
+    }
+
+    pub(crate) fn refuse(&self) {
+        self.state.lock().unwrap().failure = Some(StatusCode::UNPROCESSABLE_ENTITY);
     }
 
     pub(crate) fn come_back(&self) {
-        self.state.lock().unwrap().is_down = false;
+        self.state.lock().unwrap().failure = None;
     }
 
     /// Returns how many requests the service has accepted, with repeats.

@@ -27,6 +27,11 @@
 {{- with $store.interval }}
 - --store-interval={{ . }}
 {{- end }}
+{{- range $name, $url := .Values.gateway.externalStores }}
+{{- if $url }}
+- {{ printf "--external-store=%s=%s" $name $url | quote }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* Fails if gateways couldn't work with the values of the store, or wouldn't use them. */}}
@@ -56,6 +61,9 @@
 {{- fail "networkPolicy.gatewayEgress is needed with a store and network policies: a rule that lets gateways reach the store. docs/store.md has examples" -}}
 {{- end -}}
 {{- else -}}
+{{- if $gateway.externalStores -}}
+{{- fail "gateway.store.url is needed with gateway.externalStores: recovered events move into this cluster's own store" -}}
+{{- end -}}
 {{- range list "keySecret" "credentialsSecret" "endpoint" -}}
 {{- if get $store . -}}
 {{- fail (printf "gateway.store.url is needed with gateway.store.%s: the bucket and a prefix, such as s3://acme-webhooks/prod-eu. To run without a store, remove both" .) -}}

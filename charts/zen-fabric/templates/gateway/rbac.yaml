@@ -64,6 +64,11 @@ rules:
     resources: [configmaps]
     resourceNames: [{{ .Values.fleet }}-region-drained]
     verbs: [get]
+  # By which `zen-fabric recover` shows that an administrator runs it.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ .Values.fleet }}-recovery]
+    verbs: [get]
   # With which `zen-fabric drill` signs. No other Secret here: the key of the fleet's CA is one of them.
   - apiGroups: [""]
     resources: [secrets]

@@ -147,6 +147,30 @@ spec:
           annotations:
             summary: "{{`The store's copy of a journal was damaged or older, so the volume of {{ $labels.pod }} may have the only copy of events.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabriccachesetaside
+        {{- if (.Values.gateway.autoscaling).enabled }}
+        - alert: ZenFabricLocalEventsAtRisk
+          # What could move has moved by then: ordered events and dead letters are left.
+          expr: zen_fabric_store_local_waiting{ {{- $here -}} } > 0 and on (pod) zen_fabric_store_available{ {{- $here -}} } == 1
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{`{{ $labels.pod }} has events only on its volume, where a scale-down would strand them.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabriclocaleventsatrisk
+        {{- end }}
+        - alert: ZenFabricExternalStoreStopped
+          expr: max by (name) (zen_fabric_external_store{ {{- $here -}} ,state="Stopped"}) == 1
+          for: 5m
+          labels: { severity: critical, {{ $about }} }
+          annotations:
+            summary: "{{`The gateways of {{ $labels.name }} have stopped, and events may wait in its store. zen-fabric recover moves them here.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricexternalstorestopped
+        - alert: ZenFabricExternalStoreUnusable
+          expr: max by (name) (zen_fabric_external_store{ {{- $here -}} ,state="Unusable"}) == 1
+          for: 15m
+          labels: { severity: warning, {{ $about }} }
+          annotations:
+            summary: "{{`Gateways can't use the store of {{ $labels.name }}, so they couldn't recover its events.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricexternalstoreunusable
         - alert: ZenFabricStoreProblem
           # A gateway that can't use the store at all has its own alert.
           expr: |-

@@ -96,16 +96,21 @@ impl AdminPod {
         }
     }
 
+    /// Returns the name for messages and the API server's path of a route of the Pod.
+    pub(super) fn proxy_target(&self, path: &str) -> (String, String) {
+        let (namespace, name, port) = (&self.namespace, &self.name, self.port);
+        // The API server knows the ports of a Pod only by their numbers.
+        let uri = format!("/api/v1/namespaces/{namespace}/pods/{name}:{port}/proxy{path}");
+        (format!("pods/proxy {namespace}/{name}"), uri)
+    }
+
     /// Sends a `GET` request to the Pod by way of the API server, and returns the answer.
     pub(super) async fn get_via_proxy(
         &self,
         client: &Client,
         path: &str,
     ) -> Result<Bytes, Failure> {
-        let (namespace, name, port) = (&self.namespace, &self.name, self.port);
-        let object = format!("pods/proxy {namespace}/{name}");
-        // The API server knows the ports of a Pod only by their numbers.
-        let uri = format!("/api/v1/namespaces/{namespace}/pods/{name}:{port}/proxy{path}");
+        let (object, uri) = self.proxy_target(path);
         let request = cluster::get_raw(client, object.clone(), uri);
         if let Ok(answer) = tokio::time::timeout(PROXY_TIMEOUT, request).await {
             return answer;

@@ -230,7 +230,11 @@ async fn check_processes(
         findings.extend(metrics::check(url, answer, args.certificates));
     }
     if !args.metrics_url.is_empty() {
-        return add_store_findings(findings, store::check(journal_lists, Asked::Some), streams);
+        return add_store_findings(
+            findings,
+            store::check(journal_lists, Asked::Some, &[]),
+            streams,
+        );
     }
     let runs_in_cluster = args.cluster.access(environment) == Some(ClusterAccess::Pod);
     // The Pods are found by the chart's labels, so a fleet that was installed without the chart has none.
@@ -269,7 +273,22 @@ async fn check_processes(
         replaced.add(answer.as_deref().unwrap_or_default());
         findings.extend(metrics::check(&pod.name, answer, args.certificates));
     }
-    add_store_findings(findings, store::check(journal_lists, Asked::All), streams)
+    let of_store = store::check(
+        journal_lists,
+        Asked::All,
+        &list_autoscaled(fleet_client).await,
+    );
+    add_store_findings(findings, of_store, streams)
+}
+
+/// Without the permission, the list is empty, and `check` names local events only in a note.
+async fn list_autoscaled(fleet: &FleetClient) -> Vec<store::Autoscaled> {
+    let path = format!(
+        "/apis/autoscaling/v2/namespaces/{}/horizontalpodautoscalers",
+        fleet.namespace()
+    );
+    let listed = command::cluster::list(&fleet.client, "autoscalers", &path, store::Autoscaled::of);
+    listed.await.unwrap_or_default()
 }
 
 fn add_store_findings(

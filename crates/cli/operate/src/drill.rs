@@ -1,7 +1,7 @@
 //! `zen-fabric drill`: disturbs a fleet on purpose, and reports what senders saw and whether any event was lost.
 //!
-//! `eviction` lets a Pod go, which `pods` chooses, or with `gateway_loss` kills it; `region` drains a region. `fixture`
-//! makes what events need; `traffic` sends them and watches; `receipts` follows them to the sink. `ledger`, `judge`,
+//! `eviction` lets a Pod go, which `pods` chooses, or with `gateway_loss` kills it; `region` drains a region, and
+//! `region_loss` stops its gateways. `fixture` makes what events need; `traffic` sends them and watches; `receipts` follows them to the sink. `ledger`, `judge`,
 //! `forwarding` and `report` are pure, and know nothing of what happens. `probe` is `check --forward`.
 
 mod eviction;
@@ -15,6 +15,7 @@ mod pods;
 pub(crate) mod probe;
 mod receipts;
 mod region;
+mod region_loss;
 mod report;
 mod traffic;
 
@@ -55,7 +56,7 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_mins(1);
 #[derive(clap::Args, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Args {
-    /// Disruption to cause: evict a Pod of this kind, kill a gateway, or drain the region
+    /// Disruption to cause: evict a Pod of this kind, kill a gateway, or drain or stop the region
     #[arg(long, value_enum)]
     kind: Disturbance,
     /// Only say what the drill would do, and whether that is safe; change nothing
@@ -75,11 +76,11 @@ pub struct Args {
     #[arg(long, value_name = "NAME", help_heading = "Fleet")]
     fleet: Option<String>,
 
-    /// The region that is drained and the one that takes over, such as `eu,us`, as gateways name them
+    /// The region that is drained or stopped, and the one that takes over, such as `eu,us`, as gateways name them
     #[arg(
         long,
         value_name = "NAME,NAME",
-        required_if_eq("kind", "region"),
+        required_if_eq_any([("kind", "region"), ("kind", "region-loss")]),
         help_heading = "Region"
     )]
     regions: Option<RegionNames>,
@@ -151,6 +152,8 @@ enum Disturbance {
     GatewayLoss,
     /// The region is drained, and accepts events again
     Region,
+    /// All gateways of the region are stopped while events wait, and another region recovers those
+    RegionLoss,
 }
 
 /// Format of the report on a drill.
@@ -170,7 +173,12 @@ impl Disturbance {
             Self::Gateway => "gateway",
             Self::GatewayLoss => "gateway-loss",
             Self::Region => "region",
+            Self::RegionLoss => "region-loss",
         }
+    }
+
+    const fn has_two_regions(self) -> bool {
+        matches!(self, Self::Region | Self::RegionLoss)
     }
 }
 
@@ -185,10 +193,12 @@ enum Error {
     )]
     OnlyCore(String),
     #[error(
-        "--other-context, --regions and --other-kubeconfig belong to --kind region, and not to --kind {0}"
+        "--other-context, --regions and --other-kubeconfig belong to --kind region and region-loss, and not to --kind {0}"
     )]
     NoRegion(&'static str),
-    #[error("--kind gateway-loss, --unordered and --max-pause need forwarded events, but {0}")]
+    #[error(
+        "--kind gateway-loss and region-loss, --unordered and --max-pause need forwarded events, but {0}"
+    )]
     NotForwarding(String),
     #[error("stopped by a signal")]
     Stopped,
@@ -241,7 +251,7 @@ async fn drill(
         drop(fs::remove_file(dir.join(".drill")));
     }
     let names_other = args.other_kubeconfig.is_some() || args.other_context.is_some();
-    if args.kind != Disturbance::Region && (args.regions.is_some() || names_other) {
+    if !args.kind.has_two_regions() && (args.regions.is_some() || names_other) {
         return Err(Error::NoRegion(args.kind.as_str()).into());
     }
     let other_cluster = region::connect_other(args, environment)?;
@@ -268,6 +278,7 @@ async fn drill(
             eviction::run(&drill, Kind::Gateway, streams).await
         }
         Disturbance::Region => region::run(&drill, other_cluster, streams).await,
+        Disturbance::RegionLoss => Box::pin(region_loss::run(&drill, other_cluster, streams)).await,
     };
     let Some(report) = outcome? else {
         return Ok(Exit::Success);
@@ -351,7 +362,11 @@ impl Drill<'_> {
         traffic.warm_up(fixtures, rate).await?;
         receipts::stop_at_older_gateway(&mut traffic, fixtures).await?;
         let args = self.args;
-        if args.kind == Disturbance::GatewayLoss || args.unordered || args.max_pause.is_some() {
+        let is_loss = matches!(
+            args.kind,
+            Disturbance::GatewayLoss | Disturbance::RegionLoss
+        );
+        if is_loss || args.unordered || args.max_pause.is_some() {
             traffic
                 .forwarded_from
                 .clone()

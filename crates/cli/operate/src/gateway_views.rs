@@ -152,6 +152,6 @@ pub(crate) async fn fetch<T: DeserializeOwned>(
 }
 
 /// Returns whether a 404 comes from the gateway. That of the API server, for a missing Pod, has a `reason`.
-fn lacks_route(failure: &ApiFailure) -> bool {
+pub(crate) fn lacks_route(failure: &ApiFailure) -> bool {
     matches!(&failure.cause, Cause::Refused { code: 404, reason, .. } if reason.is_empty())
 }

@@ -23,6 +23,7 @@ mod journals;
 pub mod listen;
 pub mod page;
 pub mod process;
+pub mod recover;
 pub mod region;
 pub mod relay;
 pub mod replicas;

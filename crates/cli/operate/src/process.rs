@@ -31,7 +31,10 @@ use ops::admin::{
         ReplayedOne, Skip, Skipped, Tallies,
     },
 };
-use ops::undelivered::{ChangeAnswer, ChangeRequest, ListAnswer, ListRequest};
+use ops::{
+    recovery,
+    undelivered::{ChangeAnswer, ChangeRequest, ListAnswer, ListRequest},
+};
 
 /// Refusals of a replay after which that of another dead letter may work.
 const ABOUT_ONE_LETTER: [StatusCode; 3] = [
@@ -330,6 +333,13 @@ impl Client {
     /// Takes a gateway's retirement back, so that it accepts events again, and returns its state before.
     pub async fn undo_retirement(&self) -> Result<Retirement, Error> {
         self.request(Method::POST, "/retire?undo=true", None).await
+    }
+
+    pub(crate) async fn recovery(
+        &self,
+        request: &recovery::Request,
+    ) -> Result<recovery::Progress, Error> {
+        self.post(recovery::PATH, request).await
     }
 
     async fn post<T: DeserializeOwned>(

@@ -89,9 +89,19 @@ fn print_store(store: &StoreStatus, out: &mut dyn io::Write) -> io::Result<()> {
     }
     writeln!(
         out,
-        "local     {} of the waiting events are only on this gateway's disk",
+        "local     {} waiting events and dead letters are only on this gateway's disk",
         store.local_waiting
     )?;
+    for external in &store.external {
+        let (name, state, waiting) = (&external.name, &external.state, external.waiting);
+        match &external.problem {
+            Some(problem) => writeln!(out, "external  {name} is {state}: {problem}")?,
+            None => writeln!(
+                out,
+                "external  {name} is {state}; its heads count {waiting} waiting events"
+            )?,
+        }
+    }
     for warning in &store.warnings {
         writeln!(out, "warning   {warning}")?;
     }
@@ -238,6 +248,7 @@ journal   1271 events wait, 2 dead letters, 7 of 8 MiB used
     fn prints_the_store() {
         let store = json!({
             "available": false, "problem": "no answer", "localWaiting": 7,
+            "external": [{ "name": "eu", "state": "Stopped", "waiting": 3 }],
             "journals": [
                 { "name": "gw-0", "holder": "gw-0", "epoch": 2, "waiting": 10, "state": "Own" },
                 { "name": "gw-1", "holder": "gw-2", "epoch": 5, "waiting": 0, "state": "Unserved", "problem": "no room" },
@@ -249,7 +260,8 @@ journal   1271 events wait, 2 dead letters, 7 of 8 MiB used
             String::from_utf8(out).unwrap(),
             "\
 store     can't be used: no answer
-local     7 of the waiting events are only on this gateway's disk
+local     7 waiting events and dead letters are only on this gateway's disk
+external  eu is Stopped; its heads count 3 waiting events
 
 JOURNAL  STATE     HOLDER  EPOCH  WAITING
 gw-0     Own       gw-0    2      10

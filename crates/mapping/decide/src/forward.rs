@@ -22,7 +22,8 @@ pub use self::{
     header_bytes::{original_value, stored_value},
     headers::{
         HEADERS_OF_EVERY_COPY, KEY_HEADER, METHOD_HEADER, QUERY_HEADER, WEBHOOK_ID_HEADER,
-        has_looped, header, is_own, is_removed, is_resent, is_reserved, mark_resent, webhook_id,
+        has_looped, header, is_own, is_removed, is_resent, is_reserved, mark_resent, received_at,
+        webhook_id,
     },
     stored_policy::StoredPolicy,
 };

@@ -117,6 +117,8 @@ struct Lines {
     bytes: usize,
     bytes_by_namespace: HashMap<Box<str>, usize>,
     lost: u64,
+    /// The buffer that also gets the attempts of events that were accepted up to this time.
+    shared_with: Option<(Arc<AttemptBuffer>, Millis)>,
 }
 
 #[derive(Debug)]
@@ -134,6 +136,11 @@ impl AttemptBuffer {
         let mut text = serde_json::to_vec(attempt).unwrap_or_default();
         text.push(b'\n');
         let lines = &mut *self.0.lock();
+        if let Some((other, up_to)) = &lines.shared_with
+            && attempt.accepted_at <= up_to.0
+        {
+            other.add(namespace, ingestor, attempt);
+        }
         let of_namespace = lines.bytes_by_namespace.entry(namespace.into());
         let of_namespace = of_namespace.or_default();
         // A namespace holds at most as much as stays free.
@@ -151,6 +158,11 @@ impl AttemptBuffer {
                 text: Vec::new(),
             });
         new.text.extend(text);
+    }
+
+    /// Gives `other` the attempts of events that were accepted up to a time, too. It must not share its own.
+    pub fn share_with(&self, other: Arc<Self>, up_to: Millis) {
+        self.0.lock().shared_with = Some((other, up_to));
     }
 
     /// Returns the lines of each Ingestor for which `is_wanted` holds. They keep their room until [`Self::release`] is

@@ -8,6 +8,7 @@ use std::{
 use crate::{
     History, KeptEvent,
     attempts::{AttemptCollector, AttemptSummary, EventKey, for_each_line, key_of},
+    moves::waiting_in,
     outcome::{Evidence, has_sent_all},
 };
 use base::{IngestorUid, Millis, Position, RecordId};
@@ -53,6 +54,7 @@ impl History {
             .iter()
             .flat_map(|kept| self.queued_copies(kept))
             .collect();
+        let moved = self.waiting_elsewhere(events).await;
         let (attempts, attempts_since) = self.read_attempts(uid, events, detail).await;
         let state = self.gateway.ingestors.facts(uid).unwrap_or_default();
         let mut all = Vec::new();
@@ -71,7 +73,8 @@ impl History {
                     tally.replays > 0 && kept.event.accepted_at < attempts_since;
                 let evidence = Evidence {
                     has_succeeded: summary.was_sent,
-                    is_queued: copy.is_some_and(|copy| queued.contains(&copy.position)),
+                    is_queued: copy.is_some_and(|copy| queued.contains(&copy.position))
+                        || moved.contains(&(name.clone(), key_of(&kept.event))),
                     was_given_up: summary.was_given_up
                         || copy.is_some_and(|copy| {
                             !summary.was_sent && self.has_unreplayed_letter(copy)
@@ -217,17 +220,8 @@ impl History {
             if self.gateway.journal.tally(&queue).replays == 0 {
                 continue;
             }
-            // The journal's index has only the time of acceptance, which several events may share.
-            let times: Vec<_> = keys.iter().map(|(accepted_at, _)| *accepted_at).collect();
-            for position in queues.waiting_accepted_at(&queue, &times) {
-                let copies = queues.read(&queue, &[position]).await.unwrap_or_default();
-                let waiting = copies
-                    .iter()
-                    .flatten()
-                    .map(key_of)
-                    .filter(|key| keys.contains(key));
-                found.extend(waiting.map(|key| (name.to_owned(), key)));
-            }
+            let waiting = waiting_in(&**queues, &queue, &keys).await;
+            found.extend(waiting.into_iter().map(|key| (name.to_owned(), key)));
         }
         found
     }

@@ -15,6 +15,7 @@ mod deliveries;
 mod event;
 mod filter;
 mod in_memory;
+mod moves;
 mod names;
 mod observations;
 mod outcome;
@@ -31,7 +32,13 @@ mod tests;
 mod undelivered;
 mod without_payloads;
 
-use std::{collections::HashMap, fmt, io, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    fmt, io,
+    path::PathBuf,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -112,6 +119,8 @@ pub struct History {
     store: Arc<Mutex<Store>>,
     attempts: Arc<AttemptBuffer>,
     queue_requests: Arc<QueueRequests>,
+    /// The history of the journal into which this one's waiting events move.
+    moves_to: Mutex<Weak<Self>>,
     recorder: RecorderState,
     /// Held by the one search that runs, which bounds the memory and the CPU that searches take.
     search_turn: Arc<tokio::sync::Mutex<()>>,
@@ -197,6 +206,7 @@ impl History {
             store: Arc::new(Mutex::new(store)),
             attempts: Arc::default(),
             queue_requests: Arc::default(),
+            moves_to: Mutex::default(),
             recorder: RecorderState::default(),
             search_turn: Arc::default(),
             metrics: Metrics::register(registry)?,

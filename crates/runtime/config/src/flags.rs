@@ -30,8 +30,9 @@ impl Flags {
     fn read_matches(&mut self, matches: &ArgMatches, is_wanted: impl Fn(&Setting) -> bool) {
         let flags = SETTINGS.iter().filter(|setting| setting.flag);
         for setting in flags.filter(|setting| is_wanted(setting)) {
-            if let Some(value) = matches.get_one::<String>(setting.name) {
-                self.0.insert(setting.name, value.clone());
+            if let Some(values) = matches.get_many::<String>(setting.name) {
+                let values: Vec<_> = values.map(String::as_str).collect();
+                self.0.insert(setting.name, values.join(","));
             }
         }
     }
@@ -99,6 +100,8 @@ fn clap_argument(setting: &Setting, defaults: &mut Config) -> Arg {
             .num_args(0..=1)
             .require_equals(true)
             .default_missing_value("true")
+    } else if setting.name == "external-store" {
+        argument.num_args(1).action(clap::ArgAction::Append)
     } else {
         argument.num_args(1)
     }

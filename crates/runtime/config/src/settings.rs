@@ -352,6 +352,9 @@ settings! {
         "store-interval" GATEWAY "TIME" => interval: Duration = Duration::from_millis(50),
         /// Name of this gateway's own journal in the store; default: the host's name
         "store-journal" GATEWAY "NAME" => journal: Option<String> = None,
+        /// Store of another cluster, from which `zen-fabric recover NAME` can move events. An s3:// URL may have the
+        /// parameters region and endpoint. Repeat the flag, or separate entries by commas
+        "external-store" GATEWAY "NAME=URL" => external: Option<String> = None,
     }
 
     /// Settings of the ring, which gives each delivery one gateway that stores it.

@@ -1,8 +1,8 @@
 //! Defines the modes of the store, and checks the store's settings against each other.
 
-use std::{ops::RangeInclusive, time::Duration};
+use std::{collections::BTreeSet, ops::RangeInclusive, time::Duration};
 
-use super::{Config, Value, relations::Problems};
+use super::{Config, Store, Value, relations::Problems};
 use api::names::is_subdomain;
 
 const INTERVALS: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration::from_secs(1);
@@ -51,6 +51,8 @@ pub(super) fn check(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &m
             let name = format!("store-{name}");
             problems.require(!is_set(&name), &name, "has no effect without --store");
         }
+        let message = "needs --store, into which its events would move";
+        problems.require(store.external.is_none(), "external-store", message);
         return;
     };
     let has_scheme = SCHEMES.iter().any(|scheme| url.starts_with(scheme));
@@ -68,4 +70,32 @@ pub(super) fn check(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &m
     let message = "must be a DNS name: lower-case letters, digits, `-` and `.`";
     let is_name = store.journal.as_deref().is_none_or(is_subdomain);
     problems.require(is_name, "store-journal", message);
+    check_external(store, problems);
+}
+
+fn check_external(store: &Store, problems: &mut Problems) {
+    let mut names = BTreeSet::new();
+    for (name, url) in store.external_stores() {
+        let has_scheme = SCHEMES.iter().any(|scheme| url.starts_with(scheme));
+        let message = if !is_subdomain(name) || !has_scheme {
+            "must be NAME=URL, with a DNS name and s3://BUCKET/PREFIX, gs://… or az://…"
+        } else if url.contains('@') {
+            "must have no user or password: gateways use the credentials of --store"
+        } else if !names.insert(name) {
+            "has two entries of one name"
+        } else {
+            continue;
+        };
+        return problems.require(false, "external-store", message);
+    }
+}
+
+impl Store {
+    /// Returns the name and the URL of each external store.
+    #[doc(hidden)]
+    pub fn external_stores(&self) -> impl Iterator<Item = (&str, &str)> {
+        let entries = self.external.iter().flat_map(|all| all.split(','));
+        let entries = entries.map(str::trim).filter(|entry| !entry.is_empty());
+        entries.map(|entry| entry.split_once('=').unwrap_or((entry, "")))
+    }
 }

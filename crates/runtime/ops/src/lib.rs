@@ -15,6 +15,7 @@ pub mod process;
 pub mod queue_requests;
 pub mod ready;
 pub mod recent;
+pub mod recovery;
 pub mod samples;
 pub mod shutdown;
 #[doc(hidden)]

@@ -8,6 +8,7 @@ use std::{
 
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 use base::{Millis, Position, QueueId};
 use journal::facts::ForwardProblem;
@@ -15,10 +16,16 @@ use journal::facts::ForwardProblem;
 /// A task that is being replaced reads no request for two seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub enum QueueAction {
     Inspect,
     RetryNow,
+    /// The task begins no more requests, answers when the open ones have ended, and starts anew at `resume`.
+    Pause {
+        /// Once this is cancelled, open requests get only the time that they get at a stop.
+        hurry: CancellationToken,
+        resume: CancellationToken,
+    },
 }
 
 #[derive(Debug)]
@@ -76,6 +83,26 @@ impl QueueRequests {
         action: QueueAction,
         positions: BTreeSet<Position>,
     ) -> Option<QueueAnswer> {
+        let asking = self.send(queue, action, positions);
+        tokio::time::timeout(ANSWER_TIMEOUT, asking).await.ok()?
+    }
+
+    /// Waits until none of a queue's events is being sent, and keeps it so until the result is dropped. `None`: the
+    /// queue has no task now.
+    pub async fn pause(&self, queue: &QueueId, hurry: CancellationToken) -> Option<DropGuard> {
+        let resume = CancellationToken::new();
+        let guard = resume.clone().drop_guard();
+        let action = QueueAction::Pause { hurry, resume };
+        self.send(queue, action, BTreeSet::new()).await?;
+        Some(guard)
+    }
+
+    async fn send(
+        &self,
+        queue: &QueueId,
+        action: QueueAction,
+        positions: BTreeSet<Position>,
+    ) -> Option<QueueAnswer> {
         let inbox = self.0.lock().get(queue)?.clone();
         let (reply, answer) = oneshot::channel();
         let request = QueueRequest {
@@ -83,11 +110,8 @@ impl QueueRequests {
             positions,
             reply,
         };
-        let asking = async {
-            inbox.send(Box::new(request)).await.ok()?;
-            answer.await.ok()
-        };
-        tokio::time::timeout(ANSWER_TIMEOUT, asking).await.ok()?
+        inbox.send(Box::new(request)).await.ok()?;
+        answer.await.ok()
     }
 }
 

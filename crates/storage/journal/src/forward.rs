@@ -64,7 +64,8 @@ pub type OwnerFilter = Box<dyn FnMut(&IngestorUid) -> bool + Send>;
 
 /// The forward queues of a journal. They need no claim: only the gateway of the journal sends their events.
 pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
-    /// Returns each queue with its counts. `observed` events were sent, and `filtered` ones dropped or discarded.
+    /// Returns each queue with its counts. `observed` events were sent, `filtered` ones dropped or discarded, and
+    /// `deduplicated` ones moved to another journal.
     fn tallies(&self) -> Vec<(QueueId, Tally)>;
 
     /// Returns the spec that a queue or an Ingestor had last. It stays while there are events or dead letters.
@@ -121,6 +122,24 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         _deferral: Duration,
     ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
         self.mark_sent(queue, positions)
+    }
+
+    /// Stores durably that another journal has taken these events. They count as `deduplicated`, which no other copy
+    /// does, so that nobody takes them for delivered.
+    #[doc(hidden)]
+    fn mark_moved<'a>(
+        &'a self,
+        _queue: &'a QueueId,
+        _positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
+        let why = "this journal can't give events away";
+        async { Err(SubscriptionError::Disk(why.to_owned())) }.boxed()
+    }
+
+    /// Returns whether somebody waits for the outcome of this copy, as a sender does with `response.after`.
+    #[doc(hidden)]
+    fn is_awaited(&self, _position: Position) -> bool {
+        false
     }
 
     /// Ends the deferral of the marks of all queues at once. The future ends with their commit, and may be dropped.

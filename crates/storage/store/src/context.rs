@@ -67,6 +67,32 @@ pub(crate) struct Context {
 }
 
 impl Context {
+    pub(crate) fn new(
+        (caches, sizes): (Arc<dyn Caches>, Sizes),
+        settings: Settings,
+        host: Arc<dyn Host>,
+        pulse: Pulse,
+        metrics: Metrics,
+        tasks: &Tasks,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            client: Client::new(&settings.bucket, pulse.clone(), metrics.requests.clone()),
+            settings,
+            sizes,
+            host,
+            caches,
+            clock: Arc::clone(&pulse.clock),
+            pulse,
+            metrics,
+            tasks: tasks.clone(),
+            runtime: Handle::current(),
+            leaving: tasks.token().child_token(),
+            transfers: Semaphore::new(TRANSFER_BYTES as usize),
+            upload_probe: UploadProbe::default(),
+            set_aside: Mutex::default(),
+        })
+    }
+
     pub(crate) fn now(&self) -> Instant {
         self.clock.instant()
     }

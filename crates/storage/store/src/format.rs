@@ -17,6 +17,12 @@ pub(crate) const HEADS: &str = "heads";
 /// Changes whenever a journal is created. Reading it costs a twelfth of a listing of the heads.
 pub(crate) const JOINED: &str = "joined";
 
+/// Reverses [`head_name`].
+pub(crate) fn journal_of_head(object: &str) -> Option<&str> {
+    let name = object.strip_prefix(HEADS)?.strip_prefix('/')?;
+    is_plain_name(name).then_some(name)
+}
+
 pub(crate) fn head_name(journal: &str) -> String {
     format!("{HEADS}/{journal}")
 }

@@ -227,7 +227,7 @@ impl Watch {
         self.has_seen_change && !self.is_silent()
     }
 
-    fn is_abandoned(&self) -> bool {
+    pub(crate) fn is_abandoned(&self) -> bool {
         self.blamed_since
             .is_some_and(|since| self.read_at >= since + SILENCE)
     }
@@ -255,9 +255,12 @@ pub(crate) enum Step {
     DeleteCache,
 }
 
-/// Decides what to do about a head that was just read.
-pub(crate) fn next_step(head: &Head, watch: &Watch, role: GatewayRole) -> Step {
+/// Decides what to do about a head that was just read. `has_ended`: its holder is known to run no more.
+pub(crate) fn next_step(head: &Head, watch: &Watch, role: GatewayRole, has_ended: bool) -> Step {
     match (role, head.phase) {
+        (GatewayRole::Owner | GatewayRole::Adopter, Phase::Held | Phase::Leaving) if has_ended => {
+            Step::Take
+        }
         (GatewayRole::Owner, phase) if phase.is_closed() || planted!(TakeBackAtOnce) => Step::Take,
         (GatewayRole::Adopter, Phase::Released) if !planted!(ReleasedWaits) => Step::Take,
         (GatewayRole::Adopter, Phase::Returned) if planted!(AnybodyTakesReturned) => Step::Take,
@@ -283,6 +286,11 @@ pub(crate) fn lack_of_room(bytes: u64, used: u64, limit: u64, disk: DiskSpace) -
             "its {bytes} bytes don't fit beside the {used} bytes of this gateway's journals, with the caches that are set aside: raise --journal-total-bytes, or add a gateway"
         ));
     }
+    lack_of_disk(bytes, limit, disk)
+}
+
+/// Returns why a journal of `bytes` doesn't fit on the disk of a gateway whose journals may have `limit` bytes.
+pub(crate) fn lack_of_disk(bytes: u64, limit: u64, disk: DiskSpace) -> Option<String> {
     // Until compaction, the journal's files may hold as many finished bytes as live ones. The quarter is for new events.
     let wanted = bytes.saturating_add(limit / 4);
     // A fifth alone would be too much of a large disk that is shared, as with a node's local volumes.

@@ -25,6 +25,9 @@ pub struct Settings {
     pub total_bytes: u64,
     /// A retired gateway takes no journal, not even its own. It only reports.
     pub is_retired: bool,
+    /// Names the lock that this process holds on its volume, and the running kernel. A process that had the same one
+    /// has ended. `None`: it is unknown.
+    pub lock_id: Option<String>,
 }
 
 /// The gateway, which runs the journals that the keeper takes.

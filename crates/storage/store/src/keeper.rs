@@ -6,20 +6,16 @@ mod report;
 mod round;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
 
 use base::{tasks::Tasks, time::Clock};
 use parking_lot::Mutex;
 use prometheus::Registry;
-use tokio::{
-    runtime::Handle,
-    sync::{Semaphore, watch},
-    time::timeout,
-};
+use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
@@ -27,13 +23,12 @@ use self::jobs::Job;
 use crate::{
     Host, Lease, Settings, StartError, Status,
     cache::{CacheDir, Caches},
-    client::{Client, OpenRequest},
-    context::{Context, Sizes, TRANSFER_BYTES},
+    client::OpenRequest,
+    context::{Context, Sizes},
     format::CheckpointId,
     head::{Head, Watch},
     metrics::Metrics,
     objects::Object,
-    probe::UploadProbe,
     pulse::Pulse,
     tenure::{RELEASE_WITHIN, Tenure},
 };
@@ -48,6 +43,8 @@ pub struct Keeper(Arc<Shared>);
 struct Shared {
     context: Arc<Context>,
     had_own_cache: bool,
+    /// Incarnations of the heads that this gateway held until its restart. Nobody renews them.
+    ended_incarnations: OnceLock<BTreeSet<String>>,
     /// Shows that the store takes this gateway's writes while its own journal is damaged, so that it may adopt others.
     spare_lease: Lease,
     refusal: watch::Sender<Option<StartError>>,
@@ -128,35 +125,16 @@ impl Keeper {
         tasks: &Tasks,
     ) -> prometheus::Result<Self> {
         let metrics = Metrics::register(registry)?;
-        let (requests, pulse) = (metrics.requests.clone(), Pulse::new(Arc::clone(&clock)));
+        let pulse = Pulse::new(clock);
         let shared = Arc::new(Shared {
             had_own_cache: caches.exists(&settings.own_journal),
+            ended_incarnations: OnceLock::new(),
             spare_lease: Lease::new(pulse.clone()),
-            context: Arc::new(Context {
-                client: Client::new(&settings.bucket, pulse.clone(), requests),
-                settings,
-                sizes,
-                host,
-                caches,
-                clock,
-                pulse,
-                metrics,
-                tasks: tasks.clone(),
-                runtime: Handle::current(),
-                leaving: tasks.token().child_token(),
-                transfers: Semaphore::new(TRANSFER_BYTES as usize),
-                upload_probe: UploadProbe::default(),
-                set_aside: Mutex::default(),
-            }),
+            context: Context::new((caches, sizes), settings, host, pulse, metrics, tasks),
             refusal: watch::Sender::default(),
             view: Mutex::default(),
         });
-        if let Some(renewal) = shared.context.settings.bucket.renewal.clone() {
-            let stop = tasks.token();
-            tasks.spawn("store credentials", async move {
-                stop.run_until_cancelled(renewal.run()).await;
-            });
-        }
+        shared.context.settings.bucket.renew_credentials(tasks);
         let (watching, stop) = (Arc::clone(&shared), tasks.token());
         tasks.spawn("store keeper", async move {
             let refusal = tokio::select! {

@@ -73,6 +73,7 @@ pub(crate) struct Keys {
     others: Vec<Key>,
 }
 
+#[derive(Clone)]
 struct Key {
     id: [u8; ID_BYTES],
     secret: Zeroizing<Vec<u8>>,
@@ -121,6 +122,14 @@ impl Keys {
     /// Returns the id of the key that encrypts.
     pub(crate) fn current_id(&self) -> String {
         hex(&self.first.id)
+    }
+
+    /// Returns the same keys, of which the one with this id encrypts.
+    pub(crate) fn encrypting_with(&self, id: &str) -> Option<Self> {
+        Some(Self {
+            first: self.all().find(|key| hex(&key.id) == id)?.clone(),
+            others: self.all().cloned().collect(),
+        })
     }
 
     pub(crate) fn has(&self, id: &str) -> bool {

@@ -9,6 +9,7 @@
 //!
 //! - `keeper` watches the heads of all journals, and `head` decides which of them to take.
 //! - `tenure` is one gateway's time with one journal, from the takeover to the release.
+//! - `external` watches the prefix of another cluster, and takes its journals for a recovery.
 //! - `volume` has that journal's files, and the changes that wait for the next commit.
 //! - `inspection` protects a cache from a damaged store, and `upkeep` mends the store from a cache.
 //! - `cloud` makes the connection, and `failure` says why a request has failed.
@@ -37,6 +38,7 @@ mod cloud;
 mod commits;
 mod context;
 mod disk;
+mod external;
 mod failure;
 mod file;
 mod format;
@@ -62,6 +64,7 @@ mod upkeep;
 mod volume;
 
 pub use bucket::{Bucket, Location};
+pub use external::{ExternalState, ExternalStatus, ExternalStore, StoppedJournals, Takeover};
 pub use host::{HeldJournal, Host, RunningJournal, Settings, Usage};
 pub use keeper::Keeper;
 pub use lease::Lease;

@@ -1,12 +1,14 @@
-//! Notes in a cache how far its journal had reached the store. That shows later whether the bucket has gone back.
+//! Notes in a cache how far its journal had reached the store. That shows later whether the bucket has gone back,
+//! and whether a head's holder was this gateway before its restart.
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeSet, io, sync::Arc};
 
 use base::disk::{Disk, DiskFile};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    context::blocking,
+    cache::Area,
+    context::{Context, blocking},
     volume::{Fault, Volume},
 };
 
@@ -30,6 +32,9 @@ pub(crate) struct Position {
     pub(crate) journal_id: String,
     pub(crate) epoch: u64,
     pub(crate) incarnation: String,
+    /// The holder's [`Settings::lock_id`](crate::Settings::lock_id). Release 0.4 ignores it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lock_id: Option<String>,
     /// 0: the epoch's first checkpoint.
     pub(crate) commit: u64,
 }
@@ -58,6 +63,26 @@ impl Mark {
             opened => opened?,
         };
         self.write(file.as_ref()).map(|()| file)
+    }
+}
+
+impl Context {
+    /// Returns the incarnations of the heads whose holder is known to have ended, since this process has its lock. It
+    /// must be called before any cache is used.
+    pub(crate) async fn ended_incarnations(self: &Arc<Self>) -> BTreeSet<String> {
+        let context = Arc::clone(self);
+        let ended = move |journal: String| {
+            let own_lock = context.settings.lock_id.as_ref()?;
+            let cache = context.caches.open(&journal, Area::Journal).ok()?;
+            let mark = Mark::read(cache.as_ref());
+            cache.release();
+            let Mark::Held(position) = mark? else {
+                return None;
+            };
+            (position.lock_id.as_ref() == Some(own_lock)).then_some(position.incarnation)
+        };
+        let journals = self.caches.journals();
+        blocking(move || journals.into_iter().filter_map(ended).collect()).await
     }
 }
 

@@ -12,8 +12,8 @@ use tokio::{
 use tracing::warn;
 
 use crate::{
-    StartError,
-    client::Written,
+    Settings, StartError,
+    client::{Client, Written},
     context::{Context, random_id},
     format::DataFolder,
     head::SILENCE,
@@ -22,17 +22,23 @@ use crate::{
 /// Pause before a failed probe is repeated.
 const RETRY_EVERY: Duration = Duration::from_secs(15);
 
+pub(crate) fn conditions_probe_name(settings: &Settings) -> String {
+    format!("probe/{}", settings.own_journal)
+}
+
 /// Tries both conditions on the object `probe/NAME`. It waits for as long as the store is down.
 ///
 /// A store that ignores them would let two gateways write one journal.
-pub(crate) async fn check_conditions(context: &Context) -> Result<(), StartError> {
-    let client = &context.client;
-    let name = format!("probe/{}", context.settings.own_journal);
+pub(crate) async fn check_conditions(
+    client: &Client,
+    settings: &Settings,
+) -> Result<(), StartError> {
+    let name = conditions_probe_name(settings);
     let fresh = || Bytes::from(random_id());
     let ignores = |header: &str| {
         StartError(format!(
             "the store {} ignores {header}, and without conditional writes two gateways could write one journal: use a store, or a version of it, that supports them",
-            context.settings.bucket.url
+            settings.bucket.url
         ))
     };
     loop {

@@ -2,6 +2,7 @@
 
 mod connections;
 mod damage;
+mod external;
 mod fleet;
 mod formats;
 mod identities;
@@ -50,6 +51,8 @@ base::with_names! {
         NeverUploadsAgain,
         TrimsWithoutInspection,
         LaterEpochMeansNewer,
+        TakesRenewedExternalHead,
+        EncryptsExternalWithOwnKey,
     }
 }
 

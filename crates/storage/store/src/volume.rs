@@ -152,6 +152,7 @@ impl Volume {
                 journal_id: head.id.clone(),
                 epoch: head.epoch,
                 incarnation: head.incarnation.clone(),
+                lock_id: context.settings.lock_id.clone(),
                 commit: 0,
             },
             mark: OnceLock::new(),

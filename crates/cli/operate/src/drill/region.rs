@@ -7,7 +7,7 @@ use std::{cell::Cell, str::FromStr, time::Duration};
 use kube::Client;
 
 use super::{
-    Args, Disturbance, Drill, POLL_INTERVAL,
+    Args, Drill, POLL_INTERVAL,
     fixture::Fixture,
     judge::{Timeline, format_duration},
     report::Report,
@@ -27,13 +27,13 @@ const OTHER: usize = 1;
 /// Names of the region that a drill drains, and of the one that takes over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RegionNames {
-    home: String,
-    other: String,
+    pub(super) home: String,
+    pub(super) other: String,
 }
 
 #[derive(Debug, thiserror::Error)]
-enum Error {
-    #[error("--kind region needs --regions and --other-kubeconfig or --other-context")]
+pub(super) enum Error {
+    #[error("a drill of a region needs --regions and --other-kubeconfig or --other-context")]
     Unnamed,
     #[error("region {0} is already drained: end that with `zen-fabric region undrain`")]
     Drained(String),
@@ -80,7 +80,7 @@ pub(super) fn connect_other(
 ) -> Result<Option<Client>, Failure> {
     let context = args.other_context.clone();
     let (client, _) = match (&args.other_kubeconfig, args.cluster.access(environment)) {
-        _ if args.kind != Disturbance::Region => return Ok(None),
+        _ if !args.kind.has_two_regions() => return Ok(None),
         (Some(path), _) => Selection {
             files: vec![path.clone()],
             context,

@@ -219,13 +219,14 @@ impl<'a> Change<'a> {
             let mut events = finder.look_up(id, payloads, streams).await?;
             // Of a journal that has failed halfway, a dead letter would seem to be gone.
             events
-                .0
+                .by_key
                 .retain(|key, _| !finder.report.left_out.contains(&key.journal));
             if verb == Verb::Retry {
                 finder.mark_delivered(&mut events, streams).await?;
                 events.mark_delivered_repeats();
             }
-            for (key, event) in events.0.into_iter().rev() {
+            plan.moved_to.extend(events.moved_to);
+            for (key, event) in events.by_key.into_iter().rev() {
                 is_changed |= plan.add(verb, key.journal, &event, Some(id));
             }
             if !is_changed {
@@ -251,7 +252,7 @@ impl<'a> Change<'a> {
             selection,
             ..Query::default()
         };
-        let mut letters = MergedEvents::default();
+        let mut letters = MergedEvents::new(&finder.journals);
         let add = |journal, event: KeptRequest| {
             if event.id.parse::<LetterName>().is_ok() {
                 letters.add(journal, event);
@@ -273,15 +274,16 @@ impl<'a> Change<'a> {
             Verb::Resend => finder.in_histories(&query, streams, add).await?,
         }
         finder.mark_delivered(&mut letters, streams).await?;
+        plan.moved_to.extend(letters.moved_to.drain());
         // Of an event's dead letters, the newest is retried.
-        for (key, event) in letters.0.iter().rev() {
+        for (key, event) in letters.by_key.iter().rev() {
             plan.add(verb, key.journal, event, None);
         }
         // This reads the whole history, so it isn't done while events wait for their retry.
         if verb == Verb::Retry && plan.count() == 0 {
             query.selection.outcome = Some(Outcome::Failed);
             let count = |journal, event| {
-                if !letters.0.contains_key(&EventKey::new(journal, &event)) {
+                if !letters.by_key.contains_key(&EventKey::new(journal, &event)) {
                     *plan.left_out.entry(LeftOut::NoDeadLetter).or_default() += 1;
                 }
             };

@@ -53,7 +53,7 @@ pub async fn run(
     let events = finder
         .look_up(id, why_no_payloads.is_none(), streams)
         .await?;
-    for (index, event) in events.0.into_values().enumerate() {
+    for (index, event) in events.by_key.into_values().enumerate() {
         match output {
             Format::Json => streams.print_json_line(&event)?,
             Format::Text if index == 0 => write!(streams.out, "{}", describe(event))?,

@@ -1,6 +1,6 @@
 //! Searches the histories, the waiting events and the dead letters of all journals.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use http::StatusCode;
 use jiff::Timestamp;
@@ -13,13 +13,13 @@ use super::{
 use crate::{
     gateways::answer_of,
     history::{note_gaps, notes::Notes},
-    journals::Journals,
+    journals::{Journals, LOCAL_SUFFIX},
     process::{Client, Error},
     session::Levels,
 };
 use command::{Environment, Exit, Failure, Streams};
 use ops::{
-    admin::history::{KeptRequest, OBSERVATIONS, Outcome, SearchRequest, Selection},
+    admin::history::{Delivery, KeptRequest, OBSERVATIONS, Outcome, SearchRequest, Selection},
     undelivered::ListRequest,
 };
 
@@ -338,14 +338,56 @@ impl EventKey {
 
 /// Events, the oldest first, each with what the history and the journal know of it.
 #[derive(Debug, Default)]
-pub(super) struct MergedEvents(pub(super) BTreeMap<EventKey, KeptRequest>);
+pub(super) struct MergedEvents {
+    pub(super) by_key: BTreeMap<EventKey, KeptRequest>,
+    /// The journal of each delivery that has moved out of its event's journal, by the delivery's id.
+    pub(super) moved_to: HashMap<String, usize>,
+    /// Leads from each gateway's local journal to its stored one, and back.
+    partners: HashMap<usize, usize>,
+}
 
 impl MergedEvents {
+    pub(super) fn new(journals: &Journals) -> Self {
+        let names = || journals.clients.iter().map(Client::name).enumerate();
+        let mut partners = HashMap::new();
+        for (local, name) in names() {
+            let own = name.and_then(|it| it.strip_suffix(LOCAL_SUFFIX));
+            if let Some((stored, _)) = names().find(|(_, it)| it.is_some() && *it == own) {
+                partners.extend([(local, stored), (stored, local)]);
+            }
+        }
+        Self {
+            partners,
+            ..Self::default()
+        }
+    }
+
+    /// Returns the same event in the gateway's other journal, if a move has divided its deliveries between the two.
+    fn other_part(&self, key: &EventKey, event: &KeptRequest) -> Option<EventKey> {
+        let other = EventKey {
+            journal: *self.partners.get(&key.journal)?,
+            ..key.clone()
+        };
+        let known = &self.by_key.get(&other)?.deliveries;
+        let is_only_here = |delivery: &Delivery| {
+            let is_twin = |it: &Delivery| it.id.is_some() && it.destination == delivery.destination;
+            delivery.id.is_some() && !known.iter().any(is_twin)
+        };
+        event.deliveries.iter().all(is_only_here).then_some(other)
+    }
+
     /// Adds an event. Those of histories must come first, since only they have attempts.
     pub(super) fn add(&mut self, journal: usize, event: KeptRequest) {
-        let key = EventKey::new(journal, &event);
-        let Some(known) = self.0.get_mut(&key) else {
-            self.0.insert(key, event);
+        let mut key = EventKey::new(journal, &event);
+        if !self.by_key.contains_key(&key)
+            && let Some(other) = self.other_part(&key, &event)
+        {
+            let ids = event.deliveries.iter().filter_map(|it| it.id.clone());
+            self.moved_to.extend(ids.map(|id| (id, journal)));
+            key = other;
+        }
+        let Some(known) = self.by_key.get_mut(&key) else {
+            self.by_key.insert(key, event);
             return;
         };
         for mut delivery in event.deliveries.into_iter().filter(|it| it.id.is_some()) {

@@ -179,11 +179,11 @@ impl EventsArgs {
         query: &Query,
         streams: &mut Streams<'_>,
     ) -> Result<Vec<KeptRequest>, Failure> {
-        let (mut events, outcomes) = (MergedEvents::default(), self.outcomes());
+        let (mut events, outcomes) = (MergedEvents::new(&finder.journals), self.outcomes());
         let mut add = |journal, event| {
             events.add(journal, event);
-            if query.limit.is_some_and(|limit| events.0.len() > limit) {
-                events.0.pop_first();
+            if query.limit.is_some_and(|limit| events.by_key.len() > limit) {
+                events.by_key.pop_first();
             }
         };
         if outcomes.is_empty() {
@@ -191,7 +191,7 @@ impl EventsArgs {
             finder
                 .in_journals(query, &UNDELIVERED, streams, add)
                 .await?;
-            return Ok(events.0.into_values().collect());
+            return Ok(events.by_key.into_values().collect());
         }
         for outcome in &outcomes {
             let mut query = query.clone();
@@ -204,7 +204,7 @@ impl EventsArgs {
             event.deliveries.retain(|it| outcomes.contains(&it.outcome));
             (!event.deliveries.is_empty()).then_some(event)
         };
-        Ok(events.0.into_values().filter_map(narrow).collect())
+        Ok(events.by_key.into_values().filter_map(narrow).collect())
     }
 }
 

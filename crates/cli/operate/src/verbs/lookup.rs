@@ -33,14 +33,14 @@ impl MergedEvents {
     /// Marks the dead letters as sent whose `webhook-id` another gateway has delivered. This needs the attempts.
     pub(super) fn mark_delivered_repeats(&mut self) {
         let mut delivered = BTreeSet::new();
-        for delivery in self.0.values().flat_map(|it| &it.deliveries) {
+        for delivery in self.by_key.values().flat_map(|it| &it.deliveries) {
             if delivery.outcome == Outcome::Sent {
                 let sent = delivery.attempts.iter().filter(|it| it.sent);
                 delivered
                     .extend(sent.map(|it| (delivery.destination.clone(), it.webhook_id.clone())));
             }
         }
-        for delivery in self.0.values_mut().flat_map(|it| &mut it.deliveries) {
+        for delivery in self.by_key.values_mut().flat_map(|it| &mut it.deliveries) {
             if delivery.outcome == Outcome::Failed
                 && let Some(id) = delivery.webhook_id.clone()
                 && delivered.contains(&(delivery.destination.clone(), id))
@@ -59,7 +59,7 @@ impl Finder {
         payloads: bool,
         streams: &mut Streams<'_>,
     ) -> Result<MergedEvents, Failure> {
-        let candidates = self.candidates(id, streams).await?.0;
+        let candidates = self.candidates(id, streams).await?.by_key;
         let Some(first) = candidates.keys().next() else {
             let namespace = &self.namespace.name;
             if self.report.is_history_late() {
@@ -90,7 +90,7 @@ impl Finder {
             )
             .into());
         }
-        let (mut events, mut query) = (MergedEvents::default(), Query::default());
+        let (mut events, mut query) = (MergedEvents::new(&self.journals), Query::default());
         query.selection.ingestor.clone_from(&first.ingestor);
         query.id = Some(first.event_id.clone());
         let times: BTreeSet<_> = candidates.keys().map(|key| key.accepted_at).collect();
@@ -100,8 +100,8 @@ impl Finder {
             self.add_details(query.clone(), payloads, &mut events, streams)
                 .await?;
         }
-        events.0.retain(|key, _| !is_other(key));
-        if events.0.is_empty() {
+        events.by_key.retain(|key, _| !is_other(key));
+        if events.by_key.is_empty() {
             return Err(
                 format!("the event {id} has left the journal, and no history has it").into(),
             );
@@ -117,7 +117,7 @@ impl Finder {
         streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
         let (mut times, mut in_doubt) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
-        for (key, event) in &mut events.0 {
+        for (key, event) in &mut events.by_key {
             let Some(ingestor) = self.with_history(&key.ingestor) else {
                 continue;
             };
@@ -161,7 +161,7 @@ impl Finder {
         id: &str,
         streams: &mut Streams<'_>,
     ) -> Result<MergedEvents, Failure> {
-        let (mut found, mut query) = (MergedEvents::default(), Query::default());
+        let (mut found, mut query) = (MergedEvents::new(&self.journals), Query::default());
         query.selection.ingestor.clone_from(&self.ingestor);
         query.id = Some(id.to_owned());
         let mut of_history = query.clone();
@@ -226,7 +226,7 @@ mod tests {
             events.add(journal, serde_json::from_value(event).unwrap());
         }
         events.mark_delivered_repeats();
-        let outcomes = Vec::from_iter(events.0.values().map(|it| it.deliveries[0].outcome));
+        let outcomes = Vec::from_iter(events.by_key.values().map(|it| it.deliveries[0].outcome));
         assert_eq!(outcomes, [Outcome::Sent, Outcome::Sent, Outcome::Failed]);
     }
 }

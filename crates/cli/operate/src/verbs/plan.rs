@@ -68,6 +68,8 @@ pub(super) struct Plan {
     pub(super) on_hold: HashMap<String, String>,
     /// The Ingestors with a history, each with a Destination to which it can resend.
     pub(super) resendable: HashSet<(String, String)>,
+    /// The journal of each delivery that isn't in its event's journal, by the delivery's id.
+    pub(super) moved_to: HashMap<String, usize>,
     /// The journal that resends an event, by Ingestor, Destination, id and size.
     resent_by: HashMap<(String, String, String, usize), usize>,
     /// The id of the first delivery that is retried, by Destination and `webhook-id`.
@@ -111,10 +113,11 @@ impl Plan {
                 continue;
             }
             is_changed = true;
+            let moved_to = delivery.id.as_ref().and_then(|it| self.moved_to.get(it));
             let batch = Batch {
                 event: id.map(|_| (event.accepted_at, senders_id(&event.event_id).to_owned())),
                 destination: delivery.destination.clone(),
-                journal,
+                journal: moved_to.copied().unwrap_or(journal),
                 history_of: delivery.id.is_none().then(|| event.ingestor.clone()),
             };
             let ids = self.batches.entry(batch).or_default();

@@ -161,7 +161,8 @@ impl PageServer {
             self.clock.now().since(event.record.event.accepted_at),
         );
         let may_have_expired = age > self.dead_letter_ttl && tally.dead_lettered > 0;
-        if may_be_removed || may_have_expired || tally.damaged > 0 {
+        let may_have_moved = tally.deduplicated > 0;
+        if may_be_removed || may_have_expired || may_have_moved || tally.damaged > 0 {
             CopyState::Unknown
         } else {
             CopyState::Sent

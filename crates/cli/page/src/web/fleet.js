@@ -83,13 +83,14 @@ const drawJournal = journal => {
 };
 
 /** @param {Store} store */
-const drawStore = ({ journals, localWaiting, problem, warnings = [], setAside = [] }) => {
-  const local = `The local journal of this gateway, which is only on its disk, has ${count(localWaiting, 'waiting event')}.`;
+const drawStore = ({ journals, localWaiting, problem, warnings = [], setAside = [], external = [] }) => {
+  const local = `The local journal of this gateway, which is only on its disk, has ${count(localWaiting, 'undelivered event')}.`;
   const head = listHead(['State', 'Stored journal', 'Gateway'], 'wide');
   const notes = [
     ...(problem ? [`Problem: ${problem}`] : []),
     ...setAside.map(({ name, reason }) => `The cache ${name} is set aside, and may be the only copy: ${reason}`),
     ...warnings.map(warning => `Warning: ${warning}`),
+    ...external.map(({ name, state, problem: why }) => `External store ${name}: ${state}${why ? `, ${why}` : ''}.`),
     local,
   ];
   return styled('div', 'card', head, ...journals.map(drawJournal), ...notes.map(note => styled('p', 'foot', note)));

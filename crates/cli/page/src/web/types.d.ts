@@ -284,6 +284,7 @@ export interface Store {
   problem?: string;
   warnings?: string[];
   setAside?: { name: string; bytes: number; reason: string }[];
+  external?: { name: string; state: 'Unusable' | 'Live' | 'Empty' | 'Stopped'; waiting: number; problem?: string }[];
   localWaiting: number;
   journals: StoredJournal[];
 }

@@ -97,7 +97,8 @@ impl QueueSpecs {
             let (queue, error) = form_in_force(identity, entry, stored);
             broken.extend(error.as_ref().map(|_| entry.name.clone()));
             errors.extend(error.map(|error| format!("output.destinations[{index}].{error}")));
-            match queue.and_then(|it| it.with_policy(StoredPolicy::of(entry)).ok()) {
+            let policy = StoredPolicy::of(entry, ingestor.spec.placement.as_ref());
+            match queue.and_then(|it| it.with_policy(policy).ok()) {
                 Some(queue) if Some(&queue) == stored => queues.push(queue),
                 Some(queue) => {
                     let step = QueueStep::Write(queue.id.clone(), queue.text.as_str().into());

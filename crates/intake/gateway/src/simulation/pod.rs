@@ -165,6 +165,7 @@ impl Pod {
             interval: config::Config::default().store.interval,
             total_bytes: wal::Options::default().total_bytes,
             is_retired: false,
+            lock_id: None,
         };
         let keeper =
             Keeper::start_in_memory(settings, host.clone(), Arc::clone(clock), &tasks).unwrap();

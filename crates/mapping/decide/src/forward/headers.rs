@@ -1,7 +1,8 @@
 //! Chooses the headers of a forwarded event: the sender's harmless ones, and our own.
 
 use api::{annotations::HOPS_HEADER, decision::QueueSpec};
-use base::{Event, EventWith, HeaderPacker, Headers, PackedHeaders};
+use base::{Event, EventWith, HeaderPacker, Headers, Millis, PackedHeaders};
+use jiff::Timestamp;
 use uuid::Uuid;
 
 use crate::{names, normalize::timestamp, text::clipped};
@@ -169,6 +170,13 @@ const SETTABLE: &[&str] = &[
 #[must_use]
 pub fn header<'a>(event: &'a EventWith<impl Headers>, name: &str) -> Option<&'a str> {
     event.headers.value(name)
+}
+
+/// Returns when the sender's request was accepted. A copy that has come from another cluster has a later `accepted_at`.
+#[must_use]
+pub fn received_at(copy: &EventWith<impl Headers>) -> Millis {
+    let stated = header(copy, RECEIVED_AT_HEADER).and_then(|it| it.parse::<Timestamp>().ok());
+    stated.map_or(copy.accepted_at, |it| Millis(it.as_millisecond()))
 }
 
 fn hops(event: &EventWith<impl Headers>) -> u32 {

@@ -1,13 +1,19 @@
-//! Keeps `ordered` and `whenFull` in the text of a queue's spec, so that they outlast the queue's Ingestor.
+//! Keeps `ordered`, `whenFull` and `placement` in the text of a queue's spec, so that they outlast the queue's Ingestor.
 
 use std::ops::Not;
 
 use serde::{Deserialize, Serialize};
 
-use api::{decision::QueueSpec, ingestor::Forward};
+use api::{
+    decision::QueueSpec,
+    ingestor::{Forward, Placement},
+};
+
+/// Stands in [`StoredPolicy::regions`] for a `placement` that names none.
+const ALL_REGIONS: &str = "*";
 
 /// Earlier releases ignore these fields, and a spec with the defaults has the text that they write.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct StoredPolicy {
@@ -15,15 +21,30 @@ pub struct StoredPolicy {
     pub ordered: bool,
     #[serde(skip_serializing_if = "Not::not")]
     pub drops_oldest: bool,
+    /// The regions to which a recovery may move the queue's events. With `copies: 2`, they are there already.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub regions: Vec<String>,
 }
 
 impl StoredPolicy {
     #[must_use]
-    pub fn of(entry: &Forward) -> Self {
+    pub fn of(entry: &Forward, placement: Option<&Placement>) -> Self {
+        let regions = match placement.filter(|it| it.copies == 1) {
+            None => Vec::new(),
+            Some(placement) if placement.regions.is_empty() => vec![ALL_REGIONS.to_owned()],
+            Some(placement) => placement.regions.clone(),
+        };
         Self {
             ordered: entry.ordered,
             drops_oldest: entry.drops_oldest(),
+            regions,
         }
+    }
+
+    #[must_use]
+    pub fn allows(&self, region: &str) -> bool {
+        let mut regions = self.regions.iter();
+        regions.any(|it| it == region || it == ALL_REGIONS)
     }
 
     #[must_use]
@@ -57,8 +78,9 @@ mod tests {
         let policy = StoredPolicy {
             ordered: true,
             drops_oldest: false,
+            regions: vec!["eu".to_owned()],
         };
-        let ordered = plain.clone().with_policy(policy).unwrap();
+        let ordered = plain.clone().with_policy(policy.clone()).unwrap();
         assert_eq!(StoredPolicy::in_spec(&ordered.text), policy);
         assert_eq!(
             serde_json::from_str::<QueueSpec>(&ordered.text).unwrap(),

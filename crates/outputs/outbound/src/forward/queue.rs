@@ -34,7 +34,7 @@ use super::{EntryOrder, Shared, link::QueueLink, receiver::Receiver};
 use base::{Position, wait::sleep_until};
 use delivery::schedule::{Attempt, AttemptEnd, Limits, Schedule};
 use journal::facts::ForwardProblem;
-use ops::queue_requests::Inbox;
+use ops::queue_requests::{Inbox, QueueAction, QueueAnswer, QueueRequest};
 
 /// Wait after the journal has failed, or has had no room for a dead letter.
 const JOURNAL_RETRY: Duration = Duration::from_secs(5);
@@ -99,8 +99,22 @@ pub(super) async fn run(shared: Arc<Shared>, link: Arc<QueueLink>, stop: Cancell
     let mut inbox = queue.shared.gateway.requests.open(&queue.link.id);
     while !stop.is_cancelled() {
         let mut task = new_task(&queue);
-        stop.run_until_cancelled(task.run(&mut inbox)).await;
-        task.finish().await;
+        let pause = stop.run_until_cancelled(task.run(&mut inbox)).await;
+        let Some(Some(QueueRequest {
+            action: QueueAction::Pause { hurry, resume },
+            reply,
+            ..
+        })) = pause
+        else {
+            task.finish(async {}).await;
+            continue;
+        };
+        let hurried = stop.run_until_cancelled(hurry.cancelled());
+        task.finish(hurried.map(drop)).await;
+        drop(task);
+        // The caller may have stopped waiting.
+        drop(reply.send(QueueAnswer::default()));
+        stop.run_until_cancelled(resume.cancelled()).await;
     }
 }
 
@@ -153,7 +167,8 @@ impl QueueTask {
             || has_released_all && !matches!(self.routes.route, Route::Gone(_))
     }
 
-    async fn run(&mut self, inbox: &mut Inbox) {
+    /// Returns the request for a pause, if that has ended the task.
+    async fn run(&mut self, inbox: &mut Inbox) -> Option<QueueRequest> {
         let (link, clock) = (
             Arc::clone(&self.queue.link),
             Arc::clone(&self.queue.shared.gateway.clock),
@@ -194,7 +209,12 @@ impl QueueTask {
                 .map(|at| self.started_at + at);
             tokio::select! {
                 biased;
-                Some(request) = inbox.receive() => self.on_request(request),
+                Some(request) = inbox.receive() => {
+                    if matches!(request.action, QueueAction::Pause { .. }) {
+                        return Some(request);
+                    }
+                    self.on_request(request);
+                }
                 Some(step) = self.steps.next() => {
                     self.on_step(step);
                     // Taking all ended steps first lets the next events be read together.
@@ -207,10 +227,12 @@ impl QueueTask {
                 () = sleep_until(&*clock, wakeup) => {}
             }
         }
+        None
     }
 
-    /// Lets the requests under way end, and marks all that were sent, so that the next start doesn't repeat them.
-    async fn finish(&mut self) {
+    /// Lets the requests under way end, and marks all that were sent, so that the next start doesn't repeat them. They
+    /// are cut off [`STOP_GRACE`] after `hurried`.
+    async fn finish(&mut self, hurried: impl Future<Output = ()>) {
         // Events that are still being read aren't sent any more.
         self.routes.route = Route::Unread;
         self.admission.give_back(None);
@@ -229,7 +251,15 @@ impl QueueTask {
                 }
             }
         };
-        tokio::time::timeout(STOP_GRACE, ending).await.ok();
+        let is_late = async {
+            hurried.await;
+            tokio::time::sleep(STOP_GRACE).await;
+        };
+        tokio::select! {
+            biased;
+            () = ending => {}
+            () = is_late => {}
+        }
         self.commit_the_rest().await;
     }
 

@@ -10,6 +10,7 @@ use super::{
     send_result::SendResult,
 };
 use base::{Millis, Origin, PackedEvent, time::Clock};
+use decide::forward::received_at;
 use delivery::{
     attempts::AttemptLine,
     reply::{Reply, Withheld},
@@ -47,7 +48,7 @@ impl Receiver {
         let limit = http
             .expire_after()
             .filter(|_| copy.origin == Origin::Request);
-        limit.is_some_and(|limit| clock.now().since(copy.accepted_at) > limit)
+        limit.is_some_and(|limit| clock.now().since(received_at(copy)) > limit)
     }
 
     /// Returns the maximum number of events under way, and the time for which an overtaken event is retried.

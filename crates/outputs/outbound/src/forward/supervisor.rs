@@ -262,7 +262,7 @@ impl SupervisedQueue {
         link.backlog.store(tally.backlog, Relaxed);
         let policy = shared.gateway.policy_of(&link.id);
         // A cancelled event would otherwise count as failing until its next retry.
-        let removed = tally.filtered + tally.dead_lettered;
+        let removed = tally.filtered + tally.dead_lettered + tally.deduplicated;
         if std::mem::replace(&mut self.removed, removed) != removed {
             link.request(&link.must_forget_removed);
         }
@@ -311,7 +311,8 @@ fn forward_state(
     ForwardState {
         name: name.to_owned(),
         queued: tally.requests + tally.replays,
-        sent: tally.observed,
+        // Those that another journal has taken count as queued there.
+        sent: tally.observed + tally.deduplicated,
         dead_lettered: tally.dead_lettered,
         damaged: tally.damaged,
         dropped: tally.filtered,

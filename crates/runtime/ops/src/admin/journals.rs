@@ -43,10 +43,39 @@ pub struct StoreStatus {
     pub warnings: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub set_aside: Vec<SetAsideCache>,
-    /// Events that wait in the gateway's local journal. They are lost with its disk.
+    /// Events and unreplayed dead letters in the gateway's local journal. They are lost with its disk.
     pub local_waiting: u64,
     /// Every journal in the store, whoever serves it.
     pub journals: Vec<JournalStatus>,
+    /// The stores of other clusters. Each is missing for the first seconds after a start, until its state is known.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub external: Vec<ExternalStoreStatus>,
+}
+
+/// The store of another cluster, from which `zen-fabric recover` can move events.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ExternalStoreStatus {
+    pub name: String,
+    /// `Unusable`, `Live`, `Empty` or `Stopped`.
+    pub state: String,
+    /// Events that wait there, as the holders of its journals last reported.
+    pub waiting: u64,
+    /// Why it is unusable.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub problem: Option<String>,
+}
+
+impl ExternalStoreStatus {
+    #[must_use]
+    pub const fn new(name: String, state: String, waiting: u64, problem: Option<String>) -> Self {
+        Self {
+            name,
+            state,
+            waiting,
+            problem,
+        }
+    }
 }
 
 /// A cache on the gateway's volume that may be the only good copy of its journal. It stays until a person removes it.

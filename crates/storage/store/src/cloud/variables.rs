@@ -55,6 +55,10 @@ impl Variables {
         matches!(value.as_str(), "1" | "true" | "on" | "yes" | "y")
     }
 
+    pub(crate) fn set(&mut self, name: &str, value: String) {
+        self.unread.insert(name.to_owned(), value);
+    }
+
     pub(crate) fn set_default(&mut self, name: &str, value: String) {
         self.unread.entry(name.to_owned()).or_insert(value);
     }

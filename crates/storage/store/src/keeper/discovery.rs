@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::{
     context::Context,
-    format::{HEADS, JOINED, is_plain_name},
+    format::{HEADS, JOINED, journal_of_head},
     objects::Listed,
 };
 
@@ -76,10 +76,7 @@ impl Discovery {
 }
 
 fn journal_names(context: &Context, heads: &[Listed]) -> BTreeSet<String> {
-    let name = |head: &Listed| {
-        let name = head.name.strip_prefix(HEADS)?.strip_prefix('/')?;
-        is_plain_name(name).then(|| name.to_owned())
-    };
-    let with_head = heads.iter().filter_map(name);
+    let with_head = heads.iter().filter_map(|it| journal_of_head(&it.name));
+    let with_head = with_head.map(str::to_owned);
     with_head.chain(context.caches.journals()).collect()
 }

@@ -49,6 +49,8 @@ impl Shared {
                 settings.own_journal
             ));
         }
+        let ended = context.ended_incarnations().await;
+        self.ended_incarnations.get_or_init(|| ended);
         let mut discovery = Discovery::start(context).await;
         let (mut is_probed, mut lacks_head) = (false, false);
         loop {
@@ -62,7 +64,7 @@ impl Shared {
             }
             let may_act = !settings.is_retired && (round.is_complete || !is_starting);
             if may_act && !is_probed {
-                if let Err(refusal) = check_conditions(context).await {
+                if let Err(refusal) = check_conditions(&context.client, settings).await {
                     return refusal;
                 }
                 let (probing, stop) = (Arc::clone(context), context.leaving.clone());
@@ -278,7 +280,9 @@ impl Shared {
         else {
             return;
         };
-        let step = next_step(head, watch, role);
+        let ended = self.ended_incarnations.get();
+        let has_ended = ended.is_some_and(|it| it.contains(&head.incarnation));
+        let step = next_step(head, watch, role, has_ended);
         let (head, object) = (head.clone(), object.clone());
         if let Some(objection) = self.objection(name, &head) {
             return journal.note_problem(name, objection);

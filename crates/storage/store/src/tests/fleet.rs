@@ -65,7 +65,7 @@ pub(super) struct Pod {
 pub(super) struct Gateway {
     pub(super) link: Link,
     ledger: Arc<Mutex<Ledger>>,
-    tasks: Tasks,
+    pub(super) tasks: Tasks,
     pub(super) journals: Mutex<BTreeMap<String, Arc<RandomJournal>>>,
     pub(super) local_bytes: Mutex<u64>,
 }
@@ -89,22 +89,11 @@ impl Fleet {
         keys: &str,
         adjust: impl FnOnce(&mut Settings),
     ) -> Pod {
-        let gateway = Arc::new(Gateway {
-            link: Link::new(&self.store),
-            ledger: Arc::clone(&self.ledger),
-            tasks: Tasks::new(),
-            journals: Mutex::default(),
-            local_bytes: Mutex::default(),
-        });
+        let gateway = self.new_gateway();
         let mut settings = settings(name, gateway.link.bucket(keys));
         adjust(&mut settings);
-        let sizes = Sizes {
-            block_bytes: 256,
-            checkpoint_after: Duration::from_secs(7),
-            ..Sizes::default()
-        };
         let caches = Arc::new(caches);
-        let surroundings = (Arc::clone(&caches) as Arc<dyn Caches>, sizes);
+        let surroundings = (Arc::clone(&caches) as Arc<dyn Caches>, small_sizes());
         let (host, clock) = (
             Arc::new(Arc::clone(&gateway)),
             Arc::clone(&self.store.clock),
@@ -117,6 +106,16 @@ impl Fleet {
             gateway,
             caches,
         }
+    }
+
+    pub(super) fn new_gateway(&self) -> Arc<Gateway> {
+        Arc::new(Gateway {
+            link: Link::new(&self.store),
+            ledger: Arc::clone(&self.ledger),
+            tasks: Tasks::new(),
+            journals: Mutex::default(),
+            local_bytes: Mutex::default(),
+        })
     }
 
     /// Lets time pass. Returns the first rule that was broken.
@@ -135,6 +134,14 @@ impl Fleet {
     }
 }
 
+pub(super) fn small_sizes() -> Sizes {
+    Sizes {
+        block_bytes: 256,
+        checkpoint_after: Duration::from_secs(7),
+        ..Sizes::default()
+    }
+}
+
 pub(super) fn settings(name: &str, bucket: crate::Bucket) -> Settings {
     Settings {
         bucket,
@@ -145,6 +152,7 @@ pub(super) fn settings(name: &str, bucket: crate::Bucket) -> Settings {
         interval: Duration::from_millis(50),
         total_bytes: 1 << 20,
         is_retired: false,
+        lock_id: None,
     }
 }
 
@@ -182,12 +190,12 @@ impl Pod {
 }
 
 impl Gateway {
-    fn kill(&self) {
+    pub(super) fn kill(&self) {
         self.link.trouble.lock().is_dead = true;
         self.tasks.token().cancel();
     }
 
-    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
+    pub(super) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let (stop, store) = (self.tasks.token(), Arc::clone(&self.link.store));
         self.tasks.spawn("simulated", async move {
             let work = std::panic::AssertUnwindSafe(stop.run_until_cancelled(work));

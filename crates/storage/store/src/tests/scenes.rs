@@ -442,3 +442,27 @@ async fn a_journal_that_nobody_has_announced_is_found_within_a_minute() {
     fleet.run_for(80).await.unwrap();
     assert_eq!(first.state_of("g1"), Some(JournalState::Adopted));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_under_the_same_lock_takes_its_journals_at_once() {
+    let start = |fleet: &Fleet, caches, lock: Option<&str>| {
+        fleet.start_with("g0", caches, KEY, |it| it.lock_id = lock.map(str::to_owned))
+    };
+    for (before, after, is_quick) in [
+        (Some("boot-1"), Some("boot-1"), true),
+        (Some("boot-1"), Some("boot-2"), false),
+        (None, None, false),
+    ] {
+        let fleet = Fleet::new(1);
+        let (first, other) = (start(&fleet, empty(), before), fleet.start("g1", empty()));
+        write_for(&fleet, 10).await;
+        other.kill();
+        write_for(&fleet, 20).await;
+        first.kill();
+        let second = start(&fleet, first.caches.after_kill(), after);
+        fleet.run_for(4).await.unwrap();
+        assert_eq!([second.serves("g0"), second.serves("g1")], [is_quick; 2]);
+        fleet.run_for(25).await.unwrap();
+        assert!(second.serves("g0") && second.serves("g1"));
+    }
+}

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{
     Mistake, PLANTED,
+    external::Rescuer,
     fleet::{Fleet, MemoryCaches, Pod},
     network::Weather,
 };
@@ -233,6 +234,75 @@ impl History {
         self.fleet.run(store.millis(0, 14_000)).await
     }
 
+    /// Another cluster takes the journals only once they are silent, and hands them back when their gateways return.
+    async fn lost_region(&mut self) -> Verdict {
+        self.fleet.ledger.lock().is_busy = true;
+        let (rescuer, takeovers) = (Rescuer::start(&self.fleet, "us"), self.fleet.takeovers());
+        let refusal = rescuer
+            .recover(Duration::ZERO)
+            .await
+            .err()
+            .unwrap_or_default();
+        require(
+            self.fleet.takeovers() == takeovers && refusal.contains("still holds"),
+            "a live journal is taken",
+        )?;
+        self.pods.iter().for_each(Pod::kill);
+        rescuer.recover_in_background(Duration::from_mins(5));
+        self.fleet.run_for(25).await?;
+        require(
+            rescuer.gateway.journals.lock().len() == 3,
+            "a stopped fleet's journals aren't taken",
+        )?;
+        for index in 0..3 {
+            self.restart(index, self.pods[index].caches.after_power_cut());
+        }
+        self.fleet.run_for(15).await?;
+        let are_back = self
+            .pods
+            .iter()
+            .zip(NAMES)
+            .all(|(pod, own)| pod.serves(own));
+        require(are_back, "a returning fleet doesn't get its journals")?;
+        require(
+            rescuer.outcome.lock().is_some(),
+            "a recovery outlasts the return",
+        )?;
+        rescuer.gateway.kill();
+        Ok(())
+    }
+
+    /// Two other clusters recover, die and freeze, while the fleet is dead or cut off, and returns.
+    async fn troubled_recovery(&mut self) -> Verdict {
+        let store = std::sync::Arc::clone(&self.fleet.store);
+        let soon = || Some(store.clock.instant() + store.millis(1_000, 40_000));
+        for pod in &self.pods {
+            match store.below(3) {
+                0 => pod.gateway.link.trouble.lock().cut = soon(),
+                _ => pod.kill(),
+            }
+        }
+        let rescuers = ["us", "ap"].map(|cluster| Rescuer::start(&self.fleet, cluster));
+        for rescuer in &rescuers {
+            rescuer.recover_in_background(store.millis(0, 30_000));
+            self.fleet.run(store.millis(0, 12_000)).await?;
+        }
+        for _ in 0..4 {
+            let (rescuer, index) = (&rescuers[store.below(2) as usize], store.below(3) as usize);
+            match store.below(5) {
+                0 => rescuer.gateway.kill(),
+                1 => rescuer.gateway.link.trouble.lock().frozen = soon(),
+                2 if self.pods[index].is_dead() => {
+                    self.restart(index, self.pods[index].caches.after_power_cut())
+                }
+                _ => {}
+            }
+            self.fleet.run(store.millis(0, 10_000)).await?;
+        }
+        rescuers.iter().for_each(|it| it.gateway.kill());
+        Ok(())
+    }
+
     /// One gateway with an empty disk restores all journals, and the others get theirs back.
     async fn recovery(&mut self) -> Verdict {
         self.set_weather(|it| *it = Weather::default());
@@ -266,6 +336,8 @@ enum Plot {
     Faults,
     /// Throttling, commits that hang, and damage to the bucket.
     BadDay,
+    /// Other clusters take the journals of the stopped fleet.
+    Recoveries,
 }
 
 const fn plot_for(mistake: Mistake) -> Plot {
@@ -277,6 +349,7 @@ const fn plot_for(mistake: Mistake) -> Plot {
         | Mistake::NeverUploadsAgain
         | Mistake::TrimsWithoutInspection
         | Mistake::LaterEpochMeansNewer => Plot::BadDay,
+        Mistake::TakesRenewedExternalHead | Mistake::EncryptsExternalWithOwnKey => Plot::Recoveries,
         _ => Plot::Faults,
     }
 }
@@ -307,6 +380,15 @@ fn simulate(seed: u64, plot: Plot, mistake: Option<Mistake>) -> Result<(usize, u
                 history.hanging_commits().await?;
                 history.damage().await?;
             }
+            Plot::Recoveries => {
+                history.fleet.run_for(10).await?;
+                history.lost_region().await?;
+                history.set_weather(|it| (it.is_rough, it.losses) = (true, 3));
+                for _ in 0..6 {
+                    history.troubled_recovery().await?;
+                }
+                history.recovery().await?;
+            }
         }
         let ledger = history.fleet.ledger.lock();
         let acknowledged = ledger.acknowledged.values().map(Vec::len).sum();
@@ -328,6 +410,11 @@ fn no_acknowledged_entry_is_lost_or_forked() {
 fn a_bad_day_stops_no_adoption_and_costs_no_cache() {
     // These histories differ less from each other.
     simulate_seeds(Plot::BadDay, 8);
+}
+
+#[test]
+fn recoveries_by_other_clusters_lose_and_fork_nothing() {
+    simulate_seeds(Plot::Recoveries, 1);
 }
 
 fn simulate_seeds(plot: Plot, divisor: u64) {

@@ -15,7 +15,7 @@ impl QueueTask {
             };
             request.positions.get(&position).copied()
         };
-        if request.action == QueueAction::RetryNow {
+        if matches!(request.action, QueueAction::RetryNow) {
             self.schedule
                 .retry_now(now, |it| requested_position(it).is_some());
         }

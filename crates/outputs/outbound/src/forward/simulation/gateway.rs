@@ -185,7 +185,7 @@ impl Gateway {
         for (name, identity) in &*ingestors {
             for entry in entries_of(*name) {
                 let queue = CompiledQueue::new(identity.clone(), (&entry).into()).unwrap();
-                let queue = queue.with_policy(StoredPolicy::of(&entry)).unwrap();
+                let queue = queue.with_policy(StoredPolicy::of(&entry, None)).unwrap();
                 self.queues
                     .complete(wal.put_spec(&queue.id, queue.text.as_str().into()))
                     .unwrap();

@@ -308,6 +308,23 @@ impl ForwardQueues for WalForwardQueues {
         subscription.engine.defer(deferral, marking).boxed()
     }
 
+    fn mark_moved<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
+        let moved = |position: &Position| outcome(*position, OutcomeKind::Deduplicated, Vec::new());
+        let outcomes = positions.iter().map(moved).collect();
+        self.subscription
+            .commit_outcomes(queue.clone(), outcomes, Urgency::AtOnce)
+            .boxed()
+    }
+
+    fn is_awaited(&self, position: Position) -> bool {
+        let state = self.subscription.engine.state();
+        state.waiters.contains_key(&position.0)
+    }
+
     fn commit_deferred(&self) -> BoxFuture<'static, ()> {
         let engine = &self.subscription.engine;
         let commit = engine.end_deferral(&mut engine.state());

@@ -1,0 +1,175 @@
+//! Moves the oldest events of some queues into one queue of the gateway's stored journal, one batch at a time.
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use futures::future::try_join_all;
+
+use base::{
+    Event, Millis, Origin, Position, QueueId, SpecDigest, condition::Condition,
+    mistakes::is_planted,
+};
+use journal::{
+    AppendError, Journal as _, SubscriptionError,
+    forward::ForwardQueues,
+    wal::{COMMIT_SHARE_BYTES, Wal},
+};
+
+/// Limits of one batch, which is what an interruption repeats. A larger event moves alone.
+pub(crate) const MAX_EVENTS: usize = 256;
+pub(crate) const MAX_BYTES: u64 = COMMIT_SHARE_BYTES as u64;
+
+/// A journal from which events move.
+pub(crate) struct SourceJournal {
+    pub(crate) name: String,
+    pub(crate) wal: Arc<Wal>,
+    pub(crate) queues: Arc<dyn ForwardQueues>,
+    /// Holds while nobody else can send its events.
+    pub(crate) is_held: Condition,
+}
+
+impl SourceJournal {
+    pub(crate) fn new(name: String, wal: Arc<Wal>, is_held: Condition) -> Option<Arc<Self>> {
+        Some(Arc::new(Self {
+            name,
+            queues: wal.forward_queues()?,
+            wal,
+            is_held,
+        }))
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct SourceQueue {
+    pub(crate) journal: Arc<SourceJournal>,
+    pub(crate) id: QueueId,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("its Ingestor was deleted meanwhile")]
+    TargetDeleted,
+    #[error("this gateway's stored journal refuses them: {0}")]
+    Append(#[from] AppendError),
+    #[error("their journal has failed: {0}")]
+    Source(#[from] SubscriptionError),
+}
+
+/// The events that move next, in their order.
+pub(crate) struct Batch<'a>(Vec<(&'a SourceQueue, Position)>);
+
+/// Returns whether the Ingestor of a queue uses less than half of its share, which leaves the rest to its senders.
+pub(crate) fn has_share_left(own: &Wal, target: &QueueId) -> bool {
+    target.split_forward_queue().is_some_and(|(ingestor, _)| {
+        let share = own.share(&ingestor);
+        share.used < share.limit / 2
+    })
+}
+
+/// Returns a limit for a batch's bytes that keeps small shares and journals far from full.
+pub(crate) fn max_bytes(options: &journal::wal::Options) -> u64 {
+    MAX_BYTES
+        .min(options.share_bytes / 4)
+        .min(options.total_bytes / 16)
+}
+
+impl<'a> Batch<'a> {
+    /// Merges the oldest events of `sources` by their time of acceptance. Those for which a sender waits stay.
+    pub(crate) fn oldest(sources: &'a [SourceQueue], max_bytes: u64) -> Self {
+        let mut cursors: Vec<_> = sources.iter().map(|it| (it, None)).collect();
+        let (mut chosen, mut bytes) = (Vec::new(), 0);
+        while chosen.len() < MAX_EVENTS {
+            let heads = cursors.iter_mut().filter_map(|(source, after)| {
+                let (queues, id) = (&source.journal.queues, &source.id);
+                let copy = queues.oldest_after(id, *after)?;
+                Some((queues.accepted_at_after(id, *after)?, *source, copy, after))
+            });
+            let Some((_, source, copy, after)) = heads.min_by_key(|(at, ..)| *at) else {
+                break;
+            };
+            *after = Some(copy.position);
+            if source.journal.queues.is_awaited(copy.position) {
+                continue;
+            }
+            bytes += u64::from(copy.bytes);
+            if bytes > max_bytes && !chosen.is_empty() {
+                break;
+            }
+            chosen.push((source, copy.position));
+        }
+        Self(chosen)
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Moves the events, and returns their number. They get `accepted_at`, or else keep their own.
+    pub(crate) async fn move_to(
+        &self,
+        own: &Arc<Wal>,
+        target: &QueueId,
+        accepted_at: Option<Millis>,
+    ) -> Result<u64, Error> {
+        let spec = own.spec_in_force(target).ok_or(Error::TargetDeleted)?;
+        let (mut copies, mut taken) = (Vec::new(), Vec::new());
+        for run in self.0.chunk_by(|one, other| std::ptr::eq(one.0, other.0)) {
+            let Some((source, _)) = run.first() else {
+                continue;
+            };
+            let positions: Vec<_> = run.iter().map(|(_, position)| *position).collect();
+            let events = source.journal.queues.read(&source.id, &positions).await?;
+            for (position, event) in positions.into_iter().zip(events) {
+                if let Some(event) = event {
+                    copies.push(moved_copy(event, target, spec.digest, accepted_at));
+                    taken.push((*source, position));
+                }
+            }
+        }
+        let Some((last, others)) = copies.split_last() else {
+            return Ok(0);
+        };
+        if is_planted("MarksBeforeAppend") {
+            mark_moved(&taken).await?;
+        }
+        Arc::clone(own).append_group(others, last).await?;
+        mark_moved(&taken).await?;
+        Ok(taken.len() as u64)
+    }
+}
+
+/// Marks the events of all queues side by side, so that each journal needs one commit.
+async fn mark_moved(taken: &[(&SourceQueue, Position)]) -> Result<(), SubscriptionError> {
+    let mut by_source: Vec<(&SourceQueue, Vec<Position>)> = Vec::new();
+    for (source, position) in taken {
+        match by_source.iter_mut().find(|it| std::ptr::eq(it.0, *source)) {
+            Some((_, positions)) => positions.push(*position),
+            None => by_source.push((source, vec![*position])),
+        }
+    }
+    let marks = by_source
+        .iter()
+        .map(|(source, positions)| source.journal.queues.mark_moved(&source.id, positions));
+    try_join_all(marks).await.map(drop)
+}
+
+fn moved_copy(
+    mut event: Event,
+    target: &QueueId,
+    spec: SpecDigest,
+    accepted_at: Option<Millis>,
+) -> Event {
+    // A journal marks its own dead letter at that position as replayed.
+    if let Origin::Replay { letter } = &mut event.origin {
+        letter.record.position = Position(u64::MAX);
+    }
+    Event {
+        ingestor: target.clone(),
+        spec,
+        key: None,
+        accepted_at: accepted_at.unwrap_or(event.accepted_at),
+        ..event
+    }
+}

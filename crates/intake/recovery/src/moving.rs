@@ -1,0 +1,295 @@
+//! Makes the plan of one recovery, and carries it out. Its targets take turns, one batch each.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::future::try_join_all;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    Recovery,
+    batch::{self, Batch, SourceJournal, SourceQueue},
+    plan::{self, Planner, Queue, Stay},
+    sources::Sources,
+};
+use base::{LetterId, QueueId, SpecDigest};
+use journal::Journal as _;
+use ops::{
+    admin::events::replay_event,
+    recovery::{Progress, QueueProgress, Request, Source},
+};
+
+/// Time without a move after which a recovery ends.
+const MAX_STANDSTILL: Duration = Duration::from_mins(1);
+
+/// Pause after a round in which nothing could move.
+const BLOCKED_POLL: Duration = Duration::from_millis(200);
+
+pub(crate) const STORE_DOWN: &str =
+    "its own stored journal takes no events: the store is down, that journal is damaged, or --store-mode is drain. `zen-fabric check` says which";
+
+/// The queues of one Ingestor's name and one Destination that share their fate.
+struct Route {
+    ingestor: String,
+    destination: String,
+    /// The error says why the events stay.
+    target: Result<QueueId, String>,
+    sources: Vec<SourceQueue>,
+    dead_letters: VecDeque<(Arc<SourceJournal>, LetterId)>,
+    moved: u64,
+}
+
+/// A selected queue of one journal, with its dead letters.
+type Found = (Arc<SourceJournal>, Queue, VecDeque<LetterId>);
+
+pub(crate) struct Plan<'a> {
+    recovery: &'a Recovery,
+    request: &'a Request,
+    sources: &'a Sources,
+    journals: Vec<Arc<SourceJournal>>,
+    routes: Vec<Route>,
+    awaiting_observation: u64,
+    /// Sentences about queues whose owner is unknown.
+    unreadable: Vec<String>,
+}
+
+impl<'a> Plan<'a> {
+    pub(crate) async fn make(
+        recovery: &'a Recovery,
+        request: &'a Request,
+        sources: &'a Sources,
+    ) -> Result<Self, String> {
+        let mut plan = Self {
+            recovery,
+            request,
+            sources,
+            journals: sources.journals(),
+            routes: Vec::new(),
+            awaiting_observation: 0,
+            unreadable: Vec::new(),
+        };
+        let found = plan.find_queues().await;
+        let journals = plan.journals.iter();
+        let in_force: Vec<_> = journals.flat_map(|it| it.ingestors_in_force()).collect();
+        let with_events = || found.iter().map(|(_, queue, _)| &queue.ingestor);
+        for selector in &request.only {
+            let mut known = in_force.iter().chain(with_events());
+            if !known.any(|it| plan::selects(selector, it)) && sources.left_out().is_empty() {
+                return Err(format!("its journals know no {selector}: check --only"));
+            }
+        }
+        let own = recovery.gateway.own_journal().ok_or(STORE_DOWN)?;
+        if let Some(why) = own.facts.why_incomplete() {
+            return Err(why.to_owned());
+        }
+        let (targets, region) = (own.targets(), &recovery.settings.region);
+        let planner = Planner::new(request, region, &targets, &in_force, with_events());
+        plan.routes = routes(&found, request, &planner);
+        let awaiting = plan
+            .journals
+            .iter()
+            .flat_map(|it| it.awaiting_observation());
+        let selected = awaiting.filter(|(ingestor, _)| plan::is_selected(request, ingestor));
+        plan.awaiting_observation = selected.map(|(_, count)| count).sum();
+        Ok(plan)
+    }
+
+    /// Returns the queues that have events or dead letters, selected or not.
+    async fn find_queues(&mut self) -> Vec<Found> {
+        let mut found = Vec::new();
+        for journal in &self.journals {
+            let mut dead_letters = journal.dead_letters().await;
+            for (id, waiting) in journal.backlogs() {
+                let letters = dead_letters.remove(&id).unwrap_or_default();
+                if waiting == 0 && letters.is_empty() {
+                    continue;
+                }
+                match journal.queue(&id) {
+                    Some(queue) => found.push((Arc::clone(journal), queue, letters)),
+                    None => self.unreadable.push(format!(
+                        "journal {} doesn't say whose queue {id} is, so its {waiting} events stay",
+                        journal.name
+                    )),
+                }
+            }
+        }
+        found
+    }
+
+    /// Writes the current numbers into `progress`.
+    pub(crate) fn report(&self, progress: &mut Progress) {
+        progress.journals = self.journals.len();
+        progress.queues = self.routes.iter().map(Route::progress).collect();
+        progress.awaiting_observation = self.awaiting_observation;
+        progress.left_out = [self.sources.left_out(), self.unreadable.clone()].concat();
+    }
+
+    /// Moves events until none is left, or until `stop`. `report` gets the index and the numbers of a changed queue.
+    pub(crate) async fn carry_out(
+        &mut self,
+        stop: &CancellationToken,
+        report: impl Fn(usize, QueueProgress),
+    ) -> Result<(), String> {
+        let (clock, sources) = (&self.recovery.settings.clock, self.sources);
+        let mut moved_at = clock.instant();
+        let mut open: Vec<usize> = (0..self.routes.len()).collect();
+        loop {
+            let wants_letters = self.request.dead_letters;
+            open.retain(|index| {
+                (self.routes.get(*index)).is_some_and(|it| it.has_work(wants_letters))
+            });
+            if open.is_empty() {
+                return Ok(());
+            }
+            let (mut obstacle, mut has_moved) = (String::new(), false);
+            for index in &open {
+                if stop.is_cancelled() {
+                    return Ok(());
+                }
+                let _turn = sources.opened.batch_turn.lock().await;
+                let turn = timeout(MAX_STANDSTILL, self.take_turn(*index)).await;
+                match turn.unwrap_or_else(|_| Err("a write to a store hangs".to_owned())) {
+                    Ok(progress) => {
+                        (moved_at, has_moved) = (clock.instant(), true);
+                        report(*index, progress);
+                    }
+                    Err(why) => obstacle = why,
+                }
+                if clock.instant() >= moved_at + MAX_STANDSTILL {
+                    return Err(format!(
+                        "nothing has moved for a minute, because {obstacle}"
+                    ));
+                }
+            }
+            if !has_moved {
+                sleep(BLOCKED_POLL).await;
+            }
+        }
+    }
+
+    /// Moves one batch of a route, or retries some of its dead letters. The error says why that can't be done now.
+    async fn take_turn(&mut self, index: usize) -> Result<QueueProgress, String> {
+        let (recovery, settings) = (self.recovery, &self.recovery.settings);
+        let route = self.routes.get_mut(index).ok_or("the plan has changed")?;
+        let target = route.target.clone()?;
+        if let Some(journal) = self.journals.iter().find(|it| !it.is_held.holds()) {
+            return Err(format!(
+                "the lease of journal {} can't be renewed",
+                journal.name
+            ));
+        }
+        let own = recovery.gateway.own_journal().ok_or(STORE_DOWN)?.wal;
+        if recovery.gateway.used_bytes() >= settings.journal.total_bytes / 2 {
+            return Err("the gateway uses half of --journal-total-bytes. Repeat the command when its Destinations have taken more".to_owned());
+        }
+        if !batch::has_share_left(&own, &target) {
+            return Err(format!(
+                "{} uses half of its share of the journal. Repeat the command when its Destinations have taken more",
+                route.ingestor
+            ));
+        }
+        let (label, accepted_at) = match self.request.source {
+            // With the old time, a restored namespace would hide the event from its team.
+            Source::External(_) => ("external", Some(settings.clock.now())),
+            Source::Cache(_) => ("cache", None),
+        };
+        let batch = Batch::oldest(&route.sources, batch::max_bytes(&settings.journal));
+        if batch.is_empty() {
+            return route.retry_dead_letters().await.map(|()| route.progress());
+        }
+        match batch.move_to(&own, &target, accepted_at).await {
+            Ok(count) => {
+                route.moved += count;
+                recovery.moved.with_label_values(&[label]).inc_by(count);
+            }
+            Err(
+                error @ (batch::Error::TargetDeleted
+                | batch::Error::Append(journal::AppendError::TooLarge { .. })),
+            ) => route.target = Err(error.to_string()),
+            Err(error @ batch::Error::Append(_)) => return Err(error.to_string()),
+            // The batch may have been appended, so another attempt would repeat it.
+            Err(error @ batch::Error::Source(_)) => route.target = Err(error.to_string()),
+        }
+        Ok(route.progress())
+    }
+}
+
+fn routes(found: &[Found], request: &Request, planner: &Planner<'_>) -> Vec<Route> {
+    let mut routes = BTreeMap::<(String, &str, Result<QueueId, Stay>), Route>::new();
+    for (journal, queue, letters) in found {
+        if !plan::is_selected(request, &queue.ingestor) {
+            continue;
+        }
+        let ingestor = format!("{}/{}", queue.ingestor.namespace, queue.ingestor.name);
+        let key = (ingestor, &*queue.destination, planner.target_of(queue));
+        let route = routes
+            .entry(key)
+            .or_insert_with_key(|(ingestor, destination, target)| Route {
+                ingestor: ingestor.clone(),
+                destination: (*destination).to_owned(),
+                target: target.clone().map_err(|why| why.to_string()),
+                sources: Vec::new(),
+                dead_letters: VecDeque::new(),
+                moved: 0,
+            });
+        route.sources.push(SourceQueue {
+            journal: Arc::clone(journal),
+            id: queue.id.clone(),
+        });
+        let letters = letters.iter().map(|id| (Arc::clone(journal), *id));
+        route.dead_letters.extend(letters);
+    }
+    routes.into_values().collect()
+}
+
+impl Route {
+    fn waiting(&self) -> u64 {
+        let backlog = |it: &SourceQueue| it.journal.wal.tally(&it.id).backlog;
+        self.sources.iter().map(backlog).sum()
+    }
+
+    fn has_work(&self, wants_letters: bool) -> bool {
+        self.target.is_ok()
+            && (self.waiting() > 0 || wants_letters && !self.dead_letters.is_empty())
+    }
+
+    fn progress(&self) -> QueueProgress {
+        QueueProgress {
+            ingestor: self.ingestor.clone(),
+            destination: self.destination.clone(),
+            waiting: self.waiting(),
+            dead_letters: self.dead_letters.len() as u64,
+            moved: self.moved,
+            stay: self.target.clone().err(),
+        }
+    }
+
+    /// Queues one batch of dead letters again in their own journals, which note that durably.
+    async fn retry_dead_letters(&mut self) -> Result<(), String> {
+        let (mut replays, mut bytes, mut count) = (Vec::new(), 0, 0);
+        for (journal, id) in self.dead_letters.iter().take(batch::MAX_EVENTS) {
+            count += 1;
+            let letter = journal.wal.letter(*id).await;
+            let letter = letter.ok_or_else(|| {
+                format!("a dead letter of journal {} can't be read", journal.name)
+            })?;
+            let spec = journal.queues.spec(&letter.event.ingestor);
+            let spec = spec.map_or(letter.event.spec, |text| SpecDigest::of(&text));
+            bytes += letter.event.body.len() as u64;
+            if !letter.replayed {
+                replays.push(journal.wal.replay(replay_event(&letter, spec), false));
+            }
+            if bytes >= batch::MAX_BYTES {
+                break;
+            }
+        }
+        let retried = try_join_all(replays).await;
+        retried.map_err(|error| format!("a dead letter can't be retried: {error}"))?;
+        self.dead_letters.drain(..count);
+        Ok(())
+    }
+}

@@ -1,0 +1,145 @@
+//! Decides to which queue of this gateway each queue of a source moves, if to any. It does no I/O.
+//!
+//! Another cluster has other UIDs, so names are all that can match. These rules keep one team's events from another.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::decision::Identity;
+use base::QueueId;
+use decide::forward::StoredPolicy;
+use ops::recovery::{Request, Selector, Source};
+
+/// A forward queue, as the specs in its journal describe it.
+#[derive(Clone, Debug)]
+pub(crate) struct Queue {
+    pub(crate) id: QueueId,
+    pub(crate) ingestor: Identity,
+    pub(crate) destination: String,
+    /// That of the spec in force. Of a deleted Ingestor, those of all specs that may have been its last.
+    pub(crate) policies: Vec<StoredPolicy>,
+}
+
+impl Queue {
+    fn allows(&self, region: &str) -> bool {
+        !self.policies.is_empty() && self.policies.iter().all(|it| it.allows(region))
+    }
+
+    pub(crate) fn is_ordered(&self) -> bool {
+        self.policies.iter().any(|it| it.ordered)
+    }
+
+    /// Returns whether two journals of one cluster mean the same queue.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.id == other.id && self.ingestor.namespace_uid == other.ingestor.namespace_uid
+    }
+
+    fn names(&self) -> (&str, &str, &str) {
+        let Identity {
+            namespace, name, ..
+        } = &self.ingestor;
+        (namespace, name, &self.destination)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub(crate) enum Stay {
+    #[error("its namespace was deleted and created again")]
+    EarlierNamespace,
+    #[error("the journals disagree about which namespace has this name")]
+    SeveralNamespaces,
+    #[error("its namespace has no Ingestor left there; --only moves it")]
+    NotNamed,
+    #[error("no Ingestor of that name here names this Destination")]
+    NoTarget,
+    #[error("its Ingestor was deleted, or no longer names this Destination")]
+    Deleted,
+    #[error("its placement doesn't allow {0}")]
+    PlacementThere(String),
+    #[error("its placement in this cluster doesn't allow {0}")]
+    PlacementHere(String),
+}
+
+pub(crate) struct Planner<'a> {
+    request: &'a Request,
+    region: &'a str,
+    targets: BTreeMap<(&'a str, &'a str, &'a str), &'a Queue>,
+    /// The UIDs under each namespace's name: in the source's specs in force, and in its queues that aren't empty.
+    in_force: BTreeMap<&'a str, BTreeSet<&'a str>>,
+    with_events: BTreeMap<&'a str, BTreeSet<&'a str>>,
+}
+
+fn uids_by_namespace<'a>(
+    ingestors: impl IntoIterator<Item = &'a Identity>,
+) -> BTreeMap<&'a str, BTreeSet<&'a str>> {
+    let mut uids = BTreeMap::<_, BTreeSet<_>>::new();
+    for ingestor in ingestors {
+        let of_name = uids.entry(ingestor.namespace.as_str()).or_default();
+        of_name.insert(ingestor.namespace_uid.as_str());
+    }
+    uids
+}
+
+pub(crate) fn selects(selector: &Selector, ingestor: &Identity) -> bool {
+    selector.namespace == ingestor.namespace
+        && (selector.ingestor.as_ref()).is_none_or(|name| *name == ingestor.name)
+}
+
+pub(crate) fn is_selected(request: &Request, ingestor: &Identity) -> bool {
+    request.only.is_empty() || request.only.iter().any(|it| selects(it, ingestor))
+}
+
+impl<'a> Planner<'a> {
+    /// `in_force` has the source's Ingestors that weren't deleted, and `with_events` those of its non-empty queues.
+    pub(crate) fn new(
+        request: &'a Request,
+        region: &'a str,
+        targets: &'a [Queue],
+        in_force: impl IntoIterator<Item = &'a Identity>,
+        with_events: impl IntoIterator<Item = &'a Identity>,
+    ) -> Self {
+        Self {
+            request,
+            region,
+            targets: targets.iter().map(|it| (it.names(), it)).collect(),
+            in_force: uids_by_namespace(in_force),
+            with_events: uids_by_namespace(with_events),
+        }
+    }
+
+    /// Returns the queue to which a selected one moves.
+    pub(crate) fn target_of(&self, queue: &Queue) -> Result<QueueId, Stay> {
+        let target = self.targets.get(&queue.names());
+        if matches!(self.request.source, Source::Cache(_)) {
+            let same = target.filter(|it| it.is_same(queue));
+            return same.map(|it| it.id.clone()).ok_or(Stay::Deleted);
+        }
+        self.check_namespace(&queue.ingestor)?;
+        let target = target.ok_or(Stay::NoTarget)?;
+        if !self.request.ignore_placement {
+            if !queue.allows(self.region) {
+                return Err(Stay::PlacementThere(self.region.to_owned()));
+            }
+            if !target.allows(self.region) {
+                return Err(Stay::PlacementHere(self.region.to_owned()));
+            }
+        }
+        Ok(target.id.clone())
+    }
+
+    fn check_namespace(&self, ingestor: &Identity) -> Result<(), Stay> {
+        let (name, uid) = (&*ingestor.namespace, &*ingestor.namespace_uid);
+        match self.in_force.get(name) {
+            Some(uids) if !uids.contains(uid) => Err(Stay::EarlierNamespace),
+            Some(uids) if uids.len() > 1 => Err(Stay::SeveralNamespaces),
+            Some(_) => Ok(()),
+            None if self.with_events.get(name).is_some_and(|it| it.len() > 1) => {
+                Err(Stay::SeveralNamespaces)
+            }
+            None if self.request.only.is_empty() => Err(Stay::NotNamed),
+            None => Ok(()),
+        }
+    }
+}

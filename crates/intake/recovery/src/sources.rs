@@ -1,0 +1,208 @@
+//! Opens the journals of an external store, or a cache that was set aside, as bare journals: nothing serves them.
+
+use std::{sync::Arc, time::Duration};
+
+use futures::{FutureExt as _, future::BoxFuture};
+use parking_lot::Mutex;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use crate::{Recovery, batch::SourceJournal};
+use base::{condition::Condition, disk::Disk, disk::RealDisk, text::error_chain};
+use journal::{
+    Journal as _,
+    wal::{self, Wal},
+};
+use store::{HeldJournal, Host, RunningJournal, Takeover, Usage};
+
+/// Time for which the end of a recovery waits for the open batch, which would otherwise be repeated.
+pub(crate) const BATCH_GRACE: Duration = Duration::from_secs(2);
+
+/// Beyond any disk, and far from an overflow.
+const NO_LIMIT: u64 = 1 << 50;
+
+/// The journals that one recovery has opened. It must end with [`Sources::release`].
+pub(crate) struct Sources {
+    pub(crate) opened: Arc<Opened>,
+    /// `None`: the source is a cache, or nothing was taken yet.
+    takeover: Option<Takeover>,
+}
+
+pub(crate) struct Opened {
+    recovery: Arc<Recovery>,
+    journals: Mutex<Vec<Arc<SourceJournal>>>,
+    /// Held while a batch moves.
+    pub(crate) batch_turn: tokio::sync::Mutex<()>,
+}
+
+impl Sources {
+    pub(crate) fn new(recovery: Arc<Recovery>) -> Self {
+        let opened = Arc::new(Opened {
+            recovery,
+            journals: Mutex::default(),
+            batch_turn: tokio::sync::Mutex::default(),
+        });
+        Self {
+            opened,
+            takeover: None,
+        }
+    }
+
+    /// Calls `has_stopped` before the first head is taken.
+    pub(crate) async fn open_external(
+        &mut self,
+        name: &str,
+        has_stopped: impl FnOnce(),
+    ) -> Result<(), String> {
+        let store = self.opened.recovery.external.find(name)?;
+        let stopped = store.wait_until_stopped().await?;
+        has_stopped();
+        let host = Arc::new(ExternalHost(Arc::clone(&self.opened)));
+        let takeover = self.takeover.insert(store.prepare_takeover(stopped, host));
+        takeover.open_all().await
+    }
+
+    pub(crate) async fn open_cache(&self, name: &str) -> Result<(), String> {
+        let set_aside = &self.opened.recovery.settings.set_aside_dir;
+        let mut caches = std::fs::read_dir(set_aside).into_iter().flatten().flatten();
+        let cache = caches.find(|it| it.file_name() == name);
+        let cache =
+            cache.ok_or("it has no such cache: `zen-fabric check` names those of each gateway")?;
+        let disk = RealDisk::open(&cache.path().join("journal"));
+        let disk = Arc::new(disk.map_err(|error| error_chain(&error))?);
+        let opening = self
+            .opened
+            .open(name.to_owned(), disk, Condition::default());
+        opening.await.map(drop)
+    }
+
+    /// Returns the open journals, by name.
+    pub(crate) fn journals(&self) -> Vec<Arc<SourceJournal>> {
+        let mut journals = self.opened.journals.lock().clone();
+        journals.sort_by(|one, other| one.name.cmp(&other.name));
+        journals
+    }
+
+    pub(crate) fn left_out(&self) -> Vec<String> {
+        let mut sentences: Vec<_> = self
+            .takeover
+            .iter()
+            .flat_map(Takeover::left_out)
+            .cloned()
+            .collect();
+        for journal in self.journals() {
+            if let count @ 1.. = journal.wal.stats().damaged {
+                let name = &journal.name;
+                sentences.push(format!(
+                    "journal {name} has {count} damaged events, which are lost"
+                ));
+            }
+        }
+        sentences
+    }
+
+    /// Waits until one of the journals is lost, and says why.
+    pub(crate) async fn wait_for_loss(&self) -> String {
+        match &self.takeover {
+            Some(takeover) => takeover.wait_for_loss().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    pub(crate) async fn release(self) {
+        let journals = std::mem::take(&mut *self.opened.journals.lock());
+        match self.takeover {
+            Some(takeover) => takeover.release().await,
+            None => {
+                for journal in journals {
+                    journal.wal.close().await;
+                }
+            }
+        }
+    }
+}
+
+impl Opened {
+    /// Opens a journal with limits that expire and evict nothing: its own cluster may have larger ones than this.
+    async fn open(
+        &self,
+        name: String,
+        disk: Arc<dyn Disk>,
+        is_held: Condition,
+    ) -> Result<Arc<SourceJournal>, String> {
+        let settings = &self.recovery.settings;
+        let options = wal::Options {
+            total_bytes: NO_LIMIT,
+            share_bytes: NO_LIMIT,
+            letter_bytes: NO_LIMIT / 2,
+            letter_age: Duration::from_millis(NO_LIMIT),
+            record_bytes: 64 << 20,
+            keys: 1 << 26,
+            keys_per_ingestor: 1 << 26,
+            cache_bytes: 0,
+            ..settings.journal.clone()
+        };
+        let clock = Arc::clone(&settings.clock);
+        let opening = tokio::task::spawn_blocking(move || Wal::open_disk(disk, options, clock));
+        let opened = opening.await.map_err(|panicked| panicked.to_string())?;
+        let wal = opened.map_err(|error| error_chain(&error))?;
+        wal.share_reads(&settings.local.wal);
+        let journal = SourceJournal::new(name, wal, is_held).ok_or("it has no queues")?;
+        self.journals.lock().push(Arc::clone(&journal));
+        Ok(journal)
+    }
+}
+
+struct ExternalHost(Arc<Opened>);
+
+struct ExternalJournal {
+    journal: Arc<SourceJournal>,
+    opened: Arc<Opened>,
+    closing: CancellationToken,
+}
+
+impl Host for ExternalHost {
+    fn open(&self, held: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn RunningJournal>, String>> {
+        async move {
+            let closing = CancellationToken::new();
+            let (lease, is_closing) = (held.lease, closing.clone());
+            let is_held = Condition::new(move || lease.is_valid() && !is_closing.is_cancelled());
+            let running = ExternalJournal {
+                journal: self.0.open(held.name, held.journal_disk, is_held).await?,
+                opened: Arc::clone(&self.0),
+                closing,
+            };
+            Ok(Arc::new(running) as Arc<dyn RunningJournal>)
+        }
+        .boxed()
+    }
+
+    fn local_bytes(&self) -> u64 {
+        0
+    }
+}
+
+impl RunningJournal for ExternalJournal {
+    /// Counts only what a recovery can move, so that the store is `Empty` after one.
+    fn usage(&self) -> Usage {
+        Usage {
+            waiting: self.journal.backlogs().map(|(_, count)| count).sum(),
+            bytes: self.journal.wal.live_bytes(),
+        }
+    }
+
+    fn failed(&self) -> BoxFuture<'_, String> {
+        let broken = self.journal.wal.broken().cancelled_owned();
+        let describe = |()| "its writer panicked; the log says where".to_owned();
+        broken.map(describe).boxed()
+    }
+
+    fn close(&self) -> BoxFuture<'_, ()> {
+        async {
+            self.closing.cancel();
+            drop(timeout(BATCH_GRACE, self.opened.batch_turn.lock()).await);
+            self.journal.wal.close().await;
+        }
+        .boxed()
+    }
+}
