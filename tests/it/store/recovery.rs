@@ -48,7 +48,8 @@ async fn a_lost_regions_events_join_the_live_queue_in_order_and_its_return_repea
     let stores = "--external-store=eu=s3://zen/eu --external-store=us=s3://zen/us";
     us.change::<Ingestor>(PLAIN, json!({ "placement": { "regions": ["eu", "us"] } }))
         .await;
-    eu.start_gateways(&[0, 1], "--region=eu --history-bytes=64MiB").await;
+    eu.start_gateways(&[0, 1], "--region=eu --history-bytes=64MiB")
+        .await;
     us.start_gateways(&[0], &format!("--region=us {stores}"))
         .await;
     let (lost, unplaced) = (
@@ -88,7 +89,8 @@ async fn a_lost_regions_events_join_the_live_queue_in_order_and_its_return_repea
         .await;
 
     eu.service.come_back();
-    eu.start_gateways(&[0, 1], "--region=eu --history-bytes=64MiB").await;
+    eu.start_gateways(&[0, 1], "--region=eu --history-bytes=64MiB")
+        .await;
     eu.service.until_it_has(&unplaced).await;
     eu.until_counts(ORDERED, (12, 12, 0)).await;
     assert_eq!(

@@ -29,8 +29,7 @@ const MAX_STANDSTILL: Duration = Duration::from_mins(1);
 /// Pause after a round in which nothing could move.
 const BLOCKED_POLL: Duration = Duration::from_millis(200);
 
-pub(crate) const STORE_DOWN: &str =
-    "its own stored journal takes no events: the store is down, that journal is damaged, or --store-mode is drain. `zen-fabric check` says which";
+pub(crate) const STORE_DOWN: &str = "its own stored journal takes no events: the store is down, that journal is damaged, or --store-mode is drain. `zen-fabric check` says which";
 
 /// The queues of one Ingestor's name and one Destination that share their fate.
 struct Route {
