@@ -562,7 +562,11 @@ fn query(expression: &str, series: &[&str]) -> Value {
 
 /// Returns the Prometheus rule groups of the chart.
 fn rules() -> Value {
-    let mut all = objects(&render(&["--set=monitoring.rules.enabled=true"]));
+    let mut all = objects(&render(&[
+        "--set=monitoring.rules.enabled=true",
+        super::store::STORE,
+        super::store::AUTOSCALING,
+    ]));
     all.retain(|object| object["kind"] == "PrometheusRule");
     all[0]["spec"].take()
 }

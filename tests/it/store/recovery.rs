@@ -66,7 +66,7 @@ async fn a_lost_regions_events_join_the_live_queue_in_order_and_its_return_repea
         .fails(1, "still holds journal gateway-");
     us.run(0, "recover us --yes")
         .await
-        .fails(1, "no external store of that name, but eu.");
+        .fails(1, "no external store of that name, only: eu.");
     assert_eq!(eu.gateways[0].until_available().await, epoch);
 
     eu.gateways.iter_mut().for_each(|it| it.destroy());
@@ -188,4 +188,27 @@ async fn a_replacement_gets_waiting_events_and_on_request_dead_letters_but_never
     );
     assert_eq!(new.service.requests(), 4);
     assert!(!new.gateways[0].data.join("external/gateway-0").exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs SeaweedFS: make test-all"]
+async fn an_entry_that_drops_its_oldest_events_drops_none_for_a_move() {
+    let (mut eu, mut us) = tokio::join!(
+        Fleet::without_gateways("lossless", 1),
+        Fleet::without_gateways("lossy", 1)
+    );
+    let entry = json!({ "name": "service", "whenFull": "DropOldest" });
+    let webhook = json!({ "maxBodyBytes": 1_024 });
+    let spec = json!({ "source": { "webhook": webhook }, "output": { "destinations": [entry] } });
+    us.change::<Ingestor>(PLAIN, spec).await;
+    eu.service.go_down();
+    eu.start_gateways(&[0], "").await;
+    let flags =
+        "--external-store=eu=s3://zen/lossless --journal-share-bytes=64KiB --max-body-bytes=1KiB";
+    us.start_gateways(&[0], flags).await;
+    let waiting = eu.send(PLAIN, &[0], 300).await;
+    eu.gateways[0].destroy();
+    let recovered = us.run(0, "recover eu --yes --ignore-placement").await;
+    recovered.prints(0, "moved 300 events");
+    us.service.until_it_has(&waiting).await;
 }

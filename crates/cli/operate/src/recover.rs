@@ -208,7 +208,7 @@ impl Args {
         if reasons.any(|why| why.contains("placement")) {
             writeln!(
                 streams.err,
-                "note: a queue moves if spec.placement lists this region in both clusters, without `copies: 2`. --ignore-placement moves the others too"
+                "note: a queue moves if spec.placement lists this region in both clusters, without `copies: 2`. --ignore-placement moves the others too, also those without a placement, and a replacement cluster needs it"
             )?;
         }
         Ok(())
@@ -267,6 +267,15 @@ impl Args {
             streams.out,
             "moved {moved} from {source}. What remains there{scope}: {rest}"
         )?;
+        if dead_letters > 0 && !self.dead_letters {
+            writeln!(streams.err, "note: --dead-letters moves dead letters too")?;
+        }
+        if matches!(source, Source::External(_)) && !self.dry_run {
+            writeln!(
+                streams.err,
+                "note: this counts only the store. What the gateways of {source} accepted while that was down may be only on their volumes"
+            )?;
+        }
         Ok(())
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 
+use crate::GatewayJournal;
 use base::{
     Event, Millis, Origin, Position, QueueId, SpecDigest, condition::Condition,
     mistakes::is_planted,
@@ -58,7 +59,10 @@ pub(crate) enum Error {
 }
 
 /// The events that move next, in their order.
-pub(crate) struct Batch<'a>(Vec<(&'a SourceQueue, Position)>);
+pub(crate) struct Batch<'a> {
+    events: Vec<(&'a SourceQueue, Position)>,
+    bytes: u64,
+}
 
 /// Returns whether the Ingestor of a queue uses less than half of its share, which leaves the rest to its senders.
 pub(crate) fn has_share_left(own: &Wal, target: &QueueId) -> bool {
@@ -69,13 +73,30 @@ pub(crate) fn has_share_left(own: &Wal, target: &QueueId) -> bool {
 }
 
 /// Returns a limit for a batch's bytes that keeps small shares and journals far from full.
-pub(crate) fn max_bytes(options: &journal::wal::Options) -> u64 {
+fn max_bytes(options: &journal::wal::Options) -> u64 {
     MAX_BYTES
         .min(options.share_bytes / 4)
         .min(options.total_bytes / 16)
 }
 
 impl<'a> Batch<'a> {
+    /// Returns the next batch for a queue of `own`. `None`: that has `whenFull: DropOldest`, and might drop events for it.
+    pub(crate) fn next(
+        sources: &'a [SourceQueue],
+        own: &GatewayJournal,
+        target: &QueueId,
+        options: &journal::wal::Options,
+    ) -> Option<Self> {
+        let Some(parts) = own.dropping_entries_beside(target) else {
+            return Some(Self::oldest(sources, max_bytes(options)));
+        };
+        // Such queues share half of the Ingestor's share, and get less beside other data.
+        let safe_bytes = options.share_bytes / 8 / parts;
+        let batch = Self::oldest(sources, max_bytes(options).min(safe_bytes / 2));
+        let waiting_bytes = own.wal.tally(target).backlog_bytes;
+        (waiting_bytes == 0 || waiting_bytes + batch.bytes <= safe_bytes).then_some(batch)
+    }
+
     /// Merges the oldest events of `sources` by their time of acceptance. Those for which a sender waits stay.
     pub(crate) fn oldest(sources: &'a [SourceQueue], max_bytes: u64) -> Self {
         let mut cursors: Vec<_> = sources.iter().map(|it| (it, None)).collect();
@@ -93,17 +114,20 @@ impl<'a> Batch<'a> {
             if source.journal.queues.is_awaited(copy.position) {
                 continue;
             }
-            bytes += u64::from(copy.bytes);
-            if bytes > max_bytes && !chosen.is_empty() {
+            if bytes + u64::from(copy.bytes) > max_bytes && !chosen.is_empty() {
                 break;
             }
+            bytes += u64::from(copy.bytes);
             chosen.push((source, copy.position));
         }
-        Self(chosen)
+        Self {
+            events: chosen,
+            bytes,
+        }
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.events.is_empty()
     }
 
     /// Moves the events, and returns their number. They get `accepted_at`, or else keep their own.
@@ -115,7 +139,10 @@ impl<'a> Batch<'a> {
     ) -> Result<u64, Error> {
         let spec = own.spec_in_force(target).ok_or(Error::TargetDeleted)?;
         let (mut copies, mut taken) = (Vec::new(), Vec::new());
-        for run in self.0.chunk_by(|one, other| std::ptr::eq(one.0, other.0)) {
+        for run in self
+            .events
+            .chunk_by(|one, other| std::ptr::eq(one.0, other.0))
+        {
             let Some((source, _)) = run.first() else {
                 continue;
             };

@@ -62,13 +62,12 @@ impl ExternalStores {
         let stores = self.by_name.get().ok_or("it is still starting")?;
         let unknown = || {
             let names: Vec<_> = stores.keys().map(String::as_str).collect();
-            let known = if names.is_empty() {
-                "none".to_owned()
-            } else {
-                names.join(", ")
-            };
+            if names.is_empty() {
+                return "it has no external stores: run this in the cluster that gets the events, and add the store to gateway.externalStores of the chart there, or by --external-store".to_owned();
+            }
+            let known = names.join(", ");
             format!(
-                "it has no external store of that name, but {known}. Add it to gateway.externalStores of the chart, or by --external-store. An entry for the gateway's own store is ignored"
+                "it has no external store of that name, only: {known}. Add it to gateway.externalStores of the chart, or by --external-store. An entry for the gateway's own store is ignored"
             )
         };
         stores.get(name).map(|it| &**it).ok_or_else(unknown)

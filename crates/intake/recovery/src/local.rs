@@ -127,7 +127,7 @@ impl Recovery {
             let has_room =
                 turns.stopping.is_cancelled() || batch::has_share_left(&own.wal, &queue.id);
             let batch =
-                has_room.then(|| Batch::oldest(sources, batch::max_bytes(&self.settings.journal)));
+                Batch::next(sources, own, &queue.id, &self.settings.journal).filter(|_| has_room);
             batch.filter(|it| !it.is_empty())
         };
         let Some(history) = next_batch().and(self.settings.local.history.as_ref()) else {

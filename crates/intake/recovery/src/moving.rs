@@ -86,7 +86,9 @@ impl<'a> Plan<'a> {
             return Err(why.to_owned());
         }
         let (targets, region) = (own.targets(), &recovery.settings.region);
-        let planner = Planner::new(request, region, &targets, &in_force, with_events());
+        let owners = plan.journals.iter().flat_map(|it| it.owners_of_queues());
+        let owners: Vec<_> = owners.collect();
+        let planner = Planner::new(request, region, &targets, &in_force, &owners);
         plan.routes = routes(&found, request, &planner);
         let awaiting = plan
             .journals
@@ -181,11 +183,18 @@ impl<'a> Plan<'a> {
                 journal.name
             ));
         }
-        let own = recovery.gateway.own_journal().ok_or(STORE_DOWN)?.wal;
+        let own = recovery.gateway.own_journal().ok_or(STORE_DOWN)?;
+        // The question may have stood open for long.
+        if let Some(why) =
+            plan::changed_target(self.request, &settings.region, own.target(&target).as_ref())
+        {
+            route.target = Err(why.to_string());
+            return Ok(route.progress());
+        }
         if recovery.gateway.used_bytes() >= settings.journal.total_bytes / 2 {
             return Err("the gateway uses half of --journal-total-bytes. Repeat the command when its Destinations have taken more".to_owned());
         }
-        if !batch::has_share_left(&own, &target) {
+        if !batch::has_share_left(&own.wal, &target) {
             return Err(format!(
                 "{} uses half of its share of the journal. Repeat the command when its Destinations have taken more",
                 route.ingestor
@@ -196,11 +205,14 @@ impl<'a> Plan<'a> {
             Source::External(_) => ("external", Some(settings.clock.now())),
             Source::Cache(_) => ("cache", None),
         };
-        let batch = Batch::oldest(&route.sources, batch::max_bytes(&settings.journal));
+        let batch = Batch::next(&route.sources, &own, &target, &settings.journal).ok_or_else(|| {
+            let (ingestor, destination) = (&route.ingestor, &route.destination);
+            format!("{ingestor} has whenFull: DropOldest for {destination}, and would drop events. Repeat the command when that has taken more")
+        })?;
         if batch.is_empty() {
             return route.retry_dead_letters().await.map(|()| route.progress());
         }
-        match batch.move_to(&own, &target, accepted_at).await {
+        match batch.move_to(&own.wal, &target, accepted_at).await {
             Ok(count) => {
                 route.moved += count;
                 recovery.moved.with_label_values(&[label]).inc_by(count);

@@ -50,7 +50,9 @@ pub(crate) enum Stay {
     EarlierNamespace,
     #[error("the journals disagree about which namespace has this name")]
     SeveralNamespaces,
-    #[error("its namespace has no Ingestor left there; --only moves it")]
+    #[error(
+        "its namespace has no Ingestor left there; --only moves it, if the name still means the same team"
+    )]
     NotNamed,
     #[error("no Ingestor of that name here names this Destination")]
     NoTarget,
@@ -66,9 +68,9 @@ pub(crate) struct Planner<'a> {
     request: &'a Request,
     region: &'a str,
     targets: BTreeMap<(&'a str, &'a str, &'a str), &'a Queue>,
-    /// The UIDs under each namespace's name: in the source's specs in force, and in its queues that aren't empty.
+    /// The UIDs under each namespace's name: in the source's specs in force, and in those of all its queues.
     in_force: BTreeMap<&'a str, BTreeSet<&'a str>>,
-    with_events: BTreeMap<&'a str, BTreeSet<&'a str>>,
+    with_queues: BTreeMap<&'a str, BTreeSet<&'a str>>,
 }
 
 fn uids_by_namespace<'a>(
@@ -91,21 +93,35 @@ pub(crate) fn is_selected(request: &Request, ingestor: &Identity) -> bool {
     request.only.is_empty() || request.only.iter().any(|it| selects(it, ingestor))
 }
 
+/// Returns why a queue that the plan has chosen may get no more events. `target` is `None` if no Ingestor names it.
+pub(crate) fn changed_target(
+    request: &Request,
+    region: &str,
+    target: Option<&Queue>,
+) -> Option<Stay> {
+    let Some(target) = target else {
+        return Some(Stay::Deleted);
+    };
+    let needs_placement =
+        matches!(request.source, Source::External(_)) && !request.ignore_placement;
+    (needs_placement && !target.allows(region)).then(|| Stay::PlacementHere(region.to_owned()))
+}
+
 impl<'a> Planner<'a> {
-    /// `in_force` has the source's Ingestors that weren't deleted, and `with_events` those of its non-empty queues.
+    /// `in_force` has the source's Ingestors that weren't deleted, and `with_queues` those of all its queues.
     pub(crate) fn new(
         request: &'a Request,
         region: &'a str,
         targets: &'a [Queue],
         in_force: impl IntoIterator<Item = &'a Identity>,
-        with_events: impl IntoIterator<Item = &'a Identity>,
+        with_queues: impl IntoIterator<Item = &'a Identity>,
     ) -> Self {
         Self {
             request,
             region,
             targets: targets.iter().map(|it| (it.names(), it)).collect(),
             in_force: uids_by_namespace(in_force),
-            with_events: uids_by_namespace(with_events),
+            with_queues: uids_by_namespace(with_queues),
         }
     }
 
@@ -135,7 +151,7 @@ impl<'a> Planner<'a> {
             Some(uids) if !uids.contains(uid) => Err(Stay::EarlierNamespace),
             Some(uids) if uids.len() > 1 => Err(Stay::SeveralNamespaces),
             Some(_) => Ok(()),
-            None if self.with_events.get(name).is_some_and(|it| it.len() > 1) => {
+            None if self.with_queues.get(name).is_some_and(|it| it.len() > 1) => {
                 Err(Stay::SeveralNamespaces)
             }
             None if self.request.only.is_empty() => Err(Stay::NotNamed),

@@ -35,6 +35,16 @@ impl GatewayJournal {
         parse_queue(id, &[self.wal.spec_in_force(id)?.text])
     }
 
+    /// Returns the number of an Ingestor's entries with `DropOldest`. `None`: that of `queue` isn't one.
+    pub(crate) fn dropping_entries_beside(&self, queue: &QueueId) -> Option<u64> {
+        let (ingestor, destination) = queue.split_forward_queue()?;
+        let state = self.facts.facts(&ingestor)?;
+        let dropping = || state.entries().filter(|it| it.drops_oldest);
+        dropping()
+            .any(|it| it.name == destination)
+            .then(|| dropping().count() as u64)
+    }
+
     pub(crate) fn targets(&self) -> Vec<Queue> {
         let mut ids = Vec::new();
         for (ingestor, state) in self.facts.all() {
@@ -65,6 +75,12 @@ impl SourceJournal {
         let uids = self.wal.tallies().into_iter();
         let specs = uids.filter_map(|(uid, _)| self.wal.spec_in_force(&uid));
         specs.filter_map(|it| Identity::in_spec(&it.text)).collect()
+    }
+
+    /// Returns the owners of all queues of which the journal has a spec, also of empty ones.
+    pub(crate) fn owners_of_queues(&self) -> Vec<Identity> {
+        let queues = self.backlogs().filter_map(|(id, _)| self.queue(&id));
+        queues.map(|it| it.ingestor).collect()
     }
 
     /// Returns the Ingestors with events that await their Observation, each with their number.

@@ -298,7 +298,7 @@ fn held_by(journal: &str, head: &Head) -> String {
         );
     }
     format!(
-        "its gateway {holder} still holds journal {journal}: stop that cluster's gateways, or revoke their access to the bucket"
+        "its gateway {holder} still holds journal {journal}: stop that cluster's gateways. If you can't, take its senders away, and then revoke its access to the bucket"
     )
 }
 

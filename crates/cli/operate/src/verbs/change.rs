@@ -252,7 +252,7 @@ impl<'a> Change<'a> {
             selection,
             ..Query::default()
         };
-        let mut letters = MergedEvents::new(&finder.journals);
+        let mut letters = MergedEvents::default();
         let add = |journal, event: KeptRequest| {
             if event.id.parse::<LetterName>().is_ok() {
                 letters.add(journal, event);

@@ -342,38 +342,30 @@ pub(super) struct MergedEvents {
     pub(super) by_key: BTreeMap<EventKey, KeptRequest>,
     /// The journal of each delivery that has moved out of its event's journal, by the delivery's id.
     pub(super) moved_to: HashMap<String, usize>,
-    /// Leads from each gateway's local journal to its stored one, and back.
-    partners: HashMap<usize, usize>,
 }
 
 impl MergedEvents {
-    pub(super) fn new(journals: &Journals) -> Self {
-        let names = || journals.clients.iter().map(Client::name).enumerate();
-        let mut partners = HashMap::new();
-        for (local, name) in names() {
-            let own = name.and_then(|it| it.strip_suffix(LOCAL_SUFFIX));
-            if let Some((stored, _)) = names().find(|(_, it)| it.is_some() && *it == own) {
-                partners.extend([(local, stored), (stored, local)]);
-            }
-        }
-        Self {
-            partners,
-            ..Self::default()
-        }
-    }
-
     /// Returns the same event in the gateway's other journal, if a move has divided its deliveries between the two.
     fn other_part(&self, key: &EventKey, event: &KeptRequest) -> Option<EventKey> {
-        let other = EventKey {
-            journal: *self.partners.get(&key.journal)?,
+        let in_journal = |journal| EventKey {
+            journal,
             ..key.clone()
         };
-        let known = &self.by_key.get(&other)?.deliveries;
+        let is_local_of = |one: &KeptRequest, other: &KeptRequest| {
+            one.gateway.strip_suffix(LOCAL_SUFFIX) == Some(&other.gateway)
+        };
+        let mut same = self.by_key.range(in_journal(0)..=in_journal(usize::MAX));
+        let (other, known) =
+            same.find(|(_, it)| is_local_of(it, event) || is_local_of(event, it))?;
         let is_only_here = |delivery: &Delivery| {
             let is_twin = |it: &Delivery| it.id.is_some() && it.destination == delivery.destination;
-            delivery.id.is_some() && !known.iter().any(is_twin)
+            delivery.id.is_some() && !known.deliveries.iter().any(is_twin)
         };
-        event.deliveries.iter().all(is_only_here).then_some(other)
+        event
+            .deliveries
+            .iter()
+            .all(is_only_here)
+            .then(|| other.clone())
     }
 
     /// Adds an event. Those of histories must come first, since only they have attempts.

@@ -179,7 +179,7 @@ impl EventsArgs {
         query: &Query,
         streams: &mut Streams<'_>,
     ) -> Result<Vec<KeptRequest>, Failure> {
-        let (mut events, outcomes) = (MergedEvents::new(&finder.journals), self.outcomes());
+        let (mut events, outcomes) = (MergedEvents::default(), self.outcomes());
         let mut add = |journal, event| {
             events.add(journal, event);
             if query.limit.is_some_and(|limit| events.by_key.len() > limit) {

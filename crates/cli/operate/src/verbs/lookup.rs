@@ -90,7 +90,7 @@ impl Finder {
             )
             .into());
         }
-        let (mut events, mut query) = (MergedEvents::new(&self.journals), Query::default());
+        let (mut events, mut query) = (MergedEvents::default(), Query::default());
         query.selection.ingestor.clone_from(&first.ingestor);
         query.id = Some(first.event_id.clone());
         let times: BTreeSet<_> = candidates.keys().map(|key| key.accepted_at).collect();
@@ -161,7 +161,7 @@ impl Finder {
         id: &str,
         streams: &mut Streams<'_>,
     ) -> Result<MergedEvents, Failure> {
-        let (mut found, mut query) = (MergedEvents::new(&self.journals), Query::default());
+        let (mut found, mut query) = (MergedEvents::default(), Query::default());
         query.selection.ingestor.clone_from(&self.ingestor);
         query.id = Some(id.to_owned());
         let mut of_history = query.clone();

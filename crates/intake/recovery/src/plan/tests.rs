@@ -165,3 +165,15 @@ fn a_cache_is_matched_by_uids_whatever_its_placement() {
     ];
     assert_eq!(plan(&request, &queues, 3, &queues[0]), expected);
 }
+
+#[test]
+fn a_target_that_has_changed_since_the_plan_gets_nothing() {
+    let changed = |target: Option<Queue>| changed_target(&request(), "us", target.as_ref());
+    assert_eq!(changed(Some(queue("shop:1/stripe:a", &["us"]))), None);
+    assert_eq!(changed(None), Some(Stay::Deleted));
+    let narrowed = Some(queue("shop:1/stripe:a", &["eu"]));
+    assert_eq!(
+        changed(narrowed),
+        Some(Stay::PlacementHere("us".to_owned()))
+    );
+}
