@@ -316,6 +316,12 @@ spec:
                       rule: has(self.rate) || has(self.concurrency)
                     - message: "period is the time for rate: set that, or remove period"
                       rule: "!has(self.period) || has(self.rate)"
+                  retryOn:
+                    description: The failures after which an event is sent again.
+                    enum:
+                    - AnyFailure
+                    - ConnectFailure
+                    type: string
                   sign:
                     description: >-
                       Signature of the requests, with the same settings as an entry of an Ingestor's

@@ -2340,10 +2340,11 @@ spec:
                               retries only after a 5xx.
                             type: boolean
                           timeout:
-                            description: "Longest wait for the Destination in `after`, 1s to 10s. Default: 2s."
+                            description: "Longest wait for the Destination in `after`, 1s to 10s, such as 2.5s or 2500ms. Default: 2s."
                             maxLength: 22
                             minLength: 2
-                            pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                            pattern: >-
+                              ^(([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?|[0-9]\.[0-9]{1,3}s|[0-9]{1,4}ms|10000ms)$
                             type: string
                             x-kubernetes-validations:
                             - message: must be at least 1s and at most 10s

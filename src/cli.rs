@@ -3,6 +3,7 @@
 //! A subcommand gets the environment and streams, and returns an [`Exit`] or a [`Failure`]. It never exits by itself.
 
 pub mod completions;
+mod habits;
 mod help;
 pub mod retire;
 mod serve;
@@ -12,12 +13,24 @@ use std::{ffi::OsString, io};
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 
+pub use ::drill::check;
 pub use command::{Environment, Exit, Failure, Streams, output};
 pub use manifests::{contract, crd, migrate, openapi, validate, verify};
 pub use operate::{
-    abandon, approve, certify, check, clean, config, drain, drill, events, history, init, listen,
-    page, region, ring, send, status, ui,
+    abandon, approve, certify, clean, config, drain, events, history, init, listen, page, ring,
+    status, ui,
 };
+
+// The crates of these commands have more items, which they share only with each other.
+pub mod drill {
+    pub use ::drill::{Args, run};
+}
+pub mod region {
+    pub use operate::region::{Args, run};
+}
+pub mod send {
+    pub use operate::send::{Args, push, run};
+}
 
 pub use serve::{core, dev, gateway};
 
@@ -80,9 +93,9 @@ pub enum Command {
     Send(Box<send::Args>),
     /// Explain why a captured request is refused
     Verify(Box<verify::Args>),
-    /// Work on the dead letters of all namespaces, or discard a backlog
+    /// Read or redirect any dead letter, also of a deleted namespace, or discard a backlog
     Events(events::Args),
-    /// Export an Ingestor's history, backfill a Destination from it, or erase it
+    /// Fill a Destination from an Ingestor's history, or erase removed histories
     History(history::Args),
     /// Copy an Ingestor's new events to a service on this machine
     ///
@@ -93,7 +106,7 @@ pub enum Command {
     /// Pass the requests of --all-gateways on to the admin port, in a gateway's Pod
     #[command(hide = true)]
     Relay,
-    /// Print the link to one gateway's web UI, for administrators
+    /// Print the link to one gateway's web UI, which also has mappings and the fleet
     Page(page::Args),
     /// Show how the work is divided among cores and gateways, and what would move
     Ring(ring::Args),
@@ -124,7 +137,7 @@ pub fn run(
         told: Box::new(Escaped(second_stdout)),
         err: &mut Escaped(&mut *streams.err),
     };
-    let outcome = match help::parse(args) {
+    let outcome = match help::parse(habits::rewrite(args)) {
         Ok(invocation) => invocation.run(environment, streams),
         Err(error) => return print_usage(&error, streams),
     };

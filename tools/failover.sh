@@ -124,9 +124,10 @@ Destroy that gateway with its data. After 10 to 20 seconds, the remaining events
 
   kill -9 ${pid[gateway-1]}; rm -r $dir/gateway-1
 
-See who serves its journal now:
+See who serves its journal now, and which events still wait. Leave out the directory of a gateway that is gone:
 
   $program status --data-dir $dir/gateway-0
+  $program get events -n demo --waiting --kubeconfig $dir/api/kubeconfig --data-dir $dir/gateway-0 --data-dir $dir/gateway-2
 
 Enter starts the gateways that are gone, and they get their journals back. Ctrl-C stops everything. The logs are in $dir.
 TEXT

@@ -15,7 +15,8 @@ gateway:
     # With room for regions, a history and the port for teams: docs/reference/memory.md has what each adds.
     limits: { memory: 3Gi }
   topologySpreadConstraints:
-    # Zones are optional, because nodes of some clusters have none. Different nodes are required.
+    # Zones are optional, because nodes of some clusters have none. Gateways share a node only once each node that
+    # takes them has one.
     - maxSkew: 1
       topologyKey: topology.kubernetes.io/zone
       whenUnsatisfiable: ScheduleAnyway
@@ -23,6 +24,8 @@ gateway:
     - maxSkew: 1
       topologyKey: kubernetes.io/hostname
       whenUnsatisfiable: DoNotSchedule
+      # Otherwise a tainted node counts as an empty one, and gateways beyond the number of other nodes stay Pending.
+      nodeTaintsPolicy: Honor
       labelSelector: { matchLabels: { app.kubernetes.io/name: zen-fabric, app.kubernetes.io/component: gateway } }
 core:
   autoscaling:

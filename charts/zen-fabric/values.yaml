@@ -58,7 +58,7 @@ crds:
 # Whether to add the kinds of Zen Fabric to Kubernetes' roles view, edit and admin (docs/tenants.md).
 aggregateClusterRoles: true
 
-# Teams see and resend the events of their own namespaces, with `zen-fabric history -n` and `events -n`
+# Teams see and resend the events of their own namespaces, with `zen-fabric get events` and `retry`
 # (docs/tenants.md).
 teams:
   # Whether gateways serve the port for teams, which the API server must reach.
@@ -165,6 +165,7 @@ gateway:
     host: ""
     # Secret with the certificate. Empty: plain HTTP, or the controller's default certificate.
     tlsSecretName: ""
+    # With a className that has "nginx", the chart adds proxy-body-size: 25m, unless you set it here.
     annotations: {}
   httpRoute:
     enabled: false

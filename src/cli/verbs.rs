@@ -13,7 +13,7 @@ pub(super) enum Verb {
     /// Show an event's payload, attempts and responses: describe event ID
     Describe(Box<describe::Args>),
     /// Deliver waiting or failed events now, with the same webhook-id
-    Retry(Box<change::Args>),
+    Retry(Box<change::RetryArgs>),
     /// Send delivered events again, with a new webhook-id
     Resend(Box<change::ResendArgs>),
     /// Stop retrying waiting events, and keep them as dead letters

@@ -121,7 +121,7 @@ impl ServedJournal {
         let page_routes = page::routes(Arc::clone(&server));
         let viewer = page::ui::Viewer {
             context: Box::new(move || server.context()),
-            namespace: None,
+            namespaces: None,
             client: ingress.client.clone(),
             clock: Arc::clone(&ingress.clock),
         };

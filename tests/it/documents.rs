@@ -140,7 +140,10 @@ fn every_page_is_in_the_summary() {
 }
 
 /// Command-line flags of other programs that the documentation mentions.
-const FOREIGN_FLAGS: [&str; 4] = [
+const FOREIGN_FLAGS: [&str; 7] = [
+    "--atomic",
+    "--force-conflicts",
+    "--rollback-on-failure",
     "--take-ownership",
     "--image",
     "--selector",

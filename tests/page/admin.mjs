@@ -18,7 +18,7 @@ const showsAnObservation = async (page, shop) => {
   await shop.push({ ref: 'refs/heads/main', repository: { full_name: 'octo/hello' } });
   await page.getByText('1 accepted · 0 refused · kept for 7d').waitFor();
   await go(page, 'Events');
-  await page.getByRole('link', { name: /push.*observations sent/ }).click();
+  await page.getByRole('row', { name: /push.*observations sent/ }).click();
   await page.getByRole('article').getByText('"octo/hello"').waitFor();
 };
 

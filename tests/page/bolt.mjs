@@ -19,6 +19,9 @@ const { parseAllDocuments } = load('yaml');
 
 const SECRET = 'signing-secret-of-this-test';
 
+/** Number of times that the listener of `/throw` has done its work. */
+let runs = 0;
+
 /** @param {object} fields */
 const interaction = fields => ({ payload: JSON.stringify({ team: { id: 'T1' }, user: { id: 'U1' }, ...fields }) });
 
@@ -50,6 +53,10 @@ const createApp = shop => {
     clientOptions: { slackApiUrl: `http://${shop.host}/` },
   });
   app.command('/deploy', (/** @type {Interaction} */ { ack, payload }) => ack({ text: `Deploying ${payload.text}` }));
+  app.command('/throw', async () => {
+    runs += 1;
+    throw new Error('after its work');
+  });
   app.view('release', (/** @type {Interaction} */ { ack, payload }) =>
     ack({ response_action: 'errors', errors: { version: `${payload.id} needs a version` } }),
   );
@@ -105,6 +112,17 @@ await Shop.run(async shop => {
       assert.match(direct.body, expected);
       assert.deepEqual(await send(endpoint, form), direct);
     }
+    const commands = await shop.endpoint('slack-commands');
+    const sslCheck = await fetch(commands, {
+      method: 'POST',
+      body: new URLSearchParams({ ssl_check: '1', token: 'a' }),
+    });
+    assert.equal(sslCheck.status, 200);
+    assert.equal((await send(commands, { ...REQUESTS[0].form, command: '/throw' })).status, 503);
+    assert.match(await shop.command('get', 'events', '--failed'), /\/throw .*failed \(ReceiverFailed\)/);
+    assert.equal(runs, 1);
+    await shop.command('retry', '--type=/throw', '--yes');
+    await until('the retry of the dead letter', async () => runs === 2);
     assert.deepEqual(shop.received, [], 'calls of Slack’s API');
   } finally {
     server.close().closeAllConnections();

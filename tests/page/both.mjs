@@ -42,11 +42,11 @@ const searchesAllIngestors = async page => {
   await go(page, 'Overview');
   await page.locator('.target', { hasText: 'stock' }).getByText('127.0.0.1').waitFor();
   await go(page, 'Events');
-  await page.getByRole('link', { name: /return_3.*refunds failed/ }).waitFor();
+  await page.getByRole('row', { name: /return_3.*refunds failed/ }).waitFor();
   await page.getByRole('textbox', { name: 'Text in the body' }).fill('cus_42');
   await page.keyboard.press('Enter');
   await page.getByText(/^3 events\..*for lack of a history: returns/).waitFor();
-  const ids = await page.locator('a.line code').allInnerTexts();
+  const ids = await page.locator('.events code').allInnerTexts();
   assert.deepEqual(ids, ['stripe/return_2', 'stripe/return_1', 'stripe/order_1']);
   await page.getByRole('button', { name: 'Retry all' }).click();
   await page

@@ -16,7 +16,7 @@ await withPage(async page => {
   await page.getByText('Level: events').waitFor();
   await go(page, 'Events');
   await page.getByText('Searched 1 of 2 gateways.').waitFor();
-  await page.locator('a.line').first().click();
+  await page.locator('.events tbody tr').first().click();
   const event = page.getByRole('article');
   // A gateway is named after its host, which only in a real Pod is the Pod.
   await event.getByText(hostname(), { exact: true }).waitFor();

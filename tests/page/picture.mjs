@@ -15,6 +15,9 @@ const TYPES = [
   'customer.updated',
   'refund.created',
   'charge.refunded',
+  'invoice.created',
+  'charge.succeeded',
+  'payout.paid',
 ];
 
 await Shop.run(shop =>
@@ -32,7 +35,7 @@ await Shop.run(shop =>
     await page.setViewportSize({ width: 1440, height: 1060 });
     await page.goto(await shop.ui());
     await go(page, 'Events');
-    await page.getByRole('link', { name: /sent on try 2/ }).click();
+    await page.getByRole('row', { name: /2 attempts/ }).click();
     await page.getByRole('article').getByText('upstream is restarting').waitFor();
     await page.mouse.move(0, 0);
     await page.screenshot({ path: process.argv[4] });

@@ -76,7 +76,8 @@ const showsNoReplyAsAPage = async (page, shop) => {
     // Without the gateway it is a page.
     await submitForm(page, `http://${shop.host}/pages`);
     await page.locator('#shown').waitFor();
-    await assertDownloads(page, url, body);
+    // XML passes. The others are withheld, so the browser gets the fallback.
+    await assertDownloads(page, url, type.endsWith('/xml') ? body : XHTML);
   }
 };
 
@@ -109,7 +110,7 @@ const saysWhatTheSenderGot = async (page, shop) => {
   ]) {
     await page.getByRole('textbox', { name: 'Text in the body' }).fill(name);
     await page.keyboard.press('Enter');
-    await page.locator(`a.line[href*=${name}]`).click();
+    await page.locator(`.events a[href*=${name}]`).click();
     await event.getByText(sentence).waitFor();
   }
   const values = await event.locator('.form dd').allInnerTexts();

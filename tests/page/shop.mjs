@@ -2,7 +2,7 @@
 // argument of the scenario is the program.
 
 import assert from 'node:assert/strict';
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { createHmac, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
@@ -12,6 +12,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
 
 const program = process.argv[3] ?? '';
 const STRIPE_SECRET = 'whsec_of_this_test';
@@ -122,9 +123,17 @@ export class Shop {
     return (/** @type {RegExp} */ pattern) => until(String(pattern), async () => pattern.exec(printed)?.[1]);
   }
 
+  /**
+   * Runs a command for the namespace `shop`, and returns what it prints.
+   * @param {string[]} args
+   */
+  async command(...args) {
+    return (await promisify(execFile)(program, [...args, '--namespace=shop', `--data-dir=${this.data}`])).stdout;
+  }
+
   /** Starts `zen-fabric ui`, and returns its link. */
   ui() {
-    return this.#spawn('ui', '--namespace=shop', '--output=json')(/"link":"(.+)"/);
+    return this.#spawn('ui', '--namespace=shop', '--also=demo', '--output=json')(/"link":"(.+)"/);
   }
 
   /** @returns {Promise<{ name: string, pid: number }[]>} */

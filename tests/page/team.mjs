@@ -43,11 +43,11 @@ const findsAnEventAndResendsIt = async (page, shop) => {
     .waitFor();
 
   await go(page, 'Events');
-  await page.getByText('billing sent on try 2').waitFor();
+  await page.getByRole('row', { name: /evt_2.*billing sent 200 · 2 attempts/ }).waitFor();
   await page.getByText('ledger skipped').waitFor();
   await page.getByText(HOSTILE_SHOWN).waitFor();
   await page.setViewportSize({ width: 390, height: 664 });
-  const first = await page.locator('a.line').first().boundingBox();
+  const first = await page.locator('.events tbody tr').first().boundingBox();
   assert.ok(first && first.y + first.height <= 664, 'on a phone, the first event is on the first screen');
   await assertAccessible(page, 'list');
 
@@ -55,7 +55,7 @@ const findsAnEventAndResendsIt = async (page, shop) => {
   await page.keyboard.type('cus_r7');
   await page.keyboard.press('Enter');
   await page.getByText('1 event. Searched 1 of 1 gateway.').waitFor();
-  await page.getByRole('link', { name: /invoice.paid/ }).click();
+  await page.getByRole('row', { name: /invoice.paid/ }).click();
   const event = page.getByRole('article');
   await event.getByText('503 Service Unavailable').waitFor();
   assert.equal(await page.evaluate(() => document.activeElement?.id), 'detail', 'the focus goes to the event');
@@ -66,7 +66,7 @@ const findsAnEventAndResendsIt = async (page, shop) => {
 
   await page.reload();
   await event.getByRole('link', { name: 'Close the event' }).click();
-  await page.getByRole('link', { name: /invoice.paid/ }).click();
+  await page.getByRole('row', { name: /invoice.paid/ }).click();
   await event.getByRole('button', { name: 'Resend to billing' }).click();
   await assertAccessible(page, 'resend');
   await page.getByRole('dialog').getByRole('button', { name: 'Resend' }).click();
@@ -121,7 +121,7 @@ const listsAFailingDestinationOnce = async (page, shop) => {
   await page.getByRole('link', { name: 'Show waiting events' }).click();
   await page.getByRole('link', { name: 'stripe/evt_5' }).click();
   await page.getByRole('link', { name: 'Find its attempts' }).click();
-  await page.getByRole('link', { name: /evt_5.*billing waiting/ }).click();
+  await page.getByRole('row', { name: /evt_5.*billing waiting 503/ }).click();
   await page.getByRole('article').getByText('database is read-only').first().waitFor();
 };
 
@@ -134,7 +134,33 @@ const mergesPagesOfEvents = async (page, shop) => {
   await page.getByText('stripe/evt_110').waitFor();
   await page.getByRole('button', { name: 'Show older events' }).click();
   await page.getByText('111 events. Searched').waitFor();
-  assert.equal(new Set(await page.locator('a.line code').allInnerTexts()).size, 111);
+  assert.equal(new Set(await page.locator('.events code').allInnerTexts()).size, 111);
+  await page.evaluate(() => scrollTo(0, 0));
+  const last = await page.locator('.events tbody tr').nth(17).boundingBox();
+  assert.ok(last && last.y + last.height <= 900, 'a screen has 18 events');
+  await assertAccessible(page, 'many');
+  await page.getByRole('combobox', { name: 'Type' }).fill('invoice.paid');
+  await page.keyboard.press('Enter');
+  await page.getByText('2 events. Searched').waitFor();
+};
+
+/** @type {Step} */
+const cancelsSuspendsAndSwitchesTheNamespace = async page => {
+  const confirm = (/** @type {string} */ name) => page.getByRole('dialog').getByRole('button', { name }).click();
+  await page.getByRole('row', { name: /evt_5/ }).click();
+  await page.getByRole('button', { name: 'Cancel the delivery to billing' }).click();
+  await confirm('Cancel the delivery');
+  await page.getByRole('article').getByText('It is a dead letter: Skipped.').waitFor();
+  await go(page, 'Overview');
+  for (const verb of ['Suspend', 'Resume']) {
+    await page.getByRole('button', { name: `${verb} ledger` }).click();
+    await confirm(verb);
+  }
+  await page.getByRole('button', { name: 'Suspend ledger' }).waitFor();
+  const namespaces = page.getByRole('combobox', { name: 'Namespace' });
+  await namespaces.selectOption('demo');
+  await page.getByText('/hooks/demo/').first().waitFor();
+  await namespaces.selectOption('shop');
 };
 
 /** @type {Step} */
@@ -155,20 +181,11 @@ await Shop.run(shop =>
     await replaysADeadLetter(page, shop);
     await listsAFailingDestinationOnce(page, shop);
     await mergesPagesOfEvents(page, shop);
+    await cancelsSuspendsAndSwitchesTheNamespace(page, shop);
     await retriesEvents(page, shop);
     await opensASecondTab(page, shop);
     await saysWhenItsLinkOrServerIsGone(page, shop);
-    const ofGateways = [
-      'traffic',
-      'search',
-      'payloads',
-      'resend',
-      'letters',
-      'payload',
-      'replay',
-      'undelivered',
-      'retry',
-    ];
-    await checkTypes(['/ui/context', '/ui/objects', ...ofGateways]);
+    const ofGateways = ['traffic', 'search', 'payloads', 'resend', 'letters', 'payload', 'undelivered', 'retry'];
+    await checkTypes(['/ui/context', '/ui/objects', '/ui/enabled', ...ofGateways]);
   }),
 );

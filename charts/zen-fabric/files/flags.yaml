@@ -70,6 +70,7 @@ gateway:
   - --data-dir
   - --drain-timeout
   - --egress-proxy
+  - --external-store
   - --fetch-allow
   - --fetch-ca
   - --fleet

@@ -261,6 +261,17 @@ fn life_of_a_release(world: &World) {
     assert_contains(&world.helm(&closed).unwrap(), warning);
     assert!(!world.helm(&open).unwrap().contains(warning));
 
+    let production = "--set=gateway.ring.enabled=true,gateway.secretsByName=true";
+    world.helm(&format!("{upgrade} {production}")).unwrap();
+    assert_contains(
+        &world.helm(upgrade).unwrap_err(),
+        "add -f charts/zen-fabric/values-ha.yaml",
+    );
+    world
+        .helm(&format!("{upgrade} --set=gateway.secretsByName=true"))
+        .unwrap();
+    world.helm(upgrade).unwrap();
+
     let example = read("examples/quickstart.yaml");
     world.create(&example.replace("namespace: demo", "namespace: zen-system"));
     world.helm("uninstall zen-fabric -n zen-system").unwrap();

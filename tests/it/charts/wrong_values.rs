@@ -137,3 +137,18 @@ fn the_port_for_teams_is_unprivileged_and_unused() {
         assert_refused(&format!("--set={teams},teams.port={port}"), &["teams.port"]);
     }
 }
+
+#[test]
+#[ignore = "needs helm: make test-all"]
+fn each_route_serves_the_urls_and_sizes_that_senders_are_given() {
+    let url = "--set=gateway.publicUrl=https://api.example.com/webhooks";
+    let ingress = "gateway.ingress.enabled=true,gateway.ingress.host=api.example.com";
+    assert_refused(
+        &format!("{url},{ingress}"),
+        &["gateway.publicUrl has a path"],
+    );
+    let route = "gateway.httpRoute.enabled=true,gateway.httpRoute.parentRefs[0].name=public";
+    assert_contains(&render(&[&format!("{url},{route}")]), "\"/webhooks/hooks\"");
+    let nginx = format!("--set={ingress},gateway.ingress.className=nginx");
+    assert_contains(&render(&[&nginx]), "proxy-body-size: 25m");
+}

@@ -204,11 +204,11 @@ async fn an_entry_that_drops_its_oldest_events_drops_none_for_a_move() {
     eu.service.go_down();
     eu.start_gateways(&[0], "").await;
     let flags =
-        "--external-store=eu=s3://zen/lossless --journal-share-bytes=64KiB --max-body-bytes=1KiB";
+        "--external-store=eu=s3://zen/lossless --journal-share-bytes=160KiB --max-body-bytes=1KiB";
     us.start_gateways(&[0], flags).await;
-    let waiting = eu.send(PLAIN, &[0], 300).await;
+    let waiting = eu.send(PLAIN, &[0], 600).await;
     eu.gateways[0].destroy();
     let recovered = us.run(0, "recover eu --yes --ignore-placement").await;
-    recovered.prints(0, "moved 300 events");
+    recovered.prints(0, "moved 600 events");
     us.service.until_it_has(&waiting).await;
 }

@@ -27,4 +27,12 @@ spec:
         - path: { type: PathPrefix, value: /hooks/ }
       backendRefs:
         - { group: "", kind: Service, name: {{ $name }}, port: {{ include "zen-fabric.port" . }}, weight: 1 }
+    {{- with trimAll "/" (urlParse (.Values.gateway.publicUrl | default "")).path }}
+    - matches:
+        - path: { type: PathPrefix, value: {{ printf "/%s/hooks" . | quote }} }
+      filters:
+        - { type: URLRewrite, urlRewrite: { path: { type: ReplacePrefixMatch, replacePrefixMatch: /hooks } } }
+      backendRefs:
+        - { group: "", kind: Service, name: {{ $name }}, port: {{ include "zen-fabric.port" $ }}, weight: 1 }
+    {{- end }}
 {{- end }}

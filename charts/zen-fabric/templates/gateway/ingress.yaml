@@ -2,13 +2,22 @@
 {{- if $ingress.enabled }}
 {{- $name := printf "%s-gateway" (include "zen-fabric.fullname" .) }}
 {{- $host := required "gateway.ingress.host is needed with an Ingress: the name by which senders reach the gateways" $ingress.host }}
+{{- $public := urlParse (.Values.gateway.publicUrl | default "") }}
+{{- if and (eq (lower $public.hostname) (lower $host)) (trimAll "/" $public.path) }}
+{{- fail "gateway.publicUrl has a path, which an Ingress can't remove: give senders a host of their own, or use gateway.httpRoute" }}
+{{- end }}
+{{- $annotations := deepCopy ($ingress.annotations | default dict) }}
+{{- if contains "nginx" ($ingress.className | default "") }}
+{{- /* ingress-nginx refuses bodies above 1 MiB, and an Ingestor may take 25. */}}
+{{- $annotations = merge $annotations (dict "nginx.ingress.kubernetes.io/proxy-body-size" "25m") }}
+{{- end }}
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
   labels: {{- include "zen-fabric.labels" (list . "gateway") | nindent 4 }}
-  {{- with $ingress.annotations }}
+  {{- with $annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:

@@ -8,6 +8,7 @@
 {{- if and $caName (contains "--fetch-ca" (join " " $gateway.extraArgs)) }}
 {{- fail "gateway.trustedCa sets --fetch-ca: remove that flag from gateway.extraArgs" }}
 {{- end }}
+{{- include "zen-fabric.checkUpgrade" . }}
 {{- include "zen-fabric.checkStore" . }}
 {{- $hasStore := include "zen-fabric.hasStore" . }}
 {{- $hasRing := ($gateway.ring).enabled }}

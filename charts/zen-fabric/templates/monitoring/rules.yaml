@@ -319,6 +319,19 @@ spec:
           annotations:
             summary: "{{`Events wait for the Destination {{ $labels.exported_namespace }}/{{ $labels.destination }}, which doesn't exist.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdestinationmissing
+        - alert: ZenFabricEventsFailing
+          # An event is retried at least once a minute. The failures of an outage leave the window before this fires.
+          expr: |-
+            max by (exported_namespace, destination) (zen_fabric_forward_destination_oldest_seconds{ {{- $here -}} } > 120)
+            and sum by (exported_namespace, destination) (
+              increase(zen_fabric_forward_destination_attempts_total{ {{- $here -}} ,result="failed"}[3m])
+            ) > 0
+            unless {{- include "zen-fabric.blocked" (list $here `reason!=""`) | nindent 12 }}
+          for: 4m
+          labels: { severity: warning, {{ $about }} }
+          annotations:
+            summary: "{{`Some events keep failing at the Destination {{ $labels.exported_namespace }}/{{ $labels.destination }}, and the oldest has waited {{ humanizeDuration $value }}.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabriceventsfailing
         - alert: ZenFabricForwardingSlow
           # Not while the receiver catches up, is paused, or has one of the two alerts above, which come sooner.
           expr: |-

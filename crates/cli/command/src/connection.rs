@@ -76,12 +76,32 @@ impl ClusterFlags {
     }
 }
 
+/// Takes the kind from a name as kubectl prints or takes it, such as `ingestor.zen.watcher.io/stripe`.
+#[must_use]
+pub fn split_kind(text: &str) -> (Option<&'static str>, &str) {
+    let of_kind = |(prefix, rest): (&str, _)| {
+        let prefix = prefix.to_ascii_lowercase();
+        let (resource, group) = prefix
+            .split_once('.')
+            .unwrap_or((&prefix, "zen.watcher.io"));
+        let singular = resource.strip_suffix('s').unwrap_or(resource);
+        let kind = ["ingestor", "destination", "zenagentremediation"]
+            .into_iter()
+            .find(|it| *it == singular)?;
+        matches!(group, "zen.watcher.io" | "v1.zen.watcher.io").then_some((Some(kind), rest))
+    };
+    text.split_once('/')
+        .and_then(of_kind)
+        .unwrap_or((None, text))
+}
+
 /// Returns `NAMESPACE/NAME` of an object that the user has written as that, or as `NAME` with `--namespace`.
 /// `None`: the text has no namespace, and neither has the flag.
 ///
 /// # Errors
 /// They name different namespaces.
 pub fn qualified_name(text: &str, namespace: Option<&str>) -> Result<Option<String>, Failure> {
+    let (_, text) = split_kind(text);
     match (text.split_once('/'), namespace) {
         (Some((own, _)), Some(flag)) if own != flag => Err(Failure::usage(format!(
             "{text} isn't in the namespace {flag}: remove --namespace, or give only the name"
@@ -99,6 +119,22 @@ pub fn non_empty_variable<'e>(environment: &'e Environment, name: &str) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_form_of_kubectl_names_the_object() {
+        for text in [
+            "stripe",
+            "shop/stripe",
+            "ingestor/stripe",
+            "Ingestors/stripe",
+            "ingestor.zen.watcher.io/stripe",
+            "ingestors.v1.zen.watcher.io/stripe",
+            "Ingestor/shop/stripe",
+        ] {
+            let name = qualified_name(text, Some("shop")).ok().flatten();
+            assert_eq!(name.as_deref(), Some("shop/stripe"), "{text}");
+        }
+    }
 
     #[test]
     fn flag_beats_variable_beats_pod_beats_home() {

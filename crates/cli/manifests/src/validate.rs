@@ -7,6 +7,8 @@
 
 mod kept;
 mod lints;
+mod namespace;
+mod replies;
 mod server;
 mod trial;
 
@@ -33,7 +35,6 @@ use api::{
     Destination, RemediationRule, ZenAgentRemediation,
     receiver::{ForwardSpec, ReceiverSpec},
     remediation::{Action, Verify},
-    tenant,
 };
 use command::{Exit, Failure, Streams, cluster::text_at, output::Format};
 use delivery::shape::{MessageShape, Shape};
@@ -44,7 +45,7 @@ pub struct Args {
     /// YAML or JSON files, which may have several documents; `-` is standard input
     #[arg(required = true, value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// Also show what valid files would do with this: a JSON payload, a captured request, the lines of `history list
+    /// Also show what valid files would do with this: a JSON payload, a captured request, the lines of `get events
     /// --payloads`, or objects as `kubectl get --output json` prints them; `-` is standard input. It shows the
     /// Observations, and the request for each `http` Destination. Findings then go to standard error
     #[arg(long = "try", value_name = "FILE")]
@@ -218,7 +219,7 @@ pub fn validate(inputs: &[Input]) -> Report {
                     "RemediationRule" => faults.extend(check_rule(object).err()),
                     "ZenAgentRemediation" => faults.extend(check_remediation(object).err()),
                     "Secret" => secrets.push(document),
-                    "Namespace" => faults.extend(namespace_faults(&document.object)),
+                    "Namespace" => faults.extend(namespace::faults(&document.object)),
                     _ => {}
                 }
                 faults
@@ -229,7 +230,7 @@ pub fn validate(inputs: &[Input]) -> Report {
         report.checked += 1;
     }
     complaints.extend(lints::lint(&accepted, &secrets));
-    complaints.extend(lints::replies_from_brokers(&accepted, &documents));
+    complaints.extend(replies::lint(&accepted, &documents));
     complaints.extend(duplicate_documents(&documents));
     for document in &documents {
         let its_own = complaints.extract_if(.., |(about, _)| ptr::eq(*about, document));
@@ -312,15 +313,6 @@ fn check_action(action: &Action, verify: Option<&Verify>) -> Result<(), Complain
         remedy::verify::compile(verify).map_err(|why| error("spec.verify.expression", why))?;
     }
     Ok(())
-}
-
-/// Returns the faults in the annotations by which a Namespace limits the requests to its Ingestors.
-fn namespace_faults(namespace: &Value) -> Vec<Complaint> {
-    let annotations = namespace.pointer("/metadata/annotations").cloned();
-    let annotations = annotations.and_then(|value| serde_json::from_value(value).ok());
-    let faults = tenant::invalid_annotations(&annotations.unwrap_or_default());
-    let complaint = |why| error("metadata.annotations", why);
-    faults.into_iter().map(complaint).collect()
 }
 
 /// Returns the documents that describe the same object as an earlier document.

@@ -23,7 +23,6 @@ use serde::Serialize;
 use self::replaced_namespaces::ReplacedNamespaces;
 use super::{
     abandon, admin_pods,
-    drill::probe::check_forwarding,
     fleet::{Fleet, FleetClient},
     http as client,
     journals::{Asked, LOCAL_SUFFIX},
@@ -86,24 +85,24 @@ pub struct Args {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(super) struct Finding {
-    pub(super) ok: bool,
+pub struct Finding {
+    pub ok: bool,
     /// Description of what the check found right, or of what is wrong and what to do.
-    pub(super) text: String,
+    pub text: String,
 }
 
 impl Finding {
-    pub(super) fn passed(text: impl Into<String>) -> Self {
+    pub fn passed(text: impl Into<String>) -> Self {
         finding(true, text, "")
     }
 
-    pub(super) fn failed(text: impl Into<String>) -> Self {
+    pub fn failed(text: impl Into<String>) -> Self {
         finding(false, "", text)
     }
 }
 
 /// Creates a finding with the text `if_ok` or `if_not`, according to `ok`.
-pub(super) fn finding(ok: bool, if_ok: impl Into<String>, if_not: impl Into<String>) -> Finding {
+pub fn finding(ok: bool, if_ok: impl Into<String>, if_not: impl Into<String>) -> Finding {
     let text = if ok { if_ok.into() } else { if_not.into() };
     Finding { ok, text }
 }
@@ -113,6 +112,11 @@ pub async fn run(
     args: &Args,
     environment: &Environment,
     streams: &mut Streams<'_>,
+    check_forwarding: impl AsyncFnOnce(
+        &FleetClient,
+        bool,
+        &mut Streams<'_>,
+    ) -> Result<Vec<Finding>, Failure>,
 ) -> Result<Exit, Failure> {
     let deadline = SystemClock.instant() + args.timeout;
     let (mut findings, notes) = loop {
@@ -305,7 +309,7 @@ fn add_store_findings(
 
 /// Checks the health of a fleet by what the API server knows of it: the leader, the Pods, the owners of buckets and
 /// missing gateways. `lease_timeout` is how long the leader may take to renew its Lease.
-pub(super) async fn check_fleet(
+pub async fn check_fleet(
     fleet_client: &FleetClient,
     lease_timeout: Duration,
     streams: &mut Streams<'_>,

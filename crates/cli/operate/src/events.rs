@@ -68,6 +68,7 @@ enum Command {
     /// Delete the events that wait for a Destination, and its dead letters
     Discard(discard::Args),
     /// Make a dead letter of an ordered event that holds up the later ones of its key
+    #[command(hide = true)]
     Skip(skip::Args),
 }
 

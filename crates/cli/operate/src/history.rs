@@ -3,7 +3,7 @@
 pub(crate) mod describe;
 mod list;
 pub(crate) mod notes;
-mod regions;
+pub(crate) mod regions;
 pub(crate) mod resend;
 mod time;
 
@@ -42,8 +42,10 @@ pub struct Args {
 #[derive(clap::Subcommand, Debug)]
 enum Command {
     /// List the kept requests of an Ingestor with the outcome of each delivery, newest first
+    #[command(hide = true)]
     List(ListArgs),
     /// Show one request with its headers, its body, and the attempts to deliver it
+    #[command(hide = true)]
     Show(ShowArgs),
     /// Send requests again, oldest first: to one Destination, or to the Ingestor's Observations
     #[command(alias = "replay")]
@@ -94,7 +96,7 @@ struct ShowArgs {
 struct ResendArgs {
     #[command(flatten)]
     filter: FilterFlags,
-    /// Ids of the events, log/position, as `list` prints them. Without any, --since or --outcome is needed
+    /// Ids of the events, log/position, as `get events -o json` prints them. Without any, --since or --outcome is needed
     #[arg(value_name = "ID", value_parser = parse_id)]
     #[arg(conflicts_with_all = ["since", "until", "condition", "contains", "outcome"])]
     ids: Vec<String>,
@@ -274,12 +276,15 @@ async fn clients_for(
     journals: Journals,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Client>, Failure> {
-    note_gaps(ingestor, &journals, streams).await?;
+    note_skipped_journals(ingestor, &journals, streams)?;
+    if let Some(note) = regions::note(ingestor, &journals).await {
+        writeln!(streams.err, "note: {note}")?;
+    }
     Ok(journals.clients)
 }
 
-/// Names the skipped journals and the other regions that may have events of `ingestor`.
-pub(crate) async fn note_gaps(
+/// Names the skipped journals that may have events of `ingestor`.
+pub(crate) fn note_skipped_journals(
     ingestor: &str,
     journals: &Journals,
     streams: &mut Streams<'_>,
@@ -291,9 +296,6 @@ pub(crate) async fn note_gaps(
             "note: journal {} is left out, since its gateway is absent. It has accepted events of {ingestor}, which its volume has until their keepFor is over",
             history.journal
         )?;
-    }
-    if let Some(note) = regions::note(ingestor, journals).await {
-        writeln!(streams.err, "note: {note}")?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `zen-fabric recover`: moves the waiting events of a stopped cluster, or of a cache that was set aside, into this
 //! cluster's store. One gateway does the work (ADR 0057).
 
-pub(crate) mod driver;
+pub mod driver;
 
 use std::{
     path::PathBuf,
@@ -314,7 +314,7 @@ async fn await_plan(
     }
 }
 
-pub(crate) fn moved(progress: &Progress) -> u64 {
+pub fn moved(progress: &Progress) -> u64 {
     progress.queues.iter().map(|it| it.moved).sum()
 }
 

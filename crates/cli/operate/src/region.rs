@@ -54,8 +54,12 @@ impl FleetFlags {
 }
 
 /// The `ConfigMap` beside a fleet that makes its gateways hand events over to other regions while it exists.
-pub(super) struct DrainMarker<'a> {
-    pub(super) fleet: &'a FleetClient,
+#[expect(
+    missing_debug_implementations,
+    reason = "a client of Kubernetes has none"
+)]
+pub struct DrainMarker<'a> {
+    pub fleet: &'a FleetClient,
 }
 
 impl DrainMarker<'_> {
@@ -72,7 +76,7 @@ impl DrainMarker<'_> {
     }
 
     /// Drains the region. Returns false if it was already drained.
-    pub(super) async fn create(&self) -> Result<bool, ApiFailure> {
+    pub async fn create(&self) -> Result<bool, ApiFailure> {
         let body = json!({
             "apiVersion": "v1", "kind": "ConfigMap",
             "metadata": { "name": self.name() },
@@ -88,7 +92,7 @@ impl DrainMarker<'_> {
         }
     }
 
-    pub(super) async fn exists(&self) -> Result<bool, ApiFailure> {
+    pub async fn exists(&self) -> Result<bool, ApiFailure> {
         let uri = format!("{}/{}", self.collection_path(), self.name());
         let marker = cluster::get_optional(&self.fleet.client, self.object_name(), uri).await?;
         Ok(marker.is_some())
@@ -107,7 +111,7 @@ impl DrainMarker<'_> {
     }
 
     /// Deletes the `ConfigMap` that drains the region, if it is there.
-    pub(super) async fn remove(&self) -> Result<(), ApiFailure> {
+    pub async fn remove(&self) -> Result<(), ApiFailure> {
         let uri = format!("{}/{}", self.collection_path(), self.name());
         cluster::delete(&self.fleet.client, self.object_name(), uri).await
     }

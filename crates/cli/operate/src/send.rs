@@ -1,8 +1,8 @@
 //! `zen-fabric send`: sends events to a webhook endpoint, signed as their provider would sign them.
 
-pub(super) mod deliver;
+pub mod deliver;
 pub(super) mod payload;
-pub(super) mod sign;
+pub mod sign;
 pub(super) mod warnings;
 
 use std::path::{Path, PathBuf};
@@ -37,7 +37,7 @@ pub struct Args {
     #[arg(long, default_value = "POST", value_parser = parse_method)]
     method: Method,
     /// The body: a file's name, `-` for standard input, or the text itself; `@NAME` is always a
-    /// file. The lines of `history list --payloads` are sent one by one, as a Destination gets them
+    /// file. The lines of `get events --payloads` are sent one by one, as a Destination gets them
     /// [default: a sample event of --sender, or else {}]
     #[arg(long, value_name = "FILE|-|TEXT", allow_hyphen_values = true)]
     data: Option<String>,

@@ -372,7 +372,7 @@ discord-interactions:
   key: the app's public key, in hexadecimal
   keyFirst: true
   sign: own
-  http: { expireAfter: 15m }
+  http: { retryOn: ConnectFailure, expireAfter: 15m }
   steps:
     - In the Developer Portal, open the app. General Information shows the Public Key.
     - When your service runs, enter ENDPOINT there as Interactions Endpoint URL.
@@ -1138,13 +1138,14 @@ slack-commands:
     slack: {}
   webhook:
     contentTypes: [application/x-www-form-urlencoded]
+    handshake: slack
     response: { status: 200 }
     reply: { fallback: { body: '{"text":"Working on it"}' } }
   type: [/command]
   key: the app's signing secret
   keyFirst: true
   sign: same
-  http: { expireAfter: 15m }
+  http: { retryOn: ConnectFailure, expireAfter: 15m }
   steps:
     - At https://api.slack.com/apps, open the app. Basic Information → App Credentials shows the signing secret.
     - Slash Commands → Create New Command, with ENDPOINT as Request URL.
@@ -1161,13 +1162,14 @@ slack-interactions:
     slack: {}
   webhook:
     contentTypes: [application/x-www-form-urlencoded]
+    handshake: slack
     response: { status: 200 }
     reply: {}
   type: [/type]
   key: the app's signing secret
   keyFirst: true
   sign: same
-  http: { expireAfter: 10s }
+  http: { retryOn: ConnectFailure, expireAfter: 10s }
   steps:
     - At https://api.slack.com/apps, open the app. Basic Information → App Credentials shows the signing secret.
     - Interactivity & Shortcuts, with ENDPOINT as Request URL, and for menus also as Options Load URL.
@@ -1373,7 +1375,7 @@ twilio-voice:
   key: the account's auth token
   keyFirst: true
   sign: same
-  http: { query: queryValues, expireAfter: 10s }
+  http: { query: queryValues, retryOn: ConnectFailure, expireAfter: 10s }
   steps:
     - "In the Console: Phone Numbers → Manage → Active Numbers. Enter ENDPOINT for incoming calls, with HTTP POST."
     - The Console shows the account's Auth Token.
@@ -1381,6 +1383,7 @@ twilio-voice:
     - "The signature covers the URL: gateway.publicUrl must be right."
     - After 10 s, Twilio gets 503, and calls the number's fallback URL if it has one.
     - Relative URLs in your TwiML resolve against ENDPOINT. Tell a call's steps apart by a query, such as ?step=2.
+    - Twilio gets none of your service's cookies, and GET is refused. Keep a conversation's state by CallSid or From.
     - For status callbacks, use the recipe twilio, whose events don't expire.
   docs: https://www.twilio.com/docs/usage/webhooks/voice-webhooks
   retries: once, after a failed connection

@@ -2,12 +2,16 @@
 
 use std::io;
 
+use futures::future::join_all;
+
 use super::{
+    admin_pods,
+    fleet::FleetClient,
     replicas,
     terminal::{or_dash, table},
 };
 use api::ingestor::{Follower, Followers, Missing};
-use command::{Environment, Exit, Failure, Streams, output::Format};
+use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags, output::Format};
 use ops::admin::{
     fleet::{Member, Status, StoredObservations},
     gateway,
@@ -19,6 +23,12 @@ use ops::admin::{
 pub struct Args {
     #[command(flatten)]
     replica_flags: replicas::ReplicaFlags,
+    #[command(flatten)]
+    cluster: ClusterFlags,
+    /// Namespace of the cores' Pods, which are asked if there is no data directory [default: zen-system] [env:
+    /// `ZEN_FABRIC_NAMESPACE`]
+    #[arg(short, long, value_name = "NAMESPACE")]
+    namespace: Option<String>,
     /// Print text or JSON
     #[arg(short, long, value_enum, default_value_t = Format::Text)]
     output: Format,
@@ -29,6 +39,24 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
+    let names_cluster = args.cluster.names_cluster() || args.namespace.is_some();
+    if names_cluster && args.replica_flags.names_process() {
+        return Err(Failure::usage(
+            "--data-dir and --admin-url name processes on this machine: remove them, or --context, --kubeconfig and --namespace",
+        ));
+    }
+    let has_data_dir =
+        args.replica_flags.names_process() || replicas::data_dir(None, environment)?.exists();
+    if names_cluster || !has_data_dir {
+        match FleetClient::connect(&args.cluster, args.namespace.as_deref(), None, environment) {
+            Ok(fleet) => {
+                return print_merged(ask_pods(&fleet, streams).await?, args.output, streams);
+            }
+            Err(error) if names_cluster => return Err(error.into()),
+            // Without a kubeconfig, the missing data directory is the error.
+            Err(_) => {}
+        }
+    }
     let replicas = args.replica_flags.replicas(environment)?;
     let answers = match replicas::core_statuses(&replicas).await {
         Ok(answers) => answers,
@@ -43,8 +71,43 @@ pub async fn run(
         }
     };
     let answers = answers.into_iter().map(|(_, status)| status).collect();
+    print_merged(answers, args.output, streams)
+}
+
+/// Asks the cores of a cluster through its API server. Without their admin tokens, they name no Ingestor.
+async fn ask_pods(fleet: &FleetClient, streams: &mut Streams<'_>) -> Result<Vec<Status>, Failure> {
+    let cores = match admin_pods::list_running(fleet, "core").await {
+        // The API of `dev` has no Pods.
+        Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
+        listed => listed?,
+    };
+    if cores.is_empty() {
+        let namespace = fleet.namespace();
+        return Err(format!("no core runs in the namespace {namespace}: name another with --namespace, or the data directory of `zen-fabric dev` with --data-dir").into());
+    }
+    let mut statuses = Vec::new();
+    for answer in join_all(
+        cores
+            .iter()
+            .map(|core| core.get_via_proxy(&fleet.client, "/fleet")),
+    )
+    .await
+    {
+        match answer {
+            Ok(json) => statuses.push(serde_json::from_slice(&json)?),
+            Err(failure) => writeln!(streams.err, "warning: {failure}")?,
+        }
+    }
+    Ok(statuses)
+}
+
+fn print_merged(
+    answers: Vec<Status>,
+    format: Format,
+    streams: &mut Streams<'_>,
+) -> Result<Exit, Failure> {
     let status = Status::merged(answers).ok_or("no core answers")?;
-    match args.output {
+    match format {
         Format::Json => streams.print_json(&status)?,
         Format::Text => print_fleet(&status, streams.out)?,
     }
@@ -74,7 +137,7 @@ fn print_gateway(gateway: &gateway::Status, out: &mut dyn io::Write) -> io::Resu
     }
     writeln!(
         out,
-        "\nThis gateway doesn't know the fleet: run this in a core's Pod, or use `zen-fabric ring show`."
+        "\nFor the whole fleet, run `zen-fabric status` with your kubeconfig."
     )
 }
 

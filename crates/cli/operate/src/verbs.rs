@@ -7,25 +7,50 @@
 //! ```
 
 pub mod change;
-mod connect;
+pub(crate) mod connect;
 pub mod describe;
 mod find;
 pub mod get;
+mod histories;
 mod lookup;
+mod merged;
 mod plan;
+mod print;
 pub mod suspend;
 
 use clap::builder::NonEmptyStringValueParser;
+
+use command::connection::split_kind;
 
 /// Flags that narrow a search, or tell events with the same id apart.
 #[derive(clap::Args, Clone, Debug)]
 struct ObjectFlags {
     /// Only events of this Ingestor
-    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "NAME", value_parser = |text: &str| parse_name("ingestor", text))]
     ingestor: Option<String>,
     /// Only deliveries to this Destination, or to `observations`
-    #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "NAME", value_parser = |text: &str| parse_name("destination", text))]
     destination: Option<String>,
+    /// Only events of this type, such as invoice.paid
+    #[arg(long = "type", value_name = "TYPE", value_parser = NonEmptyStringValueParser::new())]
+    event_type: Option<String>,
+}
+
+impl ObjectFlags {
+    fn names(&self) -> impl Iterator<Item = &String> {
+        self.ingestor.iter().chain(&self.destination)
+    }
+}
+
+/// Returns `NAME` or `NAMESPACE/NAME` of an object, which may have been written with its kind.
+fn parse_name(kind: &str, text: &str) -> Result<String, String> {
+    match split_kind(text) {
+        (Some(other), _) if other != kind => Err(format!(
+            "it names the kind {other}: write {kind}/NAME, or only the name"
+        )),
+        (_, "") => Err("a name is required".to_owned()),
+        (_, name) => Ok(name.to_owned()),
+    }
 }
 
 /// Returns the name in `namespace/name` or `name`.

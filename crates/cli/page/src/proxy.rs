@@ -1,18 +1,19 @@
 //! Serves the page for `zen-fabric ui`, and passes its requests on to the gateways.
 //!
 //! It is no general proxy, because the kubeconfig behind it may be an administrator's: it knows only the routes for
-//! teams, one namespace and the fleet's Pods. Each URL is built from the parsed parts, and no header is passed on.
+//! teams, the namespaces of its start, the fleet's Pods, and `spec.enabled` of Destinations.
+//! Each URL is built from the parsed parts, and no header is passed on.
 
 use std::{collections::HashMap, io, net::SocketAddr, sync::Arc};
 
 use axum::{
-    Router,
+    Json, Router,
     body::Bytes,
     extract::{DefaultBodyLimit, Path, Query, State},
     http::{Method, StatusCode, header},
     middleware,
     response::{IntoResponse as _, Response},
-    routing::on,
+    routing::{on, post},
 };
 use futures::future::BoxFuture;
 use tokio::net::TcpListener;
@@ -40,16 +41,28 @@ pub trait Gateways: Send + Sync + 'static {
     /// Sends a request, and returns the answer or why there is none. `None`: no gateway has this name.
     fn exchange(
         &self,
+        namespace: &str,
         gateway: &str,
         method: Method,
         path: String,
         json: String,
     ) -> Option<BoxFuture<'_, Result<(StatusCode, Bytes), String>>>;
+
+    /// Sets `spec.enabled` of a Destination, and returns warnings.
+    fn set_enabled(&self, change: EnabledChange) -> BoxFuture<'_, Result<Vec<String>, String>>;
+}
+
+/// The body of `POST /ui/enabled`.
+#[derive(Debug, serde::Deserialize)]
+pub struct EnabledChange {
+    pub namespace: String,
+    pub destination: String,
+    pub enabled: bool,
 }
 
 struct Proxy {
     gateways: Arc<dyn Gateways>,
-    namespace: Option<String>,
+    namespaces: Vec<String>,
 }
 
 /// Serves the page to the browsers that have `token`. It ends only with an error.
@@ -67,11 +80,12 @@ pub async fn serve(
         };
         proxied = proxied.route(&path, on(route.method(), handler));
     }
-    let namespace = viewer.namespace.clone();
+    let namespaces = viewer.namespaces.clone().unwrap_or_default();
     let router = proxied
+        .route("/ui/enabled", post(set_enabled))
         .with_state(Arc::new(Proxy {
             gateways,
-            namespace,
+            namespaces,
         }))
         .merge(viewer.routes())
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
@@ -83,6 +97,19 @@ pub async fn serve(
     axum::serve(listener, service).await
 }
 
+async fn set_enabled(
+    State(proxy): State<Arc<Proxy>>,
+    Json(change): Json<EnabledChange>,
+) -> Result<Json<Vec<String>>, ErrorResponse> {
+    if !proxy.namespaces.contains(&change.namespace) {
+        return Err(no_such_namespace());
+    }
+    let warnings = proxy.gateways.set_enabled(change).await;
+    warnings
+        .map(Json)
+        .map_err(|why| ErrorResponse(StatusCode::BAD_GATEWAY, why))
+}
+
 async fn pass_on(
     (route, method): (Route, Method),
     State(proxy): State<Arc<Proxy>>,
@@ -91,7 +118,7 @@ async fn pass_on(
     json: String,
 ) -> Result<Response, ErrorResponse> {
     let (namespace, object) = parse_path(&path)?;
-    if proxy.namespace.as_deref() != Some(namespace) {
+    if !proxy.namespaces.iter().any(|own| own == namespace) {
         return Err(no_such_namespace());
     }
     let object = match object {
@@ -109,7 +136,9 @@ async fn pass_on(
         route.name()
     );
     let gateway = path.get("gateway").map(String::as_str).unwrap_or_default();
-    let exchange = proxy.gateways.exchange(gateway, method, upstream, json);
+    let exchange = proxy
+        .gateways
+        .exchange(namespace, gateway, method, upstream, json);
     let exchange = exchange.ok_or_else(|| {
         ErrorResponse(
             StatusCode::NOT_FOUND,

@@ -68,9 +68,9 @@ macro_rules! scripts {
 }
 
 const SCRIPTS: &[(&str, &str)] = scripts![
-    "address", "chart", "dom", "event", "events", "filters", "fleet", "format", "mapping",
-    "objects", "overview", "page", "payload", "problems", "refused", "retry", "search", "server",
-    "start", "token", "unsent"
+    "actions", "address", "chart", "dom", "event", "events", "filters", "fleet", "format",
+    "mapping", "objects", "overview", "page", "payload", "problems", "refused", "retry", "search",
+    "server", "start", "token", "unsent"
 ];
 
 /// Everything that the page shows about one gateway.
@@ -250,6 +250,8 @@ impl PageServer {
             user: "Administrator".to_owned(),
             namespaces: namespaces.collect::<BTreeSet<_>>().into_iter().collect(),
             level: Level::Resend,
+            levels: std::collections::BTreeMap::new(),
+            may_suspend_in: Vec::new(),
             gateways: [
                 &stored_journals[..],
                 std::slice::from_ref(&self.gateway_name),

@@ -215,7 +215,7 @@ impl Callers {
                 return sessions.scope(namespace, value(sessions::HEADER)).await;
             }
             Self::Sessions(_) => {
-                let detail = "the request has no header Zen-Session: `zen-fabric history -n` and `zen-fabric events -n` send one";
+                let detail = "the request has no header Zen-Session: commands such as `zen-fabric get events` send one";
                 return Err(ErrorResponse(StatusCode::UNAUTHORIZED, detail.to_owned()));
             }
             Self::Tokens { page_token, client } => (page_token, client),

@@ -10,7 +10,7 @@ use axum::{
 use kube::{Client, Resource};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use api::{Destination, Ingestor, names::is_subdomain, session::Level};
 use base::{Millis, time::Clock};
@@ -36,6 +36,10 @@ pub struct Context {
     pub user: String,
     pub namespaces: Vec<String>,
     pub level: Level,
+    /// Takes the place of `level` in the namespaces that it has.
+    pub levels: BTreeMap<String, Level>,
+    /// The namespaces in which the user may suspend and resume Destinations.
+    pub may_suspend_in: Vec<String>,
     /// What the page asks for events: gateways, or with a store their journals.
     pub gateways: Vec<String>,
     /// Those of `gateways` that are stored journals.
@@ -57,8 +61,8 @@ pub(crate) fn journals_to_ask(mut journals: Vec<JournalStatus>) -> Vec<String> {
 /// Tells the page what its user may see.
 pub struct Viewer {
     pub context: Box<dyn Fn() -> Context + Send + Sync>,
-    /// The only namespace whose objects the page gets. `None`: any.
-    pub namespace: Option<String>,
+    /// The only namespaces whose objects the page gets. `None`: any.
+    pub namespaces: Option<Vec<String>>,
     pub client: Client,
     pub clock: Arc<dyn Clock>,
 }
@@ -85,6 +89,7 @@ struct Objects {
 #[derive(Serialize)]
 struct ObjectView {
     name: String,
+    enabled: bool,
     status: Value,
     #[serde(flatten)]
     health: Health,
@@ -172,7 +177,10 @@ async fn objects(
     State(viewer): State<Arc<Viewer>>,
     Query(ObjectsQuery { namespace }): Query<ObjectsQuery>,
 ) -> Result<Json<Objects>, ErrorResponse> {
-    let is_foreign = viewer.namespace.iter().any(|own| *own != namespace);
+    let is_foreign = viewer
+        .namespaces
+        .iter()
+        .any(|own| !own.contains(&namespace));
     if is_foreign || !is_subdomain(&namespace) {
         return Err(no_such_namespace());
     }
@@ -204,6 +212,7 @@ fn object_view(kind: &str, object: &Value, now: Millis) -> ObjectView {
     let status = object.get("status").cloned();
     ObjectView {
         name: text_at(object, "/metadata/name").unwrap_or_default(),
+        enabled: object.pointer("/spec/enabled") != Some(&Value::Bool(false)),
         status: status.unwrap_or_else(|| serde_json::json!({})),
         health: Health::of(&ObjectSummary::of(kind, object, now)),
     }

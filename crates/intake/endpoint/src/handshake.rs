@@ -205,11 +205,25 @@ pub(crate) fn parameter(head: &Parts, name: &str) -> Option<String> {
         .find_map(|(key, value)| (key == name).then_some(value))
 }
 
-/// Returns whether Azure Event Grid sends this request to validate the endpoint. Such a request needs no signature:
-/// Azure documents the credentials of its events, but none for this request.
+/// Returns whether a request may be a validation that needs no signature. Azure Event Grid documents the credentials
+/// of its events, but none for this request. Slack checks the certificate of a command's URL with a small form.
 pub fn is_unsigned_validation(handshake: Option<Handshake>, headers: &HeaderMap) -> bool {
+    if handshake == Some(Handshake::Slack) {
+        let length = header_text(headers, "content-length").and_then(|it| it.parse::<usize>().ok());
+        return length.is_some_and(|it| it <= MAX_CHALLENGE)
+            && !headers.contains_key("x-slack-signature");
+    }
     handshake == Some(Handshake::EventGrid)
         && header_text(headers, "aeg-event-type") == Some("SubscriptionValidation")
+}
+
+fn is_slack_ssl_check(body: &[u8]) -> bool {
+    // A form escapes both separators within its values, and has none of the quotes that JSON would have.
+    body.len() <= MAX_CHALLENGE
+        && body
+            .split(|byte| *byte == b'&')
+            .any(|field| field == b"ssl_check=1")
+        && !body.contains(&b'"')
 }
 
 /// A provider's validation request that comes in a body, before the provider sends events.
@@ -217,6 +231,8 @@ pub fn is_unsigned_validation(handshake: Option<Handshake>, headers: &HeaderMap)
 pub enum Challenge {
     /// Slack expects its challenge back in the response.
     Slack(String),
+    /// Slack checks the endpoint's certificate, and expects 200. The request needs no signature.
+    SlackSslCheck,
     /// Zoom expects its token back, and the token's HMAC under the key that Zoom shares with the endpoint.
     Zoom(String),
     /// GitHub sends a ping, or GitLab a test, and expects any successful response.
@@ -228,6 +244,7 @@ pub enum Challenge {
 /// Parses the challenge by which a provider tests the endpoint before it sends events. `None`: this is an event.
 pub fn parse_challenge(provider: Handshake, headers: &HeaderMap, body: &[u8]) -> Option<Challenge> {
     match provider {
+        Handshake::Slack if is_slack_ssl_check(body) => Some(Challenge::SlackSslCheck),
         Handshake::Slack => {
             let message: SlackChallenge = serde_json::from_slice(body_if_small(body)?).ok()?;
             let is_challenge =
@@ -284,17 +301,20 @@ pub fn parse_hook_test(
 impl Challenge {
     /// Returns the response to a validation request that needs no signature.
     pub fn unsigned_answer(&self) -> Option<HandshakeReply> {
-        let Self::EventGrid(code) = self else {
-            return None;
-        };
-        Some(HandshakeReply::json(&json!({ "validationResponse": code })))
+        match self {
+            Self::EventGrid(code) => {
+                Some(HandshakeReply::json(&json!({ "validationResponse": code })))
+            }
+            Self::SlackSslCheck => Some(HandshakeReply::text("")),
+            Self::Slack(_) | Self::Zoom(_) | Self::Ping => None,
+        }
     }
 
     /// Answers a signed validation request. `None`: none of the `verifiers` can sign the token that Zoom expects.
     pub fn answer(&self, verifiers: &[Verifier], request: Request<'_>) -> Option<HandshakeReply> {
         match self {
             Self::Ping => Some(HandshakeReply::text("")),
-            Self::EventGrid(_) => self.unsigned_answer(),
+            Self::EventGrid(_) | Self::SlackSslCheck => self.unsigned_answer(),
             Self::Slack(challenge) => {
                 Some(HandshakeReply::json(&json!({ "challenge": challenge })))
             }

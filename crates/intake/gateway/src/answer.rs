@@ -134,9 +134,7 @@ impl Responder {
     /// Creates the response to an accepted request.
     pub(super) fn accepted(&self, answer: &Answer, meta: ResponseMeta) -> Response<Full<Bytes>> {
         let (status, content_type, body) = match answer.format {
-            _ if let Some(reply) = &answer.reply => {
-                (reply.status, reply.content_type, reply.body.clone())
-            }
+            _ if let Some(reply) = &answer.reply => (reply.status, None, reply.body.clone()),
             _ if answer.status == StatusCode::NO_CONTENT => (answer.status, None, Bytes::new()),
             ResponseFormat::Json => {
                 let document = accepted_document(&answer.id);
@@ -149,7 +147,10 @@ impl Responder {
         let location = answer.location.as_deref();
         let mut response = self.response(status, (content_type, body), location, meta);
         let headers = response.headers_mut();
-        if answer.reply.is_some() {
+        if let Some(reply) = &answer.reply {
+            if let Some(content_type) = &reply.content_type {
+                insert_text(headers, CONTENT_TYPE, content_type);
+            }
             for (name, value) in REPLY_HEADERS {
                 headers.insert(name, HeaderValue::from_static(value));
             }

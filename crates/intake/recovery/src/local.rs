@@ -60,7 +60,7 @@ impl Recovery {
             Ok(Ok(())) => {}
             Ok(Err(error)) => warn!(%error, "events stay in the local journal"),
             Err(_) => {
-                warn!("events stay in the local journal: the stop leaves no time to move them all")
+                warn!("events stay in the local journal: the stop leaves no time to move them all");
             }
         }
     }

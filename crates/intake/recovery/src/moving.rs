@@ -217,13 +217,13 @@ impl<'a> Plan<'a> {
                 route.moved += count;
                 recovery.moved.with_label_values(&[label]).inc_by(count);
             }
-            Err(
-                error @ (batch::Error::TargetDeleted
-                | batch::Error::Append(journal::AppendError::TooLarge { .. })),
-            ) => route.target = Err(error.to_string()),
-            Err(error @ batch::Error::Append(_)) => return Err(error.to_string()),
-            // The batch may have been appended, so another attempt would repeat it.
-            Err(error @ batch::Error::Source(_)) => route.target = Err(error.to_string()),
+            Err(batch::Error::Append(error))
+                if !matches!(error, journal::AppendError::TooLarge { .. }) =>
+            {
+                return Err(batch::Error::Append(error).to_string());
+            }
+            // After a failure of the source, the batch may have been appended, so another attempt would repeat it.
+            Err(error) => route.target = Err(error.to_string()),
         }
         Ok(route.progress())
     }

@@ -150,12 +150,11 @@ impl<'a> Planner<'a> {
         match self.in_force.get(name) {
             Some(uids) if !uids.contains(uid) => Err(Stay::EarlierNamespace),
             Some(uids) if uids.len() > 1 => Err(Stay::SeveralNamespaces),
-            Some(_) => Ok(()),
             None if self.with_queues.get(name).is_some_and(|it| it.len() > 1) => {
                 Err(Stay::SeveralNamespaces)
             }
             None if self.request.only.is_empty() => Err(Stay::NotNamed),
-            None => Ok(()),
+            Some(_) | None => Ok(()),
         }
     }
 }

@@ -8,7 +8,7 @@ pub use brokers::{
     BrokerCa, BrokerTls, Compression, Kafka, MAX_KAFKA_REQUEST_BYTES, Nats, Sasl, SaslMechanism,
     SecretName,
 };
-pub use forward::{Http, MAX_HEADER_VALUE, OAuth2, RateLimit, RequestHeader};
+pub use forward::{Http, MAX_HEADER_VALUE, OAuth2, RateLimit, RequestHeader, RetryOn};
 pub use reason::DestinationReason;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -11,6 +11,7 @@ mod compat;
 pub mod condition;
 pub mod disk;
 mod event;
+pub mod failing_events;
 mod headers;
 mod ids;
 pub mod locks;

@@ -1,5 +1,7 @@
 //! Decides whether a service's response may go to a sender, and with which media type.
 
+mod media_type;
+
 use std::fmt;
 
 use bytes::Bytes;
@@ -8,14 +10,11 @@ use http::{
     header::{CONTENT_ENCODING, CONTENT_TYPE},
 };
 
+pub use self::media_type::Reader;
 use api::annotations::REPLY_FROM;
-use decide::media;
 
 /// Maximum size of a reply's body, in bytes. Slack's largest view has 250 KB.
 pub const MAX_REPLY_BYTES: u32 = 256 * 1_024;
-
-/// Media types that senders need. All teams share the gateway's domain, so no other is served from it.
-const KEPT_TYPES: [&str; 3] = ["application/json", "text/xml", "application/xml"];
 
 /// The response that a sender gets in place of the usual one: the service's, or the fallback.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +22,7 @@ const KEPT_TYPES: [&str; 3] = ["application/json", "text/xml", "application/xml"
 pub struct Reply {
     pub status: StatusCode,
     /// `None`: the body is empty.
-    pub content_type: Option<&'static str>,
+    pub content_type: Option<String>,
     pub body: Bytes,
 }
 
@@ -36,26 +35,20 @@ pub enum Withheld {
     Incomplete,
     Compressed,
     HasCredential,
+    /// It is a web page, or has another media type that no sender reads.
+    UnknownMediaType,
+    NoTwiml,
     FromBroker,
 }
 
 impl Reply {
+    /// Makes a fallback, or a reply that another gateway has checked.
     #[must_use]
     pub fn new(status: StatusCode, declared_type: &str, body: Bytes) -> Self {
-        let declared = media::essence(declared_type).unwrap_or_default();
-        let content_type = match KEPT_TYPES
-            .iter()
-            .find(|it| it.eq_ignore_ascii_case(declared))
-        {
-            _ if body.is_empty() => None,
-            Some(kept) => Some(*kept),
-            // Flask and Express declare a returned string as HTML, also if it is TwiML.
-            None if body.starts_with(b"<?xml") => Some("text/xml"),
-            None => Some("text/plain; charset=utf-8"),
-        };
+        let chosen = media_type::choose(declared_type, &body, Reader::Other);
         Self {
             status,
-            content_type,
+            content_type: chosen.unwrap_or_else(|_| Some(media_type::UTF8_TEXT.to_owned())),
             body,
         }
     }
@@ -64,6 +57,7 @@ impl Reply {
     pub fn of_response<'a>(
         response: Response<Bytes>,
         is_whole: bool,
+        reader: Reader,
         mut credentials: impl Iterator<Item = &'a str>,
     ) -> Result<Self, Withheld> {
         let (head, body) = response.into_parts();
@@ -87,7 +81,11 @@ impl Reply {
             .headers
             .get(CONTENT_TYPE)
             .and_then(|it| it.to_str().ok());
-        Ok(Self::new(head.status, declared.unwrap_or_default(), body))
+        Ok(Self {
+            status: head.status,
+            content_type: media_type::choose(declared.unwrap_or_default(), &body, reader)?,
+            body,
+        })
     }
 }
 
@@ -120,6 +118,12 @@ impl fmt::Display for Withheld {
             Self::HasCredential => f.write_str(
                 "its body contains a key, token or signature of the Destination, or the value of a header's secretRef. Make the service leave that out",
             ),
+            Self::UnknownMediaType => f.write_str(
+                "it is a web page, or has a Content-Type that no sender reads. Make the service respond with JSON, XML or text/plain",
+            ),
+            Self::NoTwiml => f.write_str(
+                "it is no TwiML, and Twilio would send or read it out as text. Make the service respond with <Response/>, or with Content-Type: text/plain",
+            ),
             Self::FromBroker => {
                 f.write_str("a broker has none. Name an http Destination in response.after, or remove reply")
             }
@@ -130,33 +134,6 @@ impl fmt::Display for Withheld {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_json_and_xml_keep_their_media_type() {
-        let text = Some("text/plain; charset=utf-8");
-        for (declared, body, expected) in [
-            (
-                "Application/JSON; charset=utf-8",
-                "{}",
-                Some("application/json"),
-            ),
-            ("application/xml", "<a/>", Some("application/xml")),
-            (
-                "text/html",
-                "<?xml version='1.0'?><Response/>",
-                Some("text/xml"),
-            ),
-            ("text/html", "<h1>", text),
-            ("image/svg+xml", "<svg/>", text),
-            ("application/xhtml+xml", "<html/>", text),
-            ("application/json, text/html", "<h1>", text),
-            ("", "ok", text),
-            ("application/json", "", None),
-        ] {
-            let reply = Reply::new(StatusCode::OK, declared, body.into());
-            assert_eq!(reply.content_type, expected, "{declared}");
-        }
-    }
 
     #[test]
     fn a_whole_credential_is_found_and_a_part_is_not() {
@@ -174,7 +151,12 @@ mod tests {
 
     #[test]
     fn a_body_that_broke_off_is_withheld() {
-        let reply = Reply::of_response(Response::new("{".into()), false, std::iter::empty());
+        let reply = Reply::of_response(
+            Response::new("{".into()),
+            false,
+            Reader::Other,
+            std::iter::empty(),
+        );
         assert_eq!(reply, Err(Withheld::Incomplete));
     }
 }

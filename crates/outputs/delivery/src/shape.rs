@@ -245,9 +245,11 @@ impl Shape {
         }
         let mut query = None;
         if let Some(expression) = &self.query {
+            let original = forward::header(copy, forward::QUERY_HEADER).unwrap_or_default();
             query = Some(
-                evaluator.evaluate(expression, Place::Text, |value, literals| {
-                    self.url.to_query(value, &expression.program, literals)
+                evaluator.evaluate(expression, Place::Query, |value, literals| {
+                    self.url
+                        .to_query(value, &expression.program, original, literals)
                 })?,
             );
         }

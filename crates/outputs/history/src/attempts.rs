@@ -33,6 +33,8 @@ pub(crate) struct AttemptSummary {
     last_run_ended_at: i64,
     pub(crate) was_given_up: bool,
     pub(crate) failures: u32,
+    /// The time of the latest request, and the status of its response.
+    pub(crate) last_request: (i64, Option<u16>),
     /// The newest attempts, by their time and number. A line that is read twice stands once.
     pub(crate) newest: BTreeMap<(i64, u32, String), Attempt>,
 }
@@ -99,6 +101,10 @@ impl AttemptCollector {
         let end = (line.at.saturating_add_unsigned(line.millis), line.sent);
         if line.is_final() && end > (summary.last_run_ended_at, summary.was_sent) {
             (summary.last_run_ended_at, summary.was_sent) = end;
+        }
+        // A cancellation has the number 0.
+        if line.number > 0 {
+            summary.last_request = summary.last_request.max((line.at, line.status));
         }
         summary.was_given_up |= line.gave_up;
         // The attempt before a success has failed, also if it was thinned out.

@@ -10,6 +10,7 @@ use crate::{
     attempts::{AttemptCollector, AttemptSummary, EventKey, for_each_line, key_of},
     moves::waiting_in,
     outcome::{Evidence, has_sent_all},
+    store::FileView,
 };
 use base::{IngestorUid, Millis, Position, RecordId};
 use ops::admin::history::{Delivery, Outcome};
@@ -55,7 +56,7 @@ impl History {
             .flat_map(|kept| self.queued_copies(kept))
             .collect();
         let moved = self.waiting_elsewhere(events).await;
-        let (attempts, attempts_since) = self.read_attempts(uid, events, detail).await;
+        let (attempts, attempts_since) = self.attempts_of(uid, events, detail).await;
         let state = self.gateway.ingestors.facts(uid).unwrap_or_default();
         let mut all = Vec::new();
         for kept in events {
@@ -86,6 +87,7 @@ impl History {
                 delivery.destination = name;
                 delivery.outcome = evidence.outcome();
                 delivery.failures = summary.failures;
+                delivery.last_status = summary.last_request.1;
                 delivery.attempts = summary.newest.into_values().collect();
                 (delivery, evidence)
             };
@@ -139,20 +141,32 @@ impl History {
         kept.destinations.iter().filter_map(if_queued).collect()
     }
 
-    /// Returns the attempts of events, and the time from which this gateway has stored attempts.
-    async fn read_attempts(
+    async fn attempts_of(
         &self,
         uid: &IngestorUid,
         events: &[KeptEvent],
         detail: Detail,
     ) -> (AttemptCollector, Millis) {
+        let positions: BTreeSet<_> = events.iter().map(|kept| kept.id.position).collect();
+        let has_any =
+            move |file: &FileView| positions.range(file.positions.clone()).next().is_some();
         let max_attempts = match detail {
             Detail::Outcome => 0,
             Detail::Attempts => MAX_ATTEMPTS.div_ceil(events.len()),
         };
-        let mut collector =
+        let collector =
             AttemptCollector::new(events.iter().map(|kept| key_of(&kept.event)), max_attempts);
-        let positions: BTreeSet<_> = events.iter().map(|kept| kept.id.position).collect();
+        self.read_attempts(uid, collector, has_any).await
+    }
+
+    /// Fills `collector` from the attempts that belong to the files for which `has_any` holds. Also returns the time from
+    /// which this gateway has stored attempts.
+    pub(crate) async fn read_attempts(
+        &self,
+        uid: &IngestorUid,
+        mut collector: AttemptCollector,
+        has_any: impl Fn(&FileView) -> bool + Send + 'static,
+    ) -> (AttemptCollector, Millis) {
         let state = self.gateway.ingestors.facts(uid).unwrap_or_default();
         let awaited = state
             .entries()
@@ -174,9 +188,7 @@ impl History {
             let read_lines = |each: &mut dyn FnMut(&[u8])| {
                 unwritten.split(|byte| *byte == b'\n').for_each(&mut *each);
                 if let Ok((folder, files)) = &snapshot {
-                    let files = files
-                        .iter()
-                        .filter(|it| positions.range(it.positions.clone()).next().is_some());
+                    let files = files.iter().filter(|it| has_any(it));
                     let names: BTreeSet<_> = files.flat_map(|file| &file.companions).collect();
                     for_each_line(folder, names, each);
                 }

@@ -1,6 +1,9 @@
 //! Searches the few recent events in a gateway's memory, for an Ingestor that has no history.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
 use crate::{
     Detail, History, KeptEvent, Refusal,
@@ -24,21 +27,23 @@ impl History {
     #[doc(hidden)]
     #[must_use]
     pub fn find_any_ingestor(&self, scope: Option<&Scope>, name: &str) -> Option<IngestorUid> {
-        let is_wanted = |uid: &IngestorUid| {
-            let spec = self.gateway.journal.spec_in_force(uid);
-            spec.and_then(|spec| Identity::in_spec(&spec.text))
-                .is_some_and(|owner| {
-                    name.split_once('/') == Some((&owner.namespace, &owner.name))
-                        && scope.is_none_or(|scope| scope.includes(&owner))
-                })
+        self.ingestors(scope).remove(name)
+    }
+
+    /// Returns all Ingestors that `scope` may see, by `namespace/name`.
+    pub(crate) fn ingestors(&self, scope: Option<&Scope>) -> HashMap<String, IngestorUid> {
+        let named = |(uid, _): (IngestorUid, _)| {
+            let owner = Identity::in_spec(&self.gateway.journal.spec_in_force(&uid)?.text)?;
+            let is_shown = scope.is_none_or(|scope| scope.includes(&owner))
+                && self.gateway.ingestors.facts(&uid).is_some();
+            is_shown.then(|| (format!("{}/{}", owner.namespace, owner.name), uid))
         };
-        let mut uids = self
-            .gateway
+        self.gateway
             .journal
             .tallies()
             .into_iter()
-            .map(|(uid, _)| uid);
-        uids.find(|uid| is_wanted(uid) && self.gateway.ingestors.facts(uid).is_some())
+            .filter_map(named)
+            .collect()
     }
 
     pub(crate) async fn search_memory(

@@ -10,6 +10,7 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+mod answers;
 mod attempts;
 mod deliveries;
 mod event;

@@ -135,18 +135,28 @@ impl History {
         self.wait_for_round(|_| true).await
     }
 
-    /// Waits until the files have the events that an Ingestor has accepted so far. Returns how many of them are still
-    /// missing if that takes too long.
-    pub(crate) async fn catch_up(&self, uid: &IngestorUid) -> u64 {
-        let (journal, queue) = (&self.gateway.journal, uid.forward_queue(HISTORY_QUEUE));
-        let accepted = journal.tally(&queue).requests;
-        let missing = |progress: &RecorderProgress| {
-            let tally = journal.tally(&queue);
-            let committed = tally.requests.saturating_sub(tally.backlog);
-            let written = progress.written.get(uid).copied().unwrap_or(0);
-            accepted.saturating_sub(committed.max(written))
+    /// Waits until the files have the events that these Ingestors have accepted so far. Returns how many of each are
+    /// still missing if that takes too long.
+    pub(crate) async fn catch_up(&self, uids: &[&IngestorUid]) -> Vec<u64> {
+        let journal = &self.gateway.journal;
+        let goal = |uid: &&IngestorUid| {
+            let queue = uid.forward_queue(HISTORY_QUEUE);
+            ((*uid).clone(), journal.tally(&queue).requests, queue)
         };
-        self.wait_for_round(|progress| missing(progress) == 0).await;
+        let goals: Vec<_> = uids.iter().map(goal).collect();
+        let missing = |progress: &RecorderProgress| {
+            goals
+                .iter()
+                .map(|(uid, accepted, queue)| {
+                    let tally = journal.tally(queue);
+                    let committed = tally.requests.saturating_sub(tally.backlog);
+                    let written = progress.written.get(uid).copied().unwrap_or(0);
+                    accepted.saturating_sub(committed.max(written))
+                })
+                .collect::<Vec<_>>()
+        };
+        self.wait_for_round(|progress| missing(progress).iter().all(|it| *it == 0))
+            .await;
         missing(&self.recorder.progress.borrow())
     }
 

@@ -11,17 +11,11 @@ use axum::{
     routing::post,
 };
 
-use crate::{
-    Detail, Found, History, KeptEvent, event::to_timestamp, store::Store, without_payloads,
-};
-use ops::{
-    admin::{
-        events::ErrorResponse,
-        history::{ResendAnswer, ResendRequest, SearchAnswer, SearchRequest, Selection},
-        token::{self, Token},
-    },
-    kube::sessions::Scope,
-    recent::Recent,
+use crate::{History, store::Store};
+use ops::admin::{
+    events::ErrorResponse,
+    history::{ResendAnswer, ResendRequest, SearchAnswer, SearchRequest},
+    token::{self, Token},
 };
 
 /// Reason why the history doesn't do what was asked, with what to do about it.
@@ -92,71 +86,4 @@ async fn erase(State(history): State<Arc<History>>) -> Result<Json<u64>, Refusal
     let unavailable =
         |why| Refusal::Unavailable(format!("the removed histories can't be erased: {why}"));
     erased.map(Json).map_err(unavailable)
-}
-
-impl History {
-    /// Answers a search with what `scope` may see. `None`: with everything. For an Ingestor without a history, it
-    /// looks at the `recent` events, if it is given some.
-    pub async fn answer_search(
-        &self,
-        scope: Option<&Scope>,
-        recent: Option<&Recent>,
-        request: &SearchRequest,
-    ) -> Result<SearchAnswer, Refusal> {
-        let hides_payloads = scope.is_some_and(|scope| !scope.has_payloads());
-        if hides_payloads {
-            without_payloads::check(request)?;
-        }
-        let selection = &request.selection;
-        let detail = if selection.ids.is_empty() {
-            Detail::Outcome
-        } else {
-            Detail::Attempts
-        };
-        let recent = recent
-            .filter(|it| it.is_on() && self.find_ingestor(scope, &selection.ingestor).is_err());
-        let in_memory =
-            recent.and_then(|it| Some((it, self.find_any_ingestor(scope, &selection.ingestor)?)));
-        let (events, progress) = if let Some((recent, uid)) = &in_memory {
-            self.search_memory((recent, uid), scope, request, detail)
-                .await?
-        } else {
-            let searching = self.search_within(scope, selection, request.cursor, request.limit);
-            let Found { events, progress } = searching.await?;
-            let deliveries = self.deliveries(&events, detail).await;
-            (events.into_iter().zip(deliveries).collect(), progress)
-        };
-        let (ingestor, gateway) = (&selection.ingestor, &self.options.gateway_name);
-        let to_wire = |(event, deliveries): (KeptEvent, _)| {
-            event.to_wire(ingestor, gateway, deliveries, request.payloads)
-        };
-        let mut answer = SearchAnswer {
-            events: events.into_iter().map(to_wire).collect(),
-            progress,
-        };
-        if answer.events.is_empty() && answer.progress.next.is_none() {
-            answer.progress.refused_requests = self.refused_requests(scope, selection);
-        }
-        if hides_payloads {
-            answer.events.iter_mut().for_each(without_payloads::strip);
-        }
-        Ok(answer)
-    }
-
-    /// Returns what the Ingestor's status says about requests that were refused in the selection's time, or later.
-    fn refused_requests(&self, scope: Option<&Scope>, selection: &Selection) -> Vec<String> {
-        let ingestor = self.find_any_ingestor(scope, &selection.ingestor);
-        let state = ingestor.and_then(|uid| self.gateway.ingestors.facts(&uid));
-        let refusals = state.into_iter().flat_map(|state| state.refused_requests);
-        refusals
-            .filter(|it| selection.since <= Some(to_timestamp(it.last_at)))
-            .map(|it| {
-                let (count, last_at) = (it.count, to_timestamp(it.last_at));
-                format!(
-                    "{} ({count} in all, the last at {last_at:.3}): {}",
-                    it.reason, it.detail
-                )
-            })
-            .collect()
-    }
 }

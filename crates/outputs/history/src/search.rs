@@ -1,6 +1,6 @@
 //! Finds the events of a selection in an Ingestor's files, a bounded part at a time.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{collections::HashMap, fmt::Display, io, sync::Arc, time::Duration};
 
 use crate::{
     Detail, History, KeptEvent, OFF_MESSAGE, Refusal,
@@ -26,7 +26,7 @@ const MAX_CANDIDATES: usize = 1_024;
 pub(crate) const MAX_BYTES: usize = 4 * 1_024 * 1_024;
 
 /// Time after which a search answers with what it has, and lets another one run. The admin port allows 10 s.
-const TIME_SLICE: Duration = Duration::from_secs(1);
+pub(crate) const TIME_SLICE: Duration = Duration::from_secs(1);
 
 /// A part of a selection's events.
 #[derive(Debug, Default)]
@@ -60,13 +60,16 @@ impl History {
         cursor: Option<u64>,
         limit: Option<usize>,
     ) -> Result<Found, Refusal> {
-        self.search_within(None, selection, cursor, limit).await
+        let ingestor = self.find_ingestor(None, &selection.ingestor)?;
+        self.search_within(None, &ingestor, selection, cursor, limit)
+            .await
     }
 
     /// Searches as [`Self::search`] does, in what `scope` may see. `None`: in everything.
     pub(crate) async fn search_within(
         &self,
         scope: Option<&Scope>,
+        ingestor: &(Identity, Duration),
         selection: &Selection,
         cursor: Option<u64>,
         limit: Option<usize>,
@@ -77,8 +80,7 @@ impl History {
             max_events: limit.map_or(MAX_EVENTS, |limit| limit.min(MAX_EVENTS)),
             max_bytes: MAX_BYTES,
         };
-        let ingestor = self.find_ingestor(scope, &selection.ingestor)?;
-        self.select(scope, &ingestor, selection, None, step).await
+        self.select(scope, ingestor, selection, None, step).await
     }
 
     /// Returns the Ingestor with the name `namespace/name`, and its `keepFor`.
@@ -87,27 +89,48 @@ impl History {
         scope: Option<&Scope>,
         name: &str,
     ) -> Result<(Identity, Duration), Refusal> {
-        if self.options.max_bytes == 0 {
-            return Err(Refusal::NotFound(OFF_MESSAGE.to_owned()));
-        }
+        let why_incomplete = self.gateway.ingestors.why_incomplete();
+        let found = self.histories(scope).remove(name);
+        found.ok_or_else(|| self.why_no_history(name, why_incomplete.as_ref()))
+    }
+
+    /// Returns the Ingestors with a history that `scope` may see, and their `keepFor`, by `namespace/name`.
+    pub(crate) fn histories(&self, scope: Option<&Scope>) -> HashMap<String, (Identity, Duration)> {
         let find = |(queue, _): (IngestorUid, _)| {
-            let uid = queue.history_owner()?;
+            let uid = queue
+                .history_owner()
+                .filter(|_| self.options.max_bytes > 0)?;
             let owner = self.owner_of(&queue);
             let owner = owner.filter(|owner| scope.is_none_or(|scope| scope.includes(owner)))?;
-            let is_wanted = name.split_once('/') == Some((&owner.namespace, &owner.name));
-            let state = is_wanted.then(|| self.gateway.ingestors.facts(&uid))??;
-            Some((owner, state.keep_for?))
-        };
-        let why_incomplete = self.gateway.ingestors.why_incomplete();
-        let found = self.gateway.queues.tallies().into_iter().find_map(find);
-        found.ok_or_else(|| {
-            if let Some(why) = why_incomplete {
-                return Refusal::Unavailable(format!("cannot read the history of {name}: {why}"));
-            }
-            Refusal::NotFound(format!(
-                "there is no Ingestor {name} with spec.output.keepFor: check NAMESPACE/NAME, or set that field to keep events from now on"
+            let keep_for = self.gateway.ingestors.facts(&uid)?.keep_for?;
+            Some((
+                format!("{}/{}", owner.namespace, owner.name),
+                (owner, keep_for),
             ))
-        })
+        };
+        self.gateway
+            .queues
+            .tallies()
+            .into_iter()
+            .filter_map(find)
+            .collect()
+    }
+
+    /// `why_incomplete` must be from before the search for the Ingestor.
+    pub(crate) fn why_no_history(
+        &self,
+        name: &str,
+        why_incomplete: Option<&impl Display>,
+    ) -> Refusal {
+        if self.options.max_bytes == 0 {
+            return Refusal::NotFound(OFF_MESSAGE.to_owned());
+        }
+        if let Some(why) = why_incomplete {
+            return Refusal::Unavailable(format!("cannot read the history of {name}: {why}"));
+        }
+        Refusal::NotFound(format!(
+            "there is no Ingestor {name} with spec.output.keepFor: check NAMESPACE/NAME, or set that field to keep events from now on"
+        ))
     }
 
     /// Returns the next events of a selection. Its `outcome` is that at `destination`, or else at any.
@@ -172,7 +195,7 @@ impl History {
         let filter =
             Filter::new(selection, self.gateway.journal.log(), oldest_shown)?.within(scope);
         let unsearched = match step.cursor {
-            None => self.catch_up(&uid).await,
+            None => self.catch_up(&[&uid]).await.into_iter().sum(),
             Some(_) => 0,
         };
         let turn = Arc::clone(&self.search_turn).lock_owned().await;

@@ -1,6 +1,7 @@
 //! Lists, retries and cancels the events of one namespace that are still in the journal: those that wait for a
 //! Destination, and dead letters. It reads no file of the history, so it works without `keepFor`.
 
+mod arrived;
 mod change;
 mod read;
 
@@ -94,6 +95,8 @@ impl<'a> Undelivered<'a> {
         candidates.retain(|it| it.matches_id(request.id.as_deref()));
         if selection.outcome == Some(Outcome::Waiting) {
             self.add_retry_states(&mut candidates).await;
+        } else {
+            self.mark_arrived(&mut candidates).await;
         }
         let gateway = self.history.options.gateway_name.clone();
         let (with_payloads, clock) = (request.payloads, Arc::clone(&self.history.gateway.clock));
@@ -121,6 +124,21 @@ impl<'a> Undelivered<'a> {
             queue.history_owner().is_none() && owner.is_some_and(|it| self.scope.includes(&it))
         };
         filled.filter(is_own).collect()
+    }
+
+    async fn mark_arrived(&self, letters: &mut [Candidate]) {
+        let events = letters.iter().map(|it| {
+            (
+                &it.kept.event,
+                it.delivery.reason.as_deref().unwrap_or_default(),
+            )
+        });
+        let events = events.collect::<Vec<_>>();
+        for index in self.history.arrived(&events).await {
+            if let Some(letter) = letters.get_mut(index) {
+                letter.delivery.outcome = Outcome::Sent;
+            }
+        }
     }
 
     /// Adds what only the tasks of the queues know about waiting events.

@@ -7,6 +7,7 @@ pub mod clock;
 mod compat;
 pub mod delivery_span;
 pub mod escaped;
+pub mod histories;
 pub mod kube;
 pub mod memory;
 pub mod metrics;

@@ -35,7 +35,8 @@ impl ListRequest {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ListAnswer {
-    /// Each has one delivery. A replayed dead letter is listed only if its id was asked for, and has none.
+    /// Each has one delivery. A replayed dead letter is listed only if its id was asked for, and has none. One whose
+    /// event has arrived after all has the outcome `sent`, and `retry` refuses it.
     pub events: Vec<KeptRequest>,
     /// Absent: there are no more events.
     #[serde(skip_serializing_if = "Option::is_none")]

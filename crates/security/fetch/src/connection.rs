@@ -60,6 +60,15 @@ pub struct KeepAlive {
     pub(crate) connection: Option<Connection>,
     /// Address of the last connection, or of the attempt to open one. `None` behind a proxy.
     pub(crate) backend: Option<SocketAddr>,
+    pub(crate) was_used: bool,
+}
+
+impl KeepAlive {
+    /// Returns whether any request may have reached the host.
+    #[must_use]
+    pub const fn was_used(&self) -> bool {
+        self.was_used
+    }
 }
 
 pub(crate) struct Connection {

@@ -323,6 +323,7 @@ impl SsrfGuard {
             let mut fresh = Connection::new(socket, authority)
                 .await
                 .map_err(http_error)?;
+            keep_alive.was_used = true;
             let response = fresh.send(request).await.map_err(http_error)?;
             Ok((fresh, response))
         })

@@ -97,6 +97,7 @@ fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String>
         let guess = match name_suggests_secret(name) {
             _ if auth.mtls.is_some() || looks_like_file(value) => KeyGuess::Other,
             Some(false) => KeyGuess::Other,
+            _ if is_named_for_rotation(name, data) && !is_surely_public(value) => KeyGuess::Key,
             // Beside a name such as `api_secret`, a name such as `api_key` is the public half of the pair.
             None if any_name_says_secret
                 && name_words(name).len() > 1
@@ -116,6 +117,22 @@ fn likely_keys(auth: &Auth, data: &BTreeMap<String, SecretBytes>) -> Vec<String>
         .into_iter()
         .filter(|(_, guess)| *guess == KeyGuess::Key || all_unsure);
     keys.map(|(name, _)| name.clone()).collect()
+}
+
+/// Returns whether a value is a key by its name, however weak it is: `secret`, `secret-2`, or one of a pair such as
+/// `token` and `token-2`. Beside other values, the pair's name must end as a secret's, which `token-url` doesn't.
+fn is_named_for_rotation(name: &str, data: &BTreeMap<String, SecretBytes>) -> bool {
+    let first = name.strip_suffix("-2").unwrap_or(name);
+    let is_pair = data.contains_key(first) && data.contains_key(&format!("{first}-2"));
+    let ends_as_secret = name_words(first)
+        .last()
+        .is_some_and(|word| name_suggests_secret(word) == Some(true));
+    first == "secret" || is_pair && (data.len() == 2 || ends_as_secret)
+}
+
+fn is_surely_public(value: &[u8]) -> bool {
+    str::from_utf8(value)
+        .is_ok_and(|text| text.is_empty() || text.contains("://") || is_public_id(text))
 }
 
 /// Returns whether the name of a Secret's value marks it as secret (true) or public (false). `None`: neither.

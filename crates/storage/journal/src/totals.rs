@@ -1,6 +1,6 @@
 //! Adds up the event counts and the facts of an Ingestor over all gateways, for its status. Does no I/O.
 
-use base::pace::is_pacing_reason;
+use base::{failing_events, pace::is_pacing_reason};
 
 use crate::{
     Tally,
@@ -157,6 +157,11 @@ fn add_forward_queue(totals: &mut Vec<ForwardState>, queue: ForwardState) {
         .is_some_and(|it| is_pacing_reason(&it.reason));
     if is_behind_longer || total.failure.is_none() || (is_only_paced && queue.failure.is_some()) {
         (total.failure, total.behind_since) = (queue.failure, queue.behind_since);
+    } else if let Some((own, other)) = total.failure.as_mut().zip(queue.failure)
+        && [&own.reason, &other.reason] == [failing_events::REASON; 2]
+        && let Some(sum) = failing_events::sum(&own.message, &other.message)
+    {
+        own.message = sum;
     }
     total.host = total.host.take().or(queue.host);
     total.recent_problem = total.recent_problem.take().or(queue.recent_problem);
@@ -193,6 +198,26 @@ mod tests {
     use super::*;
     use crate::ItemTally;
     use base::Millis;
+
+    #[test]
+    fn failing_events_are_counted_at_all_gateways() {
+        let mut totals = Vec::new();
+        for count in [1, 4, 2] {
+            let failure = Some(ForwardProblem {
+                reason: failing_events::REASON.to_owned(),
+                message: failing_events::message(count, "500"),
+            });
+            add_forward_queue(
+                &mut totals,
+                ForwardState {
+                    failure,
+                    ..ForwardState::default()
+                },
+            );
+        }
+        let message = totals.remove(0).failure.unwrap().message;
+        assert_eq!(message, failing_events::message(7, "500"));
+    }
 
     #[test]
     fn histories_begin_with_the_later_one_and_keep_the_worse_problem() {

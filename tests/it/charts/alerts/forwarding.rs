@@ -23,6 +23,8 @@ const INCIDENTS: &[Incident] = &[
             "~backlog{BILLING} 0x4 100+100x14 1425-75x19 0",
             r#"~blocked{BILLING,reason="Unreachable"} _x5 1x14 stale"#,
             "~lag_seconds{BILLING} 0x4 30+60x14 830-40x19 0",
+            "~oldest_seconds{BILLING} 0x4 30+60x14 830-40x19 0",
+            r#"~attempts_total{BILLING,result="failed"} 0x4 12+12x14 180x20"#,
         ],
         alerts: &["ForwardingBlocked shop/billing 8-21"],
     },
@@ -131,12 +133,16 @@ const INCIDENTS: &[Incident] = &[
         series: &[
             "~backlog{BILLING} 0x4 1x59 0x65",
             "~oldest_seconds{BILLING} 0x4 30+60x59 0x65",
+            r#"~attempts_total{BILLING,result="failed"} 0x4 5+1x59 64x65"#,
             "~lag_seconds{BILLING} 0x130",
             "~dead_letters_total{BILLING} 0x64 1x65",
             "~dead_letters{BILLING} 0x64 1x65",
             r#"forward_dead_letters_total{pod="gateway-0"} 0x64 1x65"#,
         ],
-        alerts: &["DestinationDeadLetters shop/billing 65-123"],
+        alerts: &[
+            "DestinationDeadLetters shop/billing 65-123",
+            "EventsFailing shop/billing 11-64",
+        ],
     },
     Incident {
         name: "a Destination is paused from minute 5 to 44, its gateway is replaced, and the late events are sent",

@@ -25,6 +25,8 @@ fn respond(request: &Request<Bytes>) -> Response {
         "compress" => ([("content-encoding", "gzip")], "x").into_response(),
         "quote-key" => format!("I use {KEY}.").into_response(),
         "quote-signature" => header("x-hub-signature-256").into_response(),
+        "text" => ([("content-type", "text/html")], "You ran it").into_response(),
+        "throw" => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
         "page" => ([("content-type", "text/html")], "<h1>Log in</h1>").into_response(),
         _ => {
             let headers = [
@@ -157,12 +159,12 @@ async fn each_sender_gets_its_own_reply_once_and_nothing_else_of_the_service() {
     shop.until_described("deploy-42", "The sender got this reply")
         .await;
 
-    let page = shop.ask_bot(WITHOUT_FALLBACK, "page").await;
+    let text = shop.ask_bot(WITHOUT_FALLBACK, "text").await;
     assert_eq!(
-        page.header("content-type"),
+        text.header("content-type"),
         Some("text/plain; charset=utf-8")
     );
-    assert_is_usual(&shop.ask_bot(WITHOUT_FALLBACK, "page").await);
+    assert_is_usual(&shop.ask_bot(WITHOUT_FALLBACK, "text").await);
     assert_is_fallback(&shop.ask_bot(WITH_FALLBACK, "deploy-0").await);
     for ingestor in [WITH_FALLBACK, WITHOUT_FALLBACK] {
         assert_is_usual(&shop.ask_bot(ingestor, "skip").await);
@@ -268,4 +270,78 @@ async fn a_sender_without_room_to_wait_or_at_a_stopping_gateway_is_answered_as_a
         shop.dev.signal(rustix::process::Signal::TERM);
         assert_eq!(waiting.await.status, status);
     }
+}
+
+#[tokio::test]
+async fn a_page_is_withheld() {
+    let (shop, _bot) = Shop::with_bot(&[], "9.5s").await;
+    assert_is_fallback(&shop.ask_bot(WITH_FALLBACK, "page").await);
+    assert_contains(
+        &shop.until_condition("Degraded=True RepliesWithheld").await,
+        "web page",
+    );
+}
+
+#[tokio::test]
+async fn a_command_that_was_sent_is_never_retried_however_many_fail() {
+    let (shop, bot) = Shop::with_bot(&[], "10s").await;
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/", silent.local_addr().unwrap());
+    let once = |url: &str| json!({ "url": url, "retryOn": "ConnectFailure", "timeout": "1s" });
+    shop.destination("throws", once(&bot.url)).await;
+    shop.destination("hangs", once(&url)).await;
+    shop.destination("is-down", once("http://127.0.0.1:1/"))
+        .await;
+    let entries = ["throws", "hangs", "is-down"].map(|name| json!({ "name": name }));
+    let spec = json!({ "source": { "webhook": {} }, "normalize": null, "output": { "destinations": entries } });
+    let api = shop.api::<Ingestor>().await;
+    api.create_from(ingestor_manifest("shop", "commands", spec))
+        .await;
+    for number in 0..8 {
+        let send = async || {
+            let request = Request::post(format!("{}/hooks/shop/commands", shop.dev.ready.gateway))
+                .header("content-type", "application/json")
+                .header("idempotency-key", number)
+                .body(Full::from(json!({ "command": "throw" }).to_string()));
+            Sender::new().send(request.unwrap()).await.unwrap().status == 202
+        };
+        eventually("an accepted command", send).await;
+    }
+    eventually("16 dead letters, and 8 waiting events", async || {
+        let entries = api
+            .get("commands")
+            .await
+            .unwrap()
+            .status
+            .unwrap_or_default()
+            .destinations;
+        let count = |name| {
+            entries
+                .iter()
+                .find(|it| it.name == name)
+                .map(|it| (it.dead_lettered, it.backlog))
+        };
+        ["throws", "hangs", "is-down"].map(count) == [Some((8, 0)), Some((8, 0)), Some((0, 8))]
+    })
+    .await;
+    assert_eq!(bot.requests().len(), 8);
+}
+
+#[tokio::test]
+async fn a_command_that_a_stop_cuts_off_becomes_a_dead_letter() {
+    let (mut shop, _bot) = Shop::with_bot(&[], "1s").await;
+    let silent = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/", silent.local_addr().unwrap());
+    shop.change_bot(
+        json!({ "http": { "url": url, "retryOn": "ConnectFailure", "timeout": "60s" } }),
+    )
+    .await;
+    let host = silent.local_addr().unwrap().to_string();
+    shop.until_entry("bot", |entry| entry.to.as_ref() == Some(&host))
+        .await;
+    assert_is_fallback(&shop.ask_bot(WITH_FALLBACK, "deploy").await);
+    let _request = silent.accept().await.unwrap();
+    shop.dev.stop().await;
+    shop.dev = Dev::start_with(&shop.dir.path().join("data"), &["--replicas=1"]).await;
+    shop.until_dead_letter("ReceiverFailed").await;
 }

@@ -109,8 +109,8 @@ async fn drill_forwards_nothing_through_gateways_without_the_header() {
 #[tokio::test(flavor = "multi_thread")]
 async fn check_fails_while_nothing_is_forwarded_and_passes_afterwards() {
     let (_dir, dev) = Dev::fresh(&["--replicas=1"]).await;
-    let pause = change_destination(&dev, json!({ "enabled": false }));
-    let (output, ()) = tokio::join!(dev.run("check --forward", ""), pause);
+    let outage = change_destination(&dev, json!({ "http": { "url": "http://127.0.0.1:1/" } }));
+    let (output, ()) = tokio::join!(dev.run("check --forward", ""), outage);
     output.prints(
         1,
         "FAIL  the gateway accepted an event, and didn't forward it",

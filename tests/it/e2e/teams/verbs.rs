@@ -50,6 +50,15 @@ pub(super) async fn cancel_and_retry_at_both_gateways(world: &World) {
     let failed = listed(world, &format!("--failed --since {since}")).await;
     assert_eq!(failed.len(), waiting.len());
     others_see_and_change_nothing(world, &failed[0]).await;
+    let of_all = format!("get events -A --failed --since {since} -o json");
+    assert_eq!(
+        json_lines(&world.run("admin", &of_all).await.ok()).len(),
+        failed.len()
+    );
+    world
+        .run("token-events", &of_all)
+        .await
+        .fails(1, "ingestors in all namespaces");
 
     world.received.lock().unwrap().clear();
     world.run("admin", "resume shop/billing").await.ok();

@@ -66,34 +66,6 @@ pub(super) fn lint<'a>(
     complaints
 }
 
-/// Returns an error for each Ingestor with `reply` whose Destination is a broker in the same files.
-pub(super) fn replies_from_brokers<'a>(
-    accepted: &[Accepted<'a>],
-    documents: &[Document],
-) -> Vec<(&'a Document, Complaint)> {
-    let fault = |entry: &Accepted<'a>| {
-        let webhook = entry.ingestor.spec.source.webhook.as_ref()?;
-        let name = webhook.reply.as_ref().and(webhook.response.after)?;
-        let namespace = entry.document.object.pointer("/metadata/namespace");
-        let destination = documents.iter().map(|it| &it.object).find(|it| {
-            super::kind(it) == "Destination"
-                && it
-                    .pointer("/metadata/name")
-                    .is_some_and(|it| it == name.as_str())
-                && it.pointer("/metadata/namespace") == namespace
-        })?;
-        let why = format!(
-            "the Destination {name} has no response to pass on: name one with spec.http in response.after"
-        );
-        let complaint = error("spec.source.webhook.reply", why);
-        destination
-            .pointer("/spec/http")
-            .is_none()
-            .then_some((entry.document, complaint))
-    };
-    accepted.iter().filter_map(fault).collect()
-}
-
 fn lint_ingestor(ingestor: &Ingestor) -> Vec<Complaint> {
     if let Err(faults) = Compiled::new(DecisionSpec::of(ingestor, "")) {
         let faults = faults.into_iter();

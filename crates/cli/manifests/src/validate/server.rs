@@ -217,7 +217,14 @@ fn complaints(status: &Value) -> Vec<Complaint> {
     let causes = status.pointer("/details/causes").and_then(Value::as_array);
     for cause in causes.into_iter().flatten() {
         let field = text_at(cause, "/field").replace("<nil>", "");
-        complaints.push(error(field, text_at(cause, "/message")));
+        let message = text_at(cause, "/message");
+        let is_duration = message.contains(api::duration::PATTERN);
+        let advice = is_duration
+            .then_some(": write whole days, hours, minutes and seconds, such as 90s or 1h30m");
+        complaints.push(error(
+            field,
+            format!("{message}{}", advice.unwrap_or_default()),
+        ));
     }
     let message = text_at(status, "/message");
     if complaints.is_empty() {

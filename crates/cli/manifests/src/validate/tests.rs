@@ -554,7 +554,7 @@ spec: {{ {receiver} }}
 "
         )
     };
-    let service = "http: { url: 'https://bot.test/' }";
+    let service = "http: { url: 'https://bot.test/', retryOn: AnyFailure }";
     assert_clean(&manifests("{}", service));
     assert_finds(&manifests("Soon", service), Level::Error, "is no JSON");
     assert_finds(
@@ -568,4 +568,62 @@ spec: {{ {receiver} }}
         Level::Error,
         "no response to pass on",
     );
+}
+
+#[test]
+fn a_host_that_can_match_no_receiver_is_an_error() {
+    let namespace = |hosts| {
+        format!(
+            "apiVersion: v1\nkind: Namespace\nmetadata: {{ name: shop, annotations: {{ zen.io/deliver-to: '{hosts}' }} }}"
+        )
+    };
+    assert_clean(&namespace("a.shop.svc:80, 10.0.0.1:443,[fd00::1]:80,"));
+    for hosts in [
+        "*.shop.svc",
+        "*.shop.svc:80",
+        "a.shop.svc",
+        "http://a:80",
+        "a:80 b:80",
+        "10.0.0.0/8",
+    ] {
+        assert_finds(&namespace(hosts), Level::Error, "matches no receiver");
+    }
+}
+
+#[test]
+fn replies_that_come_late_never_or_after_a_second_run_have_a_warning() {
+    let files = |timeout, reply, http| {
+        format!(
+            "apiVersion: zen.watcher.io/v1
+kind: Ingestor
+metadata: {{ name: bot }}
+spec:
+  source:
+    webhook:
+      auth: [{{ slack: {{ secretRef: {{ name: key }} }} }}]
+      response: {{ after: bot, timeout: {timeout} }}
+      reply: {reply}
+  output: {{ destinations: [{{ name: bot }}] }}
+---
+apiVersion: zen.watcher.io/v1
+kind: Destination
+metadata: {{ name: bot }}
+spec: {{ http: {{ url: 'https://bot.test/'{http} }} }}
+"
+        )
+    };
+    let once = ", retryOn: ConnectFailure";
+    for timeout in ["2s", "2.5s", "2999ms"] {
+        assert_clean(&files(timeout, "{}", once));
+    }
+    for timeout in ["3s", "3.1s", "3000ms"] {
+        assert_finds(
+            &files(timeout, "{}", once),
+            Level::Warning,
+            "too long for Slack",
+        );
+    }
+    assert_finds(&files("500ms", "{}", once), Level::Error, "at least 1s");
+    assert_finds(&files("2s", "", once), Level::Warning, "turns replies off");
+    assert_finds(&files("2s", "{}", ""), Level::Warning, "retryOn");
 }

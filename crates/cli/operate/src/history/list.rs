@@ -23,6 +23,7 @@ struct Source<'a> {
 struct Merged<'a> {
     sources: Vec<Source<'a>>,
     notes: Notes,
+    since: Option<jiff::Timestamp>,
     exit: Exit,
 }
 
@@ -36,6 +37,7 @@ impl<'a> Merged<'a> {
         Self {
             sources: clients.iter().map(source).collect(),
             notes: Notes::default(),
+            since: request.selection.since,
             exit: Exit::Success,
         }
     }
@@ -53,12 +55,17 @@ impl<'a> Merged<'a> {
                     break;
                 };
                 let cursor = answer.progress.next;
-                self.notes
-                    .add(client, &request.selection, answer.progress, streams)?;
+                self.notes.add(
+                    client,
+                    &request.selection.ingestor,
+                    answer.progress,
+                    streams,
+                )?;
                 *fetched = answer.events.into();
                 *next = cursor.map(|_| SearchRequest { cursor, ..request });
             }
         }
+        self.notes.print(self.since, streams)?;
         let fetched = self.sources.iter_mut().map(|source| &mut source.fetched);
         let newest = fetched.max_by_key(|events| events.front().map(|event| event.accepted_at));
         Ok(newest.and_then(VecDeque::pop_front))
@@ -118,7 +125,7 @@ pub(super) async fn list(
         if !is_json {
             writeln!(streams.out, "No events.")?;
         }
-        events.notes.explain_empty_result(streams)?;
+        events.notes.explain_empty_result(events.since, streams)?;
     }
     Ok(events.exit)
 }

@@ -1,15 +1,23 @@
 //! Tells the user what a gateway's answers lack.
 
-use std::{collections::BTreeSet, io};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
+
+use jiff::Timestamp;
 
 use crate::{events::one_line, process::Client, terminal::count_events};
 use command::Streams;
-use ops::admin::history::{Progress, Selection};
+use ops::admin::history::Progress;
 
-/// What was noticed in the answers of all gateways.
+/// Number of names that a note lists.
+const MAX_NAMES: usize = 3;
+
+/// What was noticed in the answers of all gateways. One note stands for all that say the same.
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
-    /// Pods whose beginning was checked, and damage that was printed.
+    /// The lines that were printed.
     told: BTreeSet<String>,
     /// True if a file lacks events, or a history `is_late`.
     pub(crate) has_gaps: bool,
@@ -17,40 +25,50 @@ pub(crate) struct Notes {
     pub(crate) is_late: bool,
     failures: u64,
     first_failure: Option<String>,
-    /// Reasons for which an event may be missing, which only an empty result prints.
-    explanations: BTreeSet<String>,
+    /// The time from which each history is complete, by Ingestor and gateway.
+    beginnings: BTreeMap<(String, String), Timestamp>,
+    /// The Ingestors with only recent events in memory.
+    in_memory: BTreeSet<String>,
+    /// The Ingestors whose delivered events aren't known, by the reason.
+    without_history: BTreeMap<String, BTreeSet<String>>,
+    /// Refused requests, which only an empty result prints.
+    refusals: BTreeSet<String>,
+}
+
+/// Returns `a, b, c and 2 more`.
+fn list(names: &BTreeSet<String>) -> String {
+    let first = names
+        .iter()
+        .take(MAX_NAMES)
+        .map(String::as_str)
+        .collect::<Vec<_>>()
+        .join(", ");
+    match names.len().saturating_sub(MAX_NAMES) {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
 }
 
 impl Notes {
-    /// Prints the warnings of an answer that are new.
+    /// Prints the warnings of an answer that are new, and keeps its notes for [`Self::print`].
     pub(crate) fn add(
         &mut self,
         client: &Client,
-        selection: &Selection,
+        ingestor: &str,
         progress: Progress,
         streams: &mut Streams<'_>,
     ) -> io::Result<()> {
         let gateway = client.name().unwrap_or("the gateway");
-        let complete_since = progress.complete_since;
-        let is_first_answer = self.told.insert(gateway.to_owned());
-        let ingestor = &selection.ingestor;
-        let beginning =
-            format!("{gateway} has all events of {ingestor} only since {complete_since:.3}");
-        if is_first_answer && progress.incomplete {
-            writeln!(
-                streams.err,
-                "note: {ingestor} has no spec.output.keepFor, so {gateway} has only some recent events in memory, and no attempts"
-            )?;
-        } else if is_first_answer && selection.since.is_some_and(|since| since < complete_since) {
-            writeln!(
-                streams.err,
-                "note: --since is before the history begins: {beginning}"
-            )?;
-        } else if is_first_answer {
-            self.explanations.insert(beginning);
+        if progress.incomplete {
+            self.in_memory.insert(ingestor.to_owned());
+        } else {
+            let history = self
+                .beginnings
+                .entry((ingestor.to_owned(), gateway.to_owned()));
+            history.or_insert(progress.complete_since);
         }
         let refusals = progress.refused_requests.iter().map(|it| one_line(it));
-        self.explanations.extend(
+        self.refusals.extend(
             refusals.map(|it| format!("{gateway} has refused requests, which aren't kept: {it}")),
         );
         let late = (progress.unsearched > 0).then(|| {
@@ -62,10 +80,7 @@ impl Notes {
         self.is_late |= late.is_some();
         for damage in progress.damage.into_iter().chain(late) {
             self.has_gaps = true;
-            let warning = format!("warning: in {gateway}, {damage}");
-            if self.told.insert(warning.clone()) {
-                writeln!(streams.err, "{warning}")?;
-            }
+            self.print_once(format!("warning: in {gateway}, {damage}"), streams)?;
         }
         self.add_failures(progress.failures, progress.first_failure);
         Ok(())
@@ -76,8 +91,90 @@ impl Notes {
         self.first_failure = self.first_failure.take().or(first);
     }
 
-    pub(crate) fn explain_empty_result(&self, streams: &mut Streams<'_>) -> io::Result<()> {
-        let mut notes = self.explanations.iter();
+    pub(crate) fn add_without_history(&mut self, ingestor: &str, why: &str) {
+        let ingestors = self.without_history.entry(why.to_owned()).or_default();
+        ingestors.insert(ingestor.to_owned());
+    }
+
+    /// Takes over the notes of another namespace.
+    pub(crate) fn absorb(&mut self, other: &mut Self) {
+        self.add_failures(
+            std::mem::take(&mut other.failures),
+            other.first_failure.take(),
+        );
+        self.beginnings.append(&mut other.beginnings);
+        self.in_memory.append(&mut other.in_memory);
+        self.refusals.append(&mut other.refusals);
+        for (why, ingestors) in std::mem::take(&mut other.without_history) {
+            self.without_history
+                .entry(why)
+                .or_default()
+                .extend(ingestors);
+        }
+    }
+
+    /// Prints the notes that are new. `since` is the time of `--since`.
+    pub(crate) fn print(
+        &mut self,
+        since: Option<Timestamp>,
+        streams: &mut Streams<'_>,
+    ) -> io::Result<()> {
+        let mut notes = Vec::new();
+        if !self.in_memory.is_empty() {
+            let verb = if self.in_memory.len() == 1 {
+                "has"
+            } else {
+                "have"
+            };
+            notes.push(format!(
+                "{} {verb} no spec.output.keepFor, so gateways have only some recent events in memory, and no attempts",
+                list(&self.in_memory)
+            ));
+        }
+        for (why, ingestors) in &self.without_history {
+            notes.push(format!(
+                "delivered events of {} are left out, since {why}",
+                list(ingestors)
+            ));
+        }
+        let late = since.and_then(|since| self.latest_beginning(since));
+        notes.extend(late.map(|it| format!("--since is before the history begins: {it}")));
+        notes
+            .into_iter()
+            .try_for_each(|it| self.print_once(format!("note: {it}"), streams))
+    }
+
+    fn print_once(&mut self, line: String, streams: &mut Streams<'_>) -> io::Result<()> {
+        if !self.told.contains(&line) {
+            writeln!(streams.err, "{line}")?;
+            self.told.insert(line);
+        }
+        Ok(())
+    }
+
+    /// Names the history that begins last, and counts the others that begin after `time`.
+    fn latest_beginning(&self, time: Timestamp) -> Option<String> {
+        let later = self.beginnings.iter().filter(|(_, since)| **since > time);
+        let ((ingestor, gateway), since) = later.clone().max_by_key(|(_, since)| **since)?;
+        let others = match later.count() - 1 {
+            0 => String::new(),
+            1 => "; 1 other history begins earlier".to_owned(),
+            count => format!("; {count} other histories begin earlier"),
+        };
+        Some(format!(
+            "{gateway} has all events of {ingestor} only since {since:.3}{others}"
+        ))
+    }
+
+    /// Prints the reasons for which an event may be missing, unless [`Self::print`] has.
+    pub(crate) fn explain_empty_result(
+        &self,
+        since: Option<Timestamp>,
+        streams: &mut Streams<'_>,
+    ) -> io::Result<()> {
+        let is_told = since.is_some_and(|since| self.latest_beginning(since).is_some());
+        let beginning = self.latest_beginning(Timestamp::MIN).filter(|_| !is_told);
+        let mut notes = beginning.iter().chain(&self.refusals);
         notes.try_for_each(|note| writeln!(streams.err, "note: {note}"))
     }
 

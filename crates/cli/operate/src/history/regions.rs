@@ -9,7 +9,7 @@ use api::Ingestor;
 use command::cluster::{self, escape_query};
 
 /// Says which other regions may have events of the Ingestor `namespace/name`. `None`: none is known.
-pub(super) async fn note(ingestor: &str, journals: &Journals) -> Option<String> {
+pub(crate) async fn note(ingestor: &str, journals: &Journals) -> Option<String> {
     if let Some(api) = &journals.api {
         return by_placement(ingestor, api).await;
     }
@@ -32,15 +32,23 @@ async fn by_placement(ingestor: &str, api: &kube::Client) -> Option<String> {
     };
     let listed = object.pointer("/spec/placement")?.get("regions");
     let listed = listed.and_then(Value::as_array).into_iter().flatten();
-    let listed: Vec<_> = listed.filter_map(Value::as_str).collect();
+    let listed: Vec<_> = listed
+        .filter_map(Value::as_str)
+        .map(str::to_owned)
+        .collect();
+    Some(about_placement(ingestor, &listed))
+}
+
+/// `listed` are the regions of the Ingestor's `placement`.
+pub(crate) fn about_placement(ingestor: &str, listed: &[String]) -> String {
     let regions = if listed.is_empty() {
         "any region".to_owned()
     } else {
         listed.join(" or ")
     };
-    Some(format!(
+    format!(
         "this covers only this cluster's region, and spec.placement stores the events of {ingestor} in {regions}: choose another cluster with --context"
-    ))
+    )
 }
 
 /// A data directory doesn't lead to the Ingestor, so this names all regions that the gateway knows.

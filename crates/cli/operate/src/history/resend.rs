@@ -190,7 +190,8 @@ impl Run {
             let reached = progress.reached;
             request.cursor = progress.next;
             self.notes
-                .add(client, &request.selection, progress, streams)?;
+                .add(client, &request.selection.ingestor, progress, streams)?;
+            self.notes.print(request.selection.since, streams)?;
             let up_to = reached
                 .map(|at| format!(", up to {at:.0}"))
                 .unwrap_or_default();

@@ -31,7 +31,11 @@ const MAX_OUTAGE: Duration = Duration::from_secs(20);
 const NO_ROUTE: &str = "it has no store, or runs an earlier release";
 
 /// The way to the gateway that recovers.
-pub(crate) enum Link {
+#[expect(
+    missing_debug_implementations,
+    reason = "a client of Kubernetes has none"
+)]
+pub enum Link {
     DataDir(Client),
     /// Through the API server, with announcements in the fleet's `ConfigMap`.
     Pod(FleetClient, AdminPod),
@@ -43,7 +47,7 @@ enum CallError {
     Lasting(String),
 }
 
-pub(crate) fn new_request(source: Source) -> Request {
+pub fn new_request(source: Source) -> Request {
     Request {
         id: uuid::Uuid::new_v4().to_string(),
         source,
@@ -55,12 +59,12 @@ pub(crate) fn new_request(source: Source) -> Request {
 }
 
 impl Link {
-    pub(crate) fn to_data_dir(dir: &Path) -> Result<Self, Failure> {
+    pub fn to_data_dir(dir: &Path) -> Result<Self, Failure> {
         Ok(Self::DataDir(Client::new(dir, None)?))
     }
 
     /// Chooses the gateway that has the cache, or else the first one whose stored journal is available.
-    pub(crate) async fn to_fleet(fleet: FleetClient, source: &Source) -> Result<Self, Failure> {
+    pub async fn to_fleet(fleet: FleetClient, source: &Source) -> Result<Self, Failure> {
         let mut pods = admin_pods::list_running(&fleet, "gateway").await?;
         pods.sort_by(|one, other| one.name.cmp(&other.name));
         let reads = pods
@@ -101,10 +105,14 @@ impl Link {
         let (fleet, pod) = match self {
             Self::Pod(fleet, pod) => (fleet, pod),
             Self::DataDir(client) => {
-                return client.recovery(request).await.map_err(|error| match error {
-                    _ if error.is_unknown_route() => CallError::Lasting(NO_ROUTE.to_owned()),
-                    process::Error::Http(_) => CallError::Passing(base::text::error_chain(&error)),
-                    _ => CallError::Lasting(base::text::error_chain(&error)),
+                return client.recovery(request).await.map_err(|error| {
+                    if error.is_unknown_route() {
+                        CallError::Lasting(NO_ROUTE.to_owned())
+                    } else if matches!(error, process::Error::Http(_)) {
+                        CallError::Passing(base::text::error_chain(&error))
+                    } else {
+                        CallError::Lasting(base::text::error_chain(&error))
+                    }
                 });
             }
         };
@@ -165,7 +173,11 @@ async fn announce(fleet: &FleetClient, request: &Request) -> Result<(), ApiFailu
     }
 }
 
-pub(crate) struct Driver {
+#[expect(
+    missing_debug_implementations,
+    reason = "a client of Kubernetes has none"
+)]
+pub struct Driver {
     link: Arc<Link>,
     step: watch::Sender<Step>,
     /// The gateway's last answer, or why it can't be reached any more.
@@ -175,7 +187,7 @@ pub(crate) struct Driver {
 
 impl Driver {
     /// Asks for the plan.
-    pub(crate) fn start(link: Link, mut request: Request) -> Self {
+    pub fn start(link: Link, mut request: Request) -> Self {
         let (link, tasks) = (Arc::new(link), Tasks::new());
         let (step, steps) = watch::channel(request.step);
         let (answered, answers) = watch::channel(Ok(Progress::default()));
@@ -211,19 +223,19 @@ impl Driver {
         }
     }
 
-    pub(crate) fn gateway(&self) -> &str {
+    pub fn gateway(&self) -> &str {
         match &*self.link {
             Link::DataDir(_) => "the gateway",
             Link::Pod(_, pod) => &pod.name,
         }
     }
 
-    pub(crate) fn ask_for(&self, step: Step) {
+    pub fn ask_for(&self, step: Step) {
         self.step.send_replace(step);
     }
 
     /// Waits for the next answer. After the last one, it returns that at once.
-    pub(crate) async fn next(&mut self) -> Result<Progress, Failure> {
+    pub async fn next(&mut self) -> Result<Progress, Failure> {
         self.answers.changed().await.ok();
         let answer = self.answers.borrow_and_update().clone();
         answer.map_err(|why| {
@@ -236,7 +248,7 @@ impl Driver {
     }
 
     /// Ends the recovery, and returns the last numbers once the journals are released.
-    pub(crate) async fn end(mut self) -> Result<Progress, Failure> {
+    pub async fn end(mut self) -> Result<Progress, Failure> {
         self.ask_for(Step::End);
         let mut answer = self.next().await;
         while answer.as_ref().is_ok_and(|it| it.phase != Phase::Ended) {

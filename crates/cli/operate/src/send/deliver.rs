@@ -28,20 +28,20 @@ const MAX_IN_FLIGHT: usize = 32;
 
 /// Parts that all events which a command sends have in common.
 #[derive(Debug)]
-pub(crate) struct RequestTemplate {
-    pub(crate) method: Method,
-    pub(crate) uri: Uri,
-    pub(crate) content_type: HeaderValue,
-    pub(crate) headers: HeaderMap,
-    pub(crate) event: Option<HeaderValue>,
-    pub(crate) wait: Option<u8>,
-    pub(crate) scheme: Scheme,
-    pub(crate) body: Bytes,
+pub struct RequestTemplate {
+    pub method: Method,
+    pub uri: Uri,
+    pub content_type: HeaderValue,
+    pub headers: HeaderMap,
+    pub event: Option<HeaderValue>,
+    pub wait: Option<u8>,
+    pub scheme: Scheme,
+    pub body: Bytes,
 }
 
 impl RequestTemplate {
     /// Returns a template for POST requests with JSON, and without further headers.
-    pub(crate) fn post(uri: Uri, scheme: Scheme) -> Self {
+    pub fn post(uri: Uri, scheme: Scheme) -> Self {
         Self {
             method: Method::POST,
             uri,
@@ -55,11 +55,7 @@ impl RequestTemplate {
     }
 
     /// Creates the request for one event with the template's body.
-    pub(crate) fn request(
-        &self,
-        id: &str,
-        unix_seconds: i64,
-    ) -> Result<Request<Full<Bytes>>, Failure> {
+    pub fn request(&self, id: &str, unix_seconds: i64) -> Result<Request<Full<Bytes>>, Failure> {
         let mut headers = HeaderMap::new();
         headers.insert(header::CONTENT_TYPE, self.content_type.clone());
         self.request_with(headers, self.body.clone(), id, unix_seconds)
@@ -197,7 +193,7 @@ fn answer_json(answer: &Response<Bytes>) -> serde_json::Value {
 }
 
 /// Returns an HTTP status code with its meaning, such as `503 Service Unavailable`.
-pub(crate) fn status_text(status: StatusCode) -> String {
+pub fn status_text(status: StatusCode) -> String {
     let reason = status.canonical_reason().unwrap_or_default();
     format!("{} {reason}", status.as_str())
 }

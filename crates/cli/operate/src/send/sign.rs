@@ -96,7 +96,7 @@ const FLAGS: [(&str, &str); 8] = [
 
 /// A signature scheme with its settings and its secret.
 #[derive(Clone, Debug)]
-pub(crate) struct Scheme {
+pub struct Scheme {
     /// `None`: nothing is signed.
     descriptor: Option<&'static Descriptor>,
     auth: Auth,
@@ -268,7 +268,7 @@ impl Options {
 
 impl Scheme {
     /// Creates GitHub's signature scheme with this secret.
-    pub(crate) fn github(secret: SecretString) -> Self {
+    pub fn github(secret: SecretString) -> Self {
         let secret_ref = SecretRef {
             name: "send".to_owned(),
             key: None,

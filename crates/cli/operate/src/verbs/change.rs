@@ -1,22 +1,20 @@
 //! `zen-fabric retry`, `resend` and `cancel`. They change only the deliveries that they have counted before they ask.
 
+mod args;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use clap::builder::NonEmptyStringValueParser;
 use serde_json::json;
 
+pub use self::args::{Args, ResendArgs, RetryArgs};
 use super::{
-    ObjectFlags,
-    connect::NamespaceFlags,
-    find::{EventKey, Finder, MergedEvents, Query, Report, UNDELIVERED},
+    find::{Finder, Query, Report, UNDELIVERED},
+    merged::{EventKey, MergedEvents},
     plan::{Batch, LeftOut, Plan},
 };
 use crate::{
     events::one_line,
-    history::{
-        EventFlags,
-        resend::{queue_copies, random_run_name},
-    },
+    history::resend::{queue_copies, random_run_name},
     process::Client,
     session::Levels,
     terminal::{confirms, count_events},
@@ -24,49 +22,10 @@ use crate::{
 use api::session::Level;
 use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::{
-    admin::history::{
-        KeptRequest, OBSERVATIONS, Outcome, ResendRequest, Selection, parse_run_name,
-    },
+    admin::history::{KeptRequest, OBSERVATIONS, Outcome, ResendRequest, Selection},
     admin::wire::LetterName,
     undelivered::{ChangeRequest, ChangeResult, MAX_IDS},
 };
-
-/// The arguments of `zen-fabric retry` and `zen-fabric cancel`.
-#[derive(clap::Args, Debug)]
-pub struct Args {
-    /// Any id of an event, such as the sender's. Without ids, the command counts the events and asks first
-    #[arg(value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
-    #[arg(conflicts_with_all = ["all", "since", "until", "condition", "contains"])]
-    ids: Vec<String>,
-    /// Choose all events of the namespace. It is needed if there is no id and no filter
-    #[arg(long)]
-    all: bool,
-    #[command(flatten)]
-    objects: ObjectFlags,
-    #[command(flatten)]
-    filter: EventFlags,
-    /// Only count the events
-    #[arg(long)]
-    dry_run: bool,
-    /// Don't ask for confirmation
-    #[arg(short, long)]
-    yes: bool,
-    /// Print text, or JSON
-    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Format::Text)]
-    output: Format,
-    #[command(flatten)]
-    cluster: NamespaceFlags,
-}
-
-/// The arguments of `zen-fabric resend`.
-#[derive(clap::Args, Debug)]
-pub struct ResendArgs {
-    /// Name from which the new webhook-ids are derived. Reuse it to repeat an interrupted resend [default: random]
-    #[arg(long, value_name = "NAME", value_parser = parse_run_name)]
-    run: Option<String>,
-    #[command(flatten)]
-    common: Args,
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verb {
@@ -95,13 +54,16 @@ impl Verb {
 }
 
 pub async fn retry(
-    args: &Args,
+    args: &RetryArgs,
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    Change::new(Verb::Retry, args, None)
-        .run(environment, streams)
-        .await
+    let mut change = Change::new(Verb::Retry, &args.common, None);
+    change.only = args
+        .failed
+        .then_some(Outcome::Failed)
+        .or_else(|| args.waiting.then_some(Outcome::Waiting));
+    change.run(environment, streams).await
 }
 
 pub async fn cancel(
@@ -129,6 +91,8 @@ struct Change<'a> {
     verb: Verb,
     args: &'a Args,
     run_name: Option<String>,
+    /// The only outcome that is retried.
+    only: Option<Outcome>,
     plan: Plan,
     /// Number of changed deliveries, by the sender's id if the user has named the event, and by Destination.
     changed: BTreeMap<(Option<String>, String), usize>,
@@ -144,6 +108,7 @@ impl<'a> Change<'a> {
             verb,
             args,
             run_name,
+            only: None,
             plan: Plan::default(),
             changed: BTreeMap::new(),
             refused: BTreeMap::new(),
@@ -165,7 +130,9 @@ impl<'a> Change<'a> {
                 "--contains is empty: give a text, or use --all",
             ));
         }
-        let names_object = args.objects.ingestor.is_some() || args.objects.destination.is_some();
+        let names_object = args.objects.names().next().is_some()
+            || args.objects.event_type.is_some()
+            || self.only.is_some();
         if !args.all && args.ids.is_empty() && !names_object && selection == Selection::default() {
             return Err(Failure::usage(format!(
                 "say which events to {verb}: by their ids, with a filter such as --since 2h or --destination NAME, or with --all"
@@ -177,7 +144,7 @@ impl<'a> Change<'a> {
         finder.since = selection.since;
         selection.ingestor.clone_from(&finder.ingestor);
         self.make_plan(&mut finder, selection, streams).await?;
-        if finder.report.is_history_late() {
+        if finder.report.notes.is_late {
             let why = "nothing was changed, since the choice of events depends on a history that hasn't caught up: run the command again";
             return Err(why.to_owned().into());
         }
@@ -222,7 +189,6 @@ impl<'a> Change<'a> {
                 .by_key
                 .retain(|key, _| !finder.report.left_out.contains(&key.journal));
             if verb == Verb::Retry {
-                finder.mark_delivered(&mut events, streams).await?;
                 events.mark_delivered_repeats();
             }
             plan.moved_to.extend(events.moved_to);
@@ -262,9 +228,12 @@ impl<'a> Change<'a> {
         };
         match verb {
             Verb::Retry => {
-                finder
-                    .in_journals(&query, &UNDELIVERED, streams, add)
-                    .await?;
+                let outcomes = if self.only.is_some() {
+                    self.only.as_slice()
+                } else {
+                    &UNDELIVERED
+                };
+                finder.in_journals(&query, outcomes, streams, add).await?;
             }
             Verb::Cancel => {
                 finder
@@ -273,14 +242,13 @@ impl<'a> Change<'a> {
             }
             Verb::Resend => finder.in_histories(&query, streams, add).await?,
         }
-        finder.mark_delivered(&mut letters, streams).await?;
         plan.moved_to.extend(letters.moved_to.drain());
         // Of an event's dead letters, the newest is retried.
         for (key, event) in letters.by_key.iter().rev() {
             plan.add(verb, key.journal, event, None);
         }
         // This reads the whole history, so it isn't done while events wait for their retry.
-        if verb == Verb::Retry && plan.count() == 0 {
+        if verb == Verb::Retry && plan.count() == 0 && self.only != Some(Outcome::Waiting) {
             query.selection.outcome = Some(Outcome::Failed);
             let count = |journal, event| {
                 if !letters.by_key.contains_key(&EventKey::new(journal, &event)) {
@@ -289,7 +257,8 @@ impl<'a> Change<'a> {
             };
             finder.in_histories(&query, streams, count).await?;
         }
-        finder.report.print_failures(streams)?;
+        finder.report.notes.print(finder.since, streams)?;
+        finder.report.notes.print_failures(streams)?;
         if plan.count() == 0 && finder.report.is_complete() {
             finder.explain_empty_result(streams)?;
             writeln!(

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::{
     fleet::FleetClient,
     gateways::start_relays,
-    journals::{Gateways, Journals, Silent},
+    journals::Gateways,
     process::Transport,
     replicas,
     session::{Levels, is_allowed},
@@ -38,30 +38,37 @@ pub(super) struct NamespaceFlags {
     #[command(flatten)]
     cluster: ClusterFlags,
     /// Namespace of the gateways' Pods [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]
-    #[arg(long, global = true, value_name = "NAMESPACE")]
+    #[arg(long, global = true, value_name = "NAMESPACE", hide_short_help = true)]
     fleet_namespace: Option<String>,
-    /// Ask the gateway with this data directory, such as a `zen-fabric dev` that uses a real cluster
+    /// Ask the gateway with this data directory, such as a `zen-fabric dev` that uses a real cluster; may be given several times
     #[arg(long, global = true, value_name = "DIR")]
-    data_dir: Option<PathBuf>,
+    data_dir: Vec<PathBuf>,
 }
 
-pub(super) struct Namespace {
-    pub(super) name: String,
-    pub(super) api: kube::Client,
+pub(crate) struct Namespace {
+    pub(crate) name: String,
+    pub(crate) api: kube::Client,
 }
 
 /// The fields of an Ingestor that the commands need.
 pub(super) struct IngestorInfo {
+    pub(super) namespace: String,
     pub(super) name: String,
     pub(super) has_webhook: bool,
     pub(super) has_history: bool,
-    /// True with `response.after`, where a sender's repeat of a failed event is stored as a new one.
-    pub(super) senders_wait: bool,
+    /// The regions of `placement`, which are none for any. `None`: it has no `placement`.
+    pub(super) regions: Option<Vec<String>>,
     pub(super) destinations: Vec<String>,
     /// The host of each Destination's service, as far as the status has it.
     pub(super) hosts: BTreeMap<String, String>,
     /// Empty without `placement.failover`.
     pub(super) failover_destination: String,
+}
+
+impl IngestorInfo {
+    pub(super) fn qualified_name(&self) -> String {
+        format!("{}/{}", self.namespace, self.name)
+    }
 }
 
 impl NamespaceFlags {
@@ -76,7 +83,7 @@ impl NamespaceFlags {
             qualified_name(object, name)?;
             name = name.or_else(|| Some(object.split_once('/')?.0));
         }
-        let of_data_dir = self.data_dir.as_ref().map(|dir| dir.join(DEV_KUBECONFIG));
+        let of_data_dir = self.data_dir.first().map(|dir| dir.join(DEV_KUBECONFIG));
         let cluster = match of_data_dir.filter(|file| file.exists()) {
             kubeconfig @ Some(_) if !self.cluster.names_cluster() => ClusterFlags {
                 kubeconfig,
@@ -94,26 +101,29 @@ impl NamespaceFlags {
         Ok(Namespace { name, api })
     }
 
-    pub(super) async fn journals(
+    pub(super) async fn gateways(
         &self,
         namespace: &Namespace,
         levels: Levels,
         environment: &Environment,
-    ) -> Result<Journals, Failure> {
-        let data_dir = self.data_dir.clone();
-        let data_dir = data_dir.or_else(|| self.data_dir_of_dev(environment));
-        let transports = match &data_dir {
-            Some(dir) => vec![Transport::of_data_dir(dir, None)?],
-            None => self.pods(&namespace.name, levels, environment).await?,
+    ) -> Result<Gateways, Failure> {
+        let mut data_dirs = self.data_dir.clone();
+        if data_dirs.is_empty() {
+            data_dirs.extend(self.data_dir_of_dev(environment));
+        }
+        let transports = if data_dirs.is_empty() {
+            self.pods(&namespace.name, levels, environment).await?
+        } else {
+            let all = data_dirs
+                .iter()
+                .map(|dir| Transport::of_data_dir(dir, None));
+            all.collect::<Result<_, _>>()?
         };
-        let gateways = Gateways {
+        Ok(Gateways {
             transports: transports.into_iter().map(Arc::new).collect(),
             namespace: Some(namespace.name.clone()),
-            api: data_dir.is_none().then(|| namespace.api.clone()),
-        };
-        Ok(gateways
-            .journals(gateways.survey().await, Silent::Fails)
-            .await)
+            api: data_dirs.is_empty().then(|| namespace.api.clone()),
+        })
     }
 
     /// Returns the data directory of the `zen-fabric dev` whose API server the kubeconfig names. `None`: it names
@@ -169,31 +179,40 @@ fn with_dev_advice(failure: Failure, environment: &Environment) -> Failure {
 
 impl Namespace {
     pub(super) async fn ingestors(&self) -> Result<Vec<IngestorInfo>, Failure> {
-        let parse = |ingestor: &Value| {
-            let text = |pointer| text_at(ingestor, pointer).to_owned();
-            let items = |pointer| {
-                ingestor
-                    .pointer(pointer)
-                    .and_then(Value::as_array)
-                    .into_iter()
-                    .flatten()
-            };
-            let name = |entry: &Value| text_at(entry, "/name").to_owned();
-            let host = |entry: &Value| Some((name(entry), entry.get("to")?.as_str()?.to_owned()));
-            Some(IngestorInfo {
-                name: text("/metadata/name"),
-                has_webhook: ingestor.pointer("/spec/source/webhook").is_some(),
-                has_history: ingestor.pointer("/spec/output/keepFor").is_some(),
-                senders_wait: ingestor
-                    .pointer("/spec/source/webhook/response/after")
-                    .is_some(),
-                destinations: items("/spec/output/destinations").map(name).collect(),
-                hosts: items("/status/destinations").filter_map(host).collect(),
-                failover_destination: text("/spec/placement/failover/destination"),
-            })
-        };
-        let object = format!("ingestors in {}", self.name);
-        let path = Ingestor::url_path(&(), Some(&self.name));
-        Ok(cluster::list(&self.api, &object, &path, parse).await?)
+        list_ingestors(&self.api, Some(&self.name)).await
     }
+}
+
+/// Lists the Ingestors of a namespace, or of all.
+pub(super) async fn list_ingestors(
+    api: &kube::Client,
+    namespace: Option<&str>,
+) -> Result<Vec<IngestorInfo>, Failure> {
+    let parse = |ingestor: &Value| {
+        let text = |pointer| text_at(ingestor, pointer).to_owned();
+        let items = |pointer| {
+            ingestor
+                .pointer(pointer)
+                .and_then(Value::as_array)
+                .into_iter()
+                .flatten()
+        };
+        let name = |entry: &Value| text_at(entry, "/name").to_owned();
+        let host = |entry: &Value| Some((name(entry), entry.get("to")?.as_str()?.to_owned()));
+        let regions = items("/spec/placement/regions").filter_map(Value::as_str);
+        Some(IngestorInfo {
+            namespace: text("/metadata/namespace"),
+            name: text("/metadata/name"),
+            has_webhook: ingestor.pointer("/spec/source/webhook").is_some(),
+            has_history: ingestor.pointer("/spec/output/keepFor").is_some(),
+            regions: ingestor
+                .pointer("/spec/placement")
+                .map(|_| regions.map(str::to_owned).collect()),
+            destinations: items("/spec/output/destinations").map(name).collect(),
+            hosts: items("/status/destinations").filter_map(host).collect(),
+            failover_destination: text("/spec/placement/failover/destination"),
+        })
+    };
+    let object = format!("ingestors in {}", namespace.unwrap_or("all namespaces"));
+    Ok(cluster::list(api, &object, &Ingestor::url_path(&(), namespace), parse).await?)
 }

@@ -1,8 +1,7 @@
 //! Searches the histories, the waiting events and the dead letters of all journals.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
-use http::StatusCode;
 use jiff::Timestamp;
 
 use super::{
@@ -12,14 +11,14 @@ use super::{
 };
 use crate::{
     gateways::answer_of,
-    history::{note_gaps, notes::Notes},
-    journals::{Journals, LOCAL_SUFFIX},
+    history::{note_skipped_journals, notes::Notes, regions},
+    journals::{Journals, Silent},
     process::{Client, Error},
     session::Levels,
 };
 use command::{Environment, Exit, Failure, Streams};
 use ops::{
-    admin::history::{Delivery, KeptRequest, OBSERVATIONS, Outcome, SearchRequest, Selection},
+    admin::history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
     undelivered::ListRequest,
 };
 
@@ -44,6 +43,7 @@ pub(super) struct Finder {
     /// `namespace/name` of `--ingestor`, or empty.
     pub(super) ingestor: String,
     pub(super) destination: Option<String>,
+    pub(super) event_type: Option<String>,
     /// The time of `--since`.
     pub(super) since: Option<Timestamp>,
     pub(super) report: Report,
@@ -54,9 +54,7 @@ pub(super) struct Finder {
 pub(super) struct Report {
     /// Indexes of the journals that have failed. They aren't asked again.
     pub(super) left_out: BTreeSet<usize>,
-    without_history: BTreeSet<String>,
-    /// By Ingestor. The empty name stands for the waiting events and dead letters of all.
-    notes: BTreeMap<String, Notes>,
+    pub(super) notes: Notes,
 }
 
 impl Report {
@@ -78,17 +76,7 @@ impl Report {
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.left_out.is_empty() && !self.notes.values().any(|it| it.has_gaps)
-    }
-
-    /// Returns whether a search has missed the newest events of a history.
-    pub(super) fn is_history_late(&self) -> bool {
-        self.notes.values().any(|it| it.is_late)
-    }
-
-    pub(super) fn print_failures(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
-        let mut all = self.notes.values();
-        Ok(all.try_for_each(|notes| notes.print_failures(streams))?)
+        self.left_out.is_empty() && !self.notes.has_gaps
     }
 }
 
@@ -100,12 +88,25 @@ impl Finder {
         environment: &Environment,
         streams: &mut Streams<'_>,
     ) -> Result<Self, Failure> {
-        let named = objects.ingestor.iter().chain(&objects.destination);
-        let namespace = flags.namespace(named, environment)?;
+        let namespace = flags.namespace(objects.names(), environment)?;
+        let gateways = Box::pin(flags.gateways(&namespace, levels, environment)).await?;
+        let journals = gateways
+            .journals(gateways.survey().await, Silent::Fails)
+            .await;
+        let ingestors = namespace.ingestors().await?;
+        let finder = Self::new(namespace, journals, ingestors, objects);
+        finder.note_gaps(streams).await?;
+        Ok(finder)
+    }
+
+    pub(super) fn new(
+        namespace: Namespace,
+        journals: Journals,
+        ingestors: Vec<IngestorInfo>,
+        objects: &ObjectFlags,
+    ) -> Self {
         let qualified = |text: &str| format!("{}/{}", namespace.name, name_of(text));
-        let finder = Self {
-            journals: Box::pin(flags.journals(&namespace, levels, environment)).await?,
-            ingestors: namespace.ingestors().await?,
+        Self {
             ingestor: objects
                 .ingestor
                 .as_deref()
@@ -115,14 +116,35 @@ impl Finder {
                 .destination
                 .as_deref()
                 .map(|it| name_of(it).to_owned()),
+            event_type: objects.event_type.clone(),
             namespace,
+            journals,
+            ingestors,
             since: None,
             report: Report::default(),
-        };
-        for ingestor in finder.webhook_ingestors(&finder.ingestor) {
-            note_gaps(&ingestor, &finder.journals, streams).await?;
         }
-        Ok(finder)
+    }
+
+    /// Names the skipped journals and the other regions that may have events.
+    pub(super) async fn note_gaps(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
+        let mut by_regions: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for ingestor in self.webhook_ingestors(&self.ingestor) {
+            let name = ingestor.qualified_name();
+            note_skipped_journals(&name, &self.journals, streams)?;
+            if let Some(regions) = &ingestor.regions {
+                by_regions.entry(regions).or_default().push(name);
+            }
+        }
+        for (regions, names) in by_regions {
+            let note = match self.journals.api {
+                Some(_) => Some(regions::about_placement(&names.join(", "), regions)),
+                None => regions::note(&names.join(", "), &self.journals).await,
+            };
+            if let Some(note) = note {
+                writeln!(streams.err, "note: {note}")?;
+            }
+        }
+        Ok(())
     }
 
     /// Says which permission the user lacks to see payloads. `None`: they may.
@@ -131,12 +153,6 @@ impl Finder {
             .clients
             .iter()
             .find_map(Client::why_no_payloads)
-    }
-
-    /// Returns the Ingestor `namespace/name`, if it has `keepFor`.
-    pub(super) fn with_history(&self, ingestor: &str) -> Option<&IngestorInfo> {
-        let mut all = self.ingestors.iter();
-        all.find(|it| it.has_history && it.name == name_of(ingestor))
     }
 
     /// Returns a Destination's name with the host of its service, since it is often named after the sender.
@@ -151,86 +167,14 @@ impl Finder {
         }
     }
 
-    /// Returns `namespace/name` of the Ingestors that can have a history: all, or the `wanted` one.
-    fn webhook_ingestors(&self, wanted: &str) -> Vec<String> {
+    /// Returns the Ingestors that can have a history: all, or the one whose `namespace/name` is `wanted`.
+    pub(super) fn webhook_ingestors(&self, wanted: &str) -> impl Iterator<Item = &IngestorInfo> {
         let all = self.ingestors.iter().filter(|it| it.has_webhook);
-        let names = all.map(|it| format!("{}/{}", self.namespace.name, it.name));
-        names
-            .filter(|it| wanted.is_empty() || it == wanted)
-            .collect()
+        all.filter(move |it| wanted.is_empty() || it.name == name_of(wanted))
     }
 
-    /// Calls `each` with the events in the histories, and the index of their journal.
-    pub(super) async fn in_histories(
-        &mut self,
-        query: &Query,
-        streams: &mut Streams<'_>,
-        mut each: impl FnMut(usize, KeptRequest),
-    ) -> Result<(), Failure> {
-        for ingestor in self.webhook_ingestors(&query.selection.ingestor) {
-            for (index, client) in self.journals.clients.iter().enumerate() {
-                let (mut request, mut count) = (query.for_history_of(&ingestor), 0);
-                while !self.report.left_out.contains(&index) {
-                    let result = match query.id {
-                        Some(_) => client.search_history_ids(&request).await,
-                        None => client.search_history(&request).await,
-                    };
-                    if let Err(Error::Refused {
-                        status: StatusCode::NOT_FOUND,
-                        detail,
-                    }) = &result
-                    {
-                        let why = if self.with_history(&ingestor).is_some() {
-                            detail.as_str()
-                        } else {
-                            "it has no spec.output.keepFor"
-                        };
-                        if self.report.without_history.insert(ingestor.clone()) {
-                            writeln!(
-                                streams.err,
-                                "note: delivered events of {ingestor} are left out, since {why}"
-                            )?;
-                        }
-                        break;
-                    }
-                    let Some(answer) = self.report.answer((index, client), result, streams)? else {
-                        break;
-                    };
-                    request.cursor = answer.progress.next;
-                    let notes = self.report.notes.entry(ingestor.clone()).or_default();
-                    // A note about `--since` must not be about a time that the command has chosen itself.
-                    let asked = Selection {
-                        since: self.since,
-                        ..request.selection.clone()
-                    };
-                    notes.add(client, &asked, answer.progress, streams)?;
-                    for event in answer
-                        .events
-                        .into_iter()
-                        .filter_map(|it| self.narrow(it, query))
-                    {
-                        count += 1;
-                        each(index, event);
-                    }
-                    if request.cursor.is_none() || query.limit.is_some_and(|it| count >= it) {
-                        break;
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Leaves an event only its delivery to `--destination`. `None`: that doesn't match.
-    fn narrow(&self, mut event: KeptRequest, query: &Query) -> Option<KeptRequest> {
-        let Some(name) = &self.destination else {
-            return Some(event);
-        };
-        let outcome = query.selection.outcome;
-        event.deliveries.retain(|it| {
-            it.destination == *name && outcome.is_none_or(|wanted| it.outcome == wanted)
-        });
-        (!event.deliveries.is_empty()).then_some(event)
+    pub(super) fn has_wanted_type(&self, event: &KeptRequest) -> bool {
+        self.event_type.is_none() || self.event_type == event.event_type
     }
 
     /// Calls `each` with the waiting events or dead letters, and the index of their journal.
@@ -241,6 +185,18 @@ impl Finder {
         streams: &mut Streams<'_>,
         mut each: impl FnMut(usize, KeptRequest),
     ) -> Result<(), Failure> {
+        // A journal's copy lacks the type that `eventTypeFrom` has found.
+        let mut of_type = BTreeSet::new();
+        for outcome in outcomes
+            .iter()
+            .filter(|_| self.event_type.is_some())
+            .collect::<Vec<_>>()
+        {
+            let mut query = query.clone();
+            (query.selection.outcome, query.payloads) = (Some(*outcome), false);
+            let note = |_, event: KeptRequest| of_type.extend([(event.ingestor, event.event_id)]);
+            self.in_histories(&query, streams, note).await?;
+        }
         let mut request = ListRequest {
             selection: query.selection.clone(),
             destination: self.destination.clone(),
@@ -257,10 +213,16 @@ impl Finder {
                     let Some(answer) = self.report.answer((index, client), result, streams)? else {
                         break;
                     };
-                    let notes = self.report.notes.entry(String::new()).or_default();
-                    notes.add_failures(answer.failures, answer.first_failure);
-                    (request.cursor, count) = (answer.next, count + answer.events.len());
-                    for event in answer.events {
+                    self.report
+                        .notes
+                        .add_failures(answer.failures, answer.first_failure);
+                    request.cursor = answer.next;
+                    let is_wanted = |it: &KeptRequest| {
+                        self.has_wanted_type(it)
+                            || of_type.contains(&(it.ingestor.clone(), it.event_id.clone()))
+                    };
+                    for event in answer.events.into_iter().filter(is_wanted) {
+                        count += 1;
                         each(index, event);
                     }
                     if request.cursor.is_none() || limit.is_some_and(|it| count >= it) {
@@ -292,110 +254,9 @@ impl Finder {
                 "note: the namespace {namespace} has no Ingestors: choose another with -n"
             )?;
         }
-        let mut all = self.report.notes.values();
-        Ok(all.try_for_each(|notes| notes.explain_empty_result(streams))?)
-    }
-}
-
-impl Query {
-    fn for_history_of(&self, ingestor: &str) -> SearchRequest {
-        SearchRequest {
-            selection: Selection {
-                ingestor: ingestor.to_owned(),
-                contains: self
-                    .id
-                    .as_ref()
-                    .or(self.selection.contains.as_ref())
-                    .cloned(),
-                ..self.selection.clone()
-            },
-            cursor: None,
-            limit: self.limit,
-            payloads: self.payloads,
-        }
-    }
-}
-
-/// Identifies an event in a journal. Its copies, replays and resends all have the same key.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct EventKey {
-    pub(super) accepted_at: Timestamp,
-    pub(super) ingestor: String,
-    pub(super) event_id: String,
-    pub(super) journal: usize,
-}
-
-impl EventKey {
-    pub(super) fn new(journal: usize, event: &KeptRequest) -> Self {
-        Self {
-            accepted_at: event.accepted_at,
-            ingestor: event.ingestor.clone(),
-            event_id: event.event_id.clone(),
-            journal,
-        }
-    }
-}
-
-/// Events, the oldest first, each with what the history and the journal know of it.
-#[derive(Debug, Default)]
-pub(super) struct MergedEvents {
-    pub(super) by_key: BTreeMap<EventKey, KeptRequest>,
-    /// The journal of each delivery that has moved out of its event's journal, by the delivery's id.
-    pub(super) moved_to: HashMap<String, usize>,
-}
-
-impl MergedEvents {
-    /// Returns the same event in the gateway's other journal, if a move has divided its deliveries between the two.
-    fn other_part(&self, key: &EventKey, event: &KeptRequest) -> Option<EventKey> {
-        let in_journal = |journal| EventKey {
-            journal,
-            ..key.clone()
-        };
-        let is_local_of = |one: &KeptRequest, other: &KeptRequest| {
-            one.gateway.strip_suffix(LOCAL_SUFFIX) == Some(&other.gateway)
-        };
-        let mut same = self.by_key.range(in_journal(0)..=in_journal(usize::MAX));
-        let (other, known) =
-            same.find(|(_, it)| is_local_of(it, event) || is_local_of(event, it))?;
-        let is_only_here = |delivery: &Delivery| {
-            let is_twin = |it: &Delivery| it.id.is_some() && it.destination == delivery.destination;
-            delivery.id.is_some() && !known.deliveries.iter().any(is_twin)
-        };
-        event
-            .deliveries
-            .iter()
-            .all(is_only_here)
-            .then(|| other.clone())
-    }
-
-    /// Adds an event. Those of histories must come first, since only they have attempts.
-    pub(super) fn add(&mut self, journal: usize, event: KeptRequest) {
-        let mut key = EventKey::new(journal, &event);
-        if !self.by_key.contains_key(&key)
-            && let Some(other) = self.other_part(&key, &event)
-        {
-            let ids = event.deliveries.iter().filter_map(|it| it.id.clone());
-            self.moved_to.extend(ids.map(|id| (id, journal)));
-            key = other;
-        }
-        let Some(known) = self.by_key.get_mut(&key) else {
-            self.by_key.insert(key, event);
-            return;
-        };
-        for mut delivery in event.deliveries.into_iter().filter(|it| it.id.is_some()) {
-            let mut all = known.deliveries.iter_mut();
-            match all.find(|it| it.id.is_none() && it.destination == delivery.destination) {
-                // The event has arrived after it became this dead letter.
-                Some(of_history)
-                    if of_history.outcome == Outcome::Sent
-                        && delivery.outcome == Outcome::Failed => {}
-                Some(of_history) => {
-                    delivery.attempts = std::mem::take(&mut of_history.attempts);
-                    delivery.failures = delivery.failures.max(of_history.failures);
-                    *of_history = delivery;
-                }
-                None => known.deliveries.push(delivery),
-            }
-        }
+        Ok(self
+            .report
+            .notes
+            .explain_empty_result(self.since, streams)?)
     }
 }

@@ -1,51 +1,39 @@
 //! `zen-fabric get events`: lists a namespace's events with the state of each delivery.
 
-use std::{collections::HashSet, time::Duration};
+use std::{collections::BTreeMap, io, time::Duration};
 
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::Timestamp;
 
 use super::{
     ObjectFlags,
-    connect::NamespaceFlags,
-    find::{Finder, MergedEvents, Query, UNDELIVERED},
-    name_of,
+    connect::{IngestorInfo, Namespace, NamespaceFlags, list_ingestors},
+    find::{Finder, Query, UNDELIVERED},
+    merged::MergedEvents,
+    parse_name,
+    print::{Format, Printer},
 };
 use crate::{
-    events::one_line,
-    history::EventFlags,
+    history::{EventFlags, notes::Notes},
+    journals::Silent,
     session::Levels,
-    terminal::{ListFormat, or_dash},
 };
 use api::session::Level;
 use base::time::{Clock as _, SystemClock};
-use command::{Environment, Exit, Failure, Streams, output::table_with};
-use ops::{
-    admin::history::{Delivery, KeptRequest, Outcome},
-    undelivered::senders_id,
-};
+use command::{Environment, Exit, Failure, Streams, connection::split_kind};
+use ops::admin::history::{KeptRequest, Outcome};
 
 /// Shortest pause between two searches of `--watch`. After a slow one it is four times as long as that took.
 const WATCH_PAUSE: Duration = Duration::from_secs(2);
 
+/// Time by which an event may be found later than a newer one, as when its gateway's store is slow.
+const WATCH_OVERLAP: Duration = Duration::from_secs(10);
+
 /// Interval at which `--watch` looks for new Ingestors and gateways, and for those that didn't answer.
 const RECONNECT_EVERY: Duration = Duration::from_mins(1);
 
-const COLUMNS: [&str; 11] = [
-    "ID",
-    "INGESTOR",
-    "TYPE",
-    "DESTINATION",
-    "STATE",
-    "AGE",
-    "ACCEPTED",
-    "GATEWAY",
-    "FAILURES",
-    "NEXT-ATTEMPT",
-    "MESSAGE",
-];
-
-/// Number of columns without `-o wide`.
-const NARROW_COLUMNS: usize = 6;
+/// Number of namespaces that `-A` searches at once. A port takes 128 requests of all users.
+const PARALLEL_NAMESPACES: usize = 16;
 
 /// The arguments of `zen-fabric get`.
 #[derive(clap::Args, Debug)]
@@ -66,9 +54,12 @@ enum Kind {
 #[derive(clap::Args, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 struct EventsArgs {
-    /// The same as --ingestor
+    /// The same as --ingestor; destination/NAME is the same as --destination
     #[arg(value_name = "INGESTOR", conflicts_with = "ingestor")]
     name: Option<String>,
+    /// List the events of all namespaces that have Ingestors
+    #[arg(short = 'A', long)]
+    all_namespaces: bool,
     /// Only events that were given up: dead letters
     #[arg(long)]
     failed: bool,
@@ -79,18 +70,30 @@ struct EventsArgs {
     objects: ObjectFlags,
     #[command(flatten)]
     filter: EventFlags,
-    /// Maximum number of events to list; 0: all
+    /// Maximum number of events to list, with --watch only at first; 0: all
     #[arg(long, alias = "tail", default_value_t = 100)]
     limit: usize,
     /// Keep running, and print events that are new or whose state has changed
     #[arg(short, long)]
     watch: bool,
-    /// Print a table, one with more columns, or a line of JSON for each event
-    #[arg(short, long, value_enum, ignore_case = true, default_value_t = ListFormat::Text)]
-    output: ListFormat,
+    /// Print a table, one with more columns, a line of JSON or a YAML document for each event, or only the ids
+    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Format::Text)]
+    output: Format,
+    /// Leave out the table's first line
+    #[arg(long, hide_short_help = true)]
+    no_headers: bool,
     /// Print JSON with headers, query and body, as `zen-fabric send` and `validate --try` take it
     #[arg(long)]
     payloads: bool,
+}
+
+/// The searches of one command: one for each namespace.
+struct Listing<'a> {
+    args: &'a EventsArgs,
+    finders: Vec<Finder>,
+    notes: Notes,
+    /// True if a namespace couldn't be searched at all.
+    lacks_namespace: bool,
 }
 
 pub async fn run(
@@ -101,6 +104,11 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
+    if args.payloads && args.output == Format::Name {
+        return Err(Failure::usage(
+            "-o name prints no payloads: remove it, or --payloads",
+        ));
+    }
     let mut query = Query {
         selection: args.filter.selection(streams)?,
         id: None,
@@ -113,56 +121,261 @@ pub async fn run(
     } else {
         Levels::LISTING
     };
-    let mut objects = args.objects.clone();
-    objects.ingestor = objects.ingestor.or_else(|| args.name.clone());
-    let mut finder = Finder::connect(cluster, &objects, levels, environment, streams).await?;
-    finder.since = query.selection.since;
-    query.selection.ingestor.clone_from(&finder.ingestor);
-    if let Some(why) = finder
-        .why_no_payloads()
-        .filter(|_| query.selection.contains.is_some())
-    {
-        writeln!(
-            streams.err,
-            "note: --contains looks only at ids, since {why}"
-        )?;
-    }
-    let mut printer = Printer::default();
-    printer.print(
-        args.search(&mut finder, &query, streams).await?,
+    let mut listing = Box::pin(Listing::connect(
         args,
+        cluster,
+        levels,
+        environment,
         streams,
-    )?;
-    finder.report.print_failures(streams)?;
-    if printer.shown.is_empty() && finder.report.is_complete() {
-        finder.explain_empty_result(streams)?;
-        writeln!(
-            streams.err,
-            "No events found in the namespace {}.",
-            finder.namespace.name
-        )?;
-    }
+    ))
+    .await?;
+    let mut printer = args.printer();
+    let (mut events, is_cut) = listing.list_first(&query, &mut printer, streams).await?;
     if !args.watch {
-        return Ok(Exit::from_success(finder.report.is_complete()));
+        return Ok(Exit::from_success(listing.is_complete()));
+    }
+    query.limit = None;
+    if is_cut {
+        query.selection.since = events.first().map(|it| it.accepted_at);
     }
     let (mut connected_at, mut took) = (SystemClock.instant(), Duration::ZERO);
     loop {
         tokio::time::sleep(WATCH_PAUSE.max(4 * took)).await;
         if SystemClock.instant() >= connected_at + RECONNECT_EVERY {
-            finder.journals =
-                Box::pin(cluster.journals(&finder.namespace, levels, environment)).await?;
-            finder.ingestors = finder.namespace.ingestors().await?;
-            finder.report.left_out.clear();
+            let connecting = Listing::connect(
+                args,
+                cluster,
+                levels,
+                environment,
+                &mut buffered(&mut Vec::new(), &mut io::empty(), &mut io::sink()),
+            )
+            .await;
+            listing.finders = connecting?.finders;
             connected_at = SystemClock.instant();
         }
+        query.selection.since = query.selection.since.max(args.watched_since(&events));
         let began_at = SystemClock.instant();
-        let events = args.search(&mut finder, &query, streams).await?;
+        events = listing.search(&query, streams).await?;
         took = SystemClock.instant().saturating_duration_since(began_at);
-        printer.print(events, args, streams)?;
+        printer.print(&events, streams)?;
+    }
+}
+
+fn buffered<'a>(
+    err: &'a mut Vec<u8>,
+    input: &'a mut io::Empty,
+    out: &'a mut io::Sink,
+) -> Streams<'a> {
+    Streams {
+        input,
+        out,
+        told: Box::new(io::sink()),
+        err,
+    }
+}
+
+impl<'a> Listing<'a> {
+    async fn connect(
+        args: &'a EventsArgs,
+        cluster: &NamespaceFlags,
+        levels: Levels,
+        environment: &Environment,
+        streams: &mut Streams<'_>,
+    ) -> Result<Self, Failure> {
+        let objects = args.objects()?;
+        let mut listing = Self {
+            args,
+            finders: Vec::new(),
+            notes: Notes::default(),
+            lacks_namespace: false,
+        };
+        if !args.all_namespaces {
+            listing
+                .finders
+                .push(Finder::connect(cluster, &objects, levels, environment, streams).await?);
+            return Ok(listing);
+        }
+        if let Some(name) = objects.names().find(|it| it.contains('/')) {
+            return Err(Failure::usage(format!(
+                "{name} names a namespace: remove -A, or give only the name"
+            )));
+        }
+        let api = cluster.namespace([], environment)?.api;
+        let namespace = |name: &str| Namespace {
+            name: name.to_owned(),
+            api: api.clone(),
+        };
+        let mut by_namespace: BTreeMap<String, Vec<IngestorInfo>> = BTreeMap::new();
+        for ingestor in list_ingestors(&api, None).await? {
+            by_namespace
+                .entry(ingestor.namespace.clone())
+                .or_default()
+                .push(ingestor);
+        }
+        let Some(first) = by_namespace.keys().next().map(|it| namespace(it)) else {
+            return Ok(listing);
+        };
+        let gateways = cluster.gateways(&first, levels, environment).await?;
+        let survey = gateways.survey().await;
+        let connect = async |(name, ingestors): (String, Vec<IngestorInfo>)| {
+            let own = gateways
+                .for_namespace(&name, levels)
+                .await
+                .map_err(|failure| (name.clone(), failure))?;
+            let journals = own.journals(survey.clone(), Silent::Fails).await;
+            Ok::<_, (String, Failure)>(Finder::new(namespace(&name), journals, ingestors, &objects))
+        };
+        let mut finders = stream::iter(by_namespace)
+            .map(connect)
+            .buffered(PARALLEL_NAMESPACES);
+        while let Some(finder) = finders.next().await {
+            match finder {
+                Ok(finder) => {
+                    finder.note_gaps(streams).await?;
+                    listing.finders.push(finder);
+                }
+                Err((name, failure)) => {
+                    writeln!(
+                        streams.err,
+                        "error: namespace {name} is left out: {}",
+                        failure.in_one_line()
+                    )?;
+                    listing.lacks_namespace = true;
+                }
+            }
+        }
+        Ok(listing)
+    }
+
+    fn is_complete(&self) -> bool {
+        !self.lacks_namespace && self.finders.iter().all(|it| it.report.is_complete())
+    }
+
+    /// Prints the newest events with all notes. Returns them, and whether the limit has left any out.
+    async fn list_first(
+        &mut self,
+        query: &Query,
+        printer: &mut Printer,
+        streams: &mut Streams<'_>,
+    ) -> Result<(Vec<KeptRequest>, bool), Failure> {
+        let (args, since) = (self.args, query.selection.since);
+        let why_no_payloads = self.finders.iter().find_map(Finder::why_no_payloads);
+        if let Some(why) = why_no_payloads.filter(|_| query.selection.contains.is_some()) {
+            writeln!(
+                streams.err,
+                "note: --contains looks only at ids, since {why}"
+            )?;
+        }
+        let mut events = self.search(query, streams).await?;
+        self.notes.print(since, streams)?;
+        let is_cut = args.limit > 0 && events.len() > args.limit;
+        if is_cut {
+            events.drain(..events.len() - args.limit);
+            writeln!(
+                streams.err,
+                "note: only the newest {} are listed; --limit 0 lists all",
+                args.limit
+            )?;
+        }
+        printer.print(&events, streams)?;
+        self.notes.print_failures(streams)?;
+        if events.is_empty() && self.is_complete() {
+            let only = self.finders.first().filter(|_| !args.all_namespaces);
+            only.map(|it| it.explain_empty_result(streams))
+                .transpose()?;
+            self.notes.explain_empty_result(since, streams)?;
+            match only {
+                Some(finder) => writeln!(
+                    streams.err,
+                    "No events found in the namespace {}.",
+                    finder.namespace.name
+                )?,
+                None => writeln!(streams.err, "No events found.")?,
+            }
+        }
+        Ok((events, is_cut))
+    }
+
+    /// Returns the events of all namespaces, the oldest first.
+    async fn search(
+        &mut self,
+        query: &Query,
+        streams: &mut Streams<'_>,
+    ) -> Result<Vec<KeptRequest>, Failure> {
+        let args = self.args;
+        let search = async |finder: &mut Finder| {
+            let (mut warnings, mut query) = (Vec::new(), query.clone());
+            query.selection.ingestor.clone_from(&finder.ingestor);
+            let events = args
+                .search(
+                    finder,
+                    &query,
+                    &mut buffered(&mut warnings, &mut io::empty(), &mut io::sink()),
+                )
+                .await?;
+            Ok::<_, Failure>((events, warnings))
+        };
+        let searches = stream::iter(&mut self.finders)
+            .map(search)
+            .buffered(PARALLEL_NAMESPACES);
+        let (mut all, mut told) = (Vec::new(), Vec::new());
+        for (events, warnings) in searches.try_collect::<Vec<_>>().await? {
+            all.extend(events);
+            // A gateway that doesn't answer fails in each namespace.
+            if !told.contains(&warnings) {
+                streams.err.write_all(&warnings)?;
+                told.push(warnings);
+            }
+        }
+        for finder in &mut self.finders {
+            self.notes.absorb(&mut finder.report.notes);
+        }
+        all.sort_by_key(|it| it.accepted_at);
+        Ok(all)
     }
 }
 
 impl EventsArgs {
+    fn objects(&self) -> Result<ObjectFlags, Failure> {
+        let mut objects = self.objects.clone();
+        let Some(text) = &self.name else {
+            return Ok(objects);
+        };
+        let (kind, flag) = match split_kind(text) {
+            (Some("destination"), _) if objects.destination.is_none() => {
+                ("destination", &mut objects.destination)
+            }
+            _ => ("ingestor", &mut objects.ingestor),
+        };
+        *flag =
+            Some(parse_name(kind, text).map_err(|why| Failure::usage(format!("{text:?}: {why}")))?);
+        Ok(objects)
+    }
+
+    fn printer(&self) -> Printer {
+        Printer {
+            format: if self.payloads && self.output != Format::Yaml {
+                Format::Json
+            } else {
+                self.output
+            },
+            has_namespaces: self.all_namespaces,
+            needs_head: !self.no_headers,
+            ..Printer::default()
+        }
+    }
+
+    /// Returns the time from which `--watch` searches next: that of the newest `--limit` events, whose states may change.
+    fn watched_since(&self, oldest_first: &[KeptRequest]) -> Option<Timestamp> {
+        let oldest_watched = oldest_first.iter().nth_back(self.limit.checked_sub(1)?)?;
+        let overlap_begins = oldest_first
+            .last()?
+            .accepted_at
+            .checked_sub(WATCH_OVERLAP)
+            .ok()?;
+        Some(oldest_watched.accepted_at.min(overlap_begins))
+    }
+
     /// Returns the outcomes that the flags ask for. Empty: any.
     fn outcomes(&self) -> Vec<Outcome> {
         let flags = [
@@ -199,7 +412,6 @@ impl EventsArgs {
             finder.in_histories(&query, streams, &mut add).await?;
         }
         finder.in_journals(query, &outcomes, streams, add).await?;
-        finder.mark_delivered(&mut events, streams).await?;
         let narrow = |mut event: KeptRequest| {
             event.deliveries.retain(|it| outcomes.contains(&it.outcome));
             (!event.deliveries.is_empty()).then_some(event)
@@ -208,93 +420,28 @@ impl EventsArgs {
     }
 }
 
-/// Prints the events that the previous search didn't have in the same state.
-#[derive(Default)]
-struct Printer {
-    shown: HashSet<String>,
-    /// All 0 until the head is printed.
-    widths: [usize; COLUMNS.len()],
-}
+#[cfg(test)]
+mod tests {
+    use clap::{Args as _, FromArgMatches as _};
 
-impl Printer {
-    fn print(
-        &mut self,
-        mut events: Vec<KeptRequest>,
-        args: &EventsArgs,
-        streams: &mut Streams<'_>,
-    ) -> Result<(), Failure> {
-        let fingerprint = |event: &KeptRequest| {
-            let outcomes = event.deliveries.iter().map(|it| it.outcome.as_str());
-            format!("{} {}", event.id, outcomes.collect::<String>())
+    use super::*;
+
+    #[test]
+    fn a_watch_keeps_the_newest_events_and_all_recent_ones_in_view() {
+        let matches = EventsArgs::augment_args(clap::Command::new("events"))
+            .get_matches_from(["events", "--tail=2"]);
+        let args = EventsArgs::from_arg_matches(&matches).unwrap();
+        let event = |second: &i64| {
+            let at = Timestamp::from_second(*second).unwrap();
+            let json = serde_json::json!({ "id": "", "ingestor": "", "gateway": "", "eventId": "", "acceptedAt": at, "bytes": 0 });
+            serde_json::from_value(json).unwrap()
         };
-        let earlier = std::mem::replace(&mut self.shown, events.iter().map(fingerprint).collect());
-        events.retain(|event| !earlier.contains(&fingerprint(event)));
-        if args.limit > 0 && events.len() > args.limit {
-            events.remove(0);
-            writeln!(
-                streams.err,
-                "note: only the newest {} are listed; --limit 0 lists all",
-                args.limit
-            )?;
-        }
-        if args.payloads || args.output == ListFormat::Json {
-            events
-                .iter()
-                .try_for_each(|it| streams.print_json_line(it))?;
-        } else if !events.is_empty() {
-            let now = Timestamp::from_millisecond(SystemClock.now().0)?;
-            write!(streams.out, "{}", self.table(&events, args.output, now))?;
-        }
-        Ok(streams.out.flush()?)
+        let since = |seconds: &[i64]| {
+            args.watched_since(&Vec::from_iter(seconds.iter().map(event)))
+                .map(|it| it.as_second())
+        };
+        assert_eq!(since(&[100]), None);
+        assert_eq!(since(&[1, 50, 100]), Some(50));
+        assert_eq!(since(&[98, 99, 100]), Some(90));
     }
-
-    fn table(&mut self, events: &[KeptRequest], format: ListFormat, now: Timestamp) -> String {
-        let is_first = self.widths == [0; COLUMNS.len()];
-        let mut rows = Vec::from_iter(is_first.then(|| COLUMNS.map(str::to_owned)));
-        for event in events {
-            rows.extend(event.deliveries.iter().map(|it| row(event, Some(it), now)));
-            rows.extend(event.deliveries.is_empty().then(|| row(event, None, now)));
-        }
-        for row in &mut rows {
-            if format != ListFormat::Wide {
-                row.iter_mut().skip(NARROW_COLUMNS).for_each(String::clear);
-            }
-            for (width, cell) in self.widths.iter_mut().zip(row) {
-                *width = cell.chars().count().max(*width);
-            }
-        }
-        table_with(&rows, self.widths, "   ")
-    }
-}
-
-fn row(
-    event: &KeptRequest,
-    delivery: Option<&Delivery>,
-    now: Timestamp,
-) -> [String; COLUMNS.len()] {
-    let state = delivery.map(|it| match &it.reason {
-        Some(reason) => format!("{} ({reason})", it.outcome.as_str()),
-        None => it.outcome.as_str().to_owned(),
-    });
-    let age = match now.duration_since(event.accepted_at).as_secs().max(0) {
-        seconds @ ..120 => format!("{seconds}s"),
-        seconds @ 120..7_200 => format!("{}m", seconds / 60),
-        seconds @ 7_200..172_800 => format!("{}h", seconds / 3_600),
-        seconds => format!("{}d", seconds / 86_400),
-    };
-    let next_attempt_at = delivery.and_then(|it| it.next_attempt_at);
-    [
-        one_line(senders_id(&event.event_id)),
-        name_of(&event.ingestor).to_owned(),
-        or_dash(event.event_type.as_deref().map(one_line)),
-        or_dash(delivery.map(|it| &it.destination)),
-        or_dash(state),
-        age,
-        format!("{:.3}", event.accepted_at),
-        event.gateway.clone(),
-        // Without a history, the number of a dead letter's attempts isn't known.
-        or_dash(delivery.map(|it| it.failures).filter(|it| *it > 0)),
-        or_dash(next_attempt_at.map(|at| format!("{at:.0}"))),
-        or_dash(delivery.and_then(|it| it.message.as_deref()).map(one_line)),
-    ]
 }

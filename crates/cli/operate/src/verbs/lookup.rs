@@ -1,14 +1,11 @@
-//! Finds an event by any of its ids, and looks up in the history whether a dead letter has arrived after all.
+//! Finds an event by any of its ids.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use super::{
-    find::{EventKey, Finder, MergedEvents, Query, UNDELIVERED},
+    find::{Finder, Query, UNDELIVERED},
+    merged::{EventKey, MergedEvents},
     name_of,
-    plan::is_cancelled,
 };
 use crate::{events::one_line, terminal::table};
 use command::{Failure, Streams};
@@ -60,9 +57,10 @@ impl Finder {
         streams: &mut Streams<'_>,
     ) -> Result<MergedEvents, Failure> {
         let candidates = self.candidates(id, streams).await?.by_key;
+        self.report.notes.print(self.since, streams)?;
         let Some(first) = candidates.keys().next() else {
             let namespace = &self.namespace.name;
-            if self.report.is_history_late() {
+            if self.report.notes.is_late {
                 return Err(format!("cannot tell yet whether the namespace {namespace} has an event {id}: try again in a moment").into());
             }
             self.explain_empty_result(streams)?;
@@ -107,53 +105,6 @@ impl Finder {
             );
         }
         Ok(events)
-    }
-
-    /// Marks the dead letters as sent whose events have arrived after all: by a request that was under way when they
-    /// were cancelled, or by the sender's repeat.
-    pub(super) async fn mark_delivered(
-        &mut self,
-        events: &mut MergedEvents,
-        streams: &mut Streams<'_>,
-    ) -> Result<(), Failure> {
-        let (mut times, mut in_doubt) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
-        for (key, event) in &mut events.by_key {
-            let Some(ingestor) = self.with_history(&key.ingestor) else {
-                continue;
-            };
-            let failed = event
-                .deliveries
-                .iter_mut()
-                .filter(|it| it.outcome == Outcome::Failed);
-            for delivery in failed.filter(|it| ingestor.senders_wait || is_cancelled(it)) {
-                let at = key.accepted_at;
-                let (_, until) = times
-                    .entry(key.ingestor.clone())
-                    .or_insert((Some(at), None));
-                *until = Some(at + Duration::from_millis(1));
-                let name = (key.ingestor.clone(), key.event_id.clone());
-                in_doubt.entry(name).or_default().push(delivery);
-            }
-        }
-        let mut mark = |_, kept: KeptRequest| {
-            let failed = in_doubt.get_mut(&(kept.ingestor, kept.event_id));
-            for delivery in failed.into_iter().flatten() {
-                let mut sent = kept
-                    .deliveries
-                    .iter()
-                    .filter(|it| it.outcome == Outcome::Sent);
-                if sent.any(|it| it.destination == delivery.destination) {
-                    delivery.outcome = Outcome::Sent;
-                }
-            }
-        };
-        for (ingestor, range) in times {
-            let mut query = Query::default();
-            query.selection.ingestor = ingestor;
-            (query.selection.since, query.selection.until) = range;
-            self.in_histories(&query, streams, &mut mark).await?;
-        }
-        Ok(())
     }
 
     async fn candidates(

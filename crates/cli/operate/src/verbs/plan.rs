@@ -187,7 +187,7 @@ fn has_reason(delivery: &Delivery, reason: DestinationReason) -> bool {
     delivery.reason.as_deref() == Some(reason.as_str())
 }
 
-pub(super) fn is_cancelled(delivery: &Delivery) -> bool {
+fn is_cancelled(delivery: &Delivery) -> bool {
     has_reason(delivery, DestinationReason::Skipped)
 }
 

@@ -3,7 +3,10 @@
 use kube::Resource as _;
 use serde_json::json;
 
-use super::{connect::NamespaceFlags, name_of};
+use super::{
+    connect::{Namespace, NamespaceFlags},
+    name_of, parse_name,
+};
 use api::{Destination, names::is_subdomain};
 use command::{Environment, Exit, Failure, Streams, cluster, output::Format};
 
@@ -11,6 +14,7 @@ use command::{Environment, Exit, Failure, Streams, cluster, output::Format};
 #[derive(clap::Args, Debug)]
 pub struct Args {
     /// Name of the Destination
+    #[arg(value_parser = |text: &str| parse_name("destination", text))]
     destination: String,
     /// Check the change and print its warnings, but don't make it
     #[arg(long)]
@@ -27,7 +31,7 @@ pub async fn suspend(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    set_enabled(false, args, environment, streams).await
+    run(false, args, environment, streams).await
 }
 
 pub async fn resume(
@@ -35,41 +39,21 @@ pub async fn resume(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    set_enabled(true, args, environment, streams).await
+    run(true, args, environment, streams).await
 }
 
-async fn set_enabled(
+async fn run(
     enabled: bool,
     args: &Args,
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let name = name_of(&args.destination);
-    if !is_subdomain(name) {
-        return Err(Failure::usage(format!(
-            "{name:?} is not the name of a Destination"
-        )));
-    }
+    check_name(name)?;
     let namespace = args.cluster.namespace([&args.destination], environment)?;
+    let warnings = set_enabled(&namespace, name, enabled, args.dry_run).await?;
     let qualified = format!("{}/{name}", namespace.name);
-    let collection = Destination::url_path(&(), Some(&namespace.name));
-    let (query, suffix) = if args.dry_run {
-        ("?dryRun=All", " (dry run)")
-    } else {
-        ("", "")
-    };
-    let (object, uri) = (
-        format!("destination {qualified}"),
-        format!("{collection}/{name}{query}"),
-    );
-    let patch = json!({ "spec": { "enabled": enabled } });
-    match cluster::merge_patch(&namespace.api, object, uri, &patch).await {
-        Err(failure) if failure.cause.code() == Some(403) => {
-            let advice = "This edits the Destination, which the role `edit` allows and zen-fabric-resend doesn't";
-            return Err(format!("{failure}. {advice}").into());
-        }
-        result => result?,
-    };
+    let suffix = if args.dry_run { " (dry run)" } else { "" };
     match args.output {
         Format::Json => streams.print_json(
             &json!({ "destination": qualified, "enabled": enabled, "dryRun": args.dry_run }),
@@ -80,27 +64,59 @@ async fn set_enabled(
             "{qualified} suspended{suffix}: its events wait until `zen-fabric resume {qualified}`"
         )?,
     }
-    if enabled {
-        return Ok(Exit::Success);
-    }
-    match namespace.ingestors().await {
-        Ok(ingestors) => {
-            for ingestor in ingestors
-                .iter()
-                .filter(|it| it.failover_destination == name)
-            {
-                writeln!(
-                    streams.err,
-                    "warning: the Ingestor {} has placement.failover, so its new events will go to another region and be delivered there. To hold them, suspend {name} in every region",
-                    ingestor.name
-                )?;
-            }
-        }
-        Err(failure) => writeln!(
-            streams.err,
-            "warning: it is unknown whether placement.failover will send the events to another region: {}",
-            failure.in_one_line()
-        )?,
+    for warning in warnings {
+        writeln!(streams.err, "warning: {warning}")?;
     }
     Ok(Exit::Success)
+}
+
+fn check_name(name: &str) -> Result<(), Failure> {
+    let invalid = || Failure::usage(format!("{name:?} is not the name of a Destination"));
+    is_subdomain(name).then_some(()).ok_or_else(invalid)
+}
+
+/// Changes the Destination `name`, and returns warnings.
+pub(crate) async fn set_enabled(
+    namespace: &Namespace,
+    name: &str,
+    enabled: bool,
+    is_dry_run: bool,
+) -> Result<Vec<String>, Failure> {
+    check_name(name)?;
+    let collection = Destination::url_path(&(), Some(&namespace.name));
+    let query = if is_dry_run { "?dryRun=All" } else { "" };
+    let object = format!("destination {}/{name}", namespace.name);
+    let patch = json!({ "spec": { "enabled": enabled } });
+    match cluster::merge_patch(
+        &namespace.api,
+        object,
+        format!("{collection}/{name}{query}"),
+        &patch,
+    )
+    .await
+    {
+        Err(failure) if failure.cause.code() == Some(403) => {
+            let advice = "This edits the Destination, which the role `edit` allows and zen-fabric-resend doesn't";
+            return Err(format!("{failure}. {advice}").into());
+        }
+        result => result?,
+    };
+    if enabled {
+        return Ok(Vec::new());
+    }
+    Ok(match namespace.ingestors().await {
+        Ok(ingestors) => {
+            let failing_over = ingestors
+                .iter()
+                .filter(|it| it.failover_destination == name);
+            failing_over.map(|ingestor| format!(
+                "the Ingestor {} has placement.failover, so its new events will go to another region and be delivered there. To hold them, suspend {name} in every region",
+                ingestor.name
+            )).collect::<Vec<_>>()
+        }
+        Err(failure) => vec![format!(
+            "it is unknown whether placement.failover will send the events to another region: {}",
+            failure.in_one_line()
+        )],
+    })
 }

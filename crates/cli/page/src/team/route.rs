@@ -19,6 +19,7 @@ use ops::{
         history::{ResendRequest, SearchRequest},
         wire::LetterName,
     },
+    histories::FirstPage,
     kube::sessions::Scope,
     recent::Recent,
 };
@@ -37,6 +38,8 @@ with_names! {
         Undelivered = "undelivered",
         Retry = "retry",
         Cancel = "cancel",
+        Histories = "histories",
+        HistoryPayloads = "history-payloads",
     }
 }
 
@@ -44,7 +47,13 @@ impl Route {
     /// Returns the pattern of the route's path.
     pub(crate) fn path(self) -> String {
         let object = match self {
-            Self::Traffic | Self::Letters | Self::Undelivered | Self::Retry | Self::Cancel => "",
+            Self::Traffic
+            | Self::Letters
+            | Self::Undelivered
+            | Self::Retry
+            | Self::Cancel
+            | Self::Histories
+            | Self::HistoryPayloads => "",
             Self::LetterPayload | Self::Replay => "letters/{log}/{position}/{index}/",
             Self::Search | Self::Payloads | Self::Live | Self::Resend => "ingestors/{ingestor}/",
         };
@@ -61,14 +70,20 @@ impl Route {
             | Self::Resend
             | Self::Undelivered
             | Self::Retry
-            | Self::Cancel => MethodFilter::POST,
+            | Self::Cancel
+            | Self::Histories
+            | Self::HistoryPayloads => MethodFilter::POST,
         }
     }
 
     pub(super) const fn level(self) -> Level {
         match self {
-            Self::Traffic | Self::Letters | Self::Search | Self::Undelivered => Level::Events,
-            Self::LetterPayload | Self::Payloads | Self::Live => Level::Payloads,
+            Self::Traffic | Self::Letters | Self::Search | Self::Undelivered | Self::Histories => {
+                Level::Events
+            }
+            Self::LetterPayload | Self::Payloads | Self::Live | Self::HistoryPayloads => {
+                Level::Payloads
+            }
             Self::Replay | Self::Resend | Self::Retry | Self::Cancel => Level::Resend,
         }
     }
@@ -165,6 +180,12 @@ impl Call {
             }
             Object::Namespace if self.route == Route::Traffic => self.traffic(server),
             Object::Namespace if self.route == Route::Letters => self.list_letters(server).await,
+            Object::Namespace
+                if matches!(self.route, Route::Histories | Route::HistoryPayloads) =>
+            {
+                self.search_all(server.history()?, &server.parts.recent)
+                    .await
+            }
             Object::Namespace => self.undelivered(server).await,
             Object::Letter(name) => self.show_or_replay(server, *name).await,
         }
@@ -178,13 +199,27 @@ impl Call {
     ) -> Result<Done, ErrorResponse> {
         let mut request: SearchRequest = self.json()?;
         request.selection.ingestor = ingestor;
-        // The route `search` isn't audited, so it shows no more to a higher level.
-        let mut scope = self.scope.clone();
-        scope.level = self.route.level();
         let answer = history
-            .answer_search(Some(&scope), Some(recent), &request)
+            .answer_search(Some(&self.scope_of_route()), Some(recent), &request)
             .await?;
         Done::new(&answer, answer.events.len())
+    }
+
+    async fn search_all(&self, history: &History, recent: &Recent) -> Result<Done, ErrorResponse> {
+        let (scope, request) = (self.scope_of_route(), self.json()?);
+        let answer = history.answer_searches(&scope, recent, &request).await?;
+        let count = |page: &FirstPage| match page {
+            FirstPage::Found(found) => found.events.len(),
+            FirstPage::NotFound(_) => 0,
+        };
+        Done::new(&answer, answer.results.iter().map(count).sum())
+    }
+
+    /// A search at the level `events` isn't audited, so it shows no more to a higher level.
+    fn scope_of_route(&self) -> Scope {
+        let mut scope = self.scope.clone();
+        scope.level = self.route.level();
+        scope
     }
 
     async fn resend(&self, history: &History, ingestor: String) -> Result<Done, ErrorResponse> {

@@ -1,5 +1,6 @@
 // Shows one event beside the list: its deliveries with their attempts, and its payload. Retries or resends it.
 
+import { cancelButton } from './actions.js';
 import { changed, link, namespace, parameters } from './address.js';
 import {
   badge,
@@ -226,6 +227,7 @@ const drawDelivery = (own, { destination, outcome, attempts = [], result }, mapp
     'row end',
     isMapping && mappingLink && make('a', { class: 'button small', href: mappingLink }, 'Try a mapping'),
     copy && retryButton(copy, `to ${destination}`, () => retry(copy.id)),
+    copy && cancelButton(own.gateway, copy, `the delivery to ${destination}`),
     mayResend && button('small', () => confirmResend(own, destination), ...label),
   );
   const items = attempts.map((attempt, index) => drawAttempt(attempt, attempts[index - 1], own.event.acceptedAt));

@@ -1,7 +1,7 @@
 // The tab Accepted: searches the events of one Ingestor or of all, and lists them with their deliveries.
 
 import { changed, parameters } from './address.js';
-import { badge, button, fill, listHead, make, notice, quietBadge, remark, styled, the } from './dom.js';
+import { badge, button, fill, make, notice, quietBadge, remark, styled, the } from './dom.js';
 import { OUTCOMES, closeDetail, showEvent } from './event.js';
 import { fillForm, isFiltered, searchKey, selection } from './filters.js';
 import { clock, count, day, dayAndMinute, withoutNamespace } from './format.js';
@@ -44,24 +44,52 @@ const ingestorsOf = search => objects.ingestors.filter(({ name }) => search.inge
 export const drawTime = time => make('time', {}, make('span', {}, day(time)), make('small', {}, clock(time)));
 
 /** @param {Delivery} delivery */
-const drawOutcome = ({ destination, outcome, failures }) => {
+const drawDelivery = ({ destination, outcome, failures, lastStatus }) => {
   const { colour, symbol } = OUTCOMES[outcome];
-  if (outcome === 'waiting' || outcome === 'failed') return badge(colour, symbol, `${destination} ${outcome}`);
-  const words = outcome === 'sent' && failures ? `sent on try ${failures + 1}` : outcome;
-  return quietBadge(colour, symbol, `${destination} `, styled('span', 'soft', words));
+  const words = `${destination} ${outcome}`;
+  const needsAttention = outcome === 'waiting' || outcome === 'failed';
+  const state = needsAttention ? badge(colour, symbol, words) : quietBadge(colour, symbol, words);
+  const attempts = destination === 'observations' ? 0 : failures + Number(outcome === 'sent');
+  const details = [lastStatus, attempts > 0 && count(attempts, 'attempt')].filter(Boolean).join(' · ');
+  return styled('span', 'delivery', state, ' ', styled('small', 'soft number', details), ' ');
 };
 
 /** @param {KeptEvent} event */
 const drawRow = ({ id, ingestor, acceptedAt, type, eventId, deliveries }) => {
   const of = withoutNamespace(ingestor);
-  const source = chosenIngestors().length > 1 && styled('small', 'cut', `from ${of}`);
-  return make(
-    'a',
-    { class: 'line', href: changed({ open: id, of }), 'aria-current': id === parameters().open ? 'true' : null },
-    drawTime(acceptedAt),
-    make('span', {}, type && styled('b', 'cut', type), styled('code', 'soft cut', eventId), source),
-    styled('span', 'outcomes', ...deliveries.map(drawOutcome)),
+  const href = changed({ open: id, of });
+  const link = make('a', { href, 'aria-current': id === parameters().open ? 'true' : null }, make('code', {}, eventId));
+  const row = make(
+    'tr',
+    {},
+    styled('td', 'soft', make('time', {}, `${day(acceptedAt)} ${clock(acceptedAt)}`)),
+    styled('td', 'cut', make('b', {}, type)),
+    styled('td', 'cut', link),
+    styled('td', 'cut soft', of),
+    make('td', {}, styled('div', 'deliveries', ...deliveries.map(drawDelivery))),
   );
+  // The link serves the keyboard and new tabs. A selection of text opens nothing.
+  row.addEventListener('click', ({ target }) => {
+    if (target instanceof Element && !target.closest('a') && getSelection()?.isCollapsed) location.assign(href);
+  });
+  return row;
+};
+
+/** @param {KeptEvent[]} events */
+const drawTable = events => {
+  const names = ['Accepted', 'Type', 'Id', 'Ingestor', 'Deliveries'].map(name => make('th', { scope: 'col' }, name));
+  return styled(
+    'table',
+    'events',
+    make('thead', {}, make('tr', {}, ...names)),
+    make('tbody', {}, ...events.map(drawRow)),
+  );
+};
+
+/** Offers the types on the screen in the filter. */
+const offerTypes = (/** @type {KeptEvent[]} */ events) => {
+  const types = [...new Set(events.flatMap(({ type }) => type ?? []))].sort();
+  fill(the('types', HTMLDataListElement), types, () => types.map(value => make('option', { value })));
 };
 
 /**
@@ -142,8 +170,8 @@ const drawList = () => {
     const warning =
       warnings.length > 0 && notice({ title: 'Some events may be missing' }, ...warnings.map(it => remark(it)));
     if (!search.events.length && !isLoading) return [warning, drawNothingFound(search)];
-    const head = listHead(['Accepted', 'Event', 'Deliveries']);
-    return [warning, styled('div', 'card', head, ...search.events.map(drawRow), drawFoot(search, isLoading))];
+    if (!parameters().type) offerTypes(search.events);
+    return [warning, styled('div', 'card', drawTable(search.events), drawFoot(search, isLoading))];
   });
 };
 

@@ -7,7 +7,7 @@ import { hasLevel, objects } from './server.js';
 /** @import { Selection, UndeliveredRequest } from './types.js' */
 
 /** The fields besides `ingestor`. */
-const FILTERS = ['destination', 'text', 'where', 'time', 'since', 'until', 'outcome'];
+const FILTERS = ['destination', 'type', 'text', 'where', 'time', 'since', 'until', 'outcome'];
 
 const form = the('filters', HTMLFormElement);
 
@@ -42,6 +42,10 @@ export const fillForm = () => {
 };
 
 export const isFiltered = () => FILTERS.some(name => parameters()[name]);
+
+/** Gateways don't select by type. */
+export const hasWantedType = (/** @type {{ type?: string }} */ { type }) =>
+  !parameters().type || type === parameters().type;
 
 /** Returns a text that changes with each new search, but not when an event is opened. */
 export const searchKey = () => `${searches}${changed({ open: undefined, of: undefined })}`;

@@ -1,5 +1,6 @@
 // The view Overview: a namespace's problems, its traffic at all gateways, and which Ingestor sends where.
 
+import { suspendButton } from './actions.js';
 import { changed, link, parameters } from './address.js';
 import { drawChart } from './chart.js';
 import { button, copyButton, fill, icon, make, remark, styled, the } from './dom.js';
@@ -179,7 +180,12 @@ const drawTarget = (ingestor, name, rows) => {
   return styled(
     'div',
     'target',
-    make('div', {}, make('b', {}, name), styled('small', 'soft cut', host)),
+    styled(
+      'div',
+      'row',
+      styled('div', 'cut', make('b', {}, name), styled('small', 'soft cut', host)),
+      suspendButton(name),
+    ),
     make('span', {}, drawState(state)),
     drawNumber('Sent', sent, link('events', { ...own, outcome: 'sent', time: chosenRange().hours })),
     drawNumber('Failures', failed, toFailures, state === 'working' ? '' : 'red'),

@@ -12,7 +12,7 @@ import { showObjects } from './objects.js';
 import { showOverview } from './overview.js';
 import { showRefused } from './refused.js';
 import { offerRetryAll } from './retry.js';
-import { Refusal, context, describe, readContext, silentGateways, sourceNoun } from './server.js';
+import { Refusal, context, describe, ownLevel, readContext, silentGateways, sourceNoun } from './server.js';
 import { takeToken, token } from './token.js';
 import { showUnsent } from './unsent.js';
 
@@ -90,10 +90,10 @@ const drawSession = () => {
   const answering = `${all - silent} of ${count(all, sourceNoun())}`;
   const ofAdminPort = all > 1 ? `${answering} here` : `Only ${context.gateways[0]}`;
   const gateways = context.isAdminPort ? ofAdminPort : answering;
-  fill(the('session', HTMLElement), [context, silent], () => [
+  fill(the('session', HTMLElement), [context, silent, namespace()], () => [
     item(silent ? icon('alert', 'amber') : icon('ok', 'green'), gateways),
     item(icon('user'), context.user),
-    item(icon('lock'), `Level: ${context.level}`),
+    item(icon('lock'), `Level: ${ownLevel()}`),
   ]);
 };
 

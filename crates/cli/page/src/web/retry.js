@@ -2,7 +2,7 @@
 
 import { parameters, viewName } from './address.js';
 import { button, dialog, icon, make, remark, showDialog, styled, the } from './dom.js';
-import { search, undeliveredRequest } from './filters.js';
+import { hasWantedType, search, undeliveredRequest } from './filters.js';
 import { clock, count, day, number } from './format.js';
 import { call, context, describe, hasLevel, withHost } from './server.js';
 
@@ -87,9 +87,10 @@ const retryAt = async (gateway, ids, tally, goOn = () => true) => {
  * @param {string} gateway
  * @param {string} id
  */
-export const retryEvent = async (gateway, id) => {
+export const retryEvent = async (gateway, id, onRetried = () => {}) => {
   const tally = { done: 0, gone: 0, remarks: new Set() };
   await retryAt(gateway, [id], tally);
+  if (tally.done) onRetried();
   const gone = tally.gone ? 'Not retried: it was sent, retried or removed meanwhile.' : '';
   return [tally.done ? `Retried at ${clock(Date.now())}.` : gone, ...tally.remarks].join(' ');
 };
@@ -108,7 +109,12 @@ export const retryButton = ({ destination, outcome, reason }, what, retry) => {
   };
   const label = [icon('again'), 'Retry now', styled('span', 'unseen', ` ${what}`)];
   const isHeld = outcome === 'waiting' && reason;
-  return hasLevel('resend') && !isHeld && button('small end', reason === EXPIRED ? ask : retry, ...label);
+  return (
+    hasLevel('resend') &&
+    !isHeld &&
+    outcome !== 'sent' &&
+    button('small end', reason === EXPIRED ? ask : retry, ...label)
+  );
 };
 
 /** Returns the outcomes of the present list that can be retried. */
@@ -123,14 +129,19 @@ const listedOutcomes = () => {
  * @param {(found: number) => boolean} goOn
  */
 const findTargets = async goOn => {
-  const found = { targets: /** @type {Target[]} */ ([]), expired: 0, failures: 0, remarks: new Set() };
+  const found = { targets: /** @type {Target[]} */ ([]), expired: 0, delivered: 0, failures: 0, remarks: new Set() };
   const requests = listedOutcomes().map(undeliveredRequest);
   // A sender's repeat at another gateway has the same webhook-id, and one of their dead letters is enough.
   const webhookIds = new Set();
   const findAt = async (/** @type {string} */ gateway) => {
     for (const request of requests) {
       for await (const { events, failures } of pagesOf(gateway, request)) {
-        for (const { id, destination, outcome, reason, webhookId } of events.flatMap(event => event.deliveries)) {
+        for (const { id, destination, outcome, reason, webhookId } of events
+          .filter(hasWantedType)
+          .flatMap(event => event.deliveries)) {
+          // The gateway marks the dead letters whose events have arrived after all.
+          found.delivered += Number(outcome === 'sent');
+          if (outcome === 'sent') continue;
           const key = webhookId && `${destination} ${webhookId}`;
           if (key && outcome === 'failed' && webhookIds.has(key)) continue;
           if (reason !== EXPIRED) webhookIds.add(key);
@@ -197,10 +208,11 @@ const confirmRetryAll = async () => {
   // A filter that is typed but not yet searched for counts too.
   search();
   const goOn = showProgress('Counting the events…');
-  const { targets, expired, failures, remarks } = await findTargets(goOn);
+  const { targets, expired, delivered, failures, remarks } = await findTargets(goOn);
   if (!goOn(targets.length)) return;
   const omissions = [
     expired > 0 && remark(`Skipped: ${count(expired, 'expired event')}, which you can only retry one by one.`),
+    delivered > 0 && remark(`Skipped: ${count(delivered, 'event')} that arrived after all.`),
     failures > 0 && remark(`Skipped: ${count(failures, 'event')} on which the expression fails.`),
     ...[...remarks].map(text => styled('p', 'red', text)),
   ];

@@ -34,12 +34,12 @@ export class Search {
   /**
    * @param {string[]} ingestors
    * @param {Selection} selection
-   * @param {{ destination?: string, outcome?: string }} wanted What one of an event's deliveries must have
+   * @param {{ destination?: string, outcome?: string, type?: string }} wanted The type, and what one delivery must have
    */
-  constructor(ingestors, selection, { destination, outcome }) {
+  constructor(ingestors, selection, { destination, outcome, type }) {
     this.ingestors = ingestors;
     this.selection = { ...selection, outcome: outcome === WITH_FAILURES ? undefined : outcome };
-    this.wanted = { destination, outcome };
+    this.wanted = { destination, outcome, type };
     /** @type {Source[]} */
     this.sources = ingestors.flatMap(ingestor =>
       context.gateways.map(gateway => ({
@@ -88,11 +88,12 @@ export class Search {
   }
 
   /**
-   * A gateway's history selects neither by Destination nor by failed attempts.
+   * A gateway's history selects neither by type, by Destination nor by failed attempts.
    * @param {KeptEvent} event
    */
-  #isWanted({ deliveries }) {
+  #isWanted({ type, deliveries }) {
     const { destination, outcome } = this.wanted;
+    if (this.wanted.type && type !== this.wanted.type) return false;
     const hasOutcome = (/** @type {Delivery} */ it) => {
       if (outcome === WITH_FAILURES) return it.failures > 0;
       return outcome ? it.outcome === outcome : it.outcome !== 'skipped';

@@ -19,6 +19,8 @@ export let context = {
   user: '',
   namespaces: [],
   level: 'events',
+  levels: {},
+  maySuspendIn: [],
   gateways: [],
   storedJournals: [],
   storeProblem: null,
@@ -132,8 +134,11 @@ export const withHost = (/** @type {string} */ destination) => {
   return host ? `${destination} (${host})` : destination;
 };
 
+/** Returns the user's level in the namespace on the screen. */
+export const ownLevel = () => context.levels[namespace()] ?? context.level;
+
 /** @param {Level} level */
-export const hasLevel = level => LEVELS.indexOf(context.level) >= LEVELS.indexOf(level);
+export const hasLevel = level => LEVELS.indexOf(ownLevel()) >= LEVELS.indexOf(level);
 
 /** @typedef {{ ingestor?: string, letter?: string } & Parameters<typeof send>[1]} GatewayRequest */
 

@@ -6,6 +6,9 @@ export interface Context {
   user: string;
   namespaces: string[];
   level: Level;
+  /** Takes the place of `level` in the namespaces that it has. */
+  levels: Partial<Record<string, Level>>;
+  maySuspendIn: string[];
   /** What the page asks for events: gateways, or with a store their journals. */
   gateways: string[];
   /** Those of `gateways` that are stored journals. */
@@ -55,6 +58,7 @@ export interface IngestorStatus extends OtherFields {
 
 export interface Ingestor extends Health {
   name: string;
+  enabled: boolean;
   status: IngestorStatus;
   keepFor: string | null;
   scheme: string | null;
@@ -65,6 +69,7 @@ export interface Ingestor extends Health {
 
 export interface Destination extends Health {
   name: string;
+  enabled: boolean;
   status: OtherFields & { to?: string };
 }
 
@@ -122,6 +127,7 @@ export interface Delivery {
   destination: string;
   outcome: Outcome;
   failures: number;
+  lastStatus?: number;
   attempts?: Attempt[];
   result?: string;
 }
@@ -304,6 +310,8 @@ export interface Fleet {
 export interface LocalRoutes {
   '/ui/context': Context;
   '/ui/objects': Objects;
+  /** Warnings. */
+  '/ui/enabled': string[];
   '/page/try': Tried;
   '/page/objects': AllObjects | null;
   '/page/fleet': Fleet;
@@ -320,4 +328,5 @@ export interface GatewayRoutes {
   replay: Replayed;
   undelivered: Undelivered;
   retry: Retried;
+  cancel: Retried;
 }

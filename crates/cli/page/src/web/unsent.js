@@ -1,25 +1,15 @@
 // The tabs Waiting and Dead letters. Both read the journals, so they need no history.
 
+import { cancelButton } from './actions.js';
 import { changed, link, parameters, viewName } from './address.js';
 import { badge, button, code, facts, fill, listHead, make, quietBadge, refresh, remark, styled, the } from './dom.js';
 import { closeDetail, drawDestination, drawDetailHead, fillDetail } from './event.js';
 import { drawTime } from './events.js';
-import { fillForm, isFiltered, searchKey, undeliveredRequest } from './filters.js';
+import { fillForm, hasWantedType, isFiltered, searchKey, undeliveredRequest } from './filters.js';
 import { count, fullTime, sum, withoutNamespace } from './format.js';
 import { drawPayload } from './payload.js';
 import { describeNextAttempt, findCopies, retryButton, retryEvent } from './retry.js';
-import {
-  call,
-  context,
-  describe,
-  hasLevel,
-  journalParameter,
-  objects,
-  read,
-  readAll,
-  readObjects,
-  withHost,
-} from './server.js';
+import { call, context, hasLevel, journalParameter, objects, read, readAll, readObjects, withHost } from './server.js';
 
 /**
  * @import { KeptEvent, Letter, OpenDelivery, Payload } from './types.js'
@@ -80,7 +70,12 @@ const readPage = async (gateway, cursor) => {
   }
   const body = { ...undeliveredRequest(listsWaiting() ? 'waiting' : 'failed'), cursor: cursor || undefined };
   const page = await read(gateway, 'undelivered', { body });
-  return page && { ...page, rows: page.events.map(event => ({ ...event, ...event.deliveries[0], gateway })) };
+  return (
+    page && {
+      ...page,
+      rows: page.events.filter(hasWantedType).map(event => ({ ...event, ...event.deliveries[0], gateway })),
+    }
+  );
 };
 
 /** @param {Listing} own */
@@ -105,19 +100,9 @@ const loadMore = async own => {
 };
 
 /** @param {Row} row */
-const replay = async row => {
-  try {
-    const { warning } = await call(row.gateway, 'replay', { letter: row.id, body: {} });
-    row.replayed = true;
-    return warning ?? '';
-  } catch (error) {
-    return `The retry has failed: ${describe(error)}`;
-  }
-};
-
-/** @param {Row} row */
 const drawState = ({ outcome, replayed, reason }) => {
   if (outcome === 'waiting') return badge('amber', 'wait', 'Waiting');
+  if (outcome === 'sent') return quietBadge('green', 'ok', 'Arrived after all');
   return replayed ? quietBadge('soft', 'again', 'Retried') : badge('red', 'bad', reason ?? 'Failed');
 };
 
@@ -129,9 +114,9 @@ const drawCause = row => [
 
 /** @param {Row} row */
 const drawRow = row => {
-  const { gateway, id, acceptedAt, eventId, type, ingestor, destination, outcome, replayed } = row;
+  const { gateway, id, acceptedAt, eventId, type, ingestor, destination, replayed } = row;
   const retry = async () => {
-    results.set(id, await (outcome === 'waiting' ? retryEvent(gateway, id) : replay(row)));
+    results.set(id, await retryEvent(gateway, id, () => (row.replayed = row.outcome === 'failed')));
     refresh();
   };
   const title = make('a', { class: 'cut', href: changed({ open: id }) }, make('b', {}, eventId));
@@ -140,7 +125,13 @@ const drawRow = row => {
   const result = results.get(id) && make('p', { role: 'status' }, results.get(id));
   const cause = make('div', {}, drawState(row), ...drawCause(row), result);
   const action = !replayed && retryButton(row, eventId, retry);
-  return styled('div', 'line', drawTime(acceptedAt), event, styled('div', 'row', cause, action));
+  return styled(
+    'div',
+    'line',
+    drawTime(acceptedAt),
+    event,
+    styled('div', 'row', cause, action, cancelButton(gateway, row, eventId)),
+  );
 };
 
 /** @param {Listing} own */
@@ -191,7 +182,7 @@ const drawDetail = (row, { payload, givenUpAt }) => {
  */
 const readPayload = async row => {
   if (!hasLevel('payloads')) return row;
-  if (row.outcome === 'failed') return call(row.gateway, 'payload', { letter: row.id });
+  if (row.outcome !== 'waiting') return call(row.gateway, 'payload', { letter: row.id });
   return (await findCopies(row.gateway, row, 'waiting', true)).find(copy => copy.id === row.id);
 };
 

@@ -321,14 +321,25 @@ fn accepted_status(configured: u16, quirks: ProviderQuirks) -> Result<StatusCode
 fn awaited_destination(
     response: &ResponseSpec,
 ) -> Result<Option<(String, Duration)>, InvalidEndpoint> {
-    let timeout = duration::parse(
-        response
-            .timeout
-            .as_deref()
-            .unwrap_or(DEFAULT_RESPONSE_TIMEOUT),
-    );
+    let text = response
+        .timeout
+        .as_deref()
+        .unwrap_or(DEFAULT_RESPONSE_TIMEOUT);
+    let timeout = duration::parse(text).or_else(|error| parse_millis(text).ok_or(error));
     let timeout = timeout.map_err(|error| invalid_field("response.timeout", &error))?;
     Ok(response.after.map(|name| (name.to_string(), timeout)))
+}
+
+/// Reads a wait that isn't in whole seconds: `2500ms` or `2.5s`.
+fn parse_millis(text: &str) -> Option<Duration> {
+    if let Some(millis) = text.strip_suffix("ms") {
+        return millis.parse().ok().map(Duration::from_millis);
+    }
+    let (seconds, fraction) = text.strip_suffix('s')?.split_once('.')?;
+    format!("{seconds}{fraction:0<3.3}")
+        .parse()
+        .ok()
+        .map(Duration::from_millis)
 }
 
 /// Checks what a CRD can't: it counts characters, and reads no JSON.

@@ -61,7 +61,7 @@ fn fallback_of(route: &Route) -> Option<Reply> {
 pub(super) fn to_message(reply: &Reply) -> SenderReply {
     SenderReply {
         status: reply.status.as_u16().into(),
-        content_type: reply.content_type.unwrap_or_default().to_owned(),
+        content_type: reply.content_type.clone().unwrap_or_default(),
         body: reply.body.clone(),
     }
 }

@@ -197,7 +197,7 @@ fn a_batch_has_a_limit_in_bytes_and_a_larger_event_moves_alone() {
     with_mistakes(&[], || {
         let journals = Journals::with_events((0..10).map(|it| event(it, 1_000)));
         let sources = journals.sources();
-        assert_eq!(Batch::oldest(&sources, 3_900).0.len(), 3);
-        assert_eq!(Batch::oldest(&sources, 10).0.len(), 1);
+        assert_eq!(Batch::oldest(&sources, 3_900).events.len(), 3);
+        assert_eq!(Batch::oldest(&sources, 10).events.len(), 1);
     });
 }

@@ -102,6 +102,9 @@ pub struct Http {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "rejecting_statuses")]
     pub give_up_on: Vec<u16>,
+    /// Which failures are retried. With `ConnectFailure`, an event whose request was sent becomes a dead letter after any error or timeout: set it for commands that must not run twice. Default: `AnyFailure`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retry_on: Option<RetryOn>,
     /// Age after which no attempt begins, 5s to 168h, also during an outage. The event then becomes a dead letter. Replays and resends don't expire. Default: never.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
@@ -113,6 +116,16 @@ pub struct Http {
     /// Limit for the requests of all gateways and Ingestors of the cluster together, retries included. Other events wait on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_limit: Option<RateLimit>,
+}
+
+/// The failures after which an event is sent again.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RetryOn {
+    /// Every failure, except the status codes of `giveUpOn`.
+    AnyFailure,
+    /// Only those before the request was sent: the host can't be resolved, or connected to.
+    ConnectFailure,
 }
 
 /// A limit for the requests to a service, with `rate`, `concurrency` or both.
@@ -210,6 +223,7 @@ impl Default for Http {
             timeout: default_timeout(),
             give_up_after: default_give_up_after(),
             give_up_on: Vec::new(),
+            retry_on: None,
             expire_after: None,
             rate_limit: None,
         }

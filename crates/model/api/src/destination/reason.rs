@@ -64,7 +64,7 @@ with_names! {
         Unreadable,
         /// A dead letter: the event exceeds a broker's limit.
         TooLarge,
-        /// A dead letter: the receiver failed on this event for `giveUpAfter`, while it accepted others.
+        /// A dead letter: the receiver failed on this event for `giveUpAfter`, while it accepted others, or once with `retryOn: ConnectFailure`.
         ReceiverFailed,
         /// A dead letter: both the entry and its Destination were removed while the event waited.
         DestinationGone,

@@ -17,6 +17,8 @@ use crate::{
     schema::{DNS_LABEL, DNS_SUBDOMAIN, TOKEN, response_status, rule},
 };
 
+/// [`duration::PATTERN`], or less than ten seconds with a fraction or in milliseconds.
+const WAIT_PATTERN: &str = r"^(([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?|[0-9]\.[0-9]{1,3}s|[0-9]{1,4}ms|10000ms)$";
 /// Maximum number of client networks that an endpoint accepts: GitHub publishes some 40 for its webhooks, cloud providers more.
 const NETWORKS: usize = 256;
 /// Maximum length of a network's text, in characters: eight groups of an IPv6 address and `/128`.
@@ -155,7 +157,7 @@ impl Default for Webhook {
 #[serde(rename_all = "camelCase")]
 pub enum Handshake {
     /// Slack's test: the event `url_verification`, signed like any other event, whose `challenge` the answer must
-    /// repeat.
+    /// repeat. The unsigned form `ssl_check=1` gets 200.
     Slack,
     /// Meta (Facebook, Instagram, `WhatsApp`): a GET with `hub.challenge`.
     Meta,
@@ -304,12 +306,12 @@ pub struct ResponseSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>", length(min = 1, max = SUBDOMAIN), regex(pattern = DNS_SUBDOMAIN))]
     pub after: Option<ArrayString<SUBDOMAIN>>,
-    /// Longest wait for the Destination in `after`, 1s to 10s. Default: 2s.
+    /// Longest wait for the Destination in `after`, 1s to 10s, such as 2.5s or 2500ms. Default: 2s.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(
         with = "Option<String>",
         length(min = 2, max = duration::MAX_LENGTH),
-        regex(pattern = duration::PATTERN),
+        regex(pattern = WAIT_PATTERN),
         extend("x-kubernetes-validations" = [duration::bounds_rule("1s", "10s")])
     )]
     pub timeout: Option<ArrayString<{ duration::MAX_LENGTH }>>,

@@ -61,7 +61,7 @@ fn to_other_type(
     } else if let Value::Bytes(bytes) = value {
         Some(Bytes::copy_from_slice(bytes))
     } else if media::is_form(essence) {
-        let form = to_form(value, max_bytes, literals, |_| Ok(()));
+        let form = to_form(value, "", max_bytes, literals, |_| Ok(()));
         form.ok().map(Bytes::from)
     } else {
         None

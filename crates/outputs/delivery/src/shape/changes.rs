@@ -15,7 +15,9 @@ const SPACES: &str = "receivers drop the spaces at the ends of a header's value:
 pub(super) enum Place {
     /// A header, which can have any bytes.
     Header,
-    /// A URL, a subject or a body, which get UTF-8.
+    /// A query, in which a copy of the sender's parameter keeps its bytes.
+    Query,
+    /// A path, a subject or a body, which get UTF-8.
     Text,
 }
 
@@ -36,8 +38,12 @@ pub(super) fn find(
     if !any_text(result, |text| !text.is_ascii()) {
         return None;
     }
-    let was_replaced = any_text(result, |text| text.contains(char::REPLACEMENT_CHARACTER))
-        && (literals.has_lone_surrogate() || has_invalid_utf8(copy));
+    let query = forward::header(copy, forward::QUERY_HEADER).filter(|_| place == Place::Query);
+    let is_restored =
+        |text: &str| query.is_some_and(|it| super::url::original_bytes(text, it).is_some());
+    let was_replaced = any_text(result, |text| {
+        text.contains(char::REPLACEMENT_CHARACTER) && !is_restored(text)
+    }) && (literals.has_lone_surrogate() || has_invalid_utf8(copy));
     // These characters stand for bytes in a header, and for themselves elsewhere.
     let is_misread = any_text(result, has_header_bytes)
         && is_header != copy.headers.pairs().any(|(_, it)| has_header_bytes(it));
@@ -58,7 +64,7 @@ fn has_invalid_utf8(copy: &PackedEvent) -> bool {
 }
 
 /// Returns whether any string or key in a value passes `test`.
-fn any_text(value: &Value, test: fn(&str) -> bool) -> bool {
+fn any_text(value: &Value, test: impl Fn(&str) -> bool + Copy) -> bool {
     let value = value.content();
     if let Value::List(items) = value {
         items.iter().any(|item| any_text(item, test))

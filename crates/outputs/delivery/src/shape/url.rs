@@ -1,10 +1,12 @@
 //! Appends the results of `path` and `query` to a Destination's URL, so that no sender's text can lead elsewhere.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use cel::{Literals, Program, Value};
 use http::Uri;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{
+    AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode, utf8_percent_encode,
+};
 
 use super::{InvalidField, to_parts, to_text};
 use api::destination::DestinationReason;
@@ -52,17 +54,22 @@ impl BaseUrl {
         &self,
         value: &Value,
         program: &Program,
+        senders_query: &str,
         literals: &mut Literals,
     ) -> Result<String, String> {
-        to_form(value, MAX_URL_BYTES, literals, |name| {
-            match self.parameters.get(&comparable(name)) {
+        to_form(
+            value,
+            senders_query,
+            MAX_URL_BYTES,
+            literals,
+            |name| match self.parameters.get(&comparable(name)) {
                 Some(own) if !program.is_constant_key(name) => Err(format!(
                     "it took the parameter {:?} from the event, and spec.http.url has {own:?}, which that could override: write the names into the expression, as in {{'id': query.id}}",
                     clip(name, QUOTED_CHARS)
                 )),
                 Some(_) | None => Ok(()),
-            }
-        })
+            },
+        )
     }
 
     /// Returns the URL with the results of [`to_path`] and [`BaseUrl::to_query`].
@@ -93,9 +100,24 @@ impl BaseUrl {
     }
 }
 
-/// Encodes a map as a query or a form. Null values are left out, and a list gives a parameter for each element.
+/// Returns the bytes of the name or value in `query` that expressions see as `text`, if they aren't UTF-8. `None`: no
+/// such bytes give this text, or different ones do.
+pub(super) fn original_bytes(text: &str, query: &str) -> Option<Vec<u8>> {
+    if !text.contains(char::REPLACEMENT_CHARACTER) {
+        return None;
+    }
+    let parts = query.split('&').flat_map(|pair| pair.splitn(2, '='));
+    let decoded = parts.map(|part| percent_decode_str(&part.replace('+', " ")).collect::<Vec<_>>());
+    let mut candidates = decoded.filter(|bytes| String::from_utf8_lossy(bytes) == text);
+    let first = candidates.next()?;
+    candidates.all(|other| other == first).then_some(first)
+}
+
+/// Encodes a map as a query or a form. Null values are left out, and a list gives a parameter for each element. A text
+/// that was copied from `senders_query` keeps its bytes.
 pub(super) fn to_form(
     value: &Value,
+    senders_query: &str,
     max_bytes: usize,
     literals: &mut Literals,
     check_name: impl Fn(&str) -> Result<(), String>,
@@ -119,7 +141,11 @@ pub(super) fn to_form(
             if !form.is_empty() {
                 form.push('&');
             }
-            let [name, value] = [&name, &value].map(|text| utf8_percent_encode(text, ENCODED));
+            let [name, value] = [&name, &value].map(|text| {
+                original_bytes(text, senders_query)
+                    .map_or(Cow::Borrowed(text.as_bytes()), Cow::Owned)
+            });
+            let [name, value] = [&name, &value].map(|bytes| percent_encode(bytes, ENCODED));
             for piece in name.chain(["="]).chain(value) {
                 if form.len() + piece.len() > max_bytes {
                     return Err(format!(

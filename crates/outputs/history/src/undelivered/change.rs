@@ -23,6 +23,8 @@ use ops::{
 /// Number of dead letters that are replayed together, and so share a sync.
 const LETTER_GROUP: usize = 128;
 
+const ARRIVED: &str = "it was delivered after all. A resend delivers it again";
+
 const NO_ROOM: &str = "the namespace's quota for dead letters is full: retry some, or ask an administrator to run `zen-fabric events discard --dead-letters-only`";
 
 /// An event that is about to be cancelled, without its body.
@@ -129,14 +131,26 @@ impl Undelivered<'_> {
     }
 
     async fn replay_letters(&self, names: Vec<LetterName>) -> ChangeAnswer {
-        let (mut replays, mut bytes) = (Vec::new(), 0);
+        let (mut letters, mut bytes) = (Vec::new(), 0);
         for name in names {
             let letter = self.letters.find_within(self.scope, name).await.ok();
             bytes += letter.as_ref().map_or(0, |it| it.event.body.len());
-            replays.push(self.replay(letter));
+            letters.push(letter.filter(|it| !it.replayed));
             if bytes >= MAX_BYTES {
                 break;
             }
+        }
+        let events = letters
+            .iter()
+            .flatten()
+            .map(|it| (&it.event, it.letter.reason.as_ref()))
+            .collect::<Vec<_>>();
+        let (arrived, mut indexes) = (self.history.arrived(&events).await, 0..);
+        let mut replays = Vec::new();
+        for letter in letters {
+            let has_arrived =
+                letter.is_some() && indexes.next().is_some_and(|it| arrived.contains(&it));
+            replays.push(self.replay(letter, has_arrived));
         }
         let mut answer = ChangeAnswer::default();
         for (result, warning) in join_all(replays).await {
@@ -147,10 +161,17 @@ impl Undelivered<'_> {
     }
 
     /// Returns the result, and a warning if the event may fail again.
-    async fn replay(&self, letter: Option<DeadLetter>) -> (ChangeResult, Option<String>) {
-        let Some(letter) = letter.filter(|it| !it.replayed) else {
+    async fn replay(
+        &self,
+        letter: Option<DeadLetter>,
+        has_arrived: bool,
+    ) -> (ChangeResult, Option<String>) {
+        let Some(letter) = letter else {
             return (ChangeResult::Gone, None);
         };
+        if has_arrived {
+            return (ChangeResult::Refused(ARRIVED.to_owned()), None);
+        }
         let (to, force) = (None, false);
         match self.letters.replay(&letter, to, force).await {
             Ok(replayed) => (ChangeResult::Done, replayed.warning),

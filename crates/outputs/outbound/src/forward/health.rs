@@ -88,15 +88,7 @@ impl QueueHealth {
                 (*problem).clone()
             }
             Some(Hindrance::SingleEvents(count, last, lasted)) if *lasted >= BEHIND_AFTER => {
-                let events = if *count == 1 {
-                    "event keeps"
-                } else {
-                    "events keep"
-                };
-                let message = format!(
-                    "{count} {events} failing, though the receiver has accepted others since: {}",
-                    last.message
-                );
+                let message = base::failing_events::message(*count, &last.message);
                 problem(DestinationReason::EventsFailing, &message)
             }
             Some(Hindrance::SingleEvents(..)) | None => return self.failure = None,

@@ -185,6 +185,10 @@ impl HttpReceiver {
         (self.settings.concurrency, self.settings.give_up_after)
     }
 
+    pub(super) fn sends_once(&self) -> bool {
+        self.settings.sends_once
+    }
+
     pub(super) fn expire_after(&self) -> Option<Duration> {
         self.settings.expire_after
     }
@@ -206,6 +210,7 @@ impl HttpReceiver {
         notes: AttemptNotes<'_>,
         reply: Option<&mut ReplyExchange>,
     ) -> SendResult {
+        let is_for_twilio = reply.is_some() && self.is_for_twilio(&copy);
         let (mut signed, token) = match self.signed_request(copy, now, notes.warning).await {
             Ok(prepared) => prepared,
             Err(result) => return result,
@@ -217,7 +222,7 @@ impl HttpReceiver {
         }
         let response = match self.exchange(signed.request, max_body).await {
             Ok(response) => response,
-            Err(error) => return self.result_without_response(&error),
+            Err(result) => return result,
         };
         if let Some((tokens, token)) = self.settings.tokens.as_ref().zip(token) {
             tokens.record_use(&token, response.status());
@@ -234,7 +239,7 @@ impl HttpReceiver {
         if response.status().is_success() {
             self.settings.record_success();
             if let Some(reply) = reply {
-                reply.response = Some(self.reply_of(response, &signed.credentials));
+                reply.response = Some(self.reply_of(response, &signed.credentials, is_for_twilio));
             }
             return SendResult::Accepted;
         }
@@ -296,13 +301,16 @@ impl HttpReceiver {
         &self,
         request: Request<Full<Bytes>>,
         max_body: usize,
-    ) -> Result<Response<Bytes>, fetch::Error> {
-        let (mut connection, idle_slot) = self.idle.lock().pop().unzip();
-        let keep_alive = connection.get_or_insert_default();
+    ) -> Result<Response<Bytes>, SendResult> {
         let bounds = Bounds {
             time: self.settings.timeout,
             bytes: max_body,
         };
+        if self.settings.sends_once {
+            return Box::pin(self.exchange_once(request, bounds)).await;
+        }
+        let (mut connection, idle_slot) = self.idle.lock().pop().unzip();
+        let keep_alive = connection.get_or_insert_default();
         let response = self
             .target
             .exchange(&self.settings.guard, request, bounds, keep_alive)
@@ -315,7 +323,25 @@ impl HttpReceiver {
         self.idle
             .lock()
             .extend(connection.zip(idle_slot.or_else(new_slot)));
-        response
+        response.map_err(|error| self.result_without_response(&error))
+    }
+
+    /// Sends a request over a new connection. If an idle one broke, nobody could tell whether the service has the request.
+    async fn exchange_once(
+        &self,
+        request: Request<Full<Bytes>>,
+        bounds: Bounds,
+    ) -> Result<Response<Bytes>, SendResult> {
+        let (guard, mut connection) = (&self.settings.guard, KeepAlive::default());
+        let exchanging = self
+            .target
+            .exchange(guard, request, bounds, &mut connection);
+        exchanging.await.map_err(|error| {
+            if connection.was_used() {
+                return unrepeatable(&problem_of(&self.target.explain(&error)).message);
+            }
+            self.result_without_response(&error)
+        })
     }
 
     fn result_without_response(&self, error: &fetch::Error) -> SendResult {
@@ -362,6 +388,9 @@ impl HttpReceiver {
         } else {
             format!("{status}: {}", answer.text)
         };
+        if self.settings.sends_once {
+            return unrepeatable(&message);
+        }
         let note = match self.settings.record_rejection(status) {
             Rejection::Final => {
                 return SendResult::Rejected(problem(
@@ -390,6 +419,12 @@ impl HttpReceiver {
             ),
         )
     }
+}
+
+fn unrepeatable(failure: &str) -> SendResult {
+    let message =
+        format!("the service may have acted on the request, so retryOn allows no retry: {failure}");
+    SendResult::Unrepeatable(problem(DestinationReason::ReceiverFailed, &message))
 }
 
 #[cfg(test)]

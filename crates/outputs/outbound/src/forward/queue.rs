@@ -69,6 +69,8 @@ struct QueueTask {
     admission: Admission,
     /// How often a broker has failed as a whole on each event, which the schedule doesn't hold against the event.
     interruptions: BTreeMap<Position, u32>,
+    /// The dead letters of events that must not be sent again: their request is under way, or the journal has no room.
+    unrepeatable: BTreeMap<Position, ForwardProblem>,
     routes: RouteCache,
     steps: FuturesUnordered<BoxFuture<'static, Step>>,
     is_looking_up: bool,
@@ -128,6 +130,7 @@ fn new_task(queue: &Arc<Queue>) -> QueueTask {
         admission: Admission::default(),
         schedule: Schedule::default(),
         interruptions: BTreeMap::new(),
+        unrepeatable: BTreeMap::new(),
         routes: RouteCache::default(),
         steps: FuturesUnordered::new(),
         is_looking_up: false,
@@ -181,6 +184,8 @@ impl QueueTask {
                     None => self.schedule.forget_removed(&*self.queue),
                 }
                 self.interruptions
+                    .retain(|position, _| self.queue.has(*position));
+                self.unrepeatable
                     .retain(|position, _| self.queue.has(*position));
                 self.report_at = Some(now);
             }
@@ -261,6 +266,7 @@ impl QueueTask {
             () = is_late => {}
         }
         self.commit_the_rest().await;
+        self.give_up_unrepeatable().await;
     }
 
     fn limits(&self) -> Limits {

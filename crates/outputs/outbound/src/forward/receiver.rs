@@ -51,6 +51,11 @@ impl Receiver {
         limit.is_some_and(|limit| clock.now().since(received_at(copy)) > limit)
     }
 
+    /// Returns whether no request may be repeated once it was sent.
+    pub(super) fn sends_once(&self) -> bool {
+        matches!(self, Self::Http(http) if http.sends_once())
+    }
+
     /// Returns the maximum number of events under way, and the time for which an overtaken event is retried.
     pub(super) fn limits(&self) -> (usize, Duration) {
         match self {

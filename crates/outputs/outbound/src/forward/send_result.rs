@@ -11,6 +11,8 @@ pub(super) enum SendResult {
     Interrupted(ForwardProblem),
     /// The receiver says that it will never take this event.
     Rejected(ForwardProblem),
+    /// The request was sent and has failed, and the Destination allows no second one.
+    Unrepeatable(ForwardProblem),
     /// No request was made, and none can be until the Destination, its Secret or its Namespace changes.
     Held(ForwardProblem),
 }
@@ -22,6 +24,7 @@ impl SendResult {
             Self::Failed(_, problem)
             | Self::Interrupted(problem)
             | Self::Rejected(problem)
+            | Self::Unrepeatable(problem)
             | Self::Held(problem) => Some(problem),
         }
     }

@@ -200,6 +200,24 @@ fn keys_in_use_are_reported() {
         let closed = told(&with(key), &app).unwrap_err().to_string();
         assert!(closed.contains(why), "{closed}");
     }
+    for name in ["secret", "value", "webhook-token"] {
+        let rotating = held(&[(name, "weak-one"), (&format!("{name}-2"), "12345678")]);
+        for key in ["weak-one", "12345678"] {
+            assert_eq!(
+                passes(&entry("github"), &rotating, key),
+                Some(true),
+                "{name}"
+            );
+        }
+    }
+    let hosts = held(&[
+        ("secret", "weak-one"),
+        ("host", "host-one"),
+        ("host-2", "host-two"),
+    ]);
+    assert_eq!(passes(&entry("github"), &hosts, "host-one"), Some(false));
+    let urls = held(&[("url", "https://a.test/"), ("url-2", "https://b.test/")]);
+    assert!(told(&entry("github"), &urls).is_err());
     let unclear = held(&[("a", "acme-production"), ("b", "48213377")]);
     let closed = told(&entry("github"), &unclear).unwrap_err().to_string();
     assert!(closed.contains("2 of its values may be public"), "{closed}");

@@ -21,9 +21,11 @@ pub(super) struct Rescuer {
     pub(super) gateway: Arc<Gateway>,
     store: Arc<ExternalStore>,
     caches: Arc<MemoryCaches>,
-    /// How its recovery has ended: with the sentences about journals that were left out, or early.
-    pub(super) outcome: Arc<Mutex<Option<Result<Vec<String>, String>>>>,
+    pub(super) outcome: Arc<Mutex<Option<Outcome>>>,
 }
+
+/// How a recovery has ended: with the sentences about journals that were left out, or early.
+type Outcome = Result<Vec<String>, String>;
 
 impl Rescuer {
     /// Its own key is one that the fleet doesn't have.

@@ -72,7 +72,7 @@ async fn attempts_show_with_their_answers_and_outlast_a_kill() {
         .await;
     let listed = shop.until_outcome("jörg", "billing", "sent").await;
     let outcomes = json!([
-        { "destination": "billing", "outcome": "sent", "failures": 2 },
+        { "destination": "billing", "outcome": "sent", "failures": 2, "lastStatus": 200 },
         { "destination": "crm", "outcome": "skipped", "failures": 0 },
     ]);
     assert_eq!(

@@ -110,12 +110,38 @@ async fn a_team_recovers_from_a_bad_deploy() {
         team.post("hook", id).await;
     }
     any_id_finds_the_event(&team).await;
+    the_habits_of_kubectl_work(&team).await;
     the_kubeconfig_beats_a_dev_in_the_folder(&team);
     one_retry_delivers_each_event_once(&team).await;
     the_latest_run_decides(&team).await;
     ordered_events_need_no_history(&team).await;
     a_delivered_repeat_settles_its_dead_letters(&team).await;
     a_suspended_destination_holds_events(&team).await;
+}
+
+async fn the_habits_of_kubectl_work(team: &Team) {
+    let kubeconfig = team.shop.dev.ready.kubeconfig.display();
+    for object in [
+        "-A",
+        "-n shop",
+        "ingestor.zen.watcher.io/hook -n shop",
+        "destination/billing -n shop",
+    ] {
+        let line = format!("--kubeconfig {kubeconfig} get events {object} --failed -o name");
+        assert_eq!(zen_fabric(&line).await.ok(), "evt_1_bad\n", "{object}");
+    }
+    let rows = team.run("get events -A --failed --no-headers").await.ok();
+    assert!(rows.starts_with("shop   evt_1_bad   hook"), "{rows}");
+    assert_contains(
+        &team.run("get events -o yaml").await.ok(),
+        "lastStatus: 422",
+    );
+    assert_eq!(team.run("get events --type none").await.ok(), "");
+    let retry = team.run("retry --failed --dry-run=client").await;
+    retry.prints(0, "1 event would be queued");
+    team.run("suspend ingestor/hook")
+        .await
+        .fails(2, "write destination/NAME");
 }
 
 async fn any_id_finds_the_event(team: &Team) {

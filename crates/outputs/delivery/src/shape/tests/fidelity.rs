@@ -159,14 +159,15 @@ fn no_number_gets_the_digits_of_another() {
 }
 
 #[test]
-fn bytes_that_are_not_utf8_have_a_warning_unless_they_stay_in_a_header() {
+fn bytes_that_are_not_utf8_have_a_warning_unless_they_stay_in_a_header_or_the_query() {
     let mut event = copy(&Json::Null);
     event.headers = base::PackedHeaders::from_iter([
         ("zen-query", "name=M%FCller"),
         ("x-name", &*forward::stored_value(b"M\xFCller")),
     ]);
     for (spec, warns) in [
-        (json!({ "query": "queryValues" }), true),
+        (json!({ "query": "queryValues" }), false),
+        (json!({ "query": "{'a': 'Dear ' + query.name}" }), true),
         (json!({ "body": "headers['x-name']" }), true),
         (
             json!({ "headers": [{ "name": "x-a", "expression": "headers['x-name']" }] }),
@@ -176,4 +177,8 @@ fn bytes_that_are_not_utf8_have_a_warning_unless_they_stay_in_a_header() {
         let request = shape(spec).unwrap().request(&event, &[]).unwrap();
         assert_eq!(request.extensions().get::<Warning>().is_some(), warns);
     }
+    let request = shape(json!({ "query": "{'n': query.name}" }))
+        .unwrap()
+        .request(&event, &[]);
+    assert!(request.unwrap().uri().to_string().ends_with("n=M%FCller"));
 }

@@ -9,7 +9,8 @@ use kube::ResourceExt as _;
 
 use super::HttpReceiver;
 use api::annotations::REPLY_FROM;
-use delivery::reply::{Reply, Withheld};
+use base::PackedEvent;
+use delivery::reply::{Reader, Reply, Withheld};
 
 /// Milliseconds for which the sender still waits. With 0, the service must reach it in another way.
 const REPLY_WITHIN: HeaderName = HeaderName::from_static("zen-reply-within");
@@ -44,11 +45,29 @@ impl HttpReceiver {
         &self,
         response: Response<Bytes>,
         credentials: &[HeaderValue],
+        is_for_twilio: bool,
     ) -> Result<Reply, Withheld> {
         if !self.may_reply {
             return Err(Withheld::HostNotListed(self.target.host_and_port()));
         }
         let is_whole = response.extensions().get::<fetch::PartialBody>().is_none();
-        Reply::of_response(response, is_whole, self.target.secrets(credentials))
+        let sender = if is_for_twilio {
+            Reader::Twilio
+        } else {
+            Reader::Other
+        };
+        Reply::of_response(response, is_whole, sender, self.target.secrets(credentials))
+    }
+
+    pub(super) fn is_for_twilio(&self, copy: &PackedEvent) -> bool {
+        let sign = self
+            .target
+            .spec
+            .http
+            .as_ref()
+            .and_then(|it| it.sign.as_ref());
+        let agent = decide::forward::header(copy, "user-agent");
+        sign.is_some_and(|it| it.twilio.is_some())
+            || agent.is_some_and(|it| it.starts_with("Twilio"))
     }
 }

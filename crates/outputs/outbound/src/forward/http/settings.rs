@@ -26,7 +26,7 @@ use crate::forward::{
 };
 use api::{
     Destination,
-    destination::{DestinationReason, Http},
+    destination::{DestinationReason, Http, RetryOn},
     duration,
 };
 use base::PackedEvent;
@@ -70,6 +70,8 @@ pub(super) struct Settings {
     pub(super) concurrency: usize,
     pub(super) give_up_after: Duration,
     pub(super) expire_after: Option<Duration>,
+    /// True with `retryOn: ConnectFailure`.
+    pub(super) sends_once: bool,
     give_up_on: Vec<u16>,
     rejections_in_a_row: AtomicU32,
 }
@@ -119,6 +121,7 @@ impl Settings {
                 .as_deref()
                 .map(|it| parse("expireAfter", it))
                 .transpose()?,
+            sends_once: spec.retry_on == Some(RetryOn::ConnectFailure),
             give_up_on: spec.give_up_on.clone(),
             rejections_in_a_row: AtomicU32::new(0),
         })

@@ -2,12 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future::join_all};
 use rand::RngExt as _;
+use tracing::warn;
 
 use super::{
     JOURNAL_RETRY, QueueTask,
     route::Route,
+    steps::to_letter,
     steps::{ReadEvent, Step},
 };
 use crate::forward::{health::problem, lookup::Lookup, send_result::SendResult};
@@ -21,7 +23,21 @@ use journal::SubscriptionError;
 /// Wait of a looped, expired or rejected event for which no dead letter could be stored, unless room is freed earlier.
 const UNSENDABLE_RETRY: Duration = Duration::from_mins(15);
 
+const CUT_OFF: &str = "the gateway stopped during the request. The service may have acted on it, so retryOn allows no retry";
+
 impl QueueTask {
+    /// Gives up the events whose only request is cut off, since the next task would send them again.
+    pub(super) async fn give_up_unrepeatable(&mut self) {
+        let (queue, letters) = (&self.queue, std::mem::take(&mut self.unrepeatable));
+        let journal = &queue.shared.gateway.queues;
+        let storing = letters.iter().map(|(position, letter)| {
+            journal.give_up(&queue.link.id, *position, to_letter(letter))
+        });
+        for error in join_all(storing).await.into_iter().filter_map(Result::err) {
+            warn!(%error, "an event whose request was cut off stays queued, and will be sent again");
+        }
+    }
+
     pub(super) fn on_step(&mut self, step: Step) {
         let now = self.now();
         self.report_soon(now);
@@ -75,6 +91,7 @@ impl QueueTask {
             AttemptEnd::Interrupted => *self.interruptions.entry(position).or_default() += 1,
             AttemptEnd::Accepted | AttemptEnd::Removed => {
                 self.interruptions.remove(&position);
+                self.unrepeatable.remove(&position);
             }
             AttemptEnd::Failed(_) | AttemptEnd::Postponed(_) => {}
         }
@@ -123,6 +140,12 @@ impl QueueTask {
         let has_lease = self.queue.shared.gateway.has_lease.holds();
         let clock = &self.queue.shared.gateway.clock;
         let end = match (event, &self.routes.route) {
+            (ReadEvent::Copy(..), _)
+                if let Some(letter) = self.unrepeatable.get(&attempt.journal_position) =>
+            {
+                let otherwise = AttemptEnd::Postponed(UNSENDABLE_RETRY);
+                return self.give_up(attempt, None, letter.clone(), otherwise);
+            }
             (ReadEvent::Copy(copy, _), _) if decide::forward::has_looped(&copy) => {
                 let message = "the event has come through 3 Destinations: one of them sends to an Ingestor that forwards to it";
                 let otherwise = AttemptEnd::Postponed(UNSENDABLE_RETRY);
@@ -155,6 +178,10 @@ impl QueueTask {
                 if let Some(ordered) = &mut self.ordered {
                     ordered.note_id(attempt.journal_position, &copy);
                 }
+                if receiver.sends_once() {
+                    let letter = problem(DestinationReason::ReceiverFailed, CUT_OFF);
+                    self.unrepeatable.insert(attempt.journal_position, letter);
+                }
                 let held = (permit, self.admission.next_ticket());
                 let queue = Arc::clone(&self.queue);
                 let sending = queue.send(receiver.clone(), (attempt, number), copy, line, held);
@@ -177,6 +204,7 @@ impl QueueTask {
         line: Option<Box<AttemptLine>>,
         now: Duration,
     ) {
+        self.unrepeatable.remove(&attempt.journal_position);
         let end = match result {
             SendResult::Accepted => {
                 self.commit_soon(attempt.journal_position, now);
@@ -214,6 +242,12 @@ impl QueueTask {
                     letter,
                     AttemptEnd::Postponed(UNSENDABLE_RETRY),
                 );
+            }
+            SendResult::Unrepeatable(letter) => {
+                self.unrepeatable
+                    .insert(attempt.journal_position, letter.clone());
+                let otherwise = AttemptEnd::Postponed(UNSENDABLE_RETRY);
+                return self.give_up(attempt, line, letter, otherwise);
             }
             SendResult::Held(problem) => {
                 self.last_failure = Some(problem.clone());

@@ -31,6 +31,9 @@ pub struct Delivery {
     pub outcome: Outcome,
     /// The highest number of an attempt that has failed.
     pub failures: u32,
+    /// The HTTP status of the latest attempt. Absent: it had no response, or none is on record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_status: Option<u16>,
     /// The stored attempts, oldest first. Only a search by id has them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub attempts: Vec<Attempt>,

@@ -1,0 +1,15 @@
+{{/*
+Refuses an upgrade that takes the ring, secretsByName and the network policies from a running installation at once:
+its command lacks values-ha.yaml, and would also remove gateways with their events.
+*/}}
+{{- define "zen-fabric.checkUpgrade" -}}
+{{- $gateway := .Values.gateway -}}
+{{- if not (or ($gateway.ring).enabled $gateway.secretsByName .Values.networkPolicy.enabled) -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
+{{- $running := toJson .spec.template.spec.containers -}}
+{{- if and (contains "--secrets-by-name" $running) (contains "ZEN_RING" $running) -}}
+{{- fail "the gateways run with the settings of values-ha.yaml, which this upgrade would undo: add -f charts/zen-fabric/values-ha.yaml before your own values, and with a store also values-store.yaml. To leave those settings on purpose, upgrade once with gateway.secretsByName=true" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}

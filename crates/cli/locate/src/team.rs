@@ -1,0 +1,181 @@
+//! Connects the commands that run until they are stopped, `listen` and `ui`, to one namespace at all gateways.
+
+use std::{path::PathBuf, time::Duration};
+
+use futures::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
+
+use crate::{
+    gateways::GatewayFlags,
+    journals::{self, Gateways, Silent},
+    process::Client,
+    session::Levels,
+    teams_port::TeamsPort,
+};
+use api::session::Level;
+use command::{Environment, Failure, Streams, connection::ClusterFlags};
+
+/// Interval at which each gateway is asked whether it is there.
+const CHECK_EVERY: Duration = Duration::from_secs(5);
+
+/// Number of namespaces in which the user's permissions are looked up at once.
+const PARALLEL_CONNECTS: usize = 16;
+
+/// Namespace in which `zen-fabric dev` has its sample Ingestor.
+const SAMPLE_NAMESPACE: &str = "demo";
+
+#[derive(clap::Args, Debug)]
+#[command(next_help_heading = "Which gateways")]
+pub struct TeamFlags {
+    /// Namespace of the Ingestors [default: that of the kubeconfig's context; with `dev`, demo]
+    #[arg(short, long, value_name = "NAMESPACE")]
+    pub namespace: Option<String>,
+    #[command(flatten)]
+    pub cluster: ClusterFlags,
+    /// Namespace of the gateways' Pods [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]
+    #[arg(long, value_name = "NAMESPACE")]
+    pub fleet_namespace: Option<String>,
+    /// Data directory of `zen-fabric dev` [default: .zen-fabric/dev, if it exists and no cluster is named] [env:
+    /// `ZEN_FABRIC_DATA_DIR`]
+    #[arg(long, value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+}
+
+impl TeamFlags {
+    /// Warns if the data directory in this folder answers, although kubectl would ask a cluster.
+    pub fn warn_if_dev_answers(
+        &self,
+        environment: &Environment,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        // It is the same for every namespace.
+        GatewayFlags::of_team(self, Some(SAMPLE_NAMESPACE))
+            .warn_if_dev_answers(environment, streams)
+    }
+}
+
+/// A namespace, with the ways to its objects and to its events.
+#[expect(
+    missing_debug_implementations,
+    reason = "a client of Kubernetes has none"
+)]
+pub struct Team {
+    pub namespace: String,
+    pub api: kube::Client,
+    /// A client for each journal. Without a store, each gateway has one.
+    pub journals: Vec<Client>,
+    gateways: Gateways,
+}
+
+impl Team {
+    /// Connects to `namespace`, or else to that of the kubeconfig's context.
+    pub async fn connect(
+        flags: &TeamFlags,
+        namespace: Option<&str>,
+        levels: Levels,
+        environment: &Environment,
+    ) -> Result<Self, Failure> {
+        let data_dir = GatewayFlags::of_team(flags, None).local_data_dir(environment)?;
+        // `zen-fabric dev` has a kubeconfig of its own, unless it was started with that of a cluster.
+        let own_kubeconfig = data_dir.map(|dir| dir.join("kubeconfig"));
+        let own_kubeconfig = own_kubeconfig.filter(|file| file.exists());
+        let is_dev = own_kubeconfig.is_some();
+        let cluster = match own_kubeconfig {
+            None => flags.cluster.clone(),
+            kubeconfig => ClusterFlags {
+                kubeconfig,
+                context: None,
+            },
+        };
+        let api = cluster.connect(environment)?;
+        let namespace = namespace.unwrap_or_else(|| match api.default_namespace() {
+            "default" if is_dev => SAMPLE_NAMESPACE,
+            of_context => of_context,
+        });
+        let gateways = GatewayFlags::of_team(flags, Some(namespace));
+        let gateways = gateways.find(levels, environment).await?;
+        let survey = gateways.survey().await;
+        Ok(Self {
+            namespace: namespace.to_owned(),
+            journals: gateways
+                .journals(survey, Silent::IsAskedAgain)
+                .await
+                .clients,
+            gateways,
+            api,
+        })
+    }
+
+    /// Returns the teams of other namespaces, at the same gateways.
+    pub async fn beside(
+        &self,
+        namespaces: &[String],
+        levels: Levels,
+    ) -> Result<Vec<Self>, Failure> {
+        if namespaces.is_empty() {
+            return Ok(Vec::new());
+        }
+        let survey = self.gateways.survey().await;
+        let connect = async |namespace: &String| {
+            let gateways = self.gateways.for_namespace(namespace, levels).await?;
+            Ok(Self {
+                namespace: namespace.clone(),
+                api: self.api.clone(),
+                journals: gateways
+                    .journals(survey.clone(), Silent::IsAskedAgain)
+                    .await
+                    .clients,
+                gateways,
+            })
+        };
+        stream::iter(namespaces)
+            .map(connect)
+            .buffered(PARALLEL_CONNECTS)
+            .try_collect()
+            .await
+    }
+
+    /// Returns the user's name and level. The admin token of `zen-fabric dev` has the highest.
+    pub fn user(&self) -> (String, Level) {
+        let session = self.ports().next().map(|port| &port.session.spec);
+        let admin = || ("Administrator".to_owned(), Level::Resend);
+        session.map_or_else(admin, |spec| (spec.user.clone(), spec.level))
+    }
+
+    fn ports(&self) -> impl Iterator<Item = &TeamsPort> {
+        let transports = self.gateways.transports.iter();
+        transports.filter_map(|gateway| gateway.teams_port())
+    }
+
+    /// Keeps track of which gateways answer. Ends if the fleet gets other gateways or a further journal, whose events
+    /// would be missing, or if the user must log in again.
+    pub async fn watch_gateways(&self) -> Failure {
+        let known: Vec<_> = self.ports().map(|port| port.pod.as_str()).collect();
+        loop {
+            tokio::time::sleep(CHECK_EVERY).await;
+            join_all(self.gateways.transports.iter().map(|it| it.refresh())).await;
+            if let Some(port) = self.ports().next() {
+                match port.read_pod_names().await {
+                    Ok(pods) if pods != known => {
+                        let pods = pods.join(", ");
+                        return format!("the gateways are now {pods}: start this command again")
+                            .into();
+                    }
+                    // The client has already tried to renew the login.
+                    Err(failure) if failure.is_unauthorized() => return failure,
+                    Ok(_) | Err(_) => {}
+                }
+            }
+            let names = self.gateways.journal_names(&self.gateways.survey().await);
+            let is_known = |name: &String| self.journals.iter().any(|it| journal_name(it) == name);
+            if !names.iter().all(is_known) {
+                let names = names.join(", ");
+                return format!("the journals are now {names}: start this command again").into();
+            }
+        }
+    }
+}
+
+/// Returns the name under which a journal is shown. Without a store, it is that of its gateway.
+pub fn journal_name(client: &Client) -> &str {
+    client.name().unwrap_or(journals::LOCAL)
+}

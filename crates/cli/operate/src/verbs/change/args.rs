@@ -1,0 +1,60 @@
+//! Defines the arguments of `zen-fabric retry`, `resend` and `cancel`.
+
+use clap::builder::NonEmptyStringValueParser;
+
+use crate::{
+    history::EventFlags,
+    verbs::{ObjectFlags, connect::NamespaceFlags},
+};
+use command::output::Format;
+use ops::admin::history::parse_run_name;
+
+/// The arguments of `zen-fabric cancel`, which `retry` and `resend` have too.
+#[derive(clap::Args, Debug)]
+pub struct Args {
+    /// Any id of an event, such as the sender's. Without ids, the command counts the events and asks first
+    #[arg(value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(conflicts_with_all = ["all", "since", "until", "condition", "contains"])]
+    pub(super) ids: Vec<String>,
+    /// Choose all events of the namespace. It is needed if there is no id and no filter
+    #[arg(long)]
+    pub(super) all: bool,
+    #[command(flatten)]
+    pub(super) objects: ObjectFlags,
+    #[command(flatten)]
+    pub(super) filter: EventFlags,
+    /// Only count the events
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    /// Don't ask for confirmation
+    #[arg(short, long)]
+    pub(super) yes: bool,
+    /// Print text, or JSON
+    #[arg(short, long, value_enum, ignore_case = true, default_value_t = Format::Text)]
+    pub(super) output: Format,
+    #[command(flatten)]
+    pub(super) cluster: NamespaceFlags,
+}
+
+/// The arguments of `zen-fabric retry`.
+#[derive(clap::Args, Debug)]
+pub struct RetryArgs {
+    /// Only events that were given up: dead letters
+    #[arg(long, conflicts_with_all = ["ids", "waiting"])]
+    pub(super) failed: bool,
+    /// Only events that are queued, or still being retried
+    #[arg(long, conflicts_with = "ids")]
+    pub(super) waiting: bool,
+    #[command(flatten)]
+    pub(super) common: Args,
+}
+
+/// The arguments of `zen-fabric resend`.
+#[derive(clap::Args, Debug)]
+pub struct ResendArgs {
+    /// Name from which the new webhook-ids are derived. Reuse it to repeat an interrupted resend [default: random]
+    #[arg(long, value_name = "NAME", value_parser = parse_run_name)]
+    pub(super) run: Option<String>,
+    #[command(flatten)]
+    pub(super) common: Args,
+}

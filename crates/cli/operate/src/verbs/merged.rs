@@ -1,0 +1,93 @@
+//! Joins what the histories and the journals say about the same event. It does no I/O.
+
+use std::collections::{BTreeMap, HashMap};
+
+use jiff::Timestamp;
+
+use crate::journals::LOCAL_SUFFIX;
+use ops::admin::history::{Delivery, KeptRequest, Outcome};
+
+/// Identifies an event in a journal. Its copies, replays and resends all have the same key.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct EventKey {
+    pub(super) accepted_at: Timestamp,
+    pub(super) ingestor: String,
+    pub(super) event_id: String,
+    pub(super) journal: usize,
+}
+
+impl EventKey {
+    pub(super) fn new(journal: usize, event: &KeptRequest) -> Self {
+        Self {
+            accepted_at: event.accepted_at,
+            ingestor: event.ingestor.clone(),
+            event_id: event.event_id.clone(),
+            journal,
+        }
+    }
+}
+
+/// Events, the oldest first, each with what the history and the journal know of it.
+#[derive(Debug, Default)]
+pub(super) struct MergedEvents {
+    pub(super) by_key: BTreeMap<EventKey, KeptRequest>,
+    /// The journal of each delivery that has moved out of its event's journal, by the delivery's id.
+    pub(super) moved_to: HashMap<String, usize>,
+}
+
+impl MergedEvents {
+    /// Returns the same event in the gateway's other journal, if a move has divided its deliveries between the two.
+    fn other_part(&self, key: &EventKey, event: &KeptRequest) -> Option<EventKey> {
+        let in_journal = |journal| EventKey {
+            journal,
+            ..key.clone()
+        };
+        let is_local_of = |one: &KeptRequest, other: &KeptRequest| {
+            one.gateway.strip_suffix(LOCAL_SUFFIX) == Some(&other.gateway)
+        };
+        let mut same = self.by_key.range(in_journal(0)..=in_journal(usize::MAX));
+        let (other, known) =
+            same.find(|(_, it)| is_local_of(it, event) || is_local_of(event, it))?;
+        let is_only_here = |delivery: &Delivery| {
+            let is_twin = |it: &Delivery| it.id.is_some() && it.destination == delivery.destination;
+            delivery.id.is_some() && !known.deliveries.iter().any(is_twin)
+        };
+        event
+            .deliveries
+            .iter()
+            .all(is_only_here)
+            .then(|| other.clone())
+    }
+
+    /// Adds an event. Those of histories must come first, since only they have attempts.
+    pub(super) fn add(&mut self, journal: usize, event: KeptRequest) {
+        let mut key = EventKey::new(journal, &event);
+        if !self.by_key.contains_key(&key)
+            && let Some(other) = self.other_part(&key, &event)
+        {
+            let ids = event.deliveries.iter().filter_map(|it| it.id.clone());
+            self.moved_to.extend(ids.map(|id| (id, journal)));
+            key = other;
+        }
+        let Some(known) = self.by_key.get_mut(&key) else {
+            self.by_key.insert(key, event);
+            return;
+        };
+        for mut delivery in event.deliveries.into_iter().filter(|it| it.id.is_some()) {
+            let mut all = known.deliveries.iter_mut();
+            match all.find(|it| it.id.is_none() && it.destination == delivery.destination) {
+                // The event has arrived after it became this dead letter.
+                Some(of_history)
+                    if of_history.outcome == Outcome::Sent
+                        && delivery.outcome != Outcome::Waiting => {}
+                Some(of_history) => {
+                    delivery.attempts = std::mem::take(&mut of_history.attempts);
+                    delivery.last_status = of_history.last_status;
+                    delivery.failures = delivery.failures.max(of_history.failures);
+                    *of_history = delivery;
+                }
+                None => known.deliveries.push(delivery),
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Finds the dead letters whose events have arrived after all: by a request that was under way when they were
+//! cancelled, or by the repeat of a sender that waits for the delivery. A retry would deliver them a second time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    History,
+    attempts::{AttemptCollector, key_of},
+    store::FileView,
+};
+use api::destination::DestinationReason;
+use base::{Event, IngestorUid};
+
+impl History {
+    /// Takes the event and the reason of each dead letter, and returns the indexes of those that have arrived. Without
+    /// a history, that isn't known of any.
+    pub(super) async fn arrived(&self, letters: &[(&Event, &str)]) -> BTreeSet<usize> {
+        let mut in_doubt: BTreeMap<IngestorUid, Vec<_>> = BTreeMap::new();
+        for (index, (event, reason)) in letters.iter().enumerate() {
+            let Some((uid, destination)) = event.ingestor.split_forward_queue() else {
+                continue;
+            };
+            let state = self.gateway.ingestors.facts(&uid).unwrap_or_default();
+            let is_awaited = state
+                .entries()
+                .any(|it| it.is_awaited && it.name == destination);
+            let is_cancelled = *reason == DestinationReason::Skipped.as_str();
+            if state.keep_for.is_some() && (is_awaited || is_cancelled) {
+                in_doubt
+                    .entry(uid)
+                    .or_default()
+                    .push((index, *event, destination));
+            }
+        }
+        let mut arrived = BTreeSet::new();
+        for (uid, letters) in in_doubt {
+            let times: BTreeSet<_> = letters
+                .iter()
+                .map(|(_, event, _)| event.accepted_at)
+                .collect();
+            let has_any = move |file: &FileView| {
+                times
+                    .range(file.earliest..)
+                    .next()
+                    .is_some_and(|at| *at <= file.latest)
+            };
+            let collector =
+                AttemptCollector::new(letters.iter().map(|(_, event, _)| key_of(event)), 0);
+            let (attempts, _) = self.read_attempts(&uid, collector, has_any).await;
+            for (index, event, destination) in letters {
+                if attempts
+                    .of(event)
+                    .get(destination)
+                    .is_some_and(|it| it.was_sent)
+                {
+                    arrived.insert(index);
+                }
+            }
+        }
+        arrived
+    }
+}
