@@ -11,7 +11,6 @@ use crate::{
     filter::Filter,
     search::{MAX_BYTES, MAX_EVENTS},
 };
-use api::decision::Identity;
 use base::{IngestorUid, Millis};
 use ops::{
     admin::history::{Delivery, Progress, SearchRequest},
@@ -33,9 +32,8 @@ impl History {
     /// Returns all Ingestors that `scope` may see, by `namespace/name`.
     pub(crate) fn ingestors(&self, scope: Option<&Scope>) -> HashMap<String, IngestorUid> {
         let named = |(uid, _): (IngestorUid, _)| {
-            let owner = Identity::in_spec(&self.gateway.journal.spec_in_force(&uid)?.text)?;
-            let is_shown = scope.is_none_or(|scope| scope.includes(&owner))
-                && self.gateway.ingestors.facts(&uid).is_some();
+            let owner = self.owner_within(scope, &uid)?;
+            let is_shown = self.gateway.ingestors.facts(&uid).is_some();
             is_shown.then(|| (format!("{}/{}", owner.namespace, owner.name), uid))
         };
         self.gateway

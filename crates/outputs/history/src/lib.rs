@@ -70,7 +70,7 @@ use journal::{
     facts::{FactSource, HistoryState},
     forward::ForwardQueues,
 };
-use ops::queue_requests::QueueRequests;
+use ops::{kube::sessions::Scope, queue_requests::QueueRequests};
 
 /// Why a gateway keeps nothing, in statuses and in answers to commands.
 pub const OFF_MESSAGE: &str = "the gateway keeps no history: set the chart's gateway.historyBytes, or the flag --history-bytes";
@@ -245,6 +245,16 @@ impl History {
         let spec = self.gateway.journal.spec_in_force(queue)?;
         let spec: QueueSpec = serde_json::from_str(&spec.text).ok()?;
         Some(spec.ingestor)
+    }
+
+    /// Returns the Ingestor with this UID or queue, if `scope` may see it.
+    fn owner_within(&self, scope: Option<&Scope>, id: &QueueId) -> Option<Identity> {
+        let spec = self.gateway.journal.spec_in_force(id)?;
+        // Most specs are of other namespaces, and a search for the name is far cheaper than parsing them.
+        if scope.is_some_and(|scope| !spec.text.contains(&scope.namespace)) {
+            return None;
+        }
+        Identity::in_spec(&spec.text).filter(|it| scope.is_none_or(|scope| scope.includes(it)))
     }
 
     /// Runs `work` on a blocking thread. `None`: the process is ending.

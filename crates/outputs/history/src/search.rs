@@ -100,8 +100,7 @@ impl History {
             let uid = queue
                 .history_owner()
                 .filter(|_| self.options.max_bytes > 0)?;
-            let owner = self.owner_of(&queue);
-            let owner = owner.filter(|owner| scope.is_none_or(|scope| scope.includes(owner)))?;
+            let owner = self.owner_within(scope, &queue)?;
             let keep_for = self.gateway.ingestors.facts(&uid)?.keep_for?;
             Some((
                 format!("{}/{}", owner.namespace, owner.name),
