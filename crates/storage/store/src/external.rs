@@ -2,16 +2,7 @@
 
 mod takeover;
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    pin::pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{collections::BTreeMap, fmt, pin::pin, sync::Arc, time::Duration};
 
 use base::{tasks::Tasks, time::Clock};
 use futures::future::try_join_all;
@@ -89,7 +80,8 @@ pub struct ExternalStore {
     /// Not exported, so that another cluster's bucket raises no alert about this one's.
     metrics: Metrics,
     tasks: Tasks,
-    is_probed: AtomicBool,
+    /// Held during a probe: two at once would delete each other's object, which looks like an ignored condition.
+    is_probed: tokio::sync::Mutex<bool>,
     status: Mutex<Option<ExternalStatus>>,
 }
 
@@ -140,7 +132,7 @@ impl ExternalStore {
             pulse,
             metrics,
             tasks: tasks.clone(),
-            is_probed: AtomicBool::new(false),
+            is_probed: tokio::sync::Mutex::new(false),
             status: Mutex::default(),
         });
         let (watched, stop) = (Arc::clone(&store), tasks.token());
@@ -219,7 +211,8 @@ impl ExternalStore {
 
     /// Tries conditional writes and a deletion, until that has worked once.
     async fn probe(&self) -> Result<(), String> {
-        if self.is_probed.load(Relaxed) {
+        let mut is_probed = self.is_probed.lock().await;
+        if *is_probed {
             return Ok(());
         }
         let problem = || {
@@ -234,7 +227,7 @@ impl ExternalStore {
         if !self.client.delete(&name, std::slice::from_ref(&name)).await {
             return Err(problem());
         }
-        self.is_probed.store(true, Relaxed);
+        *is_probed = true;
         Ok(())
     }
 

@@ -245,7 +245,7 @@ impl History {
             .unwrap_or_default();
         require(
             self.fleet.takeovers() == takeovers && refusal.contains("still holds"),
-            "a live journal is taken",
+            &format!("a live journal is taken, or refused for another reason ({refusal})"),
         )?;
         self.pods.iter().for_each(Pod::kill);
         rescuer.recover_in_background(Duration::from_mins(5));
