@@ -53,7 +53,7 @@ start_peer() { # name role [flags]
 start_gateway() { # number
     start_peer "gateway-$1" gateway --gateway-port $((port + $1)) --journal-port $((journal_port + $1)) \
         --store s3://zen/failover --store-endpoint "http://127.0.0.1:$store_port" --store-key-file "$dir/keys" \
-        --store-journal "gateway-$1" --receiver-networks 127.0.0.1/32 --shutdown-delay 0s
+        --store-journal "gateway-$1" --history-bytes 64MiB --receiver-networks 127.0.0.1/32 --shutdown-delay 0s
 }
 
 wait_for() { # name file
@@ -95,7 +95,7 @@ kill -STOP "${frozen[@]}"
 service=$(grep --only-matching --max-count=1 'http://[0-9.:]*/printed-by-dev' "$dir/api.log")
 apply Destination slow '{"http":{"url":"'"$service"'","rateLimit":{"rate":1}}}'
 apply Ingestor orders '{"source":{"webhook":{"auth":[{"none":{}}]}},
-    "output":{"destinations":[{"name":"slow","key":"'\''all'\''","ordered":true}]}}'
+    "output":{"keepFor":"1h","destinations":[{"name":"slow","key":"'\''all'\''","ordered":true}]}}'
 
 wait_for store "$dir/store/ready"
 journals=''
@@ -124,10 +124,11 @@ Destroy that gateway with its data. After 10 to 20 seconds, the remaining events
 
   kill -9 ${pid[gateway-1]}; rm -r $dir/gateway-1
 
-See who serves its journal now, and which events still wait. Leave out the directory of a gateway that is gone:
+See who serves its journal now, which events still wait, and that all is well. Leave out the directory of a gateway that is gone:
 
   $program status --data-dir $dir/gateway-0
   $program get events -n demo --waiting --kubeconfig $dir/api/kubeconfig --data-dir $dir/gateway-0 --data-dir $dir/gateway-2
+  $program check --kubeconfig $dir/api/kubeconfig
 
 Enter starts the gateways that are gone, and they get their journals back. Ctrl-C stops everything. The logs are in $dir.
 TEXT
