@@ -12,6 +12,7 @@ pub mod gateway_views;
 pub mod gateways;
 pub mod http;
 pub mod journals;
+pub mod namespace;
 pub mod process;
 pub mod relay;
 pub mod replicas;

@@ -25,5 +25,5 @@ mod terminal;
 pub mod ui;
 pub mod verbs;
 
-use locate::{admin_pods, fleet, gateway_views, gateways, journals, session, team, teams_port};
+use locate::{admin_pods, fleet, gateway_views, gateways, journals, namespace, session, team};
 pub use locate::{http, process, relay, replicas};

@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 use crate::{
+    namespace::Namespace,
     session::{Levels, is_allowed},
     team::{Team, TeamFlags, journal_name},
-    verbs::{connect::Namespace, suspend::set_enabled},
+    verbs::suspend::set_enabled,
 };
 use ::page::{
     proxy::{self, EnabledChange, Gateways},

@@ -7,11 +7,11 @@
 //! ```
 
 pub mod change;
-pub(crate) mod connect;
 pub mod describe;
 mod find;
 pub mod get;
 mod histories;
+mod ingestors;
 mod lookup;
 mod merged;
 mod plan;

@@ -2,8 +2,8 @@
 
 use clap::builder::NonEmptyStringValueParser;
 
-use super::{ObjectFlags, connect::NamespaceFlags, find::Finder};
-use crate::{history::describe::describe, session::Levels};
+use super::{ObjectFlags, find::Finder};
+use crate::{history::describe::describe, namespace::NamespaceFlags, session::Levels};
 use command::{Environment, Exit, Failure, Streams, output::Format};
 
 /// The arguments of `zen-fabric describe`.

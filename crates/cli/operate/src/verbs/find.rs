@@ -6,13 +6,14 @@ use jiff::Timestamp;
 
 use super::{
     ObjectFlags,
-    connect::{IngestorInfo, Namespace, NamespaceFlags},
+    ingestors::{IngestorInfo, list_ingestors},
     name_of,
 };
 use crate::{
     gateways::answer_of,
     history::{note_skipped_journals, notes::Notes, regions},
     journals::{Journals, Silent},
+    namespace::{Namespace, NamespaceFlags},
     process::{Client, Error},
     session::Levels,
 };
@@ -93,7 +94,7 @@ impl Finder {
         let journals = gateways
             .journals(gateways.survey().await, Silent::Fails)
             .await;
-        let ingestors = namespace.ingestors().await?;
+        let ingestors = list_ingestors(&namespace.api, Some(&namespace.name)).await?;
         let finder = Self::new(namespace, journals, ingestors, objects);
         finder.note_gaps(streams).await?;
         Ok(finder)
@@ -169,7 +170,7 @@ impl Finder {
 
     /// Returns the Ingestors that can have a history: all, or the one whose `namespace/name` is `wanted`.
     pub(super) fn webhook_ingestors(&self, wanted: &str) -> impl Iterator<Item = &IngestorInfo> {
-        let all = self.ingestors.iter().filter(|it| it.has_webhook);
+        let all = self.ingestors.iter().filter(|it| it.takes_requests);
         all.filter(move |it| wanted.is_empty() || it.name == name_of(wanted))
     }
 

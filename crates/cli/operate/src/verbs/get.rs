@@ -7,8 +7,8 @@ use jiff::Timestamp;
 
 use super::{
     ObjectFlags,
-    connect::{IngestorInfo, Namespace, NamespaceFlags, list_ingestors},
     find::{Finder, Query, UNDELIVERED},
+    ingestors::{IngestorInfo, list_ingestors},
     merged::MergedEvents,
     parse_name,
     print::{Format, Printer},
@@ -16,6 +16,7 @@ use super::{
 use crate::{
     history::{EventFlags, notes::Notes},
     journals::Silent,
+    namespace::{Namespace, NamespaceFlags},
     session::Levels,
 };
 use api::session::Level;

@@ -3,10 +3,8 @@
 use kube::Resource as _;
 use serde_json::json;
 
-use super::{
-    connect::{Namespace, NamespaceFlags},
-    name_of, parse_name,
-};
+use super::{ingestors::list_ingestors, name_of, parse_name};
+use crate::namespace::{Namespace, NamespaceFlags};
 use api::{Destination, names::is_subdomain};
 use command::{Environment, Exit, Failure, Streams, cluster, output::Format};
 
@@ -104,19 +102,21 @@ pub(crate) async fn set_enabled(
     if enabled {
         return Ok(Vec::new());
     }
-    Ok(match namespace.ingestors().await {
-        Ok(ingestors) => {
-            let failing_over = ingestors
-                .iter()
-                .filter(|it| it.failover_destination == name);
-            failing_over.map(|ingestor| format!(
+    Ok(
+        match list_ingestors(&namespace.api, Some(&namespace.name)).await {
+            Ok(ingestors) => {
+                let failing_over = ingestors
+                    .iter()
+                    .filter(|it| it.failover_destination == name);
+                failing_over.map(|ingestor| format!(
                 "the Ingestor {} has placement.failover, so its new events will go to another region and be delivered there. To hold them, suspend {name} in every region",
                 ingestor.name
             )).collect::<Vec<_>>()
-        }
-        Err(failure) => vec![format!(
-            "it is unknown whether placement.failover will send the events to another region: {}",
-            failure.in_one_line()
-        )],
-    })
+            }
+            Err(failure) => vec![format!(
+                "it is unknown whether placement.failover will send the events to another region: {}",
+                failure.in_one_line()
+            )],
+        },
+    )
 }

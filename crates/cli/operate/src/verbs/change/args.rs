@@ -2,10 +2,7 @@
 
 use clap::builder::NonEmptyStringValueParser;
 
-use crate::{
-    history::EventFlags,
-    verbs::{ObjectFlags, connect::NamespaceFlags},
-};
+use crate::{history::EventFlags, namespace::NamespaceFlags, verbs::ObjectFlags};
 use command::output::Format;
 use ops::admin::history::parse_run_name;
 

@@ -1,13 +1,12 @@
 //! Chooses cluster and namespace as kubectl does, and finds a way to all gateways that the user's permissions allow.
 
 use std::{
-    collections::BTreeMap,
+    fmt,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
-use kube::Resource as _;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     fleet::FleetClient,
@@ -18,10 +17,9 @@ use crate::{
     session::{Levels, is_allowed},
     teams_port,
 };
-use api::{Ingestor, names::is_subdomain};
+use api::names::is_subdomain;
 use command::{
     Environment, Failure,
-    cluster::{self, text_at},
     connection::{ClusterAccess, ClusterFlags, qualified_name},
 };
 use ops::{admin::token::TOKEN_FILE, kube::kubeconfig::Selection};
@@ -31,7 +29,7 @@ const DEV_KUBECONFIG: &str = "kubeconfig";
 
 #[derive(clap::Args, Debug)]
 #[command(next_help_heading = "Cluster")]
-pub(super) struct NamespaceFlags {
+pub struct NamespaceFlags {
     /// Namespace of the Ingestors and Destinations [default: that of the kubeconfig's context]
     #[arg(short, long, global = true, value_name = "NAMESPACE")]
     namespace: Option<String>,
@@ -45,35 +43,20 @@ pub(super) struct NamespaceFlags {
     data_dir: Vec<PathBuf>,
 }
 
-pub(crate) struct Namespace {
-    pub(crate) name: String,
-    pub(crate) api: kube::Client,
+pub struct Namespace {
+    pub name: String,
+    pub api: kube::Client,
 }
 
-/// The fields of an Ingestor that the commands need.
-pub(super) struct IngestorInfo {
-    pub(super) namespace: String,
-    pub(super) name: String,
-    pub(super) has_webhook: bool,
-    pub(super) has_history: bool,
-    /// The regions of `placement`, which are none for any. `None`: it has no `placement`.
-    pub(super) regions: Option<Vec<String>>,
-    pub(super) destinations: Vec<String>,
-    /// The host of each Destination's service, as far as the status has it.
-    pub(super) hosts: BTreeMap<String, String>,
-    /// Empty without `placement.failover`.
-    pub(super) failover_destination: String,
-}
-
-impl IngestorInfo {
-    pub(super) fn qualified_name(&self) -> String {
-        format!("{}/{}", self.namespace, self.name)
+impl fmt::Debug for Namespace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Namespace").field(&self.name).finish()
     }
 }
 
 impl NamespaceFlags {
     /// `objects` are names from the command line. One that is written `NAMESPACE/NAME` chooses the namespace.
-    pub(super) fn namespace<'a>(
+    pub fn namespace<'a>(
         &'a self,
         objects: impl IntoIterator<Item = &'a String>,
         environment: &Environment,
@@ -101,7 +84,7 @@ impl NamespaceFlags {
         Ok(Namespace { name, api })
     }
 
-    pub(super) async fn gateways(
+    pub async fn gateways(
         &self,
         namespace: &Namespace,
         levels: Levels,
@@ -175,44 +158,4 @@ fn with_dev_advice(failure: Failure, environment: &Environment) -> Failure {
         }
         Ok(_) | Err(_) => failure,
     }
-}
-
-impl Namespace {
-    pub(super) async fn ingestors(&self) -> Result<Vec<IngestorInfo>, Failure> {
-        list_ingestors(&self.api, Some(&self.name)).await
-    }
-}
-
-/// Lists the Ingestors of a namespace, or of all.
-pub(super) async fn list_ingestors(
-    api: &kube::Client,
-    namespace: Option<&str>,
-) -> Result<Vec<IngestorInfo>, Failure> {
-    let parse = |ingestor: &Value| {
-        let text = |pointer| text_at(ingestor, pointer).to_owned();
-        let items = |pointer| {
-            ingestor
-                .pointer(pointer)
-                .and_then(Value::as_array)
-                .into_iter()
-                .flatten()
-        };
-        let name = |entry: &Value| text_at(entry, "/name").to_owned();
-        let host = |entry: &Value| Some((name(entry), entry.get("to")?.as_str()?.to_owned()));
-        let regions = items("/spec/placement/regions").filter_map(Value::as_str);
-        Some(IngestorInfo {
-            namespace: text("/metadata/namespace"),
-            name: text("/metadata/name"),
-            has_webhook: ingestor.pointer("/spec/source/webhook").is_some(),
-            has_history: ingestor.pointer("/spec/output/keepFor").is_some(),
-            regions: ingestor
-                .pointer("/spec/placement")
-                .map(|_| regions.map(str::to_owned).collect()),
-            destinations: items("/spec/output/destinations").map(name).collect(),
-            hosts: items("/status/destinations").filter_map(host).collect(),
-            failover_destination: text("/spec/placement/failover/destination"),
-        })
-    };
-    let object = format!("ingestors in {}", namespace.unwrap_or("all namespaces"));
-    Ok(cluster::list(api, &object, &Ingestor::url_path(&(), namespace), parse).await?)
 }
