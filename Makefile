@@ -108,6 +108,7 @@ test-rest:
 
 test-fast: test
 
+test-all: export ZEN_FAN_OUT_SEEDS ?= 12
 test-all: export ZEN_FORWARD_SEEDS ?= 200
 test-all: export ZEN_GATEWAY_SEEDS ?= 200
 test-all: export ZEN_STORE_SEEDS ?= 200

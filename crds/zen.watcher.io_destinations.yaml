@@ -46,7 +46,7 @@ spec:
       openAPIV3Schema:
         description: >-
           Sends the Observations of its namespace to a chat, to PagerDuty or to a
-          webhook, or the events that Ingestors forward to a service, Kafka or NATS.
+          webhook, or the events that Ingestors forward to a service, Kafka, NATS or other teams.
         properties:
           spec:
             description: >-
@@ -1963,6 +1963,81 @@ spec:
                 required:
                 - secretRef
                 type: object
+              subscribers:
+                description: >-
+                  Ingestors of other namespaces that name this Destination in
+                  `source.subscription`. Like `http`, they get the requests of the Ingestors that name it in
+                  `output.destinations`.
+                properties:
+                  namespaceSelector:
+                    description: >-
+                      Admits further namespaces by their labels; `{}` admits all. Use labels that
+                      teams can't set themselves.
+                    properties:
+                      matchExpressions:
+                        description: Further requirements for the Namespace's labels.
+                        items:
+                          description: A requirement for one label.
+                          properties:
+                            key:
+                              description: Key of the label.
+                              maxLength: 317
+                              minLength: 1
+                              type: string
+                            operator:
+                              description: Relation of the label to `values`.
+                              enum:
+                              - In
+                              - NotIn
+                              - Exists
+                              - DoesNotExist
+                              type: string
+                            values:
+                              description: Values for `In` and `NotIn`.
+                              items:
+                                maxLength: 63
+                                type: string
+                              maxItems: 64
+                              type: array
+                              x-kubernetes-list-type: atomic
+                          required:
+                          - key
+                          - operator
+                          type: object
+                          x-kubernetes-validations:
+                          - message: In and NotIn need values, and Exists and DoesNotExist take none
+                            rule: >-
+                              (self.operator == 'In' || self.operator == 'NotIn') == (has(self.values) &&
+                              self.values.size() > 0)
+                        maxItems: 64
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      matchLabels:
+                        additionalProperties:
+                          type: string
+                        description: Labels that the Namespace must have, with these values.
+                        maxProperties: 64
+                        type: object
+                    type: object
+                  namespaces:
+                    description: Names of namespaces that are admitted.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    maxItems: 1000
+                    type: array
+                    x-kubernetes-list-type: set
+                  when:
+                    description: "CEL expression over `body`, `headers`, `query`, `subscriber.namespace` and `subscriber.labels`. A team gets an event only where it is true. If it fails, that team doesn't get the event, which becomes a dead letter. Default: every event."
+                    maxLength: 4096
+                    minLength: 1
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "say who may subscribe: set namespaces or namespaceSelector. `namespaceSelector: {}` admits all"
+                  rule: has(self.namespaces) || has(self.namespaceSelector)
               teams:
                 description: >-
                   A Microsoft Teams channel. A Teams workflow posts each message that its webhook
@@ -3222,10 +3297,12 @@ spec:
                 type: string
             type: object
             x-kubernetes-validations:
-            - message: "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http, kafka, nats"
-              rule: "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http), has(self.kafka), has(self.nats)].filter(x, x).size() == 1"
+            - message: "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http, kafka, nats, subscribers"
+              rule: "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http), has(self.kafka), has(self.nats), has(self.subscribers)].filter(x, x).size() == 1"
             - message: "when, allNamespaces and minSeverity choose Observations, and this receiver gets the events of Ingestors that name it: set when in their output.destinations"
               rule: "!(has(self.http) || has(self.kafka) || has(self.nats)) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')"
+            - message: "when, allNamespaces and minSeverity choose Observations, and subscribers get the events of Ingestors: use subscribers.when and subscribers.namespaceSelector"
+              rule: "!has(self.subscribers) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')"
           status:
             default:
               observedGeneration: -1
@@ -3535,6 +3612,14 @@ spec:
                 required:
                 - of
                 type: object
+              subscribers:
+                description: "The subscribers that are `Ready`, as `namespace/name`: at most the first 1,000."
+                items:
+                  maxLength: 507
+                  type: string
+                maxItems: 1000
+                type: array
+                x-kubernetes-list-type: atomic
               to:
                 description: The receiver's host.
                 maxLength: 2048

@@ -20,7 +20,7 @@ spec:
       jsonPath: .status.conditions[?(@.type=="Ready")].status
       name: Ready
       type: string
-    - description: The URL to give to the sender.
+    - description: The URL to give to the sender, or a subscriber's source.
       jsonPath: .status.endpoint
       name: Endpoint
       type: string
@@ -540,8 +540,8 @@ spec:
                           type: string
                         name:
                           description: >-
-                            Name of a Destination in the Ingestor's namespace that has `http`, `kafka` or
-                            `nats`.
+                            Name of a Destination in the Ingestor's namespace that has `http`, `kafka`,
+                            `nats` or `subscribers`.
                           maxLength: 253
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -785,6 +785,37 @@ spec:
                         type: string
                     required:
                     - podSelector
+                    type: object
+                  subscription:
+                    description: >-
+                      Events of another Ingestor's webhook, which its owner shares through a
+                      Destination with `subscribers`.
+                    properties:
+                      destination:
+                        description: Name of the Destination. Its `subscribers` must admit this Ingestor's namespace.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                        type: string
+                      eventTypeFrom:
+                        description: "Where the sender names an event's type, as for a webhook. Default: well-known headers, then `/type`."
+                        items:
+                          maxLength: 256
+                          minLength: 1
+                          pattern: ^([-_A-Za-z0-9]+|(/([^/~{}]|~[01])+)+)$
+                          type: string
+                        maxItems: 4
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      namespace:
+                        description: Namespace of the Destination.
+                        maxLength: 63
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - destination
+                    - namespace
                     type: object
                   webhook:
                     description: An HTTP endpoint, `/hooks/<namespace>/<path>`.
@@ -2371,8 +2402,8 @@ spec:
                       rule: "!has(self.reply) || !has(self.response) || !has(self.response.emptyBody) || !self.response.emptyBody"
                 type: object
                 x-kubernetes-validations:
-                - message: "exactly one source must be set: webhook, informer, logs"
-                  rule: "[has(self.webhook), has(self.informer), has(self.logs)].filter(x, x).size() == 1"
+                - message: "exactly one source must be set: webhook, informer, logs, subscription"
+                  rule: "[has(self.webhook), has(self.informer), has(self.logs), has(self.subscription)].filter(x, x).size() == 1"
             required:
             - source
             type: object
@@ -2587,7 +2618,9 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               endpoint:
-                description: The URL to give to the sender.
+                description: >-
+                  The URL to give to the sender. For a subscriber,
+                  `subscription:NAMESPACE/DESTINATION`.
                 maxLength: 2048
                 type: string
               evictedDeadLetters:
@@ -3166,7 +3199,7 @@ spec:
         - message: "metadata.name must be a DNS label: at most 63 characters, no dots; it names the endpoint and the source"
           rule: self.metadata.name.size() <= 63 && !self.metadata.name.contains('.')
         - fieldPath: .spec.placement
-          message: "placement is for webhooks: events from inside a cluster are stored in its region"
+          message: "placement is for webhooks: events from inside a cluster are stored in its region, and a subscriber follows its publisher"
           rule: "!has(self.spec.placement) || has(self.spec.source.webhook)"
         - fieldPath: .spec.silentAfter
           message: "silentAfter can't stand beside placement: another region may have the events"
@@ -3176,10 +3209,10 @@ spec:
           rule: "((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0) + ((has(self.spec.output) && has(self.spec.output.keepFor)) ? 1 : 0)) > 0"
         - fieldPath: .spec.output.destinations
           message: "only requests to a webhook are forwarded: make Observations with normalize, and send those"
-          rule: "(has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) == 0 || has(self.spec.source.webhook)"
+          rule: "(has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) == 0 || (has(self.spec.source.webhook) || has(self.spec.source.subscription))"
         - fieldPath: .spec.output.keepFor
           message: only requests to a webhook are kept in the history
-          rule: "!(has(self.spec.output) && has(self.spec.output.keepFor)) || has(self.spec.source.webhook)"
+          rule: "!(has(self.spec.output) && has(self.spec.output.keepFor)) || (has(self.spec.source.webhook) || has(self.spec.source.subscription))"
         - fieldPath: .spec.source.webhook.maxBodyBytes
           message: "maxBodyBytes times the number of outputs must be at most 64 MiB, since an event is stored once for each, in one write: lower it"
           rule: "!has(self.spec.source.webhook) || self.spec.source.webhook.maxBodyBytes * ((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0) + ((has(self.spec.output) && has(self.spec.output.keepFor)) ? 1 : 0)) <= 67108864"

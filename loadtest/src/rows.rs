@@ -58,6 +58,8 @@ pub(crate) enum Row {
     Init,
     /// A sender's wait with `response.after`, and with `reply`
     Replies,
+    /// A webhook with 100 subscribers: deliveries a second, and a sender's wait
+    Sharing,
     /// The history: CPU for an event, what 500 MiB of it cost a gateway, and how a search grows with it
     History,
     /// Forwarding to Kafka: CPU and events a second, and a backlog beside Kafka's Java producer
@@ -111,6 +113,7 @@ impl Row {
             Self::Forward => forward::measure(bench, results).await,
             Self::Init => results.add([forward::init::measure(bench).await?]),
             Self::Replies => forward::replies::measure(bench, results).await,
+            Self::Sharing => forward::sharing::measure(bench, results).await,
             Self::History => forward::history::measure(bench, results).await,
             Self::Kafka => forward::brokers::measure(bench, Kind::Kafka, results).await,
             Self::Nats => forward::brokers::measure(bench, Kind::Nats, results).await,

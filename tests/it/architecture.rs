@@ -135,6 +135,7 @@ const PURE: &[&str] = &[
     "crates/cli/judge/",
     "crates/intake/mapping-lints/",
     "crates/intake/recovery/src/plan.rs",
+    "crates/outputs/fan-out/src/teams.rs",
     "crates/cli/drill/src/forwarding.rs",
     "crates/cli/drill/src/judge.rs",
     "crates/cli/drill/src/ledger.rs",

@@ -7,6 +7,7 @@ mod latency;
 mod paced;
 pub(super) mod replies;
 mod shaped;
+pub(super) mod sharing;
 pub(super) mod training;
 
 use harness::{

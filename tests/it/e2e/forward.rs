@@ -16,6 +16,7 @@ mod replies;
 mod restored;
 mod senders;
 mod shaped;
+mod shared;
 mod traced;
 mod visibility;
 

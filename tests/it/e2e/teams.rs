@@ -7,6 +7,7 @@ mod laptop;
 mod network;
 mod routes;
 mod sessions;
+mod shared;
 mod store;
 mod verbs;
 mod world;
@@ -45,6 +46,7 @@ async fn commands_ask_all_gateways() {
     commands::replay_dead_letters(&world).await;
     commands::name_the_missing_right(&world).await;
     verbs::cancel_and_retry_at_both_gateways(&world).await;
+    shared::a_subscriber_sees_and_retries_only_its_own_events(&world).await;
     commands::name_silent_gateways(&mut world).await;
 }
 

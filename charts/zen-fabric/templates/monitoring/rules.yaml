@@ -332,6 +332,14 @@ spec:
           annotations:
             summary: "{{`Some events keep failing at the Destination {{ $labels.exported_namespace }}/{{ $labels.destination }}, and the oldest has waited {{ humanizeDuration $value }}.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabriceventsfailing
+        - alert: ZenFabricSubscriberBehind
+          # A default share takes 8 minutes or more to fill.
+          expr: max by (exported_namespace, destination, subscriber) (zen_fabric_subscriber_behind_seconds{ {{- $here -}} } > 60)
+          for: 2m
+          labels: { severity: warning, {{ $about }} }
+          annotations:
+            summary: "{{`The subscriber {{ $labels.subscriber }} is {{ humanizeDuration $value }} behind {{ $labels.exported_namespace }}/{{ $labels.destination }}; its events fill the publisher's share, and senders then get 429.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricsubscriberbehind
         - alert: ZenFabricForwardingSlow
           # Not while the receiver catches up, is paused, or has one of the two alerts above, which come sooner.
           expr: |-

@@ -10,6 +10,7 @@ mod lints;
 mod namespace;
 mod replies;
 mod server;
+mod sharing;
 mod trial;
 
 use std::{
@@ -37,6 +38,7 @@ use api::{
     remediation::{Action, Verify},
 };
 use command::{Exit, Failure, Streams, cluster::text_at, output::Format};
+use decide::forward::SharingCondition;
 use delivery::shape::{MessageShape, Shape};
 
 /// The arguments of `zen-fabric validate`.
@@ -231,6 +233,7 @@ pub fn validate(inputs: &[Input]) -> Report {
     }
     complaints.extend(lints::lint(&accepted, &secrets));
     complaints.extend(replies::lint(&accepted, &documents));
+    complaints.extend(sharing::lint(&accepted, &documents));
     complaints.extend(duplicate_documents(&documents));
     for document in &documents {
         let its_own = complaints.extract_if(.., |(about, _)| ptr::eq(*about, document));
@@ -278,6 +281,11 @@ fn check_destination(object: Value, as_written: &Value) -> Result<(), Complaint>
         ReceiverSpec::Forward(ForwardSpec::Http(http)) => Shape::new(http).err(),
         ReceiverSpec::Forward(ForwardSpec::Kafka(kafka)) => MessageShape::for_kafka(kafka).err(),
         ReceiverSpec::Forward(ForwardSpec::Nats(nats)) => MessageShape::for_nats(nats).err(),
+        ReceiverSpec::Forward(ForwardSpec::Subscribers(teams)) => {
+            let when = teams.when.as_deref().map(SharingCondition::new).transpose();
+            when.map_err(|why| error("spec.subscribers.when", why))?;
+            None
+        }
         ReceiverSpec::Slack(_)
         | ReceiverSpec::Teams(_)
         | ReceiverSpec::PagerDuty(_)

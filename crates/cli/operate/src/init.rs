@@ -1,6 +1,7 @@
 //! `zen-fabric init`: prints the manifest for a sender of the catalogue, headed by the steps that remain. Does no I/O.
 
 mod service_url;
+mod sharing;
 
 use std::{ops::RangeInclusive, time::Duration};
 
@@ -36,6 +37,7 @@ const MAX_NAME_CHARS: usize = 63;
 
 /// The arguments of `zen-fabric init`.
 #[derive(clap::Args, Debug)]
+#[command(group = clap::ArgGroup::new("subject").multiple(true).args(["positional_sender", "sender", "subscribe"]))]
 pub struct Args {
     /// Name of the sender, such as paddle; without it, all are listed
     #[arg(value_name = "SENDER", group = "recipe", value_parser = SenderParser, hide_possible_values = true)]
@@ -44,16 +46,22 @@ pub struct Args {
     #[arg(long, value_name = "NAME", group = "recipe", value_parser = SenderParser, hide_possible_values = true)]
     sender: Option<NamedSender>,
     /// URL of the service that gets the events; without it, they are only kept
-    #[arg(long, value_name = "URL", requires = "recipe", value_parser = parse_url)]
+    #[arg(long, value_name = "URL", requires = "subject", value_parser = parse_url)]
     to: Option<Uri>,
+    /// Share the events with other teams, through a Destination with `subscribers`
+    #[arg(long, requires = "recipe", conflicts_with_all = ["to", "subscribe"])]
+    share: bool,
+    /// Get the events that another team shares. A sender then only chooses the signature and the events' types
+    #[arg(long, value_name = "NAMESPACE/DESTINATION", value_parser = sharing::parse_source)]
+    subscribe: Option<sharing::Source>,
     /// Namespace of the objects; default: the one in which you apply them
-    #[arg(short, long, requires = "recipe", value_parser = parse_name)]
+    #[arg(short, long, requires = "subject", value_parser = parse_name)]
     namespace: Option<String>,
     /// Name of the objects, and the last part of the endpoint's URL; default: the sender's
-    #[arg(long, requires = "recipe", value_parser = parse_name)]
+    #[arg(long, requires = "subject", value_parser = parse_name)]
     name: Option<String>,
     /// Time for which the history keeps each request, 1m to 720h; default: 72h
-    #[arg(long, value_name = "DURATION", requires = "recipe", value_parser = parse_keep_for)]
+    #[arg(long, value_name = "DURATION", requires = "subject", value_parser = parse_keep_for)]
     keep_for: Option<String>,
 }
 
@@ -84,31 +92,53 @@ fn parse_name(text: &str) -> Result<String, String> {
 
 /// Runs `zen-fabric init`.
 pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
-    let Some((sender_name, sender)) = args.positional_sender.or(args.sender) else {
-        streams.out.write_all(list_senders().as_bytes())?;
-        writeln!(
-            streams.err,
-            "Next: zen-fabric init NAME -n NAMESPACE --to URL"
-        )?;
-        return Ok(Exit::Success);
-    };
+    let named = args.positional_sender.or(args.sender);
     let namespace = args.namespace.as_deref();
     let to = args.to.as_ref();
     let to = to.map(|url| service_url::resolvable(url, namespace, streams));
-    let setup = Setup {
-        sender,
-        name: args.name.as_deref().unwrap_or(sender_name),
+    let choices = |name| Choices {
+        name,
         namespace,
-        to: to.transpose()?,
+        to: None,
         keep_for: args.keep_for.as_deref().unwrap_or(KEEP_FOR),
     };
-    for line in setup.comments() {
+    let (to, name) = (to.transpose()?, args.name.as_deref());
+    let manifest = match (named, &args.subscribe) {
+        (_, Some(source)) => {
+            let default_name = named.map_or_else(|| source.ingestor_name(), |(name, _)| name);
+            let choices = Choices {
+                to,
+                ..choices(name.unwrap_or(default_name))
+            };
+            choices.subscriber(source, named.map(|(_, sender)| sender), streams)?
+        }
+        (Some((sender_name, sender)), None) => {
+            let choices = Choices {
+                to,
+                ..choices(name.unwrap_or(sender_name))
+            };
+            let setup = Setup { sender, choices };
+            if args.share {
+                setup.publisher()?
+            } else {
+                setup.manifest()
+            }
+        }
+        (None, None) => {
+            streams.out.write_all(list_senders().as_bytes())?;
+            writeln!(
+                streams.err,
+                "Next: zen-fabric init NAME -n NAMESPACE --to URL"
+            )?;
+            return Ok(Exit::Success);
+        }
+    };
+    for line in manifest.comments {
         writeln!(streams.out, "{}", format!("# {line}").trim_end())?;
     }
-    let objects = [Some(setup.ingestor()), setup.destination()];
-    let documents: Result<Vec<_>, _> = objects
+    let documents: Result<Vec<_>, _> = manifest
+        .objects
         .iter()
-        .flatten()
         .map(serde_saphyr::to_string)
         .collect();
     streams.out.write_all(documents?.join("---\n").as_bytes())?;
@@ -123,26 +153,46 @@ fn list_senders() -> String {
     table(&rows.map(|row| row.map(str::to_owned)).collect::<Vec<_>>())
 }
 
-/// A sender, and the user's choices for its objects.
-struct Setup<'a> {
-    sender: &'a Sender,
+/// The lines of the comments, and the objects below them.
+struct Manifest {
+    comments: Vec<String>,
+    objects: Vec<Value>,
+}
+
+/// The user's choices for the objects.
+struct Choices<'a> {
     name: &'a str,
     namespace: Option<&'a str>,
     to: Option<Uri>,
     keep_for: &'a str,
 }
 
-impl Setup<'_> {
-    fn key_name(&self) -> String {
-        format!("{}-webhook", self.name)
-    }
+struct Setup<'a> {
+    sender: &'a Sender,
+    choices: Choices<'a>,
+}
 
-    /// Returns the name of the Secret with which the Destination signs, if it can't use the sender's.
-    fn signing_secret(&self) -> Option<String> {
-        (self.to.is_some() && self.sender.needs_own_signature())
-            .then(|| format!("{}-signing", self.name))
+fn numbered(title: String, steps: &[Step]) -> Vec<String> {
+    let mut lines = vec![title, String::new()];
+    for (step, number) in steps.iter().zip(1..) {
+        lines.push(format!("{number}. {}", step.heading));
+        lines.extend(step.details.iter().map(|line| format!("     {line}")));
     }
+    lines
+}
 
+/// Returns the `sign` with which a Destination signs as the sender does, with the key in this Secret.
+fn signing_entry(sender: &Sender, secret_name: &str) -> Value {
+    let (scheme, mut entry) = (sender.scheme(), sender.signing_entry(secret_name));
+    if !SIGN_WITH_ALL_KEYS.contains(&scheme)
+        && let Some(Value::Object(secret)) = entry.pointer_mut(&format!("/{scheme}/secretRef"))
+    {
+        secret.insert("key".to_owned(), "secret".into());
+    }
+    entry
+}
+
+impl Choices<'_> {
     fn object(&self, kind: &str, spec: &Value) -> Value {
         let mut metadata = Map::from_iter([("name".to_owned(), self.name.into())]);
         metadata.extend(
@@ -150,6 +200,60 @@ impl Setup<'_> {
                 .map(|namespace| ("namespace".to_owned(), namespace.into())),
         );
         json!({ "apiVersion": format!("{}/v1", api::GROUP), "kind": kind, "metadata": metadata, "spec": spec })
+    }
+
+    fn kubectl(&self) -> String {
+        self.namespace
+            .map_or_else(|| "kubectl".to_owned(), |name| format!("kubectl -n {name}"))
+    }
+
+    fn administrator_step(&self, reads_keys: bool, needs_reply: bool) -> Step {
+        let mut details = Vec::new();
+        if reads_keys {
+            details.push(format!(
+                "{} apply -f deploy/rbac/secrets.yaml   # lets the gateway read keys",
+                self.kubectl()
+            ));
+        }
+        if let Some(url) = &self.to
+            && let Some(host) = service_url::host_to_allow(url)
+        {
+            let namespace = self.namespace.unwrap_or("NAMESPACE");
+            let annotations = [
+                service_url::looks_private(url).then_some(DELIVER_TO),
+                needs_reply.then_some(REPLY_FROM),
+            ];
+            for annotation in annotations.into_iter().flatten() {
+                details.push(format!("kubectl annotate namespace {namespace} '{annotation}={host}'   # or add it to that list"));
+            }
+        }
+        details.push(
+            "Set gateway.historyBytes in the chart's values, such as 2Gi, or keepFor keeps nothing.".to_owned(),
+        );
+        let heading = "Once, by an administrator (not needed with `zen-fabric dev`):".to_owned();
+        Step { heading, details }
+    }
+}
+
+impl Setup<'_> {
+    fn manifest(&self) -> Manifest {
+        Manifest {
+            comments: self.comments(),
+            objects: [Some(self.ingestor()), self.destination()]
+                .into_iter()
+                .flatten()
+                .collect(),
+        }
+    }
+
+    fn key_name(&self) -> String {
+        format!("{}-webhook", self.choices.name)
+    }
+
+    /// Returns the name of the Secret with which the Destination signs, if it can't use the sender's.
+    fn signing_secret(&self) -> Option<String> {
+        (self.choices.to.is_some() && self.sender.needs_own_signature())
+            .then(|| format!("{}-signing", self.choices.name))
     }
 
     fn ingestor(&self) -> Value {
@@ -167,12 +271,12 @@ impl Setup<'_> {
         if self.sender.needs_reply() {
             self.connect_reply(&mut webhook);
         }
-        let output = if self.to.is_some() {
-            json!({ "destinations": [{ "name": self.name }], "keepFor": self.keep_for })
+        let output = if self.choices.to.is_some() {
+            json!({ "destinations": [{ "name": self.choices.name }], "keepFor": self.choices.keep_for })
         } else {
-            json!({ "keepFor": self.keep_for })
+            json!({ "keepFor": self.choices.keep_for })
         };
-        self.object(
+        self.choices.object(
             "Ingestor",
             &json!({ "source": { "webhook": webhook }, "output": output }),
         )
@@ -183,8 +287,8 @@ impl Setup<'_> {
         let Value::Object(response) = webhook.entry("response").or_insert_with(|| json!({})) else {
             return;
         };
-        if self.to.is_some() {
-            response.insert("after".to_owned(), self.name.into());
+        if self.choices.to.is_some() {
+            response.insert("after".to_owned(), self.choices.name.into());
         } else {
             response.remove("timeout");
             webhook.remove("reply");
@@ -195,35 +299,27 @@ impl Setup<'_> {
         if let Some(name) = self.signing_secret() {
             return json!({ "standardWebhooks": { "secretRef": { "name": name } } });
         }
-        let scheme = self.sender.scheme();
-        let mut entry = self.sender.signing_entry(&self.key_name());
-        if !SIGN_WITH_ALL_KEYS.contains(&scheme)
-            && let Some(Value::Object(secret)) = entry.pointer_mut(&format!("/{scheme}/secretRef"))
-        {
-            secret.insert("key".to_owned(), "secret".into());
-        }
-        entry
+        signing_entry(self.sender, &self.key_name())
     }
 
     fn destination(&self) -> Option<Value> {
         let mut http = self.sender.http.clone();
-        http.insert("url".to_owned(), self.to.as_ref()?.to_string().into());
+        http.insert(
+            "url".to_owned(),
+            self.choices.to.as_ref()?.to_string().into(),
+        );
         http.insert("sign".to_owned(), self.sign());
-        Some(self.object("Destination", &json!({ "http": http })))
+        Some(self.choices.object("Destination", &json!({ "http": http })))
     }
 
     fn comments(&self) -> Vec<String> {
         let sender = self.sender;
-        let mut lines = vec![format!("Webhooks of {}", sender.title), String::new()];
-        for (step, number) in self.steps().iter().zip(1..) {
-            lines.push(format!("{number}. {}", step.heading));
-            lines.extend(step.details.iter().map(|line| format!("     {line}")));
-        }
+        let mut lines = numbered(format!("Webhooks of {}", sender.title), &self.steps());
         let is_second_hand = sender.checked == Checked::SecondHand;
         let max_body = sender.webhook.get("maxBodyBytes").and_then(Value::as_u64);
-        let is_full = self.to.is_some() && max_body > Some(MAX_BODY_FOR_THREE_OUTPUTS);
+        let is_full = self.choices.to.is_some() && max_body > Some(MAX_BODY_FOR_THREE_OUTPUTS);
         let remarks = [
-            (sender.needs_reply() && self.to.is_none())
+            (sender.needs_reply() && self.choices.to.is_none())
                 .then(|| "The sender gets no reply until you run init again with --to.".to_owned()),
             is_full.then(|| {
                 format!("To add a second Destination, lower maxBodyBytes to {MAX_BODY_FOR_THREE_OUTPUTS}. Larger events then get 413.")
@@ -254,22 +350,21 @@ impl Setup<'_> {
         lines
     }
 
-    fn kubectl(&self) -> String {
-        self.namespace
-            .map_or_else(|| "kubectl".to_owned(), |name| format!("kubectl -n {name}"))
-    }
-
     /// Returns the steps, in an order in which the endpoint works by the time that the sender tests it.
     fn steps(&self) -> Vec<Step> {
-        let (sender, kubectl) = (self.sender, self.kubectl());
-        let mut steps = vec![self.administrator_step()];
+        let (sender, kubectl) = (self.sender, self.choices.kubectl());
+        let reads_keys = sender.key.is_some() || self.signing_secret().is_some();
+        let mut steps = vec![
+            self.choices
+                .administrator_step(reads_keys, sender.needs_reply()),
+        ];
         steps.extend(self.signing_secret().map(|secret| Step::new(
             "Create the Secret with which your service verifies the gateway, by Standard Webhooks:",
             format!("{kubectl} create secret generic {secret} --from-literal=secret=\"whsec_$(openssl rand -base64 24)\""),
         )));
         steps.push(Step::new(
             "Apply this file, and look up the ENDPOINT:",
-            format!("{kubectl} get ingestor {}", self.name),
+            format!("{kubectl} get ingestor {}", self.choices.name),
         ));
         let mut details = sender.steps.clone();
         if sender.key.is_none() {
@@ -304,38 +399,11 @@ impl Setup<'_> {
         } else {
             ""
         };
-        let command = format!("{} create {command}='VALUE'", self.kubectl());
+        let command = format!("{} create {command}='VALUE'", self.choices.kubectl());
         Some(Step::new(
             &format!("Create the {kind}. VALUE is {key}{hint}:"),
             command,
         ))
-    }
-
-    fn administrator_step(&self) -> Step {
-        let mut details = Vec::new();
-        if self.sender.key.is_some() || self.signing_secret().is_some() {
-            details.push(format!(
-                "{} apply -f deploy/rbac/secrets.yaml   # lets the gateway read keys",
-                self.kubectl()
-            ));
-        }
-        if let Some(url) = &self.to
-            && let Some(host) = service_url::host_to_allow(url)
-        {
-            let namespace = self.namespace.unwrap_or("NAMESPACE");
-            let annotations = [
-                service_url::looks_private(url).then_some(DELIVER_TO),
-                self.sender.needs_reply().then_some(REPLY_FROM),
-            ];
-            for annotation in annotations.into_iter().flatten() {
-                details.push(format!("kubectl annotate namespace {namespace} '{annotation}={host}'   # or add it to that list"));
-            }
-        }
-        details.push(
-            "Set gateway.historyBytes in the chart's values, such as 2Gi, or keepFor keeps nothing.".to_owned(),
-        );
-        let heading = "Once, by an administrator (not needed with `zen-fabric dev`):".to_owned();
-        Step { heading, details }
     }
 }
 

@@ -163,8 +163,9 @@ async fn read_ingestor(team: &Team, name: &str) -> Result<Value, Failure> {
     let ingestor = cluster::get_optional(&team.api, title.clone(), uri).await?;
     let ingestor =
         ingestor.ok_or_else(|| format!("there is no {title}: check its name, and --namespace"))?;
-    if ingestor.pointer("/spec/source/webhook").is_none() {
-        let why = "its source is no webhook, so it gets no requests";
+    let sources = ["/spec/source/webhook", "/spec/source/subscription"];
+    if sources.iter().all(|it| ingestor.pointer(it).is_none()) {
+        let why = "its source is no webhook or subscription, so it gets no requests";
         return Err(format!("cannot listen to the {title}: {why}").into());
     }
     Ok(ingestor)

@@ -51,6 +51,12 @@ pub fn digests(spec: &IngestorSpec, mut outputs: OutputsInForce<'_>) -> Digests 
     }
 }
 
+/// Returns what the sorted subscribers of a Destination add to the digest of the outputs, by exclusive or.
+#[must_use]
+pub fn subscribers_digest(destination: &str, subscribers: &[&str]) -> u64 {
+    digest(&[&[destination], subscribers].concat())
+}
+
 fn digest(fields: &[impl AsRef<[u8]>]) -> u64 {
     let fields: Vec<_> = fields.iter().map(AsRef::as_ref).collect();
     let whole = decide::names::digest(&fields);
@@ -117,7 +123,7 @@ impl Agreement {
 fn differing_parts(own: Digests, theirs: Digests) -> String {
     let parts = [
         (own.output != theirs.output)
-            .then_some("output (destinations, when, filters, normalize or keepFor)"),
+            .then_some("output (destinations, when, filters, normalize, keepFor or subscribers)"),
         (own.placement != theirs.placement).then_some("placement (regions or copies)"),
         (own.register != theirs.register).then_some("register (events)"),
     ];

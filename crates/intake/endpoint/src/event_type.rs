@@ -34,10 +34,20 @@ impl TypeSource {
 
 /// Adds the event's type to the headers that are stored. Those have no credentials, so none can become a type.
 pub fn record(endpoint: &Endpoint, headers: &mut Vec<Header<'_>>, body: &[u8]) {
-    if endpoint.type_sources.is_empty() {
+    record_by(&endpoint.type_sources, headers, body);
+}
+
+/// Adds the type like [`record`], for an Ingestor without an endpoint that has this `eventTypeFrom`.
+pub fn record_from(places: &[String], headers: &mut Vec<Header<'_>>, body: &[u8]) {
+    let sources: Vec<_> = places.iter().map(|it| TypeSource::parse(it)).collect();
+    record_by(&sources, headers, body);
+}
+
+fn record_by(sources: &[TypeSource], headers: &mut Vec<Header<'_>>, body: &[u8]) {
+    if sources.is_empty() {
         return;
     }
-    let found = find(&endpoint.type_sources, headers, body);
+    let found = find(sources, headers, body);
     headers.retain(|(name, _)| *name != EVENT_TYPE_HEADER);
     headers.extend(found.map(|text| (EVENT_TYPE_HEADER, text.into())));
 }

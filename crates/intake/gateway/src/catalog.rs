@@ -11,7 +11,9 @@ mod entry;
 mod hook;
 mod input;
 mod key_objects;
+mod path_claims;
 mod queue_specs;
+pub(crate) mod subscriptions;
 #[cfg(test)]
 mod tests;
 mod verifiers;
@@ -28,7 +30,7 @@ use kube::core::ObjectMeta;
 pub use self::input::{
     Action, Input, Listing, NamespaceRead, Settled, Unreadable, WatchedIngestor,
 };
-use self::{entry::Entry, key_objects::KeyCaches};
+use self::{entry::Entry, key_objects::KeyCaches, subscriptions::SubscriptionIndex};
 use super::secrets::{KeySource, SecretRead, WatchKey};
 use api::{Ingestor, paths, tenant::TenantLimits};
 use base::IngestorUid;
@@ -65,6 +67,7 @@ pub struct Catalog {
     /// Limits, such as the rate limit, for endpoints whose Namespace object the gateway hasn't read yet.
     default_limits: TenantLimits,
     key_objects: KeyCaches,
+    subscriptions: SubscriptionIndex,
     /// Ingestors with `handshake: x`.
     x_ingestors: BTreeSet<Name>,
     /// Ingestors whose decision spec is being written to the journal.
@@ -215,10 +218,11 @@ impl Catalog {
                 || Arc::new(Tenant::new(self.default_limits)),
                 |namespace| Arc::clone(&namespace.tenant),
             );
+            entry.queue_specs.publishers_regions = self.subscriptions.regions_of(&name);
             if let Some((ingestor, text)) =
                 namespace.and_then(|namespace_state| entry.begin_spec_write(&namespace_state.uid))
             {
-                self.pending_spec_writes.insert(name);
+                self.pending_spec_writes.insert(name.clone());
                 changes.actions.push(Action::PutSpec { ingestor, text });
             }
             let source_tenant = entry.has_cluster_source().then(|| Arc::clone(&tenant));
@@ -236,6 +240,8 @@ impl Catalog {
                 Some(route) => self.table.put(Arc::clone(&entry.path), Arc::clone(route)),
                 None => self.table.remove(&entry.path, &entry.uid),
             }
+            self.subscriptions
+                .set_settings(&name, entry.subscriber_settings());
             let hook_job = entry.hook_job(&self.key_objects);
             changes.hooks.push((entry.uid.clone(), hook_job));
             if let Some(facts) = facts {
@@ -360,6 +366,10 @@ impl Catalog {
         self.delete_if_replaced(&name, &uid);
         self.unparsable.remove(&name);
         self.release_path_and_key_refs(&name);
+        let subscribers = self
+            .subscriptions
+            .put(&name, Some((&uid, &watched.ingestor)));
+        self.dirty.extend(subscribers);
         let entry = match self.entries.remove(&name) {
             Some(mut entry) => {
                 let old_path = entry.served_path();
@@ -390,6 +400,7 @@ impl Catalog {
     fn delete_ingestor(&mut self, name: &Name) {
         self.release_path_and_key_refs(name);
         self.pending_spec_writes.remove(name);
+        self.dirty.extend(self.subscriptions.put(name, None));
         let mut deleted_uid = self.unparsable.remove(name);
         if let Some(entry) = self.entries.remove(name) {
             self.vacated_paths.extend(entry.served_path());
@@ -400,46 +411,6 @@ impl Catalog {
             self.by_uid.remove(&uid);
             self.deleted_uids.push(uid);
         }
-    }
-
-    /// Removes an Ingestor's claim to its URL path, and its references to Secrets, `ConfigMap`s and URLs with keys.
-    fn release_path_and_key_refs(&mut self, name: &Name) {
-        let Some(entry) = self.entries.get(name) else {
-            return;
-        };
-        let (_, ingestor) = name;
-        for (kind, object) in entry.key_references() {
-            self.key_objects
-                .get_mut(kind)
-                .remove_reference(object, ingestor);
-        }
-        if let Some(path) = entry.wanted_path() {
-            if let Some(claimants) = self.path_claims.get_mut(&path) {
-                claimants.remove(&(entry.created_at, ingestor.clone()));
-            }
-            self.mark_claimants_dirty(&path);
-        }
-    }
-
-    /// Marks the Ingestors as dirty that may have won or lost this path, and forgets a path that none wants.
-    fn mark_claimants_dirty(&mut self, path: &Name) {
-        if let Some(claims) = self.path_claims.get(path) {
-            // The first claimant owns the path, so only the first two can have won or lost it.
-            let names = claims.iter().take(2).map(|(_, name)| name.clone());
-            self.dirty.extend(names.map(|name| (path.0.clone(), name)));
-            if claims.is_empty() {
-                self.path_claims.remove(path);
-            }
-        }
-    }
-
-    /// Returns whether the Ingestor is the oldest of those that want the same endpoint path.
-    fn owns_its_path(&self, name: &Name) -> bool {
-        let claim = self.entries.get(name).and_then(Entry::wanted_path);
-        let claims = claim.and_then(|path| self.path_claims.get(&path));
-        claims
-            .and_then(BTreeSet::first)
-            .is_some_and(|(_, owner)| *owner == name.1)
     }
 
     /// Records a namespace's UID and limits, and marks its Ingestors as dirty if one of the two has changed.

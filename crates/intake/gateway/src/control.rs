@@ -161,6 +161,13 @@ impl ControlLoop {
     /// Ingestors' status data (`facts`). Starts the needed journal calls and Secret watches, and updates readiness.
     fn publish_changes(&mut self) {
         let changes = self.catalog.reconcile();
+        let subscribers = self
+            .catalog
+            .take_subscriber_table(self.shared.clock.instant());
+        let have_subscribers_changed = subscribers.is_some();
+        if let Some(table) = subscribers {
+            self.shared.subscribers.store(Some(Arc::new(table)));
+        }
         // Before the routes, so that a request by a new route waits until its journal has the new specs.
         self.update_stored_journals(&changes);
         for action in changes.actions {
@@ -178,6 +185,16 @@ impl ControlLoop {
         }
         self.shared.sources.update(changes.sources);
         self.shared.intake.local.statuses.update(changes.facts);
+        if have_subscribers_changed {
+            let (local, stored) = (
+                &self.shared.intake.local,
+                self.shared.intake.choice.stored(),
+            );
+            stored
+                .iter()
+                .chain([local])
+                .for_each(|it| it.fan_out.wake_all());
+        }
         for (ingestor, job) in changes.hooks {
             self.registrar.update(&ingestor, job);
         }

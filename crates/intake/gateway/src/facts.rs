@@ -3,6 +3,7 @@
 mod forwards;
 mod history;
 mod hooks;
+mod subscriptions;
 
 use std::{
     cmp::Reverse,
@@ -20,7 +21,10 @@ use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
 use journal::{
     changes::{ChangeSet, Changes, Cursor},
-    facts::{FactSource, HistoryState, HookReport, IngestorState, JournalUsage, PlacementReport},
+    facts::{
+        FactSource, HistoryState, HookReport, IngestorState, JournalUsage, PlacementReport,
+        SubscriptionReport,
+    },
     port::Endpoints,
 };
 
@@ -59,6 +63,8 @@ struct StatusData {
     hooks: HashMap<IngestorUid, HookReport>,
     journal_usages: HashMap<IngestorUid, JournalUsage>,
     placements: HashMap<IngestorUid, PlacementReport>,
+    /// What the fan-out says of each subscriber, with the `status.endpoint` that it is about.
+    subscriptions: HashMap<IngestorUid, (Arc<str>, SubscriptionReport)>,
     change_feed: Changes<IngestorUid>,
 }
 
@@ -72,6 +78,7 @@ impl StatusData {
         let Some(facts) = facts else {
             self.refusals.remove(&ingestor);
             self.handshakes.remove(&ingestor);
+            self.subscriptions.remove(&ingestor);
             self.with_new_counts.remove(&ingestor);
             self.by_ingestor.remove(&ingestor);
             return;
@@ -309,6 +316,12 @@ impl FactSource for StatusTable {
             .copied()
             .unwrap_or_default();
         facts.placement = state.placements.get(ingestor).cloned().unwrap_or_default();
+        let subscription = state.subscriptions.get(ingestor);
+        if let Some((_, report)) =
+            subscription.filter(|(source, _)| facts.endpoint.as_deref() == Some(source))
+        {
+            facts.subscription.clone_from(report);
+        }
         facts.handshakes = state.handshakes.get(ingestor).copied().unwrap_or_default();
         let refusals = state.refusals.get(ingestor);
         facts.refused_requests = refusals.map_or_else(Vec::new, |(_, log)| log.requests());

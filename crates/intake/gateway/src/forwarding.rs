@@ -17,7 +17,7 @@ use outbound::forward::{Forwarder, ObjectCache};
 
 /// Starts to send the copies that wait in the journal's forward queues. `None`: it has none.
 pub(super) fn start(
-    journal: &OpenJournal,
+    journal: &Arc<OpenJournal>,
     history: Option<&History>,
     has_lease: Condition,
     shared: &Shared,
@@ -26,6 +26,7 @@ pub(super) fn start(
     let Some(queues) = process.journal.forward_queues() else {
         return Ok(None);
     };
+    super::sharing::start(journal, Arc::clone(&queues), shared, process)?;
     let forwarder = Forwarder {
         log: process.journal.log(),
         queues,
@@ -48,6 +49,7 @@ pub(super) fn start(
         allowed_brokers: shared.options.allowed_brokers.clone(),
         drill_sink: shared.drill_sink,
         pools: journal.pools.forwarding.clone(),
+        fan_out: Arc::clone(&journal.fan_out),
         has_lease,
     };
     Ok(Some(forwarder.start(process.registry)?))

@@ -13,6 +13,7 @@ mod deliver;
 mod detach;
 mod forwarded;
 mod head;
+pub(crate) mod inlet;
 pub(crate) mod owner;
 pub(crate) mod region;
 mod reply;

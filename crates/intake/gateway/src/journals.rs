@@ -61,6 +61,7 @@ pub(crate) struct OpenJournal {
     pub(crate) recent: Arc<Recent>,
     pub(crate) taps: Arc<Taps>,
     pub(crate) failed_attempts: Arc<FailedAttempts>,
+    pub(crate) fan_out: Arc<fan_out::Board>,
     /// Holds while the journal has its lease, and its store doesn't stall.
     is_writable: Condition,
     /// Cancelled when the journal takes no more events.
@@ -86,6 +87,7 @@ impl OpenJournal {
             recent: Arc::new(Recent::new(recent_bytes, process.clock.now())),
             taps: Arc::default(),
             failed_attempts: Arc::default(),
+            fan_out: Arc::default(),
             is_writable: Condition::default(),
             closing: CancellationToken::new(),
             pools,

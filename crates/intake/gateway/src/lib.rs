@@ -48,6 +48,7 @@ mod request;
 pub mod ring;
 pub mod secrets;
 mod sender_score;
+mod sharing;
 #[cfg(test)]
 mod simulation;
 mod slots;
@@ -282,6 +283,7 @@ impl PreparedGateway {
             metrics,
             watch_health: Arc::<WatchHealth>::default(),
             forward_objects: Arc::default(),
+            subscribers: Arc::default(),
             listed_backlog: listed_backlog::ListedBacklog::new(process.journal.log()),
             tasks: tasks.clone(),
             readiness: process.readiness.clone(),

@@ -198,8 +198,8 @@ impl PlacementWatch {
     ) -> Option<ForwardProblem> {
         let endpoint = &manifest.route.endpoint;
         let placement = endpoint.placement.as_ref()?;
-        let agreement =
-            compare::agreement(&self.regions, &endpoint.title, placement, manifest.digests);
+        let digests = self.shared.intake.manifests.digests_for_regions(manifest);
+        let agreement = compare::agreement(&self.regions, &endpoint.title, placement, digests);
         if agreement.is_drift() {
             drifted.insert((endpoint.namespace.clone(), endpoint.name.clone()));
         }

@@ -28,7 +28,7 @@ pub struct Finding {
 }
 
 /// Returns the mistakes in a valid Ingestor, such as an expression that reads a header that no event has.
-/// `endpoint` is `None` if the Ingestor's events come from inside the cluster.
+/// `endpoint` is `None` if the Ingestor has no webhook.
 #[must_use]
 pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
     let spec = &ingestor.spec;
@@ -212,8 +212,8 @@ impl<'a> LintContext<'a> {
             }
             Variable::Event => self.lint_event_field(lookup, name),
             Variable::Query | Variable::QueryValues => self
-                .endpoint
-                .is_none()
+                .cluster_source
+                .is_some()
                 .then(|| format!("what comes from inside the cluster has no query: {name}")),
             Variable::Item
             | Variable::Source

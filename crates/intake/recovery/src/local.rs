@@ -1,6 +1,7 @@
 //! Empties the local journal into the stored one, so that no scale-down strands the events of a store's outage.
 //!
-//! Ordered queues stay, since a move would put their events behind newer ones.
+//! Ordered queues stay, since a move would put their events behind newer ones. So do those of publishers, whose
+//! subscribers may be ordered, and whose cursors don't move.
 
 use std::{sync::Arc, time::Duration};
 
@@ -93,10 +94,12 @@ impl Recovery {
         else {
             return Ok(());
         };
+        // The stored journal may have opened a moment ago, and not have read the Destination yet.
+        let is_shared = |id: &_| own.is_shared(id) || self.settings.local.is_shared(id);
         let may_move = |id: &_| {
             let both = journal.queue(id).zip(own.target(id));
             both.is_some_and(|(from, to)| {
-                from.is_same(&to) && !from.is_ordered() && !to.is_ordered()
+                from.is_same(&to) && !from.is_ordered() && !to.is_ordered() && !is_shared(id)
             })
         };
         let waiting = journal.backlogs().filter(|(_, count)| *count > 0);

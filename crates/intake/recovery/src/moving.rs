@@ -147,7 +147,7 @@ impl<'a> Plan<'a> {
                 return Ok(());
             }
             let (mut obstacle, mut has_moved) = (String::new(), false);
-            for index in &open {
+            for index in &self.next_in_line(&open) {
                 if stop.is_cancelled() {
                     return Ok(());
                 }
@@ -170,6 +170,30 @@ impl<'a> Plan<'a> {
                 sleep(BLOCKED_POLL).await;
             }
         }
+    }
+
+    /// Leaves publishers out while a subscriber has events to move, since those are older.
+    fn next_in_line(&self, open: &[usize]) -> Vec<usize> {
+        let routes = || {
+            open.iter()
+                .filter_map(|index| Some((*index, self.routes.get(*index)?)))
+        };
+        let own = self.recovery.gateway.own_journal();
+        let own = own.filter(|_| routes().any(|(_, route)| route.is_subscribers()));
+        let must_wait = |route: &Route| {
+            let target = route
+                .target
+                .as_ref()
+                .ok()
+                .filter(|_| !route.is_subscribers());
+            own.as_ref()
+                .zip(target)
+                .is_some_and(|(own, target)| own.is_shared(target))
+        };
+        routes()
+            .filter(|(_, route)| !must_wait(route))
+            .map(|(index, _)| index)
+            .collect()
     }
 
     /// Moves one batch of a route, or retries some of its dead letters. The error says why that can't be done now.
@@ -261,6 +285,16 @@ impl Route {
     fn waiting(&self) -> u64 {
         let backlog = |it: &SourceQueue| it.journal.wal.tally(&it.id).backlog;
         self.sources.iter().map(backlog).sum()
+    }
+
+    fn is_subscribers(&self) -> bool {
+        self.sources.iter().any(|source| {
+            let owner = source
+                .id
+                .split_forward_queue()
+                .zip(source.journal.queues.fan_out());
+            owner.is_some_and(|((uid, _), journal)| journal.is_subscriber(&uid))
+        })
     }
 
     fn has_work(&self, wants_letters: bool) -> bool {

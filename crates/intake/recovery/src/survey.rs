@@ -45,6 +45,19 @@ impl GatewayJournal {
             .then(|| dropping().count() as u64)
     }
 
+    /// Returns whether a queue's Destination has `subscribers`.
+    pub(crate) fn is_shared(&self, queue: &QueueId) -> bool {
+        queue
+            .split_forward_queue()
+            .is_some_and(|(ingestor, destination)| {
+                let state = self.facts.facts(&ingestor).unwrap_or_default();
+                let mut entries = state.entries();
+                entries.any(|it| {
+                    it.name == destination && it.host.as_deref() == Some(fan_out::RECEIVER_NAME)
+                })
+            })
+    }
+
     pub(crate) fn targets(&self) -> Vec<Queue> {
         let mut ids = Vec::new();
         for (ingestor, state) in self.facts.all() {

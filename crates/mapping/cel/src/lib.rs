@@ -239,6 +239,16 @@ impl Program {
     /// # Errors
     /// The text is no valid CEL expression, or names a variable that is not in `scope`. The error has the position.
     pub fn compile(text: &str, scope: Scope) -> Result<Self, SyntaxError> {
+        Self::compile_with(text, scope, Vec::new())
+    }
+
+    /// Compiles like [`Program::compile`], with further variables whose values [`Program::evaluate_with`] takes.
+    #[doc(hidden)]
+    pub fn compile_with(
+        text: &str,
+        scope: Scope,
+        names: Vec<Arc<str>>,
+    ) -> Result<Self, SyntaxError> {
         if text.len() > MAX_LENGTH {
             return Err(SyntaxError {
                 line: 1,
@@ -246,8 +256,8 @@ impl Program {
                 message: format!("longer than {MAX_LENGTH} bytes"),
             });
         }
-        let tree = parser::parse(text, scope, Vec::new())
-            .map_err(|error| with_line_and_column(text, error))?;
+        let tree =
+            parser::parse(text, scope, names).map_err(|error| with_line_and_column(text, error))?;
         if tree.memory_bytes() > MAX_PROGRAM_BYTES {
             let mib = MAX_PROGRAM_BYTES / (1_024 * 1_024);
             return Err(SyntaxError {
@@ -280,9 +290,20 @@ impl Program {
     /// # Errors
     /// An operation of the expression failed, or the budget is spent.
     pub fn evaluate(&self, inputs: &Inputs, budget: &mut Budget) -> Result<Value, Fault> {
+        self.evaluate_with(inputs, Vec::new(), budget)
+    }
+
+    /// Evaluates like [`Program::evaluate`], with the values of the variables that [`Program::compile_with`] has named.
+    #[doc(hidden)]
+    pub fn evaluate_with(
+        &self,
+        inputs: &Inputs,
+        values: Vec<Value>,
+        budget: &mut Budget,
+    ) -> Result<Value, Fault> {
         budget.begin();
         let memory = budget.remaining_memory();
-        let value = eval::evaluate(&self.tree, inputs, Vec::new(), budget)?;
+        let value = eval::evaluate(&self.tree, inputs, values, budget)?;
         if let Value::Bool(_) | Value::Int(_) | Value::Uint(_) | Value::Double(_) = value {
             budget.free_temporaries(memory);
         }

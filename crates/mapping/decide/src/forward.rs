@@ -2,6 +2,7 @@
 
 mod header_bytes;
 mod headers;
+mod shared;
 mod stored_policy;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,7 @@ pub use self::{
         has_looped, header, is_own, is_removed, is_resent, is_reserved, mark_resent, received_at,
         webhook_id,
     },
+    shared::{SharedEvent, SharingCondition, SharingFilter, TeamVariable},
     stored_policy::StoredPolicy,
 };
 use super::{
@@ -208,13 +210,24 @@ pub fn entry_reads_body(entry: &Forward) -> bool {
 /// Returns a copy of `event` for each queue whose `when` isn't false. A failed expression loses no event.
 #[must_use]
 pub fn copies(queues: &[CompiledQueue], event: &EventWith<impl Headers>) -> Copies {
+    let inputs =
+        |source: &str, used| request_inputs(event, source, used).map_err(|it| it.to_string());
+    copies_with(queues, event, inputs, OPERATIONS_PER_EVENT)
+}
+
+/// Makes the copies. `inputs` returns the used variables for an Ingestor's name.
+fn copies_with(
+    queues: &[CompiledQueue],
+    event: &EventWith<impl Headers>,
+    inputs: impl FnOnce(&str, Scope) -> Result<Inputs, String>,
+    operations: u64,
+) -> Copies {
     let mut copies = Copies::default();
     let Some(first) = queues.first() else {
         return copies;
     };
-    let inputs = request_inputs(event, &first.spec.ingestor.name, used_variables(queues));
-    let inputs: Result<Inputs, String> = inputs.map_err(|error| error.to_string());
-    let mut budget = Budget::new(OPERATIONS_PER_EVENT);
+    let inputs = inputs(&first.spec.ingestor.name, used_variables(queues));
+    let mut budget = Budget::new(operations);
     // A key may be an id with more digits than a double has. Only keys see those, or they would change a `when`.
     let mut key_literals = Literals::default();
     let mut keys = queues.iter().filter_map(|queue| queue.key.as_ref());
@@ -289,7 +302,10 @@ pub fn lower_case_advice(name: &str) -> Option<String> {
 
 /// Compiles an expression over a request, and refuses one that reads a header by a name that no event has.
 pub fn compile_strictly(text: &str) -> Result<Program, String> {
-    let program = Program::compile(text, Scope::REQUEST).map_err(|error| error.to_string())?;
+    refuse_upper_case(Program::compile(text, Scope::REQUEST).map_err(|error| error.to_string())?)
+}
+
+fn refuse_upper_case(program: Program) -> Result<Program, String> {
     let lookups = program.lookups();
     let advice = lookups
         .iter()

@@ -24,6 +24,26 @@ pub(crate) fn inputs_with_query(
     source: &str,
     used: Scope,
 ) -> Result<Inputs, BodyError> {
+    inputs_with_body(event, (query, source), used, || parse_body(event))
+}
+
+/// Returns the value of the variable `body`.
+pub(crate) fn parse_body(event: &EventWith<impl Headers>) -> Result<Value, BodyError> {
+    let content_type = event.headers.value("content-type").unwrap_or_default();
+    match body::parse(content_type, &event.body) {
+        // A heartbeat has no fields.
+        Err(_) if event.body.is_empty() => Ok(Value::map(Vec::new())),
+        parsed => parsed,
+    }
+}
+
+/// Returns the variables as [`inputs_with_query`] does. `body` is called only if that variable is used.
+pub(crate) fn inputs_with_body<E>(
+    event: &EventWith<impl Headers>,
+    (query, source): (&str, &str),
+    used: Scope,
+    body: impl FnOnce() -> Result<Value, E>,
+) -> Result<Inputs, E> {
     let mut inputs = Inputs::default();
     let mut set = |variable, make: &dyn Fn() -> Value| {
         if used.has(variable) {
@@ -44,13 +64,7 @@ pub(crate) fn inputs_with_query(
         Value::Timestamp(timestamp(event.accepted_at))
     });
     if used.has(Variable::Body) {
-        let content_type = event.headers.value("content-type").unwrap_or_default();
-        let body = match body::parse(content_type, &event.body) {
-            // A heartbeat has no fields.
-            Err(_) if event.body.is_empty() => Value::map(Vec::new()),
-            parsed => parsed?,
-        };
-        inputs.set(Variable::Body, body);
+        inputs.set(Variable::Body, body()?);
     }
     Ok(inputs)
 }

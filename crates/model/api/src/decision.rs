@@ -112,6 +112,9 @@ pub struct DecisionSpec {
     /// Version of the rules by which severities and times in events are read. 0: those of the first releases; 1: more words and formats. An event keeps the version under which it was accepted, so an upgrade doesn't change its outcome.
     #[serde(default, skip_serializing_if = "is_original_dialect")]
     pub dialect: u32,
+    /// True if the events come from `source.subscription`. The journal limits the room and the keys of subscribers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_subscriber: bool,
 }
 
 /// Tells serde to omit a `dialect` of 0, so that decision specs of earlier releases keep their digest. The dialect is
@@ -144,6 +147,7 @@ impl DecisionSpec {
             labels: spec.output.observation.labels.clone(),
             ttl_seconds_after_creation: spec.output.observation.ttl_seconds_after_creation,
             dialect: DIALECT,
+            is_subscriber: spec.source.subscription.is_some(),
         }
     }
 

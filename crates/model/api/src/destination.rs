@@ -3,6 +3,7 @@
 mod brokers;
 mod forward;
 mod reason;
+mod subscribers;
 
 pub use brokers::{
     BrokerCa, BrokerTls, Compression, Kafka, MAX_KAFKA_REQUEST_BYTES, Nats, Sasl, SaslMechanism,
@@ -10,6 +11,10 @@ pub use brokers::{
 };
 pub use forward::{Http, MAX_HEADER_VALUE, OAuth2, RateLimit, RequestHeader, RetryOn};
 pub use reason::DestinationReason;
+pub use subscribers::{
+    LabelOperator, LabelRequirement, MAX_LISTED_SUBSCRIBERS, NamespaceSelector,
+    SUBSCRIBERS_PER_NAMESPACE, Subscribers,
+};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResource;
@@ -50,7 +55,7 @@ const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
     shortname = "dest",
     category = "zen",
     derive = "PartialEq",
-    doc = "Sends the Observations of its namespace to a chat, to PagerDuty or to a webhook, or the events that Ingestors forward to a service, Kafka or NATS.",
+    doc = "Sends the Observations of its namespace to a chat, to PagerDuty or to a webhook, or the events that Ingestors forward to a service, Kafka, NATS or other teams.",
     validation = Rule::new(FENCE).message(FENCED).field_path(".status.owner"),
     printcolumn(
         name = "Ready",
@@ -93,12 +98,16 @@ const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [
     rule(
-        "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http), has(self.kafka), has(self.nats)].filter(x, x).size() == 1",
-        "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http, kafka, nats",
+        "[has(self.slack), has(self.teams), has(self.pagerDuty), has(self.webhook), has(self.http), has(self.kafka), has(self.nats), has(self.subscribers)].filter(x, x).size() == 1",
+        "exactly one receiver must be set: slack, teams, pagerDuty, webhook, http, kafka, nats, subscribers",
     ),
     rule(
         "!(has(self.http) || has(self.kafka) || has(self.nats)) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')",
         "when, allNamespaces and minSeverity choose Observations, and this receiver gets the events of Ingestors that name it: set when in their output.destinations",
+    ),
+    rule(
+        "!has(self.subscribers) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')",
+        "when, allNamespaces and minSeverity choose Observations, and subscribers get the events of Ingestors: use subscribers.when and subscribers.namespaceSelector",
     ),
 ]))]
 pub struct DestinationSpec {
@@ -123,6 +132,9 @@ pub struct DestinationSpec {
     /// A NATS subject that a `JetStream` stream stores. Like `http`, it gets the requests of the Ingestors that name this Destination.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nats: Option<Nats>,
+    /// Ingestors of other namespaces that name this Destination in `source.subscription`. Like `http`, they get the requests of the Ingestors that name it in `output.destinations`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subscribers: Option<Subscribers>,
     /// Lowest severity of the Observations that are sent.
     #[serde(default = "default_min_severity")]
     pub min_severity: Severity,
@@ -156,6 +168,7 @@ impl Default for DestinationSpec {
             http: None,
             kafka: None,
             nats: None,
+            subscribers: None,
             min_severity: default_min_severity(),
             when: None,
             every: default_interval(),
@@ -301,6 +314,14 @@ pub struct DestinationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = SAFE_INTEGER))]
     pub orphaned_backlog: Option<i64>,
+    /// The subscribers that are `Ready`, as `namespace/name`: at most the first 1,000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = MAX_LISTED_SUBSCRIBERS),
+        inner(length(max = MAX_OBSERVATION_NAME)),
+        extend("x-kubernetes-list-type" = "atomic")
+    )]
+    pub subscribers: Vec<String>,
     /// Observations that the receiver has refused. They are skipped, and not sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<Refusals>,

@@ -18,6 +18,7 @@ mod recipes;
 mod refused;
 mod register;
 mod reply;
+mod subscription;
 mod truncated;
 mod waiting;
 mod webhook;
@@ -57,6 +58,7 @@ pub use register::{
     RepositoryHook, hook_reasons, is_hook_secret, without_hook_token,
 };
 pub use reply::{FALLBACK_BYTES, Fallback, Reply, ReplyResult};
+pub use subscription::{Subscription, subscription_reasons};
 pub use truncated::{DETAILS_TRUNCATED, Truncated};
 pub use waiting::{Missing, Waiting, missing};
 pub use webhook::{Handshake, Idempotency, Method, RateLimit, ResponseSpec, Webhook};
@@ -88,6 +90,9 @@ const DESTINATION_COUNT: &str = "(has(self.spec.output) && has(self.spec.output.
 /// CEL that is true if the Ingestor keeps a history.
 const HAS_HISTORY: &str = "(has(self.spec.output) && has(self.spec.output.keepFor))";
 
+/// CEL that is true if the Ingestor's events are requests of a sender.
+const HAS_REQUESTS: &str = "(has(self.spec.source.webhook) || has(self.spec.source.subscription))";
+
 /// CEL that is true if senders are answered only after a Destination.
 const HAS_AFTER: &str = "(has(self.spec.source.webhook) && has(self.spec.source.webhook.response) && has(self.spec.source.webhook.response.after))";
 
@@ -117,7 +122,7 @@ fn output_count() -> String {
     validation = Rule::new("self.metadata.name.size() <= 63 && !self.metadata.name.contains('.')")
         .message("metadata.name must be a DNS label: at most 63 characters, no dots; it names the endpoint and the source"),
     validation = Rule::new("!has(self.spec.placement) || has(self.spec.source.webhook)")
-        .message("placement is for webhooks: events from inside a cluster are stored in its region")
+        .message("placement is for webhooks: events from inside a cluster are stored in its region, and a subscriber follows its publisher")
         .field_path(".spec.placement"),
     validation = Rule::new("!has(self.spec.silentAfter) || !has(self.spec.placement)")
         .message("silentAfter can't stand beside placement: another region may have the events")
@@ -125,10 +130,10 @@ fn output_count() -> String {
     validation = Rule::new(format!("{} > 0", output_count()))
         .message("events must go somewhere: set normalize for Observations, or output.destinations, or output.keepFor")
         .field_path(".spec.normalize"),
-    validation = Rule::new(format!("{DESTINATION_COUNT} == 0 || has(self.spec.source.webhook)"))
+    validation = Rule::new(format!("{DESTINATION_COUNT} == 0 || {HAS_REQUESTS}"))
         .message("only requests to a webhook are forwarded: make Observations with normalize, and send those")
         .field_path(".spec.output.destinations"),
-    validation = Rule::new(format!("!{HAS_HISTORY} || has(self.spec.source.webhook)"))
+    validation = Rule::new(format!("!{HAS_HISTORY} || {HAS_REQUESTS}"))
         .message("only requests to a webhook are kept in the history")
         .field_path(".spec.output.keepFor"),
     validation = Rule::new(format!("!has(self.spec.source.webhook) || self.spec.source.webhook.maxBodyBytes * {} <= 67108864", output_count()))
@@ -165,7 +170,7 @@ fn output_count() -> String {
     printcolumn(
         name = "Endpoint",
         type_ = "string",
-        description = "The URL to give to the sender.",
+        description = "The URL to give to the sender, or a subscriber's source.",
         json_path = ".status.endpoint"
     ),
     printcolumn(
@@ -294,8 +299,8 @@ const fn default_enabled() -> bool {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = [rule(
-    "[has(self.webhook), has(self.informer), has(self.logs)].filter(x, x).size() == 1",
-    "exactly one source must be set: webhook, informer, logs",
+    "[has(self.webhook), has(self.informer), has(self.logs), has(self.subscription)].filter(x, x).size() == 1",
+    "exactly one source must be set: webhook, informer, logs, subscription",
 )]))]
 pub struct Source {
     /// An HTTP endpoint, `/hooks/<namespace>/<path>`.
@@ -307,6 +312,9 @@ pub struct Source {
     /// Log lines of Pods in the Ingestor's namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub logs: Option<Logs>,
+    /// Events of another Ingestor's webhook, which its owner shares through a Destination with `subscribers`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subscription: Option<Subscription>,
 }
 
 /// State of the Ingestor, as Zen Fabric reports it.
@@ -317,7 +325,7 @@ pub struct IngestorStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = -1))]
     pub observed_generation: Option<i64>,
-    /// The URL to give to the sender.
+    /// The URL to give to the sender. For a subscriber, `subscription:NAMESPACE/DESTINATION`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = MAX_URL))]
     pub endpoint: Option<String>,

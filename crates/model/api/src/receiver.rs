@@ -4,7 +4,7 @@
 
 use crate::{
     DestinationSpec,
-    destination::{Chat, Http, Kafka, Nats, PagerDuty, Receiver},
+    destination::{Chat, Http, Kafka, Nats, PagerDuty, Receiver, Subscribers},
     ingestor::{Auth, HmacAuth, Method},
 };
 
@@ -32,6 +32,8 @@ pub enum ForwardSpec<'a> {
     Kafka(&'a Kafka),
     /// `spec.nats`.
     Nats(&'a Nats),
+    /// `spec.subscribers`.
+    Subscribers(&'a Subscribers),
 }
 
 impl DestinationSpec {
@@ -48,6 +50,7 @@ impl DestinationSpec {
             http,
             kafka,
             nats,
+            subscribers,
             min_severity: _,
             when: _,
             every: _,
@@ -62,6 +65,9 @@ impl DestinationSpec {
             () if let Some(http) = http => ReceiverSpec::Forward(ForwardSpec::Http(http)),
             () if let Some(kafka) = kafka => ReceiverSpec::Forward(ForwardSpec::Kafka(kafka)),
             () if let Some(nats) = nats => ReceiverSpec::Forward(ForwardSpec::Nats(nats)),
+            () if let Some(teams) = subscribers => {
+                ReceiverSpec::Forward(ForwardSpec::Subscribers(teams))
+            }
             () => return None,
         })
     }
@@ -121,6 +127,7 @@ impl ForwardSpec<'_> {
                 ("spec.nats.headers", !nats.headers.is_empty()),
                 ("spec.nats.handshakeFirst", nats.handshake_first),
             ],
+            Self::Subscribers(_) => &[],
         };
         let first = fields.iter().find(|(_, is_set)| *is_set);
         first.map(|(path, _)| *path)
@@ -128,7 +135,7 @@ impl ForwardSpec<'_> {
 }
 
 impl<'a> ReceiverSpec<'a> {
-    /// Returns the URL in the spec. `None`: a Secret has it, or the receiver is a broker.
+    /// Returns the URL in the spec. `None`: a Secret has it, or the receiver has none.
     #[must_use]
     pub fn url(self) -> Option<&'a str> {
         match self {
@@ -137,7 +144,9 @@ impl<'a> ReceiverSpec<'a> {
             Self::Forward(ForwardSpec::Http(http)) => Some(&http.url),
             Self::Slack(_)
             | Self::Teams(_)
-            | Self::Forward(ForwardSpec::Kafka(_) | ForwardSpec::Nats(_)) => None,
+            | Self::Forward(
+                ForwardSpec::Kafka(_) | ForwardSpec::Nats(_) | ForwardSpec::Subscribers(_),
+            ) => None,
         }
     }
 
@@ -150,7 +159,9 @@ impl<'a> ReceiverSpec<'a> {
             Self::Slack(_)
             | Self::Teams(_)
             | Self::PagerDuty(_)
-            | Self::Forward(ForwardSpec::Kafka(_) | ForwardSpec::Nats(_)) => None,
+            | Self::Forward(
+                ForwardSpec::Kafka(_) | ForwardSpec::Nats(_) | ForwardSpec::Subscribers(_),
+            ) => None,
         }
     }
 

@@ -566,6 +566,12 @@ pub struct Facts {
     /// Set by every gateway that knows reply and expireAfter.
     #[prost(bool, tag = "28")]
     pub can_reply: bool,
+    /// Reason of a subscriber's condition Ready. Absent for other Ingestors, and if the gateway is too old for it.
+    #[prost(string, optional, tag = "29")]
+    pub subscription_reason: ::core::option::Option<::prost::alloc::string::String>,
+    /// Why a subscriber is degraded.
+    #[prost(message, optional, tag = "30")]
+    pub subscription_problem: ::core::option::Option<ForwardProblem>,
 }
 /// The events of an Ingestor for one Destination: queued = sent + dead_lettered + damaged + dropped + backlog.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -167,6 +167,12 @@ impl Lanes {
         unreleased.map(|it| it.mark).chain(of_replays).min()
     }
 
+    /// Promises that no event from before this time will be added. It must have been read before it was found that all
+    /// events are read.
+    pub fn raise_floor(&mut self, at: Millis) {
+        self.floor = self.floor.max(at);
+    }
+
     /// Returns the marks for the owner. `now` must have been read before it was found that all events are read.
     pub fn marks(&mut self, now: Millis, are_all_read: bool) -> Marks {
         if self.floor.since(now) >= CLOCK_SET_BACK {

@@ -48,10 +48,11 @@ use self::{
     broker::BrokerPool, http::HttpClient, metrics::Metrics, pacing::Pacing, supervisor::Supervisor,
 };
 pub use self::{
-    objects::{DestinationProbe, ObjectCache, ObjectName},
+    objects::{DestinationProbe, NamespaceProbe, ObjectCache, ObjectName},
     pools::Pools,
     replies::{PendingReply, WaitingSenders},
 };
+use api::decision::QueueSpec;
 use base::{
     DestinationUid, IngestorUid, LogId, QueueId, condition::Condition, tasks::Tasks, time::Clock,
 };
@@ -81,6 +82,8 @@ pub struct EntryPolicy {
     /// True if senders wait for the queue's events, by `response.after`.
     pub is_awaited: bool,
     pub order: EntryOrder,
+    /// Why the entry can't name a Destination with `subscribers`.
+    pub sharing_fault: Option<&'static str>,
 }
 
 /// Says whether a queue's entry has `ordered`.
@@ -134,15 +137,13 @@ fn policy_of(
         return policy;
     }
     // If its specs differ, the one that promises more counts.
-    let stored: Vec<_> = queues
-        .specs(queue)
-        .iter()
-        .map(|it| StoredPolicy::in_spec(it))
-        .collect();
+    let stored = queues.specs(queue);
+    let stored: Vec<_> = stored.iter().map(|it| StoredPolicy::in_spec(it)).collect();
     let drops_oldest = !stored.is_empty() && stored.iter().all(|it| it.drops_oldest);
     EntryPolicy {
         dropping_entries: drops_oldest.then_some(NonZeroUsize::MIN),
         is_awaited: false,
+        sharing_fault: None,
         order: if stored.iter().any(|it| it.ordered) {
             EntryOrder::Ordered
         } else {
@@ -181,6 +182,8 @@ pub struct Forwarder {
     /// Address of the gateway's listener for the sink of drills. `None`: it has none.
     pub drill_sink: Option<SocketAddr>,
     pub pools: Pools,
+    /// Gives the fan-out the queues whose Destination has `subscribers`.
+    pub fan_out: Arc<fan_out::Board>,
     /// No request begins while this is false: another gateway may have adopted the journal.
     pub has_lease: Condition,
 }
@@ -205,6 +208,25 @@ struct Shared {
 impl Forwarder {
     fn policy_of(&self, queue: &QueueId) -> EntryPolicy {
         policy_of(queue, &*self.ingestors, &*self.queues)
+    }
+
+    /// Returns why a queue's events must not reach subscribers. Without its entry, the journal's spec decides.
+    fn sharing_fault(&self, queue: &QueueId) -> Option<&'static str> {
+        if self.ingestors.entry_state(queue) == EntryState::Present {
+            return self.ingestors.entry_policy(queue).sharing_fault;
+        }
+        let spec = self
+            .queues
+            .spec(queue)
+            .and_then(|it| serde_json::from_str::<QueueSpec>(&it).ok());
+        let (owner, journal) = (queue.split_forward_queue(), self.queues.fan_out());
+        let is_subscribers = owner
+            .zip(journal)
+            .is_some_and(|((uid, _), it)| it.is_subscriber(&uid));
+        let is_plain = spec.is_some_and(|it| it.forward.when.is_none() && it.forward.key.is_none());
+        (is_subscribers || !is_plain).then_some(
+            "had `when` or `key`, or was a subscriber's, when it was removed: discard its events",
+        )
     }
 
     /// Starts to send, until the gateway's tasks are stopped. Returns the part that cores call.

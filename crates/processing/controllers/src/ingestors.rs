@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use self::index::IngestorIndex;
-use api::{Ingestor, paths::Owner};
+use api::{Ingestor, condition::ConditionType, destination::MAX_LISTED_SUBSCRIBERS, paths::Owner};
 use base::{Bucket, IngestorUid};
 use journal::changes::{ChangeSet, Cursor};
 
@@ -87,7 +87,35 @@ impl Ingestors {
     /// Returns the Ingestors that name a Destination in their spec or in their status.
     pub(crate) fn of_destination(&self, namespace: &str, name: &str) -> Vec<Arc<Ingestor>> {
         let index = &self.cache.read().index;
-        index.of_destination(namespace, name).cloned().collect()
+        let related = index.of_destination(namespace, name);
+        related
+            .filter(|it| it.metadata.namespace.as_deref() == Some(namespace))
+            .cloned()
+            .collect()
+    }
+
+    /// Returns `namespace/name` of the first subscribers of a Destination that are ready.
+    pub(crate) fn ready_subscribers(&self, namespace: &str, name: &str) -> Vec<String> {
+        let describe = |ingestor: &Arc<Ingestor>| {
+            let (source, meta) = (
+                ingestor.spec.source.subscription.as_ref()?,
+                &ingestor.metadata,
+            );
+            let mut conditions = ingestor.status.as_ref()?.conditions.iter();
+            let ready = conditions.find(|it| it.type_ == ConditionType::Ready.as_str())?;
+            let is_current = ready.observed_generation == meta.generation;
+            let is_own = source.namespace == namespace && source.destination == name;
+            let title = format!("{}/{}", meta.namespace.as_ref()?, meta.name.as_ref()?);
+            (is_own && is_current && ready.status == "True").then_some(title)
+        };
+        let index = &self.cache.read().index;
+        let mut names: Vec<_> = index
+            .of_destination(namespace, name)
+            .filter_map(describe)
+            .collect();
+        names.sort();
+        names.truncate(MAX_LISTED_SUBSCRIBERS);
+        names
     }
 
     /// Returns the Ingestors that belong to some buckets, bucket by bucket.

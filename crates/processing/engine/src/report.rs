@@ -41,9 +41,9 @@ use super::{
     metrics::set_gauge,
     shared::Shared,
     status::{
-        StatusChange, StatusInputs, change, compute_fleet_status, eviction_shown_for,
-        gap_shown_for, keep_stored_silence, merge_current_facts, silence_recheck_after,
-        truncation_shown_for,
+        StatusChange, StatusInputs, await_all_journals, change, compute_fleet_status,
+        eviction_shown_for, gap_shown_for, keep_stored_silence, merge_current_facts,
+        silence_recheck_after, truncation_shown_for,
     },
     verdict::{Verdict, verdict},
 };
@@ -339,7 +339,16 @@ impl StatusReporter {
     ) -> (IngestorStatus, Option<Instant>) {
         let journals = self.view.journals();
         let facts = journals.filter_map(|it| Some((it.current_facts(uid)?, it.outage(now))));
-        let gateway_report = merge_current_facts(facts);
+        let mut gateway_report = merge_current_facts(facts);
+        if let Some(report) = &mut gateway_report {
+            await_all_journals(
+                report,
+                self.view
+                    .journals()
+                    .filter(|it| it.outage(now).is_none())
+                    .map(|it| it.current_facts(uid)),
+            );
+        }
         let wall_time = self.shared.clock.now();
         let (tally, by_journal) = self.count_events(uid, ingestor, now, wall_time);
         let write_state = self.shared.write_states.find(uid);

@@ -1,5 +1,6 @@
 //! Computes an Ingestor's status from the facts that the owning core and the gateways know. It does no I/O.
 
+mod auth;
 mod forward;
 mod history;
 mod journal_usage;
@@ -11,6 +12,7 @@ pub(crate) mod registration;
 mod rollout;
 mod silence;
 mod source;
+mod subscription;
 mod truncated;
 pub mod waiting;
 
@@ -25,6 +27,7 @@ pub(super) use self::{
     refused::new_refusals_note,
     silence::{is_silent, keep_stored_silence, silence_notification, silence_recheck_after},
     source::gap_shown_for,
+    subscription::await_all_journals,
     truncated::truncation_shown_for,
 };
 use api::{
@@ -41,7 +44,7 @@ use controllers::{
 };
 use journal::{
     Tally,
-    facts::{IngestorState, Refusal, SecretState, Unused},
+    facts::{IngestorState, Refusal, SecretState},
 };
 use ops::kube::accounts::CoreAccount;
 use pacing::account::Truncations;
@@ -117,10 +120,11 @@ pub(crate) fn compute_fleet_status(
         .map(|report| report.refused_requests.as_slice());
     let refused_before = stored_status.map(|status| status.refused_requests.as_slice());
     let last_event_time = last_event_time(&inputs.tally, stored_status);
-    let degraded = missing::degraded_condition(waiting, journals)
+    let degraded = subscription::degraded_condition(inputs)
+        .or_else(|| missing::degraded_condition(waiting, journals))
         .unwrap_or_else(|| degraded_condition(inputs));
     let silent = silence::silent_condition(inputs, last_event_time.as_deref());
-    let unauthenticated = unauthenticated_condition(inputs);
+    let unauthenticated = auth::unauthenticated_condition(inputs);
     let states = [
         (ConditionType::Accepted, Some(accepted_condition(inputs))),
         (ConditionType::Ready, Some(ready_condition(inputs))),
@@ -141,7 +145,7 @@ pub(crate) fn compute_fleet_status(
     };
     let mut conditions: Vec<Condition> = states.into_iter().filter_map(to_condition).collect();
     show_problem_in_ready(&mut conditions);
-    let progress = rollout::of_ingestor(inputs);
+    let progress = rollout::of_ingestor(inputs, &conditions);
     let unfinished = kstatus::condition(&conditions, progress, old_conditions, inputs.now);
     conditions.extend(unfinished);
     conditions.extend(old_conditions.iter().filter(|it| is_foreign(it)).cloned());
@@ -263,6 +267,9 @@ fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if inputs.ingestor.spec.source.in_cluster().is_some() {
         return source::accepted_condition(inputs);
     }
+    if let Some(outdated) = subscription::outdated_gateway_condition(inputs) {
+        return outdated;
+    }
     if let Some(path_owner) = inputs.conflict {
         let message = format!(
             "the older Ingestor {} has the same path: choose another spec.source.webhook.path",
@@ -330,8 +337,11 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if let Some(closed) = history::no_output_condition(inputs) {
         return closed;
     }
+    if let Some(source) = &inputs.ingestor.spec.source.subscription {
+        return subscription::ready_condition(inputs, source, report);
+    }
     if report.serving {
-        return condition_true(Reason::AsExpected, serving_message(report));
+        return condition_true(Reason::AsExpected, auth::serving_message(report));
     }
     let reason = match &report.secret {
         SecretState::Missing { .. } => Reason::SecretMissing,
@@ -348,22 +358,6 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     condition_false(reason, report.secret.to_string())
 }
 
-/// Builds the `Ready` message of a working endpoint. Appends warnings: a broken entry of `auth`, notes on which values
-/// of a Secret serve as keys (`report.keys`), and the number of unusable values in each Secret.
-fn serving_message(report: &IngestorState) -> String {
-    let broken_entry = (report.secret != SecretState::Usable)
-        .then(|| format!("an entry of `auth` accepts nobody: {}", report.secret));
-    let unused = report.unused.iter().map(|Unused { secret, values: count }| {
-        format!(
-            "{count} of the values of secret {secret} can't be used: at most 16 values count, and each needs 8 bytes, must suit the scheme, and can't be a placeholder of a sample"
-        )
-    });
-    let mut parts = vec!["the endpoint is serving".to_owned()];
-    parts.extend(broken_entry);
-    parts.extend(report.keys.iter().cloned().chain(unused));
-    parts.join("; ")
-}
-
 /// Computes the condition `Degraded` from the first cause that applies: writes back off after failures, the journal
 /// quota is full or half full, a pause, a problem of the history or the source, or a recent dead letter, truncation or expression
 /// error.
@@ -376,9 +370,11 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if let Some(backoff_message) = inputs.held {
         return condition_true(Reason::WritesHeld, backoff_message);
     }
-    let behind = forward::behind_condition(inputs);
+    let behind =
+        forward::behind_condition(inputs).or_else(|| subscription::publisher_condition(inputs));
     if inputs.facts.is_some_and(|report| report.share_full) {
-        let message = "the backlog has used up its share of the journal; senders get 429";
+        let consequence = journal_usage::consequence_of_full_share(inputs);
+        let message = format!("the backlog has used up its share of the journal; {consequence}");
         let cause = behind.map_or_else(String::new, |behind| format!("; {}", behind.message));
         return condition_true(Reason::BacklogFull, format!("{message}{cause}"));
     }
@@ -420,19 +416,6 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         return condition_true(Reason::ExpressionErrors, error);
     }
     full_history.unwrap_or_else(|| condition_false(Reason::AsExpected, "events are processed"))
-}
-
-/// Returns the condition `Unauthenticated` if anybody can send events: without a signature, or with a public token.
-fn unauthenticated_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
-    if paths::accepts_unsigned(inputs.ingestor) {
-        let message = "auth has an entry `none`: anybody can send events";
-        return Some(condition_true(Reason::AuthNone, message));
-    }
-    let issuer = paths::unrestricted_issuer(inputs.ingestor)?;
-    let message = format!(
-        "anybody can get a token of {issuer} for this audience: require claims that only your sender has"
-    );
-    Some(condition_true(Reason::AnyonesToken, message))
 }
 
 /// Replaces, adds or removes a condition. It keeps its place, since another order would count as a change.

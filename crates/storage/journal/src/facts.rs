@@ -149,6 +149,8 @@ pub struct ForwardState {
     pub reply: Option<ReplyMode>,
     /// True if the entry has `ordered`. Only for the gateway.
     pub is_ordered: bool,
+    /// Why the entry can't name a Destination with `subscribers`. Only for the gateway.
+    pub sharing_fault: Option<&'static str>,
     /// Number of copies that were stored: `sent + dead_lettered + damaged + dropped + backlog`.
     pub queued: u64,
     pub sent: u64,
@@ -216,6 +218,17 @@ pub struct PlacementReport {
     pub failing_over: Option<ForwardProblem>,
 }
 
+/// What a journal's fan-out says of a subscriber.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SubscriptionReport {
+    /// Reason of the condition `Ready`: `AsExpected`, `Pending` or `NotShared`. `None`: the Ingestor is no subscriber,
+    /// or the gateway runs a release that knows none.
+    pub reason: Option<String>,
+    /// Why the subscriber is `Degraded`.
+    pub problem: Option<ForwardProblem>,
+}
+
 /// State of one Ingestor at a gateway, which a core writes into the Ingestor's status.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[expect(
@@ -264,6 +277,7 @@ pub struct IngestorState {
     pub registration: Option<HookReport>,
     pub journal_usage: JournalUsage,
     pub placement: PlacementReport,
+    pub subscription: SubscriptionReport,
     /// True if the UID is a Destination's. `destinations` then has the queues that deleted Ingestors left for it.
     pub is_of_destination: bool,
 }

@@ -7,7 +7,7 @@ use std::{fmt, num::NonZeroUsize, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
 
-use crate::{LetterSummary, SubscriptionError, Tally};
+use crate::{LetterSummary, SubscriptionError, Tally, fan_out::FanOutLog};
 use base::{
     Event, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId, locks::FairGuard,
     packed,
@@ -134,6 +134,12 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
         let why = "this journal can't give events away";
         async { Err(SubscriptionError::Disk(why.to_owned())) }.boxed()
+    }
+
+    /// Returns the part of the journal that takes events for subscribers. `None`: it has none.
+    #[doc(hidden)]
+    fn fan_out(&self) -> Option<Arc<dyn FanOutLog>> {
+        None
     }
 
     /// Returns whether somebody waits for the outcome of this copy, as a sender does with `response.after`.

@@ -27,6 +27,7 @@ pub mod changes;
 mod compat;
 mod ends;
 pub mod facts;
+pub mod fan_out;
 pub mod forward;
 mod letter;
 pub mod outgoing;

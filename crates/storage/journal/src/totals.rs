@@ -6,6 +6,7 @@ use crate::{
     Tally,
     facts::{
         ForwardProblem, ForwardState, HistoryState, IngestorState, RefusedRequests, SecretState,
+        SubscriptionReport,
     },
 };
 
@@ -67,6 +68,7 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         let placement = &mut merged.placement;
         keep_worse_condition(&mut placement.regions_agree, other.placement.regions_agree);
         keep_worse_condition(&mut placement.failing_over, other.placement.failing_over);
+        merge_subscriptions(&mut merged.subscription, other.subscription);
         merged.single |= other.single;
         merged.lacks_forwarding |= other.lacks_forwarding;
         merged.lacks_shaping |= other.lacks_shaping;
@@ -102,6 +104,19 @@ fn keep_worse_condition(kept: &mut Option<ForwardProblem>, other: Option<Forward
     };
     let both = kept.take().into_iter().chain(other);
     *kept = both.max_by_key(|it| (rank(it), it.message.clone()));
+}
+
+/// A subscriber is ready only if every journal says so. Of two problems, lost events matter more.
+fn merge_subscriptions(kept: &mut SubscriptionReport, other: SubscriptionReport) {
+    let rank = |reason: &String| match &**reason {
+        "AsExpected" => 0,
+        "Pending" => 1,
+        _ => 2,
+    };
+    let reasons = kept.reason.take().zip(other.reason);
+    kept.reason = reasons.map(|(one, other)| std::cmp::max_by_key(one, other, rank));
+    let problems = kept.problem.take().into_iter().chain(other.problem);
+    kept.problem = problems.min_by_key(|it| (it.reason != "EventsDropped", it.message.clone()));
 }
 
 /// Merges the histories of two gateways: all events are there only from the later beginning on. The worse problem

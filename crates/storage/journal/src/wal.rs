@@ -25,6 +25,7 @@ mod committer;
 mod compaction;
 mod engine;
 mod entry;
+mod fan_out;
 mod format;
 pub mod history;
 mod index;

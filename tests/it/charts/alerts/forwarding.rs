@@ -95,6 +95,12 @@ const INCIDENTS: &[Incident] = &[
         alerts: &["ForwardingSlow shop/billing 11-20"],
     },
     Incident {
+        name: "a subscriber falls behind in minute 5, and catches up in minute 15",
+        end: 20,
+        series: &[r#"subscriber_behind_seconds{BILLING,subscriber="hr/hook"} _x5 30+60x9 stale"#],
+        alerts: &["SubscriberBehind shop/billing 8-14"],
+    },
+    Incident {
         name: "a slow service is blocked now and then",
         end: 20,
         series: &[

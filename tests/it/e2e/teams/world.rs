@@ -201,7 +201,7 @@ impl World {
         stdout_of(command.args(line.split(' ')).current_dir(root()))
     }
 
-    fn apply(&self, manifest: &str) {
+    pub(super) fn apply(&self, manifest: &str) {
         let file = self.dir.path().join("manifest.yaml");
         fs::write(&file, manifest).unwrap();
         self.kubectl(&format!("apply --server-side -f {}", file.display()));

@@ -149,7 +149,7 @@ fn lint_endpoint_and_mapping(ingestor: &Ingestor) -> Vec<Complaint> {
             endpoint.misconfigured().collect(),
             mapping_lints::find(ingestor, Some(&endpoint)),
         ),
-        Err(_) if ingestor.spec.source.in_cluster().is_some() => {
+        Err(_) if ingestor.spec.source.webhook.is_none() => {
             (Vec::new(), mapping_lints::find(ingestor, None))
         }
         Err(refusal) => (vec![refusal], Vec::new()),

@@ -8,7 +8,7 @@ import { number, shortTime, sum } from './format.js';
 import { drawProblems, drawState, stateOfEntry, stateOfIngestor } from './problems.js';
 import { WITH_FAILURES } from './search.js';
 import { readAll, readObjects } from './server.js';
-import { drawStart } from './start.js';
+import { drawStart, subscribedTo } from './start.js';
 
 /**
  * @import { Axis } from './chart.js'
@@ -205,11 +205,13 @@ const drawFlow = (ingestor, merged) => {
   const leftOver = attempts.filter(row => row.waiting || row.deadLetters).map(row => row.name);
   const targets = new Set([...ingestor.destinations, ...(ingestor.hasMapping ? ['observations'] : []), ...leftOver]);
   const title = make('h3', {}, make('a', { href: link('events', { ingestor: name }) }, name));
-  const url = status.endpoint;
+  const shared = subscribedTo(ingestor);
+  const url = shared ? undefined : status.endpoint;
   const source = styled(
     'div',
     'source',
     styled('div', 'row', title, drawState(stateOfIngestor(ingestor))),
+    shared && styled('div', 'row soft', styled('span', 'cut', `Subscribes to ${shared}`)),
     url && styled('div', 'row soft', styled('span', 'cut', url), copyButton(url, `the URL of ${name}`)),
     remark(
       make(

@@ -58,12 +58,20 @@ const drawTestEvent = ({ scheme, destinations }, url) => {
   );
 };
 
+/**
+ * Returns the Destination that a subscriber takes its events from, as `namespace/name`.
+ * @param {Ingestor} ingestor
+ */
+export const subscribedTo = ({ status }) => status.endpoint?.match(/^subscription:(.+)/)?.[1];
+
 /** @param {Ingestor} ingestor */
 const drawSteps = ingestor => {
-  const url = ingestor.status.endpoint;
+  const shared = subscribedTo(ingestor);
+  const url = shared ? undefined : ingestor.status.endpoint;
   const purpose = remark('With it you can find events, see their delivery attempts, and resend them.');
   return [
     !ingestor.keepFor && step('Turn on the history', purpose, keepForCommand(ingestor.name)),
+    shared && step('Wait for the shared webhook', remark('Its owner chooses the events in ', code(shared), '.')),
     url && !NEED_MORE_THAN_A_SECRET.includes(ingestor.scheme ?? '') && drawTestEvent(ingestor, url),
     url &&
       step('Give the sender this URL', remark('Enter it in the sender’s webhook settings.'), snippet(url, 'the URL')),
@@ -88,6 +96,6 @@ export const drawStart = ingestors => {
     'card start',
     header,
     make('ol', {}, ...(ingestor ? drawSteps(ingestor) : drawSample())),
-    ingestor?.scheme && styled('p', 'foot', 'To get the events on your laptop too: ', code(listen)),
+    ingestor?.status.endpoint && styled('p', 'foot', 'To get the events on your laptop too: ', code(listen)),
   );
 };

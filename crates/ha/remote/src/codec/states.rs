@@ -6,7 +6,7 @@ use journal::{
     ItemTally, Tally,
     facts::{
         ForwardProblem, ForwardState, HistoryState, HookReport, IngestorState, JournalUsage,
-        PlacementReport, Refusal, RefusedRequests, SecretState, Unused,
+        PlacementReport, Refusal, RefusedRequests, SecretState, SubscriptionReport, Unused,
     },
 };
 
@@ -102,7 +102,11 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
     let mut placement = PlacementReport::default();
     placement.regions_agree = state.regions_agree.map(parse_problem);
     placement.failing_over = state.failing_over.map(parse_problem);
+    let mut subscription = SubscriptionReport::default();
+    subscription.reason = state.subscription_reason;
+    subscription.problem = state.subscription_problem.map(parse_problem);
     Ok(IngestorState {
+        subscription,
         journal_usage,
         placement,
         is_of_destination: state.is_of_destination,
@@ -158,6 +162,7 @@ fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
         is_removed: false,
         drops_oldest: false,
         is_ordered: false,
+        sharing_fault: None,
         is_awaited: false,
         reply: None,
         queued: queue.queued,
@@ -269,6 +274,8 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
         can_reply: !state.lacks_replies,
         regions_agree: state.placement.regions_agree.clone().map(encode_problem),
         failing_over: state.placement.failing_over.clone().map(encode_problem),
+        subscription_reason: state.subscription.reason.clone(),
+        subscription_problem: state.subscription.problem.clone().map(encode_problem),
         handshakes: state.handshakes,
         history: state.history.clone().map(|history| pb::History {
             since: history.since.map(|at| at.0),

@@ -131,6 +131,7 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
         journal_usage.dead_letters = 4;
         journal_usage.last_evicted_at = generation.map(Millis);
         IngestorState {
+            subscription: Default::default(),
             journal_usage,
             is_of_destination: !serving,
             generation,
@@ -184,6 +185,7 @@ fn forward_states(is_filled: bool) -> Vec<journal::facts::ForwardState> {
         message: "why".into(),
     };
     let state = journal::facts::ForwardState {
+        sharing_fault: None,
         name: "billing".into(),
         queued: 10,
         sent: 4,

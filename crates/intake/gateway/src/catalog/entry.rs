@@ -1,6 +1,7 @@
 //! Keeps one Ingestor of the gateway's catalog with its decision specs, and computes the route to its endpoint.
 
 mod manifest;
+mod subscriber;
 
 use std::sync::{
     Arc,
@@ -59,7 +60,7 @@ pub(super) struct Entry {
     active_source: (Arc<str>, Vec<Filter>),
     pending_source: (Arc<str>, Vec<Filter>),
     spec_refusal: Option<Refusal>,
-    queue_specs: QueueSpecs,
+    pub(super) queue_specs: QueueSpecs,
     /// The entries of `output.destinations`, without counts.
     forward_entries: Vec<ForwardState>,
     /// True while `active_spec` is the one from the journal, and still lacks the Ingestor's forward queues.
@@ -185,7 +186,9 @@ impl Entry {
         namespace_uid: &str,
     ) -> Option<(IngestorUid, Arc<str>)> {
         let is_writing = self.pending_spec.is_some() || self.queue_specs.is_writing();
-        if is_writing || (self.endpoint.is_err() && !self.has_cluster_source()) {
+        let needs_endpoint =
+            !self.has_cluster_source() && self.ingestor.spec.source.subscription.is_none();
+        if is_writing || (self.endpoint.is_err() && needs_endpoint) {
             return None;
         }
         let forward_queues = match self.queue_specs.next_step(&self.ingestor, namespace_uid) {
@@ -289,6 +292,9 @@ impl Entry {
         let previous_route = previous_route
             .filter(|route| may_keep_route && matches!(route.state, State::Open { .. }));
         match (&self.endpoint, &self.rate_limiter) {
+            _ if self.ingestor.spec.source.subscription.is_some() => {
+                self.describe_subscriber(&mut status)
+            }
             _ if self.has_cluster_source() => {
                 status.generation = self.checked_generation;
                 status.serving = self.ingestor.spec.enabled && self.active_spec.is_some();
@@ -343,6 +349,22 @@ impl Entry {
         hook::job(&self.ingestor, self.reported_status.as_ref()?, key_objects)
     }
 
+    /// Returns the spec for new events.
+    fn usable_spec(&self) -> Option<Spec> {
+        // A spec without any output remains if `normalize` doesn't compile in the edit that removes the last Destination.
+        let has_outputs = |spec: &Spec| {
+            let has_none = spec.only_forwards && spec.forward_queues.is_empty();
+            !has_none && !self.lacks_queues
+        };
+        self.active_spec.clone().filter(has_outputs)
+    }
+
+    fn is_spec_coming(&self) -> bool {
+        let wants_output = !self.ingestor.spec.normalize.is_none()
+            || !self.queue_specs.entries(&self.ingestor).is_empty();
+        self.pending_spec.is_some() || (self.spec_refusal.is_none() && wants_output)
+    }
+
     /// Builds the endpoint's state: open with a verifier for each usable `auth` entry, or closed for now (`NotInSync`)
     /// or until its keys or spec are fixed (`Closed`). Also returns whether all referenced Secrets, `ConfigMap`s and
     /// URLs have been read. Problems with keys are added to `status`.
@@ -394,17 +416,8 @@ impl Entry {
         if verifiers.is_empty() {
             return closed(Kind::NotInSync);
         }
-        let wants_output = !self.ingestor.spec.normalize.is_none()
-            || !self.queue_specs.entries(&self.ingestor).is_empty();
-        let is_spec_coming =
-            self.pending_spec.is_some() || (self.spec_refusal.is_none() && wants_output);
-        // A spec without any output remains if `normalize` doesn't compile in the edit that removes the last Destination.
-        let has_outputs = |spec: &Spec| {
-            let has_none = spec.only_forwards && spec.forward_queues.is_empty();
-            !has_none && !self.lacks_queues
-        };
-        let spec = match self.active_spec.clone().filter(has_outputs) {
-            None if is_spec_coming => return closed(Kind::NotInSync),
+        let spec = match self.usable_spec() {
+            None if self.is_spec_coming() => return closed(Kind::NotInSync),
             None => return closed(Kind::Closed),
             Some(spec) => spec,
         };

@@ -6,6 +6,7 @@ use api::{
     Ingestor,
     condition::Reason,
     decision::{Identity, QueueEntry},
+    destination::Subscribers,
     ingestor::{FORWARD_MESSAGE, Forward, history_reasons},
 };
 use base::{HISTORY_QUEUE, IngestorUid};
@@ -31,6 +32,8 @@ pub(super) struct QueueSpecs {
     pub(super) refusal: Option<Refusal>,
     /// The names of those entries.
     pub(super) broken: Vec<String>,
+    /// For a subscriber, the regions that all its publishers allow. `None`: it has no publisher.
+    pub(super) publishers_regions: Option<Vec<String>>,
 }
 
 pub(super) enum QueueStep {
@@ -97,7 +100,16 @@ impl QueueSpecs {
             let (queue, error) = form_in_force(identity, entry, stored);
             broken.extend(error.as_ref().map(|_| entry.name.clone()));
             errors.extend(error.map(|error| format!("output.destinations[{index}].{error}")));
-            let policy = StoredPolicy::of(entry, ingestor.spec.placement.as_ref());
+            let mut policy = StoredPolicy::of(entry, ingestor.spec.placement.as_ref());
+            if ingestor.spec.source.subscription.is_some() {
+                // A prune of the publisher must not keep `recover` from moving the teams' events.
+                let last = || stored.map(|it| StoredPolicy::in_spec(&it.text).regions);
+                policy.regions = self
+                    .publishers_regions
+                    .clone()
+                    .or_else(last)
+                    .unwrap_or_default();
+            }
             match queue.and_then(|it| it.with_policy(policy).ok()) {
                 Some(queue) if Some(&queue) == stored => queues.push(queue),
                 Some(queue) => {
@@ -145,6 +157,7 @@ pub(super) fn forward_entries(
         ForwardState {
             name: entry.name.clone(),
             is_ordered: entry.ordered,
+            sharing_fault: Subscribers::fault_of_entry(&ingestor.spec, entry),
             drops_oldest: entry.drops_oldest(),
             is_awaited,
             reply: reply.filter(|_| is_awaited),

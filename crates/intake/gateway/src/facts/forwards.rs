@@ -90,6 +90,10 @@ impl StatusTable {
         self.state.read().forwards.unseen.clone()
     }
 
+    pub(crate) fn has_unseen(&self, matches: impl Fn(&IngestorUid) -> bool) -> bool {
+        self.state.read().forwards.unseen.keys().any(matches)
+    }
+
     pub(crate) fn mark_seen(&self, is_seen: impl Fn(&IngestorUid) -> bool) {
         let unseen = &mut self.state.write().forwards.unseen;
         unseen.retain(|uid, _| !is_seen(uid));
@@ -179,6 +183,7 @@ impl IngestorTable for StatusTable {
             Some(EntryPolicy {
                 dropping_entries: NonZeroUsize::new(dropping).filter(|_| entry.drops_oldest),
                 is_awaited: entry.is_awaited,
+                sharing_fault: entry.sharing_fault,
                 order: if entry.is_ordered {
                     EntryOrder::Ordered
                 } else {

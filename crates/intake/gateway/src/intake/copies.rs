@@ -20,6 +20,16 @@ const LARGE_BODY: usize = 64 * 1_024;
 type Storing = BoxFuture<'static, Result<Appended, AppendError>>;
 
 impl OpenJournal {
+    pub(super) fn report_failed_expressions(&self, errors: Vec<(QueueId, String)>) {
+        for (queue, message) in errors {
+            let problem = ForwardProblem {
+                reason: Reason::ExpressionErrors.to_string(),
+                message: clip(&message, FORWARD_MESSAGE),
+            };
+            self.statuses.record_forward_problem(&queue, problem);
+        }
+    }
+
     /// Returns the write of an event and its copies, the queues that get one, in the order of their positions, and
     /// the copy for which the sender waits.
     pub(super) async fn store_with_copies(
@@ -39,13 +49,7 @@ impl OpenJournal {
         let mut copies = run_blocking_if(is_slow, || forward::copies(queues, &event));
         drop(lock);
         history::annotate_packed(&mut copies.events, request_id);
-        for (queue, message) in copies.errors {
-            let problem = ForwardProblem {
-                reason: Reason::ExpressionErrors.to_string(),
-                message: clip(&message, FORWARD_MESSAGE),
-            };
-            self.statuses.record_forward_problem(&queue, problem);
-        }
+        self.report_failed_expressions(copies.errors);
         let after = route.endpoint.after.as_ref();
         let awaited =
             after.and_then(|(name, _)| AwaitedCopy::mark(&mut copies.events, &event, name));

@@ -263,7 +263,7 @@ impl OpenJournal {
     }
 
     /// Shows a stored event to its Ingestor's listeners, under the id that it has in the history, if it is there.
-    fn tap(&self, event: Event, mut id: RecordId, forward_queues: &[QueueId]) {
+    pub(super) fn tap(&self, event: Event, mut id: RecordId, forward_queues: &[QueueId]) {
         let last_queue = forward_queues.last();
         if last_queue.is_some_and(|queue| queue.history_owner().is_some()) {
             // The history's copy lies directly in front of the event's record.

@@ -73,9 +73,10 @@ impl Taker for ForwardedEventSink {
         let with_digests = |ingestor: String| {
             let (namespace, name) = ingestor.split_once('/')?;
             let route = routes.find_by_ingestor(namespace, name)?;
+            let manifest = self.intake.manifests.get(&route.ingestor)?;
             Some((
                 ingestor,
-                self.intake.manifests.get(&route.ingestor)?.digests,
+                self.intake.manifests.digests_for_regions(&manifest),
             ))
         };
         routes
@@ -150,7 +151,7 @@ impl Intake {
         let output = self
             .manifests
             .get(&route.ingestor)
-            .map(|it| it.digests.output);
+            .map(|it| self.manifests.digests_for_regions(&it).output);
         let mut placing = Placing::new(plan, event, output);
         let mut admission = Admission::Up;
         if let Some(state) = self
@@ -227,7 +228,10 @@ impl Intake {
         let _write = self.begin_ring_write();
         let route = self.route_for_forwarded(&event)?;
         let manifest = self.manifests.get(&route.ingestor).ok_or(CLOSED)?;
-        let (route, output) = (&manifest.route, manifest.digests.output);
+        let (route, output) = (
+            &manifest.route,
+            self.manifests.digests_for_regions(&manifest).output,
+        );
         let spec = open_spec(route).or(Err(CLOSED))?;
         if terms.home_output.is_some_and(|home| home != output) {
             return Err("its outputs differ from those of the event's home".to_owned());

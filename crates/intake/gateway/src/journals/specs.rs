@@ -81,6 +81,13 @@ impl SpecRecorder {
         self.wait_until(outcome).await
     }
 
+    /// Returns what [`SpecRecorder::wait_for`] would return at once.
+    pub(crate) fn recorded(&self, uid: &IngestorUid) -> Option<Spec> {
+        let records = self.0.borrow();
+        let (_, spec) = records.recorded.get(uid)?;
+        (!records.pending.contains_key(uid)).then(|| spec.clone())
+    }
+
     pub(super) async fn wait_for_all(&self) {
         let is_done = |it: &Records| (it.is_complete && it.pending.is_empty()).then_some(());
         self.wait_until(is_done).await;

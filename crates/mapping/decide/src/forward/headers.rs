@@ -23,11 +23,11 @@ pub const QUERY_HEADER: &str = "zen-query";
 pub const METHOD_HEADER: &str = "zen-method";
 
 /// Header with the name of the run of `zen-fabric history resend` that has made the copy.
-const RESEND_HEADER: &str = "zen-resend";
+pub(super) const RESEND_HEADER: &str = "zen-resend";
 
 const EVENT_ID_HEADER: &str = "zen-event-id";
 
-const RECEIVED_AT_HEADER: &str = "zen-received-at";
+pub(super) const RECEIVED_AT_HEADER: &str = "zen-received-at";
 
 /// Names of the headers that we add to every copy.
 #[doc(hidden)]
@@ -179,7 +179,7 @@ pub fn received_at(copy: &EventWith<impl Headers>) -> Millis {
     stated.map_or(copy.accepted_at, |it| Millis(it.as_millisecond()))
 }
 
-fn hops(event: &EventWith<impl Headers>) -> u32 {
+pub(super) fn hops(event: &EventWith<impl Headers>) -> u32 {
     let hops = header(event, HOPS_HEADER).and_then(|hops| hops.parse().ok());
     hops.unwrap_or_default()
 }

@@ -29,15 +29,31 @@ pub struct StoredPolicy {
 impl StoredPolicy {
     #[must_use]
     pub fn of(entry: &Forward, placement: Option<&Placement>) -> Self {
-        let regions = match placement.filter(|it| it.copies == 1) {
-            None => Vec::new(),
-            Some(placement) if placement.regions.is_empty() => vec![ALL_REGIONS.to_owned()],
-            Some(placement) => placement.regions.clone(),
-        };
+        let regions = Self::regions_of(placement);
         Self {
             ordered: entry.ordered,
             drops_oldest: entry.drops_oldest(),
             regions,
+        }
+    }
+
+    /// Returns the value of [`StoredPolicy::regions`] for an Ingestor with this `placement`.
+    #[must_use]
+    pub fn regions_of(placement: Option<&Placement>) -> Vec<String> {
+        match placement.filter(|it| it.copies == 1) {
+            None => Vec::new(),
+            Some(placement) if placement.regions.is_empty() => vec![ALL_REGIONS.to_owned()],
+            Some(placement) => placement.regions.clone(),
+        }
+    }
+
+    /// Returns the regions that both lists allow.
+    #[must_use]
+    pub fn common_regions(one: Vec<String>, other: Vec<String>) -> Vec<String> {
+        match () {
+            () if one == [ALL_REGIONS] => other,
+            () if other == [ALL_REGIONS] => one,
+            () => one.into_iter().filter(|it| other.contains(it)).collect(),
         }
     }
 

@@ -90,6 +90,8 @@ with_names! {
         GatewayMissing,
         /// A dead letter: the event was older than `expireAfter` when its turn came.
         Expired,
+        /// Events wait for a subscriber that has no room for them. Other teams get theirs.
+        SubscriberBehind,
     }
 }
 

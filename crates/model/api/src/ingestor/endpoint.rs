@@ -38,7 +38,7 @@ impl Endpoint {
     /// Returns the state of an Ingestor's webhook endpoint; `None` if the Ingestor has no endpoint or is disabled.
     #[must_use]
     pub fn of(ingestor: &Ingestor) -> Option<Self> {
-        if !ingestor.spec.enabled || ingestor.spec.source.in_cluster().is_some() {
+        if !ingestor.spec.enabled || ingestor.spec.source.webhook.is_none() {
             return None;
         }
         let status = ingestor.status.as_ref();

@@ -54,7 +54,7 @@ pub mod forward_reasons {
     ),
 ]))]
 pub struct Forward {
-    /// Name of a Destination in the Ingestor's namespace that has `http`, `kafka` or `nats`.
+    /// Name of a Destination in the Ingestor's namespace that has `http`, `kafka`, `nats` or `subscribers`.
     #[schemars(
         length(min = 1, max = SUBDOMAIN),
         regex(pattern = DNS_SUBDOMAIN),
@@ -179,6 +179,7 @@ impl ForwardStatus {
             DestinationReason::ExpressionErrors,
             DestinationReason::GatewayMissing,
             DestinationReason::RateLimited,
+            DestinationReason::SubscriberBehind,
             DestinationReason::WaitingForTurn,
             DestinationReason::ReceiverFails,
             DestinationReason::Unreachable,

@@ -32,9 +32,9 @@ const CONTENT_TYPE: usize = 255;
 /// Pattern of a media type without parameters, in lower case, so that comparing texts compares types.
 const MEDIA_TYPE: &str = "^[a-z0-9][-a-z0-9!#$&^_.+]*/[a-z0-9][-a-z0-9!#$&^_.+]*$";
 /// Maximum number of entries in `eventTypeFrom`, each of which may cost a pass over the start of the body.
-const TYPE_SOURCES: usize = 4;
+pub(super) const TYPE_SOURCES: usize = 4;
 /// Pattern of a header's name, or of a JSON pointer.
-const TYPE_SOURCE: &str = "^([-_A-Za-z0-9]+|(/([^/~{}]|~[01])+)+)$";
+pub(super) const TYPE_SOURCE: &str = "^([-_A-Za-z0-9]+|(/([^/~{}]|~[01])+)+)$";
 
 /// An HTTP endpoint that receives events from a sender.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]

@@ -24,6 +24,7 @@ pub(super) struct QueueLink {
     pub(super) id: QueueId,
     /// The spec when the queue was opened. Its names never change.
     pub(super) spec: QueueSpec,
+    pub(super) destination: fan_out::Name,
     /// When the first journal of this process opened the queue.
     pub(super) opened_at: Arc<Instant>,
     pub(super) wakeup: Notify,
@@ -48,6 +49,7 @@ impl QueueLink {
     ) -> Self {
         Self {
             id,
+            destination: fan_out::Name::new(&spec.ingestor.namespace, &spec.forward.destination),
             spec,
             opened_at,
             wakeup: Notify::new(),

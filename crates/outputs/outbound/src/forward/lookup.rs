@@ -22,6 +22,7 @@ use api::{
     destination::DestinationReason,
     receiver::{ForwardSpec, ReceiverSpec},
 };
+use fan_out::Rules;
 use ops::kube::call;
 
 /// The result of reading a queue's objects.
@@ -30,6 +31,8 @@ pub(super) struct Lookup {
     /// `None`: there is no Destination, or it isn't of the queue's team.
     pub(super) destination_uid: Option<String>,
     pub(super) destination_generation: Option<i64>,
+    /// Set if the Destination has `subscribers`, also while it is suspended.
+    pub(super) sharing: Option<Arc<Rules>>,
     pub(super) used: UsedObjects,
     pub(super) versions: Vec<String>,
 }
@@ -38,6 +41,7 @@ pub(super) struct Lookup {
 enum UncheckedReceiver {
     Http(Box<HttpReceiver>),
     Broker(Arc<BrokerReceiver>),
+    Subscribers,
 }
 
 /// Reads a queue's objects. `current` is the receiver that it has, and keeps while the API server doesn't answer.
@@ -55,9 +59,19 @@ pub(super) async fn look_up(
         .as_ref()
         .ok()
         .and_then(|it| it.metadata.generation);
-    let unchecked = async { read_receiver(shared, &mut objects, &*destination?).await }.await;
+    let subscribers = destination
+        .as_ref()
+        .ok()
+        .and_then(|it| it.spec.subscribers.clone());
+    let sharing = subscribers.map(|it| Arc::new(Rules::new(it)));
+    let unchecked = async {
+        let receiver = read_receiver(shared, &mut objects, &*destination?).await?;
+        check_sharing(shared, link, sharing.as_deref()).map(|()| receiver)
+    };
+    let unchecked = unchecked.await;
     let namespace = read_namespace(shared, &mut objects, link).await;
     let destination_uid = destination_uid.filter(|_| namespace.is_ok());
+    let sharing = sharing.filter(|_| namespace.is_ok());
     let receiver = async { open(shared, namespace?, unchecked?, current.as_ref()).await }.await;
     if let (Err(NoReceiver { cause, .. }), Some(Receiver::Http(current))) = (&receiver, current)
         && *cause == NoReceiverCause::ApiServerFails
@@ -69,6 +83,7 @@ pub(super) async fn look_up(
         destination_uid,
         destination_generation,
         receiver,
+        sharing,
         used: objects.used,
         versions: objects.versions,
     }
@@ -82,7 +97,7 @@ async fn read_receiver(
     let (name, spec) = (destination.name_any(), &destination.spec);
     let Some(ReceiverSpec::Forward(receiver)) = spec.receiver() else {
         let message = format!(
-            "the Destination {name} gets Observations, and no forwarded events: name one with spec.http, spec.kafka or spec.nats"
+            "the Destination {name} gets Observations, and no forwarded events: name one with spec.http, spec.kafka, spec.nats or spec.subscribers"
         );
         return Err(problem(DestinationReason::DestinationMissing, &message).into());
     };
@@ -104,7 +119,28 @@ async fn read_receiver(
             let reader = SettingsReader::new(shared, objects, destination);
             reader.nats(nats).await.map(UncheckedReceiver::Broker)
         }
+        ForwardSpec::Subscribers(_) => Ok(UncheckedReceiver::Subscribers),
     }
+}
+
+fn check_sharing(
+    shared: &Shared,
+    link: &QueueLink,
+    rules: Option<&Rules>,
+) -> Result<(), NoReceiver> {
+    let Some(rules) = rules else { return Ok(()) };
+    if let Some(why) = rules.fault() {
+        let message = format!("spec.subscribers.when: {why}");
+        return Err(problem(DestinationReason::InvalidExpression, &message).into());
+    }
+    if let Some(why) = shared.gateway.sharing_fault(&link.id) {
+        let message = format!(
+            "the Destination has subscribers, and its entry in the Ingestor {} {why}",
+            link.spec.ingestor.name
+        );
+        return Err(problem(DestinationReason::InvalidConfiguration, &message).into());
+    }
+    Ok(())
 }
 
 async fn open(
@@ -126,6 +162,7 @@ async fn open(
             broker.check().await?;
             Ok(Receiver::Broker(broker))
         }
+        UncheckedReceiver::Subscribers => Ok(Receiver::Subscribers),
     }
 }
 

@@ -24,7 +24,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 pub(super) use self::destinations::watch_destinations;
-pub use self::probe::DestinationProbe;
+pub use self::probe::{DestinationProbe, NamespaceProbe};
 use crate::target::RELOAD_EVERY;
 use api::Destination;
 use base::{QueueId, time::Clock};

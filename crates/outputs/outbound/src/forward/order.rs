@@ -13,14 +13,14 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 
 use super::{EntryOrder, EntryState, Forwarder, IngestorTable, link::QueueLink, policy_of};
-use api::decision::QueueSpec;
+use api::decision::{Identity, QueueSpec};
 use base::{
     IngestorUid, LogId, Millis, QueueId,
     pace::{Bounds, Marks},
     time::Clock,
 };
 use delivery::lanes::{Lanes, merged, wait_for};
-use journal::forward::ForwardQueues;
+use journal::{fan_out::FanOutLog, forward::ForwardQueues};
 
 /// Time by which a core may know a new Ingestor before this gateway has its queue.
 const MAX_WATCH_LAG: Duration = Duration::from_secs(30);
@@ -47,6 +47,8 @@ pub(super) struct Orders {
     log: LogId,
     queues: Arc<dyn ForwardQueues>,
     ingestors: Arc<dyn IngestorTable>,
+    board: Arc<fan_out::Board>,
+    fan_out_log: Option<Arc<dyn FanOutLog>>,
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
 }
@@ -55,6 +57,8 @@ pub(super) struct Orders {
 #[derive(Default)]
 struct State {
     order_by_queue: HashMap<QueueId, OrderId>,
+    /// The Ingestor of the queue that has last joined each order.
+    ingestor_by_order: HashMap<OrderId, Identity>,
     queues_by_order: HashMap<OrderId, BTreeMap<QueueId, Weak<SharedLanes>>>,
     /// When a core has first and last asked for each queue that the gateway doesn't have.
     unknown_queues: HashMap<QueueId, (Instant, Instant)>,
@@ -64,6 +68,8 @@ impl State {
     fn insert(&mut self, link: &QueueLink, lanes: Weak<SharedLanes>) {
         let order = order_id(&link.spec);
         self.order_by_queue.insert(link.id.clone(), order.clone());
+        self.ingestor_by_order
+            .insert(order.clone(), link.spec.ingestor.clone());
         let queues = self.queues_by_order.entry(order).or_default();
         queues.insert(link.id.clone(), lanes);
     }
@@ -75,6 +81,8 @@ impl Orders {
             log: gateway.log,
             queues: Arc::clone(&gateway.queues),
             ingestors: Arc::clone(&gateway.ingestors),
+            board: Arc::clone(&gateway.fan_out),
+            fan_out_log: gateway.queues.fan_out(),
             clock: Arc::clone(&gateway.clock),
             state: Mutex::default(),
         }
@@ -95,12 +103,13 @@ impl Orders {
     }
 
     pub(super) fn retain_queues(&self, exists: impl Fn(&QueueId) -> bool) {
-        let (now, mut state) = (self.clock.instant(), self.state.lock());
+        let (now, state) = (self.clock.instant(), &mut *self.state.lock());
         state.order_by_queue.retain(|queue, _| exists(queue));
         state.queues_by_order.retain(|_, queues| {
             queues.retain(|queue, _| exists(queue));
             !queues.is_empty()
         });
+        (state.ingestor_by_order).retain(|order, _| state.queues_by_order.contains_key(order));
         state
             .unknown_queues
             .retain(|_, (_, last)| now < *last + MAX_WATCH_LAG);
@@ -120,8 +129,13 @@ impl Orders {
     pub(super) fn marks(&self, asked: &QueueId, bounds: Option<Bounds>) -> Option<Marks> {
         // An event that the journal lacks after this moment was acknowledged after it.
         let now = self.clock.now();
+        // A subscriber's events that still wait at their publisher are earlier than that.
+        let complete_until = self
+            .fan_out_limit(asked)
+            .map_or(now, |limit| limit.min(now));
         let members = self.lanes_in_order_of(asked)?;
-        let marks: Vec<_> = members.iter().map(|it| self.marks_of(it, now)).collect();
+        let marks_of = |it: &Arc<SharedLanes>| self.marks_of(it, now, complete_until);
+        let marks: Vec<_> = members.iter().map(marks_of).collect();
         let bounds = std::iter::repeat_n(bounds, members.len()).flatten();
         for (index, (member, mut bounds)) in members.iter().zip(bounds).enumerate() {
             // Only the bounds for an Ingestor's own queue regard the gateways that its status lists.
@@ -146,15 +160,26 @@ impl Orders {
             }
         }
         let marks = marks.into_iter().reduce(merged);
-        Some(marks.unwrap_or_else(|| Lanes::default().marks(now, true)))
+        Some(marks.unwrap_or_else(|| Lanes::default().marks(complete_until, true)))
     }
 
-    fn marks_of(&self, member: &SharedLanes, now: Millis) -> Marks {
+    fn fan_out_limit(&self, asked: &QueueId) -> Option<Millis> {
+        let state = self.state.lock();
+        let order = state.order_by_queue.get(asked).unwrap_or(asked);
+        let ingestor = state.ingestor_by_order.get(order)?;
+        self.board
+            .order_limit(self.fan_out_log.as_deref()?, ingestor)
+    }
+
+    fn marks_of(&self, member: &SharedLanes, now: Millis, complete_until: Millis) -> Marks {
         let mut lanes = member.lanes.lock();
         let unread = self
             .queues
             .oldest_after(&member.link.id, lanes.read_up_to());
-        lanes.marks(now, unread.is_none())
+        if unread.is_none() {
+            lanes.raise_floor(complete_until);
+        }
+        lanes.marks(now, false)
     }
 
     fn lanes_in_order_of(&self, asked: &QueueId) -> Option<Vec<Arc<SharedLanes>>> {

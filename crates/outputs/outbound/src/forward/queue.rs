@@ -10,6 +10,7 @@ mod report;
 mod requests;
 mod results;
 mod route;
+mod sharing;
 mod steps;
 
 use std::{
@@ -28,6 +29,7 @@ use self::{
     dead_letters::RefusedLetter,
     ordered::Ordered,
     route::{Route, RouteCache},
+    sharing::Sharing,
     steps::{Queue, Step},
 };
 use super::{EntryOrder, Shared, link::QueueLink, receiver::Receiver};
@@ -72,6 +74,7 @@ struct QueueTask {
     /// The dead letters of events that must not be sent again: their request is under way, or the journal has no room.
     unrepeatable: BTreeMap<Position, ForwardProblem>,
     routes: RouteCache,
+    sharing: Sharing,
     steps: FuturesUnordered<BoxFuture<'static, Step>>,
     is_looking_up: bool,
     /// True while events wait for the gateway's budget or for the disk.
@@ -132,6 +135,7 @@ fn new_task(queue: &Arc<Queue>) -> QueueTask {
         interruptions: BTreeMap::new(),
         unrepeatable: BTreeMap::new(),
         routes: RouteCache::default(),
+        sharing: Sharing::default(),
         steps: FuturesUnordered::new(),
         is_looking_up: false,
         is_reading: false,
@@ -153,6 +157,8 @@ impl Drop for QueueTask {
     fn drop(&mut self) {
         let total = &self.queue.shared.gateway.pools.failing_events;
         total.fetch_sub(self.counted_failing, Ordering::Relaxed);
+        let (board, link) = (&self.queue.shared.gateway.fan_out, &self.queue.link);
+        board.remove_feed(&link.destination, &link.id);
     }
 }
 
@@ -192,6 +198,9 @@ impl QueueTask {
             if let Some(ordered) = self.ordered.as_mut().filter(|_| now >= self.blocked_until) {
                 self.steps
                     .extend(ordered.next_sorting().map(FutureExt::boxed));
+            }
+            if self.sharing.is_on() {
+                self.queue.shared.gateway.fan_out.wake(&link.destination);
             }
             self.retry_if_letter_has_room(now);
             self.start_attempts(now);
@@ -387,7 +396,7 @@ impl QueueTask {
         if self.is_looking_up {
             return None;
         }
-        let is_idle = self.active_at.is_none() && self.queue.is_empty();
+        let is_idle = self.active_at.is_none() && self.queue.is_empty() && !self.sharing.is_on();
         let reload_at = self.routes.reload_at(is_idle);
         let has_changed = self.queue.link.must_look_up.swap(false, Ordering::Relaxed);
         if now < reload_at && !has_changed {

@@ -5,10 +5,12 @@ use std::{sync::Arc, time::Duration};
 use super::{
     broker::{self, BrokerReceiver},
     budget::{message_cost, request_cost},
+    health::problem,
     http::HttpReceiver,
     limiter::Limiter,
     send_result::SendResult,
 };
+use api::destination::DestinationReason;
 use base::{Millis, Origin, PackedEvent, time::Clock};
 use decide::forward::received_at;
 use delivery::{
@@ -21,6 +23,8 @@ use ops::delivery_span::DeliverySpan;
 pub(super) enum Receiver {
     Http(Arc<HttpReceiver>),
     Broker(Arc<BrokerReceiver>),
+    /// The fan-out takes the events, so the queue makes no attempts.
+    Subscribers,
 }
 
 /// What an attempt for an Ingestor with `reply` tells the service, and gets from it.
@@ -62,6 +66,7 @@ impl Receiver {
             Self::Http(http) => http.limits(),
             // A broker's refusal of one event doesn't pass with time.
             Self::Broker(_) => (broker::MAX_UNDER_WAY, Duration::ZERO),
+            Self::Subscribers => (0, Duration::MAX),
         }
     }
 
@@ -72,13 +77,14 @@ impl Receiver {
             Self::Broker(broker) => {
                 message_cost(event_bytes.saturating_add(broker.max_growth_bytes()))
             }
+            Self::Subscribers => request_cost(event_bytes),
         }
     }
 
     pub(super) fn limiter(&self) -> Option<&Arc<Limiter>> {
         match self {
             Self::Http(http) => http.limiter.as_ref(),
-            Self::Broker(_) => None,
+            Self::Broker(_) | Self::Subscribers => None,
         }
     }
 
@@ -86,6 +92,7 @@ impl Receiver {
         match self {
             Self::Http(http) => http.host(),
             Self::Broker(broker) => broker.host(),
+            Self::Subscribers => fan_out::RECEIVER_NAME.to_owned(),
         }
     }
 
@@ -108,6 +115,11 @@ impl Receiver {
         match self {
             Self::Http(http) => Box::pin(http.send(copy, now, notes, reply)).await,
             Self::Broker(broker) => Box::pin(broker.send(copy, now, notes.warning)).await,
+            // Only an attempt that began before the Destination was changed comes here.
+            Self::Subscribers => SendResult::Held(problem(
+                DestinationReason::Pending,
+                "the Destination has just been changed",
+            )),
         }
     }
 }

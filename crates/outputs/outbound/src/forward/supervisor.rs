@@ -41,6 +41,7 @@ struct SupervisedQueue {
     removed: u64,
     /// When the queue was last seen empty. A replayed event was accepted long before it was queued.
     empty_at: Millis,
+    sharing_fault: Option<&'static str>,
 }
 
 pub(super) struct Supervisor {
@@ -131,6 +132,7 @@ impl Supervisor {
             task: None,
             removed: 0,
             empty_at: Millis::default(),
+            sharing_fault: None,
         })
     }
 
@@ -269,7 +271,19 @@ impl SupervisedQueue {
         if std::mem::replace(&mut *link.policy.lock(), policy) != policy {
             link.wakeup.notify_one();
         }
-        let health = link.health.lock().clone();
+        let mut health = link.health.lock().clone();
+        if health.host.as_deref() == Some(fan_out::RECEIVER_NAME) {
+            let board = &shared.gateway.fan_out;
+            health.tried_up_to = board.offered_up_to(&link.destination, &link.id);
+            let behind = board
+                .problem(&link.destination)
+                .filter(|_| tally.backlog > 0);
+            health.failure = health.failure.or(behind);
+            let fault = shared.gateway.sharing_fault(&link.id);
+            if std::mem::replace(&mut self.sharing_fault, fault) != fault {
+                link.request(&link.must_look_up);
+            }
+        }
         if tally.backlog == 0 {
             self.empty_at = now;
         }

@@ -65,7 +65,7 @@ pub(super) async fn run(
                 has_backlog(&name[1], &ingestors, &orphans),
             );
             let outdated = outdated_gateway_condition(&context, &uid, &destination, &ingestors);
-            let status = compute_status(
+            let mut status = compute_status(
                 &destination,
                 &ingestors,
                 &orphans,
@@ -73,6 +73,7 @@ pub(super) async fn run(
                 &mut sent,
                 context.clock.now(),
             );
+            status.subscribers = context.ingestors.ready_subscribers(&name[0], &name[1]);
             let behind_since = status
                 .source
                 .as_ref()

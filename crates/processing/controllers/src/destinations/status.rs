@@ -149,6 +149,7 @@ impl SendingState {
         let old = stored.map_or(&[][..], |status| &status.conditions);
         let generation = destination.metadata.generation;
         DestinationStatus {
+            subscribers: Vec::new(),
             orphaned_backlog: None,
             observed_generation: generation,
             to: self.host.clone(),

@@ -33,7 +33,7 @@ fn name_of(ingestor: &Ingestor) -> Name {
     (metadata.namespace.clone(), metadata.name.clone())
 }
 
-/// Returns the Destinations that an Ingestor names in its spec or in its status.
+/// Returns the Destinations that an Ingestor names in its spec or in its status, and the one to which it subscribes.
 fn destinations_of(ingestor: &Ingestor) -> BTreeSet<Name> {
     let in_spec = ingestor.spec.output.destinations.iter().map(|it| &it.name);
     let in_status = ingestor
@@ -41,9 +41,10 @@ fn destinations_of(ingestor: &Ingestor) -> BTreeSet<Name> {
         .iter()
         .flat_map(|status| &status.destinations);
     let names = in_spec.chain(in_status.map(|it| &it.name));
-    names
-        .map(|name| (ingestor.metadata.namespace.clone(), Some(name.clone())))
-        .collect()
+    let own = names.map(|name| (ingestor.metadata.namespace.clone(), Some(name.clone())));
+    let source = ingestor.spec.source.subscription.iter();
+    let subscribed = source.map(|it| (Some(it.namespace.clone()), Some(it.destination.clone())));
+    own.chain(subscribed).collect()
 }
 
 impl IngestorIndex {

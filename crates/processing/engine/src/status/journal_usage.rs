@@ -49,6 +49,14 @@ pub(super) fn eviction_condition(inputs: &StatusInputs<'_>) -> Option<ConditionS
     Some(ConditionState::new(true, DEAD_LETTERS_EVICTED, message))
 }
 
+pub(super) const fn consequence_of_full_share(inputs: &StatusInputs<'_>) -> &'static str {
+    if inputs.ingestor.spec.source.subscription.is_some() {
+        "further events wait at the publisher"
+    } else {
+        "senders get 429"
+    }
+}
+
 /// Returns `Degraded=True` if waiting events take half of the share, with the queue that has most of them.
 pub(super) fn half_full_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let facts = inputs
@@ -59,8 +67,9 @@ pub(super) fn half_full_condition(inputs: &StatusInputs<'_>) -> Option<Condition
         Some(queue) => format!("the Destination {}: see status.destinations", queue.name),
         None => "a core to process them".to_owned(),
     };
+    let consequence = consequence_of_full_share(inputs);
     let message = format!(
-        "waiting events take half of the Ingestor's share of a gateway's journal, and when it is full, senders get 429. Most wait for {most}"
+        "waiting events take half of the Ingestor's share of a gateway's journal, and when it is full, {consequence}. Most wait for {most}"
     );
     Some(ConditionState::new(true, BACKLOG_GROWING, message))
 }

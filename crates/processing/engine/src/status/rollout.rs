@@ -1,7 +1,9 @@
 //! Decides whether gateways have loaded an Ingestor and the Destinations that it names. It does no I/O.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
 use super::StatusInputs;
-use api::destination::DestinationReason;
+use api::{condition::ConditionType, destination::DestinationReason};
 use controllers::{conditions::ConditionState, kstatus::Rollout};
 use journal::facts::ForwardState;
 
@@ -17,7 +19,7 @@ const SETUP_FAULTS: [DestinationReason; 8] = [
     DestinationReason::SecretUnusable,
 ];
 
-pub(super) fn of_ingestor(inputs: &StatusInputs<'_>) -> Rollout {
+pub(super) fn of_ingestor(inputs: &StatusInputs<'_>, conditions: &[Condition]) -> Rollout {
     let (spec, generation) = (&inputs.ingestor.spec, inputs.ingestor.metadata.generation);
     // Gateways report no generation for a disabled Ingestor.
     if !spec.enabled {
@@ -26,6 +28,13 @@ pub(super) fn of_ingestor(inputs: &StatusInputs<'_>) -> Rollout {
     let Some(report) = inputs.facts.filter(|it| it.generation == generation) else {
         return Rollout::Unconfirmed;
     };
+    // A subscriber that gets nothing must not pass a rollout's gate.
+    let unready = conditions
+        .iter()
+        .find(|it| it.type_ == ConditionType::Ready.as_str() && it.status != "True");
+    if let Some(ready) = unready.filter(|_| spec.source.subscription.is_some()) {
+        return Rollout::Waiting(ConditionState::new(true, &ready.reason, &*ready.message));
+    }
     let is_named = |queue: &&ForwardState| {
         spec.output
             .destinations

@@ -52,7 +52,7 @@ pub(super) struct Engine {
     pub(super) crc_seed: CrcSeed,
     pub(super) salt: u64,
     pub(super) sharing: Sharing,
-    /// Held while the file with the notes on dead letters is written.
+    /// Held while a file beside the segments is written.
     pub(super) notes_file: Mutex<()>,
     state: Mutex<State>,
     writer: Mutex<WriterState>,

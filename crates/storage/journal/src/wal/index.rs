@@ -26,6 +26,7 @@ mod moves;
 pub(super) mod queue;
 mod recovery;
 mod specs;
+mod subscribers;
 mod table;
 mod tally;
 mod tenants;
@@ -51,6 +52,7 @@ pub(super) struct Ingestor {
     /// The spec that was in force last. It is kept beyond a deletion, to name the owner of dead letters.
     pub(super) last_spec: Option<SpecDigest>,
     pub(super) is_deleted: bool,
+    is_subscriber: bool,
     pub(super) letter_entries: u32,
     /// For a forward queue, the Ingestor whose events it has. `None`: this is an Ingestor.
     pub(super) owner: Option<u32>,
@@ -128,6 +130,7 @@ pub(super) struct Index {
     spec_ids: FastMap<SpecDigest, u32>,
     pub(super) keys: IdempotencyKeys,
     pub(super) tenants: Tenants,
+    pub(super) subscribers_by_namespace: FastMap<Arc<str>, Vec<u32>>,
     pub(super) dead_letters: BTreeMap<u64, DeadLetters>,
     dead_letters_by_age: BTreeSet<(Millis, u64)>,
     letter_room: LetterRoom,
@@ -157,6 +160,7 @@ impl Index {
             spec_ids: FastMap::default(),
             keys: IdempotencyKeys::new(options.keys, options.keys_per_ingestor),
             tenants: Tenants::default(),
+            subscribers_by_namespace: FastMap::default(),
             dead_letters: BTreeMap::new(),
             dead_letters_by_age: BTreeSet::new(),
             letter_room: LetterRoom::default(),
@@ -199,6 +203,7 @@ impl Index {
             current_spec: None,
             last_spec: None,
             is_deleted: false,
+            is_subscriber: false,
             letter_entries: 0,
             owner,
             forward_queues: Vec::new(),
@@ -429,6 +434,7 @@ impl Index {
 
     /// Drops the oldest idempotency keys over the Ingestor's or the journal's limit. In recovery, sort the keys first.
     pub(super) fn evict_excess_keys(&mut self, ingestor_id: u32) {
+        self.drop_old_subscriber_keys(ingestor_id);
         while let Some(evicted) = self.keys.pop_excess(ingestor_id, &self.tenants) {
             self.release_key_space(&evicted);
         }
@@ -448,6 +454,7 @@ impl Index {
                 self.release_key_space(&expired);
             }
         }
+        self.forget_former_subscribers();
         self.evict_excess_letters(now);
         self.forget_old_letter_notes(now);
         self.drop_unused_specs(now);

@@ -13,7 +13,6 @@ use super::{
 use base::{IngestorUid, LogId};
 
 const NAME: &str = "removed-dead-letters.json";
-const NAME_WHILE_WRITTEN: &str = "removed-dead-letters.json.new";
 const FORMAT: u32 = 1;
 
 #[derive(Serialize, Deserialize)]
@@ -36,13 +35,21 @@ pub(super) fn load(disk: &dyn Disk, log: LogId) -> LetterNotes {
     }
 }
 
-fn read(disk: &dyn Disk) -> io::Result<Option<NotesFile>> {
-    if !disk.list()?.iter().any(|name| name == NAME) {
+/// Returns the content of a small file beside the segments. `None`: there is no such file.
+pub(super) fn read_file(disk: &dyn Disk, name: &str) -> io::Result<Option<Vec<u8>>> {
+    if !disk.list()?.iter().any(|it| it == name) {
         return Ok(None);
     }
-    let file = disk.open(NAME)?;
-    let mut json = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
-    file.read_at(0, &mut json)?;
+    let file = disk.open(name)?;
+    let mut content = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
+    file.read_at(0, &mut content)?;
+    Ok(Some(content))
+}
+
+fn read(disk: &dyn Disk) -> io::Result<Option<NotesFile>> {
+    let Some(json) = read_file(disk, NAME)? else {
+        return Ok(None);
+    };
     let notes: NotesFile = serde_json::from_slice(&json)?;
     if notes.format != FORMAT {
         let why = format!(
@@ -54,13 +61,15 @@ fn read(disk: &dyn Disk) -> io::Result<Option<NotesFile>> {
     Ok(Some(notes))
 }
 
-fn write(disk: &dyn Disk, notes: &NotesFile) -> io::Result<()> {
+/// Replaces a small file durably, so that a crash leaves the old content or the new one.
+pub(super) fn replace_file(disk: &dyn Disk, name: &str, content: &[u8]) -> io::Result<()> {
+    let draft = format!("{name}.new");
     // A crash may have left it. If it can't be removed, `create` says so.
-    disk.remove(NAME_WHILE_WRITTEN).ok();
-    let file = disk.create(NAME_WHILE_WRITTEN, 0)?;
-    file.write_at(0, &serde_json::to_vec(notes)?)?;
+    disk.remove(&draft).ok();
+    let file = disk.create(&draft, 0)?;
+    file.write_at(0, content)?;
     file.sync()?;
-    disk.rename(NAME_WHILE_WRITTEN, NAME)?;
+    disk.rename(&draft, name)?;
     disk.sync_dir()
 }
 
@@ -82,7 +91,7 @@ impl Engine {
             queues: state.index.letter_notes.by_queue.clone(),
         };
         drop(state);
-        write(&*self.disk, &notes)
+        replace_file(&*self.disk, NAME, &serde_json::to_vec(&notes)?)
             .inspect_err(|_| self.state().index.letter_notes.is_unsaved = true)
     }
 }

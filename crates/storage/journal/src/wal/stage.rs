@@ -5,6 +5,7 @@
 mod admit;
 pub(super) mod deferral;
 pub(super) mod shares;
+mod subscriber_room;
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},

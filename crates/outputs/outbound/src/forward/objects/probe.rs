@@ -1,12 +1,14 @@
-//! Tells whether a Destination is missing or paused. Its queue reports neither while it has no events.
+//! Reads single objects through the cache for those who aren't queues: a failover's Destination, a subscriber's Namespace.
 
-use std::fmt;
+use std::{fmt, sync::Arc, time::Instant};
 
+use k8s_openapi::api::core::v1::Namespace;
 use kube::Client;
 
 use super::{ObjectCache, ObjectName, ObjectReader, UsedObjects, is_absent};
 use api::receiver::ReceiverSpec;
 use base::time::Clock;
+use ops::kube::failure::Failure;
 
 /// Keeps one Destination in the cache, so that the API server is asked only after a change.
 #[derive(Default)]
@@ -41,5 +43,37 @@ impl DestinationProbe {
         };
         self.used = reader.used;
         self.obstacle
+    }
+}
+
+/// Keeps one Namespace in the cache, so that the API server is asked only after a change.
+#[derive(Default)]
+pub struct NamespaceProbe {
+    used: UsedObjects,
+}
+
+impl fmt::Debug for NamespaceProbe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("NamespaceProbe").finish_non_exhaustive()
+    }
+}
+
+impl NamespaceProbe {
+    /// Returns the Namespace as it was read at `not_before` or later. `None`: there is none.
+    pub async fn read(
+        &mut self,
+        (name, not_before): (&str, Option<Instant>),
+        cache: &ObjectCache,
+        client: &Client,
+        clock: &dyn Clock,
+    ) -> Result<Option<Arc<Namespace>>, Failure> {
+        let mut reader = ObjectReader::of_cache(cache, client, clock, name);
+        reader.newest_read_at = not_before;
+        let read = reader.namespace().await;
+        self.used = reader.used;
+        match read {
+            Err(failure) if is_absent(&failure) => Ok(None),
+            read => read.map(Some),
+        }
     }
 }

@@ -34,7 +34,7 @@ impl QueueTask {
             retries: self.schedule.planned_retries().filter_map(state).collect(),
             hold: match &self.routes.route {
                 Route::Held(problem) | Route::Gone(problem) => Some(problem.clone()),
-                Route::Unread | Route::Open(_) => None,
+                Route::Unread | Route::Open(_) => self.sharing_problem(),
             },
             last_failure: self.last_failure.clone().filter(|_| is_failing),
         };

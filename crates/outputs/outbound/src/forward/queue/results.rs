@@ -114,6 +114,7 @@ impl QueueTask {
     }
 
     fn on_lookup(&mut self, lookup: Lookup, now: Duration) {
+        self.sharing.update(&lookup);
         let link = &self.queue.link;
         *link.used_objects.lock() = lookup.used;
         link.health.lock().destination_uid = lookup.destination_uid;
@@ -124,6 +125,7 @@ impl QueueTask {
         }
         self.routes.destination_generation = lookup.destination_generation;
         self.routes.update(lookup.receiver, entry, now);
+        self.update_feed();
         if matches!(self.routes.route, Route::Gone(_)) {
             self.schedule.resume();
             if let Some(ordered) = &mut self.ordered {

@@ -337,7 +337,7 @@ impl Queue {
     }
 
     /// Counts a dead letter, and shows it in the log and in the Ingestor's status.
-    fn report_dead_letter(&self, letter: &ForwardProblem, line: Option<&AttemptLine>) {
+    pub(super) fn report_dead_letter(&self, letter: &ForwardProblem, line: Option<&AttemptLine>) {
         let (namespace, name) = (
             &self.link.spec.ingestor.namespace,
             &self.link.spec.forward.destination,

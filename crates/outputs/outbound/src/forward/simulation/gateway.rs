@@ -146,6 +146,7 @@ impl Gateway {
             attempts: None,
             failed_attempts: Arc::default(),
             requests: Arc::default(),
+            fan_out: Arc::default(),
             namespaces: Vec::new(),
             clock,
             seed: number,

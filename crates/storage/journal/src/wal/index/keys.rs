@@ -117,6 +117,11 @@ impl IdempotencyKeys {
         self.by_hash.len()
     }
 
+    pub(in crate::wal) fn count_of(&self, ingestor: u32) -> usize {
+        let count = self.by_ingestor.get(&ingestor).map_or(0, |list| list.count);
+        usize::try_from(count).unwrap_or(usize::MAX)
+    }
+
     fn table_hash(&self, ingestor: u32, hash: &KeyHash) -> u64 {
         self.hasher.hash_one((ingestor, hash.0))
     }
@@ -303,8 +308,7 @@ impl IdempotencyKeys {
         ingestor: u32,
         tenants: &Tenants,
     ) -> Option<KeySlot> {
-        let key_count = self.by_ingestor.get(&ingestor).map_or(0, |list| list.count);
-        let victim = if usize::try_from(key_count).unwrap_or(usize::MAX) > self.max_per_ingestor {
+        let victim = if self.count_of(ingestor) > self.max_per_ingestor {
             ingestor
         } else if self.len() > self.max_total {
             self.ingestor_to_evict(tenants)?

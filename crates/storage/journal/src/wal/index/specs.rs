@@ -94,6 +94,10 @@ impl Index {
             self.remove_live_bytes(old_location.segment, old_location.len);
         }
         self.add_live_bytes(location.segment, location.len);
+        let current = self.ingestor(ingestor).and_then(|it| it.current_spec);
+        if current.is_none_or(|it| it == spec_id) {
+            self.note_source(ingestor, spec_id);
+        }
     }
 
     /// Sets the decision spec by which an Ingestor's new events are processed. `None`: it has none any more.
@@ -117,6 +121,9 @@ impl Index {
         if let Some(spec) = old_spec_id.and_then(|old_spec_id| self.spec_mut(old_spec_id)) {
             spec.ingestor_count = spec.ingestor_count.saturating_sub(1);
             spec.last_used_at = now;
+        }
+        if let Some(spec_id) = new_spec_id.filter(|it| Some(*it) != old_spec_id) {
+            self.note_source(ingestor_id, spec_id);
         }
     }
 

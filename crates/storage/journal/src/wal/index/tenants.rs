@@ -60,10 +60,12 @@ impl Tenants {
 
     /// Returns all Ingestors of the same tenant, this one included. Empty: the tenant isn't known.
     pub(in crate::wal) fn in_same_tenant(&self, ingestor: u32) -> &[u32] {
-        let members = self
-            .tenant_of(ingestor)
-            .and_then(|tenant| self.members.get(tenant));
-        members.map(Vec::as_slice).unwrap_or_default()
+        let tenant = self.tenant_of(ingestor);
+        tenant.map_or(&[], |tenant| self.members_of(tenant))
+    }
+
+    pub(in crate::wal) fn members_of(&self, tenant: &str) -> &[u32] {
+        self.members.get(tenant).map_or(&[], Vec::as_slice)
     }
 }
 

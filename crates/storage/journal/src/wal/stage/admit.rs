@@ -149,10 +149,18 @@ impl Engine {
         encoded: &EncodedEvent,
         large_turn: Option<&FairGuard>,
     ) -> Result<StageResult, AppendError> {
+        self.admit_locked(&mut self.state(), copies, encoded, large_turn)
+    }
+
+    pub(in crate::wal) fn admit_locked(
+        &self,
+        state: &mut State,
+        copies: &[EncodedEvent],
+        encoded: &EncodedEvent,
+        large_turn: Option<&FairGuard>,
+    ) -> Result<StageResult, AppendError> {
         let group = || copies.iter().chain([encoded]);
         let len: usize = group().map(|it| it.payload_len() + ENTRY_HEADER_LEN).sum();
-        let mut guard = self.state();
-        let state = &mut *guard;
         state.check_accepting()?;
         let ingestor = state.index.intern_ingestor(&encoded.ingestor);
         if let Some(key) = &encoded.key {
@@ -177,16 +185,7 @@ impl Engine {
         {
             return Err(AppendError::AlreadyReplayed);
         }
-        if state.share_bytes(ingestor) + to_u64(len) > self.options.share_bytes {
-            return Err(AppendError::ShareFull);
-        }
-        let free_bytes = self.free_bytes(state);
-        if to_u64(len) > free_bytes {
-            return Err(AppendError::Full);
-        }
-        if self.is_reserved_for_others(state, ingestor, free_bytes) {
-            return Err(AppendError::ShareFull);
-        }
+        self.check_room(state, ingestor, to_u64(len))?;
         if !is_large(len) {
             if let Err(renewal) = self.take_share(state, ingestor, len) {
                 return Ok(StageResult::RetryAfter(renewal));
@@ -206,6 +205,28 @@ impl Engine {
         let staged = self.stage_event(state, encoded, ingestor);
         self.wake_committer(state);
         Ok(staged)
+    }
+
+    /// Checks whether an Ingestor or one of its queues may store `bytes` more.
+    pub(in crate::wal) fn check_room(
+        &self,
+        state: &State,
+        ingestor: u32,
+        bytes: u64,
+    ) -> Result<(), AppendError> {
+        if state.share_bytes(ingestor) + bytes > self.options.share_bytes {
+            return Err(AppendError::ShareFull);
+        }
+        let free_bytes = self.free_bytes(state);
+        if bytes > free_bytes {
+            return Err(AppendError::Full);
+        }
+        if self.is_reserved_for_others(state, ingestor, free_bytes)
+            || self.exceeds_subscribers_room(state, ingestor, bytes, free_bytes)
+        {
+            return Err(AppendError::ShareFull);
+        }
+        Ok(())
     }
 
     /// Returns whether an event's idempotency key is remembered, or its event is being written.

@@ -15,10 +15,12 @@ use self::spare_room::SpareRoom;
 use super::{FLAKY_READ, WalSubscription};
 use crate::{
     EventOutcome, LetterSummary, OutcomeKind, SubscriptionError, Tally,
+    fan_out::FanOutLog,
     forward::{Discarded, ForwardQueues, LetterCounts, OwnerFilter, QueuedCopy},
     wal::{
         engine::{Engine, lock},
         entry::{self, single_item_counts},
+        fan_out::WalFanOut,
         index::{
             letter_notes::DiscardLimit,
             queue::{Queue, QueuedEvent},
@@ -318,6 +320,10 @@ impl ForwardQueues for WalForwardQueues {
         self.subscription
             .commit_outcomes(queue.clone(), outcomes, Urgency::AtOnce)
             .boxed()
+    }
+
+    fn fan_out(&self) -> Option<Arc<dyn FanOutLog>> {
+        Some(Arc::new(WalFanOut(Arc::clone(&self.subscription.engine))))
     }
 
     fn is_awaited(&self, position: Position) -> bool {

@@ -54,8 +54,20 @@ impl SpareRoom {
         for queues in by_namespace.values() {
             let own_room = namespace_room(state, queues, journal_bytes);
             room.limit_together(state, queues, namespace_cap.min(own_room / 2));
+            room.limit_subscribers(engine, state, queues);
         }
         room
+    }
+
+    /// Keeps the droppable events of one namespace's subscribers from making those fall behind.
+    fn limit_subscribers(&mut self, engine: &Engine, state: &State, dropping: &[u32]) {
+        let mut queues = dropping.to_vec();
+        queues.retain(|id| state.index.is_of_subscriber(*id));
+        let Some(first) = queues.first() else { return };
+        let held = state.held_by_subscribers_beside(*first);
+        let kept = held.saturating_sub(backlog_bytes(state, &queues));
+        let room = engine.subscribers_room(state, held).saturating_sub(kept);
+        self.limit_together(state, &queues, room / 2);
     }
 
     fn limit_together(&mut self, state: &State, queues: &[u32], budget: u64) {

@@ -1,0 +1,78 @@
+//! Defines what the fan-out of shared events needs of a journal, beyond its forward queues (ADR 0059).
+
+use std::{collections::BTreeMap, fmt, io};
+
+use futures::future::BoxFuture;
+
+use crate::AppendError;
+use base::{Event, Headers as _, IngestorUid, Millis, PackedEvent, Position, QueueId, RecordId};
+
+/// Number of idempotency keys that a journal remembers for a subscriber, so that 100 teams don't evict the keys of
+/// other Ingestors.
+pub const KEYS_PER_SUBSCRIBER: usize = 1_024;
+
+/// For each queue of a publisher, the position of the last event that was offered. A missing queue has offered none.
+pub type Cursors = BTreeMap<QueueId, Position>;
+
+/// An event and its copies, which are stored in one write.
+#[derive(Debug)]
+pub struct Group {
+    pub copies: Vec<PackedEvent>,
+    /// It has the idempotency key.
+    pub event: Event,
+    /// True if the same write ends the event, since its Ingestor makes no Observations.
+    pub is_filtered: bool,
+}
+
+/// The result of [`FanOutLog::append_groups`].
+#[derive(Debug, Default)]
+pub struct StoredGroups {
+    /// The record of each of the first groups. `None`: the journal knew its key, and has stored nothing.
+    pub records: Vec<Option<RecordId>>,
+    /// Why the others aren't stored.
+    pub refusal: Option<AppendError>,
+}
+
+pub trait FanOutLog: Send + Sync + fmt::Debug + 'static {
+    /// Stores one subscriber's events durably and in order, up to the first that is refused. A known key is never a
+    /// conflict.
+    fn append_groups<'a>(&'a self, groups: &'a [Group]) -> BoxFuture<'a, StoredGroups>;
+
+    /// Returns whether an Ingestor's last spec was that of a subscriber.
+    fn is_subscriber(&self, ingestor: &IngestorUid) -> bool;
+
+    /// Returns whether a write of this size would find room now.
+    fn has_room(&self, ingestor: &IngestorUid, bytes: u64) -> bool;
+
+    /// Returns the queues that a namespace's Ingestors have for a Destination, each with its number of dropped events.
+    fn queues_for(&self, namespace: &str, destination: &str) -> Vec<(QueueId, u64)>;
+
+    /// Returns the earliest time of the first events behind `cursors` in those queues, without replays.
+    fn first_new_after(
+        &self,
+        namespace: &str,
+        destination: &str,
+        cursors: &Cursors,
+    ) -> Option<Millis>;
+
+    /// Returns a position that no stored event has reached.
+    fn next_position(&self) -> Position;
+
+    /// Reads the file with the cursors, if there is one.
+    fn load_cursors(&self) -> BoxFuture<'_, io::Result<Option<Vec<u8>>>>;
+
+    /// Replaces that file durably.
+    fn save_cursors(&self, json: Vec<u8>) -> BoxFuture<'_, io::Result<()>>;
+}
+
+impl Group {
+    /// Returns about the size of the write.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let copies = self.copies.iter();
+        let copies: usize = copies
+            .map(|it| it.headers.packed_len() + it.body.len())
+            .sum();
+        copies + self.event.headers.packed_len() + self.event.body.len()
+    }
+}
