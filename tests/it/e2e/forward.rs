@@ -288,6 +288,8 @@ impl Shop {
             namespaces.get_opt("shop").await.unwrap().is_none()
         })
         .await;
+        // Times of creation are whole seconds.
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
         common::namespace(&client, "shop").await;
     }
 

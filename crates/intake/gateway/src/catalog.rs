@@ -11,6 +11,7 @@ mod entry;
 mod hook;
 mod input;
 mod key_objects;
+pub(crate) mod namespace_ages;
 mod path_claims;
 mod queue_specs;
 pub(crate) mod subscriptions;
@@ -30,7 +31,10 @@ use kube::core::ObjectMeta;
 pub use self::input::{
     Action, Input, Listing, NamespaceRead, Settled, Unreadable, WatchedIngestor,
 };
-use self::{entry::Entry, key_objects::KeyCaches, subscriptions::SubscriptionIndex};
+use self::{
+    entry::Entry, key_objects::KeyCaches, namespace_ages::NamespaceAges,
+    subscriptions::SubscriptionIndex,
+};
 use super::secrets::{KeySource, SecretRead, WatchKey};
 use api::{Ingestor, paths, tenant::TenantLimits};
 use base::IngestorUid;
@@ -47,6 +51,7 @@ type PathClaims = BTreeMap<Name, BTreeSet<(Option<Timestamp>, String)>>;
 #[derive(Debug)]
 struct Namespace {
     uid: String,
+    created_at: Option<Timestamp>,
     tenant: Arc<Tenant>,
 }
 
@@ -58,6 +63,7 @@ pub struct Catalog {
     any_host: bool,
     keeps_history: bool,
     entries: BTreeMap<Name, Entry>,
+    pub(crate) namespace_ages: NamespaceAges,
     /// Ingestors that this gateway can't parse. An earlier version that it could parse stays in use.
     unparsable: BTreeMap<Name, IngestorUid>,
     /// Names of all Ingestors that exist, by UID, also of Ingestors that can't be parsed.
@@ -220,7 +226,7 @@ impl Catalog {
             );
             entry.queue_specs.publishers_regions = self.subscriptions.regions_of(&name);
             if let Some((ingestor, text)) =
-                namespace.and_then(|namespace_state| entry.begin_spec_write(&namespace_state.uid))
+                namespace.and_then(|it| entry.begin_spec_write(&it.uid, it.created_at))
             {
                 self.pending_spec_writes.insert(name.clone());
                 changes.actions.push(Action::PutSpec { ingestor, text });
@@ -416,7 +422,9 @@ impl Catalog {
     /// Records a namespace's UID and limits, and marks its Ingestors as dirty if one of the two has changed.
     fn apply_namespace(&mut self, name: String, read: NamespaceRead) {
         let NamespaceRead { uid, allowance } = read;
+        let created_at = self.namespace_ages.take(&name, &uid);
         let same_namespace = self.namespaces.get(&name).filter(|known| known.uid == uid);
+        let created_at = created_at.or_else(|| same_namespace?.created_at);
         let tenant = match same_namespace {
             Some(known) if *known.tenant.allowance() == allowance => return,
             Some(known) => known.tenant.with(allowance),
@@ -426,7 +434,14 @@ impl Catalog {
         let in_namespace = entries_from.take_while(|((namespace, _), _)| *namespace == name);
         self.dirty.extend(in_namespace.map(|(key, _)| key.clone()));
         let tenant = Arc::new(tenant);
-        self.namespaces.insert(name, Namespace { uid, tenant });
+        self.namespaces.insert(
+            name,
+            Namespace {
+                uid,
+                created_at,
+                tenant,
+            },
+        );
     }
 
     /// Stores the content of a Secret, `ConfigMap` or URL, and marks the Ingestors that take keys from it as dirty.

@@ -153,7 +153,8 @@ impl ControlLoop {
             tasks.spawn("gateway-ingestors", watching);
         }
         let (client, sender) = (self.shared.client.clone(), self.sender.clone());
-        let watching = watch::watch_namespaces(client, options.limits.tenant, sender, stop.clone());
+        let (limits, ages) = (options.limits.tenant, self.catalog.namespace_ages.clone());
+        let watching = watch::watch_namespaces(client, limits, ages, sender, stop.clone());
         tasks.spawn("gateway-namespaces", watching);
     }
 

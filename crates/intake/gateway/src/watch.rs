@@ -34,7 +34,10 @@ use self::{
 };
 use super::{
     access::WatchHealth,
-    catalog::{Input, Listing, Name, NamespaceRead, Unreadable, WatchedIngestor, name_of},
+    catalog::{
+        Input, Listing, Name, NamespaceRead, Unreadable, WatchedIngestor, name_of,
+        namespace_ages::NamespaceAges,
+    },
     secrets::{SecretRead, WatchKey},
 };
 use api::{
@@ -193,6 +196,7 @@ pub(super) async fn watch_ingestors(
 pub(super) async fn watch_namespaces(
     client: Client,
     default_limits: TenantLimits,
+    ages: NamespaceAges,
     sender: CatalogSender,
     stop: CancellationToken,
 ) {
@@ -204,6 +208,9 @@ pub(super) async fn watch_namespaces(
             warn!(%namespace, annotation, why, "an annotation of the namespace can't be used: the gateway's flags apply instead");
         }
         let uid = object.uid().unwrap_or_default();
+        if let Some(created_at) = object.creation_timestamp() {
+            ages.note(&object.name_any(), &uid, created_at.0);
+        }
         (object.name_any(), NamespaceRead { uid, allowance })
     };
     let to_input = |change| match change {

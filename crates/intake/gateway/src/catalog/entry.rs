@@ -41,6 +41,8 @@ pub(super) struct Entry {
     pub(super) uid: IngestorUid,
     pub(super) path: Arc<str>,
     pub(super) created_at: Option<Timestamp>,
+    /// The namespace that its specs name. A younger one of that name is another team's, and never takes its place.
+    namespace_uid: Option<Arc<str>>,
     pub(super) route: Option<Arc<Route>>,
     /// Why the endpoint must stay closed for the sake of another Ingestor with the same key.
     pub(super) key_conflict: Option<SecretState>,
@@ -85,6 +87,7 @@ impl Entry {
             uid,
             path: Arc::from(""),
             created_at: None,
+            namespace_uid: None,
             route: None,
             key_conflict: None,
             endpoint: Err(InvalidEndpoint::default()),
@@ -184,18 +187,23 @@ impl Entry {
     pub(super) fn begin_spec_write(
         &mut self,
         namespace_uid: &str,
+        namespace_created_at: Option<Timestamp>,
     ) -> Option<(IngestorUid, Arc<str>)> {
+        let is_older = self.created_at.is_some() && self.created_at < namespace_created_at;
+        let earlier = self.namespace_uid.take().filter(|_| is_older);
+        let namespace_uid = earlier.unwrap_or_else(|| namespace_uid.into());
+        self.namespace_uid = Some(Arc::clone(&namespace_uid));
         let is_writing = self.pending_spec.is_some() || self.queue_specs.is_writing();
         let needs_endpoint =
             !self.has_cluster_source() && self.ingestor.spec.source.subscription.is_none();
         if is_writing || (self.endpoint.is_err() && needs_endpoint) {
             return None;
         }
-        let forward_queues = match self.queue_specs.next_step(&self.ingestor, namespace_uid) {
+        let forward_queues = match self.queue_specs.next_step(&self.ingestor, &namespace_uid) {
             QueueStep::Write(queue, text) => return Some((queue, text)),
             QueueStep::Stored(queues) => queues,
         };
-        let checked = self.check_spec(DecisionSpec::of(&self.ingestor, namespace_uid));
+        let checked = self.check_spec(DecisionSpec::of(&self.ingestor, &namespace_uid));
         self.spec_refusal = checked.as_ref().err().cloned();
         let Ok(Some(text)) = checked else {
             self.checked_generation = self.ingestor.metadata.generation;

@@ -79,3 +79,18 @@ fn default_allowance_applies_until_namespace_is_read() {
     world.apply(usable("hook"));
     assert_eq!(*tenant_of(&world, "first").allowance(), usual);
 }
+
+#[test]
+fn only_an_ingestor_that_is_not_older_joins_a_new_namespace() {
+    // The Ingestor is of 2026-01-01T00:00:00Z.
+    for (created_at, joins) in [
+        ("2026-01-01T00:00:01Z", false),
+        ("2026-01-01T00:00:00Z", true),
+    ] {
+        let mut world = World::with_secret();
+        let (before, ages) = (world.puts, &world.catalog.namespace_ages);
+        ages.note("team", "later", created_at.parse().unwrap());
+        world.apply(namespace("later", TenantLimits::default()));
+        assert_eq!(world.puts > before, joins, "{created_at}");
+    }
+}
