@@ -20,6 +20,7 @@ mod journal_gate;
 mod map;
 mod open_files;
 mod process;
+mod purge;
 mod regions;
 mod replica;
 mod retirement;

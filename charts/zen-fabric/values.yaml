@@ -182,6 +182,9 @@ gateway:
   # Part of each gateway's volume for the requests of Ingestors with output.keepFor, in Mi, Gi or Ti, such as 2Gi. The
   # journal gets that much less. 0: no history, and gateways delete the one that they have. See docs/history.md.
   historyBytes: 0
+  # Time after its last delivery within which a payload leaves the journal's files, such as 24h. At least 10s, or 10m
+  # with a store. Empty: 7d. All waiting events are copied twice in that time.
+  purgeWithin: ""
   # Keep a history until it expires, even if its keepFor or its Ingestor is removed, as by a revert in Git.
   # `zen-fabric history erase --all-gateways` erases those at once.
   keepRemovedHistory: false

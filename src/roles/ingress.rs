@@ -12,6 +12,7 @@ use super::{
     journal_gate, listen,
     map::{self, BucketOwners, MapWatch},
     pod_name,
+    purge::Purger,
     served_journal::ServedJournal,
     spawn_until_stopped,
 };
@@ -36,6 +37,7 @@ pub(super) const READINESS_CHECKS: [&str; 3] = [gateway::JOURNAL, gateway::ACCES
 pub(super) struct Ingress {
     pub(super) gateway: gateway::Handle,
     pub(super) local: ServedJournal,
+    pub(super) purger: Purger,
     pub(super) final_marks: Arc<FinalMarks>,
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet_view: Arc<page::Fleet>,
@@ -219,11 +221,14 @@ impl Ingress {
         };
         let gateway = Gateway::serve(prepared, surroundings).await?;
         spawn_until_stopped(&tasks, "page health", reading);
+        let purger = Purger::new(config.purge.within, Arc::clone(&base.clock));
+        purger.start(&journal, &base.registry, &tasks, || {})?;
         let (name, handle) = (local_journal_name(config), gateway.local_journal().clone());
         let local = ServedJournal::start(name, journal, handle, &base.clock, &tasks, None);
         Ok(Self {
             gateway,
             local,
+            purger,
             final_marks,
             fleet_view: Arc::default(),
             health,

@@ -1,6 +1,12 @@
 //! Opens and closes one stored journal, when the keeper has taken it or must give it up.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
@@ -32,6 +38,7 @@ struct MountedJournal {
     stored: Arc<StoredJournals>,
     name: String,
     journal: Arc<ServedJournal>,
+    needs_checkpoint: Arc<AtomicBool>,
     mounts: Mutex<Vec<Mount>>,
     listing: Mutex<Option<Listing>>,
     metrics: Mutex<Option<JournalRegistry>>,
@@ -103,6 +110,12 @@ impl StoredJournals {
                 registry: &metrics.registry,
                 tasks,
             })?;
+        let needs_checkpoint = Arc::<AtomicBool>::default();
+        let flag = Arc::clone(&needs_checkpoint);
+        let request_checkpoint = move || flag.store(true, Relaxed);
+        ingress
+            .purger
+            .start(&wal, &metrics.registry, tasks, request_checkpoint)?;
         let local = Some(&ingress.local);
         let journal = ServedJournal::start(name.clone(), wal, handle, &self.clock, tasks, local);
         let journal = Arc::new(journal);
@@ -119,6 +132,7 @@ impl StoredJournals {
             stored: Arc::clone(self),
             name,
             journal,
+            needs_checkpoint,
             mounts: Mutex::new(mounts),
             listing: Mutex::new(Some(listing)),
             metrics: Mutex::new(Some(metrics)),
@@ -197,6 +211,10 @@ impl RunningJournal for MountedJournal {
 
     fn compact(&self) -> BoxFuture<'_, ()> {
         self.journal.wal.compact().boxed()
+    }
+
+    fn take_checkpoint_request(&self) -> bool {
+        self.needs_checkpoint.swap(false, Relaxed)
     }
 
     fn failed(&self) -> BoxFuture<'_, String> {

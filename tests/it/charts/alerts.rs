@@ -211,6 +211,16 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
         ("", ""),
     ),
     (
+        "ZenFabricPurgeOverdue",
+        &[
+            r#"journal_oldest_segment_seconds{pod="gateway-0"} 0x4 601x6"#,
+            r#"journal_purge_within_seconds{pod="gateway-0"} 600x11"#,
+            r#"journal_oldest_segment_seconds{pod="gateway-1"} 599x11"#,
+            r#"journal_purge_within_seconds{pod="gateway-1"} 600x11"#,
+        ],
+        ("pod", "gateway-0"),
+    ),
+    (
         "ZenFabricCacheSetAside",
         &[
             r#"store_caches_set_aside{pod="gateway-0"} 0x4 1"#,

@@ -11,6 +11,7 @@ mod history;
 mod libraries;
 mod listen;
 mod paced;
+mod payloads;
 mod recorder;
 mod replies;
 mod restored;

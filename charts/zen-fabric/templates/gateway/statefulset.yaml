@@ -83,6 +83,9 @@ spec:
             {{- if $hasStore }}
             {{- include "zen-fabric.storeArgs" . | nindent 12 }}
             {{- end }}
+            {{- with $gateway.purgeWithin }}
+            - --journal-purge-within={{ . }}
+            {{- end }}
             {{- if $gateway.keepRemovedHistory }}
             - --keep-removed-history
             {{- end }}

@@ -332,6 +332,14 @@ spec:
           annotations:
             summary: "{{`Some events keep failing at the Destination {{ $labels.exported_namespace }}/{{ $labels.destination }}, and the oldest has waited {{ humanizeDuration $value }}.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabriceventsfailing
+        - alert: ZenFabricPurgeOverdue
+          expr: zen_fabric_journal_oldest_segment_seconds{ {{- $here -}} } > zen_fabric_journal_purge_within_seconds{ {{- $here -}} }
+          # A gateway that was stopped purges when it starts.
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{`{{ $labels.pod }} keeps delivered payloads longer than gateway.purgeWithin.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricpurgeoverdue
         - alert: ZenFabricSubscriberBehind
           # A default share takes 8 minutes or more to fill.
           expr: max by (exported_namespace, destination, subscriber) (zen_fabric_subscriber_behind_seconds{ {{- $here -}} } > 60)

@@ -136,6 +136,7 @@ impl<'a> Batch<'a> {
         own: &Arc<Wal>,
         target: &QueueId,
         accepted_at: Option<Millis>,
+        before_append: impl FnOnce(&[Event]),
     ) -> Result<u64, Error> {
         let spec = own.spec_in_force(target).ok_or(Error::TargetDeleted)?;
         let (mut copies, mut taken) = (Vec::new(), Vec::new());
@@ -158,6 +159,7 @@ impl<'a> Batch<'a> {
         let Some((last, others)) = copies.split_last() else {
             return Ok(0);
         };
+        before_append(&copies);
         if is_planted("MarksBeforeAppend") {
             mark_moved(&taken).await?;
         }

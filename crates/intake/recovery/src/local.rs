@@ -148,7 +148,7 @@ impl Recovery {
                 return Ok(());
             };
             self.follow_local_moves(own);
-            let count = batch.move_to(&own.wal, &queue.id, None).await?;
+            let count = batch.move_to(&own.wal, &queue.id, None, |_| {}).await?;
             self.moved.with_label_values(&["local"]).inc_by(count);
             moved += count;
         }

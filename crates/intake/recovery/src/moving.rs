@@ -16,10 +16,11 @@ use crate::{
     plan::{self, Planner, Queue, Stay},
     sources::Sources,
 };
-use base::{LetterId, QueueId, SpecDigest};
+use base::{Event, LetterId, QueueId, SpecDigest};
 use journal::Journal as _;
 use ops::{
-    admin::events::replay_event,
+    admin::{events::replay_event, token::TOKEN_FILE},
+    audit::Access,
     recovery::{Progress, QueueProgress, Request, Source},
 };
 
@@ -236,7 +237,11 @@ impl<'a> Plan<'a> {
         if batch.is_empty() {
             return route.retry_dead_letters().await.map(|()| route.progress());
         }
-        match batch.move_to(&own.wal, &target, accepted_at).await {
+        let audit = |copies: &[Event]| {
+            let moved = copies.iter().map(|it| (&route.ingestor, &it.event_id));
+            Access::before_change(TOKEN_FILE, "recover").log(&moved.collect());
+        };
+        match batch.move_to(&own.wal, &target, accepted_at, audit).await {
             Ok(count) => {
                 route.moved += count;
                 recovery.moved.with_label_values(&[label]).inc_by(count);

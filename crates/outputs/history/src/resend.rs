@@ -15,7 +15,11 @@ use decide::{
 };
 use journal::AppendError;
 use ops::{
-    admin::history::{OBSERVATIONS, Progress, ResendAnswer, ResendRequest, parse_run_name},
+    admin::{
+        history::{OBSERVATIONS, Progress, ResendAnswer, ResendRequest, parse_run_name},
+        token::TOKEN_FILE,
+    },
+    audit::Access,
     kube::sessions::Scope,
 };
 
@@ -32,6 +36,16 @@ impl History {
     /// Queues the next events of a selection, all of them or none. A `scope` limits it to one namespace.
     pub async fn resend(
         &self,
+        scope: Option<&Scope>,
+        request: &ResendRequest,
+    ) -> Result<ResendAnswer, Refusal> {
+        let user = scope.map_or(TOKEN_FILE, |it| &it.user);
+        self.resend_as(user, scope, request).await
+    }
+
+    pub(crate) async fn resend_as(
+        &self,
+        user: &str,
         scope: Option<&Scope>,
         request: &ResendRequest,
     ) -> Result<ResendAnswer, Refusal> {
@@ -99,6 +113,10 @@ impl History {
         let Some((last, others)) = copies.split_last().filter(|_| !request.dry_run) else {
             return Ok(answer);
         };
+        let resent = copies
+            .iter()
+            .map(|it| (&request.selection.ingestor, &it.event_id));
+        Access::before_change(user, "resend").log(&resent.collect());
         match Arc::clone(&self.gateway.journal)
             .append_group(others, last)
             .await

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::{
-    Json, Router,
+    Extension, Json, Router,
     extract::State,
     http::StatusCode,
     middleware,
@@ -12,10 +12,13 @@ use axum::{
 };
 
 use crate::{History, store::Store};
-use ops::admin::{
-    events::ErrorResponse,
-    history::{ResendAnswer, ResendRequest, SearchAnswer, SearchRequest},
-    token::{self, Token},
+use ops::{
+    admin::{
+        events::ErrorResponse,
+        history::{ResendAnswer, ResendRequest, SearchAnswer, SearchRequest},
+        token::{self, Token, TokenUser},
+    },
+    audit::{Access, Refs},
 };
 
 /// Reason why the history doesn't do what was asked, with what to do about it.
@@ -58,16 +61,21 @@ pub fn routes(history: Arc<History>, token: Token) -> Router {
 
 async fn search(
     State(history): State<Arc<History>>,
+    Extension(user): Extension<TokenUser>,
     Json(request): Json<SearchRequest>,
 ) -> Result<Json<SearchAnswer>, Refusal> {
-    history.answer_search(None, None, &request).await.map(Json)
+    let answer = history.answer_search(None, None, &request).await?;
+    // Attempts quote the service's responses, so a search without payloads counts too.
+    Access::answered(user.0, "payloads", 200).log(&Refs::of_requests(&answer.events));
+    Ok(Json(answer))
 }
 
 async fn resend(
     State(history): State<Arc<History>>,
+    Extension(user): Extension<TokenUser>,
     Json(request): Json<ResendRequest>,
 ) -> Result<Json<ResendAnswer>, Refusal> {
-    history.resend(None, &request).await.map(Json)
+    history.resend_as(user.0, None, &request).await.map(Json)
 }
 
 /// Deletes the files that `--keep-removed-history` keeps, and answers with their size in bytes.

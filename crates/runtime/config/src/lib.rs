@@ -31,7 +31,7 @@ pub use self::{
     origins::Origins,
     settings::{
         Admin, ApiServer, CORE_ROLE, CORES_DIR, DEV_ROLE, Engine, Fleet, GATEWAY_ROLE, Gateway,
-        Journal, Ring, Roles, SETTINGS, Setting, Store, Telemetry,
+        Journal, Purge, Ring, Roles, SETTINGS, Setting, Store, Telemetry,
     },
     store::StoreMode,
     value::{Bytes, HostPorts, SyncMode, Value},
@@ -49,6 +49,7 @@ with_defaults! {
         pub admin: Admin = Admin::default(),
         pub api: ApiServer = ApiServer::default(),
         pub journal: Journal = Journal::default(),
+        pub purge: Purge = Purge::default(),
         pub store: Store = Store::default(),
         pub ring: Ring = Ring::default(),
         pub fleet: Fleet = Fleet::default(),

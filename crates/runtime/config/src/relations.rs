@@ -387,6 +387,21 @@ fn check_journal(config: &Config, problems: &mut Problems) {
         problems.add("journal-segment-bytes, journal-total-bytes", message);
     }
     problems.require_within("journal-segment-bytes", segment, SEGMENT_BYTES, "");
+    let (least, message) = match config.store.url {
+        Some(_) => (
+            Duration::from_mins(10),
+            "must be at least 10m with --store, since each purge uploads all waiting events again",
+        ),
+        None => (
+            Duration::from_secs(10),
+            "must be at least 10s, since each purge copies all waiting events",
+        ),
+    };
+    problems.require(
+        config.purge.within >= least,
+        "journal-purge-within",
+        message,
+    );
     if journal.keys > MAX_KEYS {
         problems.add("journal-keys", format!("must not be above {MAX_KEYS}"));
     }

@@ -334,6 +334,15 @@ settings! {
         sync: SyncMode = SyncMode::Durable,
     }
 
+    /// Settings of the purge, which removes delivered payloads from the journal's files.
+    #[derive(Clone, Debug)]
+    #[non_exhaustive]
+    pub struct Purge in purge {
+        /// Time after its last delivery within which a payload leaves the journal's files; at least 10s, or 10m with a
+        /// store
+        "journal-purge-within" GATEWAY "TIME" => within: Duration = Duration::from_hours(7 * 24),
+    }
+
     /// Settings of the object storage in which journals outlive their gateways.
     #[derive(Clone, Debug)]
     #[non_exhaustive]

@@ -3,6 +3,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod admin;
+pub mod audit;
 pub mod clock;
 mod compat;
 pub mod delivery_span;

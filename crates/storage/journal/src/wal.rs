@@ -33,6 +33,7 @@ mod memory;
 mod notes_file;
 mod options;
 mod port;
+mod purge;
 mod read;
 mod recover;
 mod scan;

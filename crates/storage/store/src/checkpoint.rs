@@ -89,7 +89,7 @@ pub(crate) struct Uploaded {
 }
 
 impl Volume {
-    pub(crate) async fn wait_until_checkpoint_is_due(&self) {
+    pub(crate) async fn wait_until_checkpoint_is_due(&self, is_requested: impl Fn() -> bool) {
         let sizes = self.context.sizes;
         // Journals with the same load would otherwise upload their checkpoints in the same second, again and again.
         let jitter = rand::random_range(0..=sizes.checkpoint_commits / 8);
@@ -99,7 +99,8 @@ impl Volume {
             let is_old = |since| self.context.now() >= since + sizes.checkpoint_after;
             let is_in_burst = growth.bytes >= bytes_before + BURST_BYTES;
             let max_bytes = sizes.checkpoint_bytes * if is_in_burst { 2 } else { 1 };
-            if growth.since.is_some_and(is_old)
+            if is_requested()
+                || growth.since.is_some_and(is_old)
                 || growth.commits + jitter >= sizes.checkpoint_commits
                 || growth.bytes >= max_bytes
             {

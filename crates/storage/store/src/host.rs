@@ -47,6 +47,11 @@ pub trait RunningJournal: Send + Sync + 'static {
     fn compact(&self) -> BoxFuture<'_, ()> {
         async {}.boxed()
     }
+    /// Returns whether it has purged old files since the last call. Only a checkpoint removes their bytes from the store.
+    fn take_checkpoint_request(&self) -> bool {
+        false
+    }
+
     /// Waits until one of its tasks has panicked, and says which.
     fn failed(&self) -> BoxFuture<'_, String>;
     /// Begins no more requests, ends the open ones, and closes the journal. While the store is down, that hangs until

@@ -266,7 +266,7 @@ impl Tenure {
     ) -> Result<Infallible, Fault> {
         loop {
             if planted!(ServeBeforeCheckpoint) {
-                volume.wait_until_checkpoint_is_due().await;
+                volume.wait_until_checkpoint_is_due(|| false).await;
             } else {
                 self.keep_up_until_checkpoint_is_due(&volume, &current)
                     .await?;
@@ -300,7 +300,11 @@ impl Tenure {
             if let (None, Some(problem)) = (previous, self.problem()) {
                 warn!(journal = self.name, problem, "a stored journal is damaged");
             }
-            let due = timeout(pause, volume.wait_until_checkpoint_is_due());
+            let is_requested = || {
+                self.running()
+                    .is_some_and(|it| it.take_checkpoint_request())
+            };
+            let due = timeout(pause, volume.wait_until_checkpoint_is_due(is_requested));
             if undone.needs_checkpoint || due.await.is_ok() {
                 return Ok(());
             }

@@ -61,7 +61,9 @@ async fn the_service_gets_each_new_event_signed_with_the_local_secret() {
     assert_eq!(headers["x-github-delivery"], "a");
     assert_eq!(headers["zen-ingestor"], "demo/github");
     let log = shop.dev.output();
-    assert_eq!(log.matches("access to events").count(), 1, "{log}");
+    let audited = log.lines().filter(|it| it.contains("access to events"));
+    let (with_refs, without): (Vec<_>, Vec<_>) = audited.partition(|it| it.contains("refs="));
+    assert!(!with_refs.is_empty() && without.len() == 1, "{log}");
 
     drop(listener);
     let (down, _socket) = closed_port();

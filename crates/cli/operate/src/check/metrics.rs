@@ -32,14 +32,24 @@ pub(super) fn has_store(answer: &Result<Bytes, String>) -> bool {
     text.is_ok_and(|text| metric_value(&text, "store_available").is_some())
 }
 
-/// Returns the sum of a metric over the stored journals, which have it with a label.
-fn sum_of_stored(text: &str, name: &str) -> f64 {
-    let values = text.lines().filter_map(|line| {
+/// Returns the values of a metric for the stored journals, which have it with a label.
+fn of_stored<'a>(text: &'a str, name: &'a str) -> impl Iterator<Item = f64> + 'a {
+    text.lines().filter_map(move |line| {
         let rest = line.strip_prefix("zen_fabric_")?.strip_prefix(name)?;
         let (_labels, value) = rest.strip_prefix('{')?.rsplit_once(' ')?;
-        value.parse::<f64>().ok()
-    });
-    values.sum()
+        value.parse().ok()
+    })
+}
+
+/// Returns a failure if a journal of the gateway `name` has a file that should have been purged.
+fn overdue_purge(name: &str, text: &str) -> Option<Finding> {
+    let limit = metric_value(text, "journal_purge_within_seconds")?;
+    let metric = "journal_oldest_segment_seconds";
+    let ages = of_stored(text, metric).chain(metric_value(text, metric));
+    let oldest = ages.fold(0.0, f64::max);
+    (oldest > limit).then(|| Finding::failed(format!(
+        "{name}: a journal has a file that is {oldest:.0} s old, so delivered payloads stay beyond --journal-purge-within ({limit:.0} s): see the runbook ZenFabricPurgeOverdue"
+    )))
 }
 
 /// Returns the value of a metric without labels from the text of `/metrics`.
@@ -76,12 +86,13 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
     }
     if let Some((used, limit)) = value("journal_live_bytes").zip(value("journal_limit_bytes")) {
         // The journals of a gateway share the limit.
-        let used = used + sum_of_stored(text, "journal_live_bytes");
+        let used = used + of_stored(text, "journal_live_bytes").sum::<f64>();
         let ratio = if limit > 0.0 { used / limit } else { 0.0 };
         let summary = format!("{name}: the journal is {:.0} % full", ratio * 100.0);
         let why = format!("{summary}: cores can't keep up, or Ingestors are paused or held");
         findings.push(finding(ratio < FULL_RATIO, summary, why));
     }
+    findings.extend(overdue_purge(name, text));
     let observations = value("engine_observations").zip(value("engine_observations_limit"));
     if let Some((stored, limit)) = observations {
         let summary = format!("{name}: the cluster has {stored} of at most {limit} Observations");

@@ -5,6 +5,7 @@ use clap::builder::NonEmptyStringValueParser;
 use super::{ObjectFlags, find::Finder};
 use crate::{history::describe::describe, namespace::NamespaceFlags, session::Levels};
 use command::{Environment, Exit, Failure, Streams, output::Format};
+use ops::{admin::history::KeptRequest, audit::ref_of};
 
 /// The arguments of `zen-fabric describe`.
 #[derive(clap::Args, Debug)]
@@ -31,6 +32,14 @@ enum Kind {
     },
 }
 
+/// An event with the name that the audit log has for it.
+#[derive(serde::Serialize)]
+struct WithRef {
+    #[serde(flatten)]
+    event: KeptRequest,
+    r#ref: String,
+}
+
 pub async fn run(
     args: &Args,
     environment: &Environment,
@@ -55,7 +64,10 @@ pub async fn run(
         .await?;
     for (index, event) in events.by_key.into_values().enumerate() {
         match output {
-            Format::Json => streams.print_json_line(&event)?,
+            Format::Json => streams.print_json_line(&WithRef {
+                r#ref: ref_of(&event.event_id),
+                event,
+            })?,
             Format::Text if index == 0 => write!(streams.out, "{}", describe(event))?,
             Format::Text => write!(
                 streams.out,

@@ -10,7 +10,11 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use decide::pipeline::Compiled;
-use ops::{admin::history::OBSERVATIONS, recent::RecentEvent};
+use ops::{
+    admin::{history::OBSERVATIONS, token::PAGE_FILE},
+    audit::Access,
+    recent::RecentEvent,
+};
 use serde::Serialize;
 
 use super::{
@@ -63,6 +67,8 @@ pub(super) async fn of_recent_event(
 impl PageServer {
     pub(super) async fn details(&self, kept: &RecentEvent, recorded: Recorded<'_>) -> EventDetails {
         let event = &kept.record.event;
+        let shown = [(self.ingestor_name(&event.ingestor), &event.event_id)];
+        Access::answered(PAGE_FILE, "payload", 200).log(&shown.into_iter().collect());
         let spec = self
             .current_mapping(&event.ingestor)
             .and_then(|it| it.compiled);

@@ -3,12 +3,11 @@
 use std::{collections::HashMap, time::Duration};
 
 use parking_lot::Mutex;
-use tracing::info;
 
 use super::route::{Call, Done, Object, Route};
 use api::session::Level;
 use base::Millis;
-use ops::{admin::events::ErrorResponse, undelivered::ListRequest};
+use ops::{admin::events::ErrorResponse, audit::Access, undelivered::ListRequest};
 
 /// The life of a session. A listener with the admin token is logged again after that time.
 const LISTENER_LOGGED_FOR: Duration = Duration::from_mins(5);
@@ -39,7 +38,8 @@ impl Audit {
             Object::Ingestor(name) => Some(name.as_str()),
             Object::Namespace | Object::Letter(_) => owner,
         };
-        let listens_to = ingestor.filter(|_| call.route == Route::Live && result.is_ok());
+        let is_empty_poll = call.route == Route::Live && result.is_ok() && events == 0;
+        let listens_to = ingestor.filter(|_| is_empty_poll);
         if listens_to.is_some_and(|ingestor| !self.is_new_listener(call, ingestor, now)) {
             return;
         }
@@ -50,15 +50,11 @@ impl Audit {
         if is_plain_list && (events == 0 || !self.is_new_listener(call, ALL_INGESTORS, now)) {
             return;
         }
-        info!(
-            user = call.scope.user,
-            namespace = call.scope.namespace,
-            ingestor,
-            route = call.route.name(),
-            events,
-            status = status.as_u16(),
-            "access to events"
-        );
+        let access = Access::answered(&call.scope.user, call.route.name(), status.as_u16());
+        match result {
+            Ok(done) if !done.shown.is_empty() => access.log(&done.shown),
+            Ok(_) | Err(_) => access.log_count(&call.scope.namespace, ingestor, events),
+        }
     }
 
     fn is_new_listener(&self, call: &Call, ingestor: &str, now: Millis) -> bool {

@@ -7,9 +7,12 @@ use super::{
     TeamServer, bad_request,
     route::{Call, Done, Route},
 };
-use ops::admin::{
-    events::ErrorResponse,
-    wire::{BatchReplay, LetterName},
+use ops::{
+    admin::{
+        events::ErrorResponse,
+        wire::{BatchReplay, LetterName},
+    },
+    audit::{Access, Refs},
 };
 
 impl Call {
@@ -30,7 +33,10 @@ impl Call {
                 item.remove("message");
             }
         }
-        Done::new(&answer, page.items.len())
+        Ok(Done {
+            shown: Refs::of_letters(&page),
+            ..Done::new(&answer, page.items.len())?
+        })
     }
 
     pub(super) async fn show_or_replay(
@@ -45,16 +51,21 @@ impl Call {
             Some(server.shared.letter_turn.lock().await)
         };
         let letter = events.find_within(&self.scope, name).await?;
+        let refs = events.refs_of([&letter.event]);
         let mut done = if self.route == Route::Replay {
             // Its `ids` are ignored: only the path selects.
             let request: BatchReplay = self.json()?;
+            Access::before_change(&self.scope.user, self.route.name()).log(&refs);
             let replaying = events.replay(&letter, request.to.as_deref(), request.force);
             Done {
                 status: StatusCode::ACCEPTED,
                 ..Done::new(&replaying.await?, 1)?
             }
         } else {
-            Done::new(&events.detail_of(&letter), 1)?
+            Done {
+                shown: refs,
+                ..Done::new(&events.detail_of(&letter), 1)?
+            }
         };
         done.owner = events.owner_of(&letter.event.ingestor).map(|it| it.name);
         Ok(done)

@@ -59,7 +59,7 @@ impl Call {
         }
         answer.cursor = format!("{}/{}", reading.tap, reading.cursor);
         (answer.skipped, answer.tap) = (reading.skipped, reading.tap);
-        Done::new(&answer, answer.events.len())
+        Done::showing(&answer, &answer.events)
     }
 }
 

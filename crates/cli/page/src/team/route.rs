@@ -16,9 +16,10 @@ use history::History;
 use ops::{
     admin::{
         events::ErrorResponse,
-        history::{ResendRequest, SearchRequest},
+        history::{KeptRequest, ResendRequest, SearchRequest},
         wire::LetterName,
     },
+    audit::Refs,
     histories::FirstPage,
     kube::sessions::Scope,
     recent::Recent,
@@ -145,6 +146,8 @@ pub(super) struct Done {
     pub(super) json: Vec<u8>,
     /// Number of events that were shown or queued.
     pub(super) events: usize,
+    /// The events that were shown. A change logs its own, before it begins.
+    pub(super) shown: Refs,
     /// Name of a dead letter's Ingestor.
     pub(super) owner: Option<String>,
 }
@@ -159,7 +162,19 @@ impl Done {
             status: StatusCode::OK,
             json,
             events,
+            shown: Refs::default(),
             owner: None,
+        })
+    }
+
+    pub(super) fn showing(
+        answer: &impl Serialize,
+        events: &[KeptRequest],
+    ) -> Result<Self, ErrorResponse> {
+        let shown = Refs::of_requests(events);
+        Ok(Self {
+            shown,
+            ..Self::new(answer, events.len())?
         })
     }
 }
@@ -202,17 +217,20 @@ impl Call {
         let answer = history
             .answer_search(Some(&self.scope_of_route()), Some(recent), &request)
             .await?;
-        Done::new(&answer, answer.events.len())
+        Done::showing(&answer, &answer.events)
     }
 
     async fn search_all(&self, history: &History, recent: &Recent) -> Result<Done, ErrorResponse> {
         let (scope, request) = (self.scope_of_route(), self.json()?);
         let answer = history.answer_searches(&scope, recent, &request).await?;
-        let count = |page: &FirstPage| match page {
-            FirstPage::Found(found) => found.events.len(),
-            FirstPage::NotFound(_) => 0,
-        };
-        Done::new(&answer, answer.results.iter().map(count).sum())
+        let found = answer.results.iter().flat_map(|page| match page {
+            FirstPage::Found(found) => found.events.as_slice(),
+            FirstPage::NotFound(_) => &[],
+        });
+        Ok(Done {
+            shown: Refs::of_requests(found.clone()),
+            ..Done::new(&answer, found.count())?
+        })
     }
 
     /// A search at the level `events` isn't audited, so it shows no more to a higher level.

@@ -13,7 +13,7 @@ impl Call {
         if self.route == Route::Undelivered {
             let _turn = server.shared.letter_turn.lock().await;
             let answer = events.list(&self.json()?).await?;
-            return Done::new(&answer, answer.events.len());
+            return Done::showing(&answer, &answer.events);
         }
         let answer = if self.route == Route::Cancel {
             events.cancel(&self.json()?).await?

@@ -108,7 +108,7 @@ impl Journals {
                 return;
             }
             batch
-                .move_to(&self.wals[2], &target, accepted_at)
+                .move_to(&self.wals[2], &target, accepted_at, |_| {})
                 .await
                 .unwrap();
         }

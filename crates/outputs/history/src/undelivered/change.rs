@@ -1,7 +1,10 @@
 //! Retries and cancels deliveries by their ids. A repeated request queues nothing twice: a waiting event is never
 //! copied, and the journal replays a dead letter only once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use futures::future::join_all;
 
@@ -16,6 +19,7 @@ use ops::{
         events::ErrorResponse,
         wire::{LetterName, parse_record_id},
     },
+    audit::Access,
     queue_requests::QueueAction,
     undelivered::{ChangeAnswer, ChangeRequest, ChangeResult, MAX_IDS},
 };
@@ -27,11 +31,12 @@ const ARRIVED: &str = "it was delivered after all. A resend delivers it again";
 
 const NO_ROOM: &str = "the namespace's quota for dead letters is full: retry some, or ask an administrator to run `zen-fabric events discard --dead-letters-only`";
 
-/// An event that is about to be cancelled, without its body.
+/// An event that is about to be retried or cancelled, without its body.
 struct WaitingCopy<'q> {
     queue: &'q QueueId,
     ingestor: IngestorUid,
     position: Position,
+    event_id: Arc<str>,
     body_bytes: usize,
     line: AttemptLine,
 }
@@ -54,23 +59,18 @@ impl Undelivered<'_> {
         let ids = request.ids.iter().take(LETTER_GROUP);
         let letters: Vec<LetterName> = ids.map_while(|id| id.parse().ok()).collect();
         if letters.is_empty() {
-            return Ok(self.retry_waiting(&leading_records(request)?).await);
+            let (mut records, queues) = (leading_records(request)?, self.filled_queues());
+            records.truncate(self.read_and_audit(&records, &queues, "retry").await.len());
+            return Ok(self.retry_waiting(&records, &queues).await);
         }
         Ok(self.replay_letters(letters).await)
     }
 
     /// Makes dead letters of the first waiting events of a request.
     pub async fn cancel(&self, request: &ChangeRequest) -> Result<ChangeAnswer, Refusal> {
-        let (clock, queues) = (&self.history.gateway.clock, self.filled_queues());
-        let deadline = clock.instant() + TIME_SLICE;
-        let (mut cancellations, mut bytes) = (Vec::new(), 0);
-        for record in leading_records(request)? {
-            let waiting = self.read_waiting_copy(record, &queues).await;
-            bytes += waiting
-                .iter()
-                .flatten()
-                .map(|it| it.body_bytes)
-                .sum::<usize>();
+        let (records, queues) = (leading_records(request)?, self.filled_queues());
+        let mut cancellations = Vec::new();
+        for waiting in self.read_and_audit(&records, &queues, "cancel").await {
             cancellations.push(async move {
                 let result = match waiting {
                     Ok(Some(waiting)) => self.give_up(waiting).await,
@@ -79,15 +79,40 @@ impl Undelivered<'_> {
                 };
                 result.unwrap_or_else(|error| ChangeResult::Refused(error.to_string()))
             });
-            if bytes >= MAX_BYTES || clock.instant() >= deadline {
-                break;
-            }
         }
         Ok(ChangeAnswer {
             // Side by side, so that they share a commit.
             results: join_all(cancellations).await,
             ..ChangeAnswer::default()
         })
+    }
+
+    /// Reads as many of the first `records` as one request may, and logs that the user is about to change them.
+    async fn read_and_audit<'q>(
+        &self,
+        records: &[RecordId],
+        queues: &'q [QueueId],
+        route: &str,
+    ) -> Vec<Result<Option<WaitingCopy<'q>>, SubscriptionError>> {
+        let clock = &self.history.gateway.clock;
+        let deadline = clock.instant() + TIME_SLICE;
+        let (mut read, mut bytes) = (Vec::new(), 0);
+        for record in records {
+            let waiting = self.read_waiting_copy(*record, queues).await;
+            bytes += waiting
+                .iter()
+                .flatten()
+                .map(|it| it.body_bytes)
+                .sum::<usize>();
+            read.push(waiting);
+            if bytes >= MAX_BYTES || clock.instant() >= deadline {
+                break;
+            }
+        }
+        let found = read.iter().flatten().flatten();
+        let events = found.map(|it| (self.letters.name_for_audit(it.queue), &it.event_id));
+        Access::before_change(&self.scope.user, route).log(&events.collect());
+        read
     }
 
     /// Returns the one of `queues` in which an event waits that the namespace may see.
@@ -98,15 +123,14 @@ impl Undelivered<'_> {
         queues.iter().find(has_it).filter(|_| is_here)
     }
 
-    async fn retry_waiting(&self, records: &[RecordId]) -> ChangeAnswer {
-        let queues = self.filled_queues();
+    async fn retry_waiting(&self, records: &[RecordId], queues: &[QueueId]) -> ChangeAnswer {
         let mut answer = ChangeAnswer {
             results: vec![ChangeResult::Gone; records.len()],
             ..ChangeAnswer::default()
         };
         let mut by_queue: BTreeMap<_, (BTreeSet<_>, Vec<_>)> = BTreeMap::new();
         for (record, result) in records.iter().zip(&mut answer.results) {
-            if let Some(queue) = self.queue_of(*record, &queues) {
+            if let Some(queue) = self.queue_of(*record, queues) {
                 let (positions, results) = by_queue.entry(queue).or_default();
                 positions.insert(record.position);
                 results.push(result);
@@ -145,6 +169,8 @@ impl Undelivered<'_> {
             .flatten()
             .map(|it| (&it.event, it.letter.reason.as_ref()))
             .collect::<Vec<_>>();
+        let refs = self.letters.refs_of(events.iter().map(|(event, _)| *event));
+        Access::before_change(&self.scope.user, "retry").log(&refs);
         let (arrived, mut indexes) = (self.history.arrived(&events).await, 0..);
         let mut replays = Vec::new();
         for letter in letters {
@@ -200,6 +226,7 @@ impl Undelivered<'_> {
             queue,
             ingestor,
             position,
+            event_id: Arc::clone(&copy.event_id),
             body_bytes: copy.body.len(),
             // The number 0 says that this was no attempt.
             line: AttemptLine::begin(&copy, destination, 0, gateway.clock.now()),

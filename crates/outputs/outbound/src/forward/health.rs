@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use http::StatusCode;
+
 use api::{destination::DestinationReason, ingestor::FORWARD_MESSAGE};
 use base::{Millis, Position, pace::is_pacing_reason};
 use decide::text::clip;
@@ -114,9 +116,48 @@ impl QueueHealth {
     }
 }
 
+/// Cuts a message behind the HTTP status that it names, for the log. The response's body follows there, which can quote
+/// the event, and nobody can erase it from a log.
+pub(super) fn without_response_body(message: &str) -> &str {
+    let ends_with_status = |text: &&str| {
+        let mut statuses = text
+            .split(' ')
+            .filter_map(|word| word.parse::<StatusCode>().ok());
+        statuses.any(|status| text.ends_with(&status.to_string()))
+    };
+    let mut beginnings = message
+        .match_indices(": ")
+        .filter_map(|(at, _)| message.get(..at));
+    beginnings.find(ends_with_status).unwrap_or(message)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_log_gets_no_response_body() {
+        for (message, logged) in [
+            (
+                "422 Unprocessable Entity: no user ann: 404 Not Found: x",
+                "422 Unprocessable Entity",
+            ),
+            (
+                "after 3 attempts: 500 Internal Server Error: ann",
+                "after 3 attempts: 500 Internal Server Error",
+            ),
+            (
+                "499 <unknown status code>: ann",
+                "499 <unknown status code>",
+            ),
+            (
+                "connect to port 443: refused",
+                "connect to port 443: refused",
+            ),
+        ] {
+            assert_eq!(without_response_body(message), logged);
+        }
+    }
 
     #[test]
     fn a_queue_is_behind_after_ten_seconds_and_its_message_changes_slowly() {

@@ -8,7 +8,7 @@ mod skip;
 use std::{collections::BTreeMap, str::FromStr as _, sync::Arc, time::Duration};
 
 use axum::{
-    Json, Router,
+    Extension, Json, Router,
     extract::{Path, Query, State},
     http::{StatusCode, header},
     middleware,
@@ -19,10 +19,13 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use super::{
-    token::{self, Token},
+    token::{self, Token, TokenUser},
     wire,
 };
-use crate::metrics::journal::total;
+use crate::{
+    audit::{Access, Refs},
+    metrics::journal::total,
+};
 use api::decision::Identity;
 use base::{Event, IngestorUid, LetterId, Origin, SpecDigest};
 use decide::names;
@@ -134,6 +137,26 @@ impl Events {
         let in_force = self.journal.spec_in_force(id).map(|spec| spec.text);
         let text = in_force.or_else(|| self.journal.forward_queues()?.spec(id))?;
         Identity::in_spec(&text)
+    }
+
+    /// Returns the refs of events that were read from this journal.
+    #[doc(hidden)]
+    pub fn refs_of<'a>(&self, events: impl IntoIterator<Item = &'a Event>) -> Refs {
+        let mut names = BTreeMap::new();
+        let with_name = |event: &'a Event| {
+            let name = names.entry(&event.ingestor);
+            let name = name.or_insert_with_key(|id| self.name_for_audit(id));
+            (name.clone(), &*event.event_id)
+        };
+        events.into_iter().map(with_name).collect()
+    }
+
+    /// Returns `namespace/name` of an Ingestor or of a queue's Ingestor, or else its UID.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn name_for_audit(&self, id: &IngestorUid) -> String {
+        let whose = self.identify_ingestor(id);
+        whose.name.unwrap_or(whose.uid)
     }
 
     /// Returns the UID of an Ingestor or of a forward queue's Ingestor, with its `namespace/name` if the journal still
@@ -254,21 +277,27 @@ impl ListQuery {
 /// Answers `GET /events` with one page of dead letters.
 async fn list_dead_letters(
     State(events): State<Events>,
+    Extension(TokenUser(user)): Extension<TokenUser>,
     Query(query): Query<ListQuery>,
 ) -> Result<Json<wire::Page>, ErrorResponse> {
     let (after, limit) = query.parse()?;
     let dead_letters = events.journal.letters(after, limit).await;
-    Ok(Json(events.page_of(dead_letters, limit)))
+    let page = events.page_of(dead_letters, limit);
+    // A message can quote the event.
+    Access::answered(user, "letters", 200).log(&Refs::of_letters(&page));
+    Ok(Json(page))
 }
 
 type DeadLetterPath = Path<(String, String, String)>;
 
 async fn show_dead_letter(
     State(events): State<Events>,
+    Extension(TokenUser(user)): Extension<TokenUser>,
     Path((log, position, index)): DeadLetterPath,
 ) -> Result<Json<wire::Detail>, ErrorResponse> {
     let dead_letter = events
         .find_dead_letter(&format!("{log}/{position}/{index}"))
         .await?;
+    Access::answered(user, "payload", 200).log(&events.refs_of([&dead_letter.event]));
     Ok(Json(events.detail_of(&dead_letter)))
 }

@@ -36,6 +36,12 @@ pub struct Token {
     second_secret: Option<SecretString>,
 }
 
+/// Name of the token that a request has shown to a guard whose first token is the admin's, for the audit.
+#[derive(Clone, Copy, Debug)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct TokenUser(pub &'static str);
+
 /// Error when a file with the admin port's token or URL could not be written or read.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {attempt} {}", path.display())]
@@ -277,7 +283,7 @@ fn is_private_host(host: &str) -> bool {
 }
 
 /// Refuses a request unless it comes from a loopback address and has the bearer token.
-pub async fn guard(State(token): State<Token>, request: Request, next: Next) -> Response {
+pub async fn guard(State(token): State<Token>, mut request: Request, next: Next) -> Response {
     if let Some(refusal) = refuse_unless_loopback(&request) {
         return refusal;
     }
@@ -288,6 +294,9 @@ pub async fn guard(State(token): State<Token>, request: Request, next: Next) -> 
         );
         return (StatusCode::UNAUTHORIZED, challenge, message).into_response();
     }
+    let is_admin = token.without_alternative().authorizes(&request);
+    let user = TokenUser(if is_admin { TOKEN_FILE } else { PAGE_FILE });
+    request.extensions_mut().insert(user);
     next.run(request).await
 }
 

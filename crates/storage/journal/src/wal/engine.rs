@@ -26,6 +26,7 @@ use super::{
     format::{BATCH_HEADER_LEN, BatchHeader, CrcSeed, SegmentEnd, SegmentId},
     index::to_u64,
     options::{Durability, Options},
+    purge::PurgeRequest,
     recover::Recovered,
     sharing::Sharing,
     stage::{StagedCommit, State},
@@ -54,6 +55,7 @@ pub(super) struct Engine {
     pub(super) sharing: Sharing,
     /// Held while a file beside the segments is written.
     pub(super) notes_file: Mutex<()>,
+    pub(super) purge_request: Mutex<Option<PurgeRequest>>,
     state: Mutex<State>,
     writer: Mutex<WriterState>,
     /// Wakes the thread that writes the journal when something waits to be written.
@@ -81,6 +83,8 @@ pub(super) struct WriterState {
     /// Number of bytes that were written, or are no longer needed, since the last attempt to free disk space.
     pub(super) churn_bytes: u64,
     pub(super) last_live_bytes: u64,
+    /// Bytes of old segments that the last round has read.
+    pub(super) last_trim_bytes: u64,
 }
 
 impl WriterState {
@@ -133,6 +137,7 @@ impl Engine {
             salt: recovered.salt,
             sharing: Sharing::new(recovered.index.live_bytes),
             notes_file: Mutex::default(),
+            purge_request: Mutex::default(),
             writer: Mutex::new(WriterState {
                 active: None,
                 previous_end: recovered.previous_end,
@@ -144,6 +149,7 @@ impl Engine {
                 last_disk_probe_at: None,
                 last_expiry_sweep_at: now,
                 churn_bytes: 0,
+                last_trim_bytes: 0,
                 last_live_bytes: recovered.index.live_bytes,
             }),
             state: Mutex::new(State::new(recovered, Cache::new(options.cache_bytes))),
@@ -197,8 +203,9 @@ impl Engine {
             writer.trim_failed_at = None;
         }
         self.begin_compaction(&mut writer, now);
+        let purge = self.begin_purge_step(&mut writer, now);
         // Trim first, so that the copy of an old event precedes that event's outcome in the journal.
-        let copies = self.trim(&mut writer, now);
+        let copies = self.trim(&mut writer, purge.as_ref(), now);
         let mut staged = self.state().take_staged(!copies.is_empty());
         let _fail_on_panic = FailOnPanic::for_commit(&staged);
         let is_idle = staged.is_empty() && copies.is_empty();
@@ -206,6 +213,9 @@ impl Engine {
             self.commit(&mut writer, &mut staged, copies, now);
         }
         self.end_compaction(&writer);
+        if let Some(purge) = purge {
+            self.end_purge_step(&mut writer, purge);
+        }
         self.sharing.publish_live_bytes(self.state().live_bytes());
         if is_idle && !self.wants_trim(&writer) {
             NextStep::Idle

@@ -93,6 +93,8 @@ pub(super) struct Segment {
     pub(super) bytes: u64,
     /// How many entries in the segment are still needed.
     pub(super) live_entries: u64,
+    /// Time of its first batch; 0 if none is readable.
+    pub(super) begun_at: Millis,
 }
 
 /// Fields of a stored event that the journal's index needs.

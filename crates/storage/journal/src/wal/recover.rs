@@ -373,13 +373,16 @@ impl LogReader {
         };
         self.index.segments.entry(segment.id).or_default();
         let mut scanner = Scanner::new(file, self.crc_seed, segment.id, scan_end, durable_len);
-        let mut written_at = Millis(0);
+        let (mut begun_at, mut written_at) = (None, Millis(0));
         let mut valid_end = to_u64(SEGMENT_HEADER_LEN);
         let mut damaged = 0_u64;
         loop {
             match scanner.next()? {
                 None => break,
-                Some(ScanItem::Batch(header)) => written_at = Millis(header.written_at),
+                Some(ScanItem::Batch(header)) => {
+                    written_at = Millis(header.written_at);
+                    begun_at.get_or_insert(written_at);
+                }
                 Some(ScanItem::Entry {
                     header,
                     location,
@@ -415,6 +418,7 @@ impl LogReader {
             segment.id,
             Segment {
                 bytes: end,
+                begun_at: begun_at.unwrap_or_default(),
                 ..self
                     .index
                     .segments

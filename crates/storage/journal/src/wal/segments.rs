@@ -95,6 +95,7 @@ impl Engine {
             let segment = Segment {
                 bytes: len.max(self.options.segment_bytes),
                 live_entries: 0,
+                begun_at: now,
             };
             state.index.segments.insert(id, segment);
         }
@@ -217,7 +218,7 @@ impl Engine {
     }
 
     /// Syncs the directory if the last removal of a segment isn't durable yet.
-    fn sync_removals(&self, writer: &mut WriterState) -> io::Result<()> {
+    pub(super) fn sync_removals(&self, writer: &mut WriterState) -> io::Result<()> {
         #[cfg(feature = "testing")]
         if self.options.has_mutant(Mutant::UnorderedRemovals) {
             return Ok(());

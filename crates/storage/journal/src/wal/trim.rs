@@ -14,6 +14,7 @@ use super::{
     engine::{Engine, WriterState},
     entry::{self, CompactKey, DeadLetterEntry},
     format::{EntryHeader, EntryKind, EntryLocation, SegmentId},
+    purge::PurgeRequest,
     scan::{ScanItem, Scanner},
     stage::{Effect, MovedEntry, StagedBatch, StagedCommit, State},
 };
@@ -26,6 +27,8 @@ pub(super) struct TrimProgress {
     scan_position: Option<(u64, u64)>,
     /// True if the whole segment was read and its entries that are still needed were written again.
     is_fully_read: bool,
+    /// True if an earlier scan has left live entries behind.
+    is_second_scan: bool,
 }
 
 /// Maximum number of bytes of old entries that one group commit copies, so that its callers don't wait long.
@@ -86,7 +89,12 @@ impl Engine {
     /// Does one round of compaction: removes old segments that are no longer needed, and continues to scan the oldest
     /// one. Returns copies of its live entries, all in the batch `control`. The caller must write them before any new
     /// entries.
-    pub(super) fn trim(&self, writer: &mut WriterState, now: Millis) -> StagedCommit {
+    pub(super) fn trim(
+        &self,
+        writer: &mut WriterState,
+        purge: Option<&PurgeRequest>,
+        now: Millis,
+    ) -> StagedCommit {
         let live = self.state().index.live_bytes;
         writer.churn_bytes += writer.last_live_bytes.saturating_sub(live);
         writer.last_live_bytes = live;
@@ -96,8 +104,9 @@ impl Engine {
         }
         let budget_bytes = self
             .trim_budget(writer)
-            .or_else(|| self.budget_when_disk_full(writer));
-        writer.churn_bytes = 0;
+            .or_else(|| self.budget_when_disk_full(writer))
+            .max(purge.and_then(|it| self.purge_budget(writer, it)));
+        (writer.churn_bytes, writer.last_trim_bytes) = (0, 0);
         let Some(mut budget_bytes) = budget_bytes else {
             return StagedCommit::default();
         };
@@ -113,6 +122,7 @@ impl Engine {
                     segment: id,
                     scan_position: None,
                     is_fully_read: false,
+                    is_second_scan: false,
                 });
             if progress.is_fully_read {
                 // The last entries of this segment are written in this round, so it is removed in the next one.
@@ -121,6 +131,7 @@ impl Engine {
             match self.copy_live_entries(progress, &mut copies.control, budget_bytes) {
                 Ok((next, bytes_read)) => {
                     writer.trim_progress = Some(next);
+                    writer.last_trim_bytes += bytes_read;
                     budget_bytes = budget_bytes.saturating_sub(bytes_read.max(1));
                 }
                 Err(error) => {
@@ -163,7 +174,7 @@ impl Engine {
     }
 
     /// Removes the old segment that compaction (trimming) has scanned to its end, whose live entries are now durable
-    /// elsewhere. Entries that the index still has there were unreadable: specs are rewritten first, others dropped.
+    /// elsewhere. Entries that the index still has there were unreadable twice: specs are rewritten first, others dropped.
     fn remove_trimmed_segment(&self, writer: &mut WriterState, now: Millis) {
         let Some(progress) = writer
             .trim_progress
@@ -174,6 +185,16 @@ impl Engine {
         let mut state = self.state();
         let lost = match state.index.segment(progress.segment).live_entries {
             0 => 0,
+            // One bad read must not lose a waiting event.
+            _ if !progress.is_second_scan => {
+                writer.trim_progress = Some(TrimProgress {
+                    scan_position: None,
+                    is_fully_read: false,
+                    is_second_scan: true,
+                    ..progress
+                });
+                return;
+            }
             _ => state.index.drop_lost_entries(progress.segment),
         };
         drop(state);

@@ -8,7 +8,7 @@ use tracing::warn;
 use crate::{
     forward::{
         Shared,
-        health::status_text,
+        health::{status_text, without_response_body},
         limiter::{Limiter, Ticket},
         link::QueueLink,
         lookup::{self, Lookup},
@@ -348,7 +348,8 @@ impl Queue {
         // A deleted Destination can leave a million.
         if count <= 100 || count.is_multiple_of(1_000) {
             let webhook_id = line.map(|line| line.webhook_id.as_str());
-            warn!(%namespace, destination = %name, webhook_id, %reason, cause = %message, "a forwarded event became a dead letter");
+            let cause = without_response_body(message);
+            warn!(%namespace, destination = %name, webhook_id, %reason, %cause, "a forwarded event became a dead letter");
         }
         // A retry by filter leaves expired events out.
         let is_expired = *reason == api::destination::DestinationReason::Expired;

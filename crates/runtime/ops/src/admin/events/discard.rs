@@ -7,7 +7,10 @@ use futures::{StreamExt as _, stream};
 use tracing::warn;
 
 use super::{ErrorResponse, Events, TIME_PER_REQUEST, parse_request};
-use crate::admin::wire;
+use crate::{
+    admin::{token::TOKEN_FILE, wire},
+    audit::Access,
+};
 use base::{
     HISTORY_QUEUE, Millis, Position, QueueId,
     time::{Clock as _, SystemClock},
@@ -101,6 +104,8 @@ pub(super) async fn discard(
     }
     let total = answer.events + answer.dead_letters + answer.replayed_dead_letters;
     if request.up_to.is_some() && total > 0 {
+        let count = usize::try_from(total).unwrap_or(usize::MAX);
+        Access::answered(TOKEN_FILE, "discard", 200).log_count(namespace, None, count);
         warn!(%namespace, destination = %name, events = answer.events, dead_letters = answer.dead_letters, replayed_dead_letters = answer.replayed_dead_letters, "events were discarded on request");
     }
     Ok(Json(answer))

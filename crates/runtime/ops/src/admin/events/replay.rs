@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 
 use axum::{
-    Json,
+    Extension, Json,
     body::Bytes,
     extract::{Path, State},
     http::StatusCode,
@@ -14,7 +14,10 @@ use axum::{
 use futures::future::join_all;
 
 use super::{DeadLetterPath, ErrorResponse, Events, TIME_PER_REQUEST, parse_request, replay_event};
-use crate::admin::wire;
+use crate::{
+    admin::{token::TokenUser, wire},
+    audit::Access,
+};
 use api::decision::Identity;
 use base::{
     Event, IngestorUid, QueueId, SpecDigest,
@@ -185,6 +188,7 @@ fn is_same_team(one: &Identity, other: &Identity) -> bool {
 /// Replays one dead letter. Without `force`, it fails if that was done before.
 pub(super) async fn one(
     State(events): State<Events>,
+    Extension(TokenUser(user)): Extension<TokenUser>,
     Path((log, position, index)): DeadLetterPath,
     body: Bytes,
 ) -> Result<(StatusCode, Json<wire::Replayed>), ErrorResponse> {
@@ -195,6 +199,7 @@ pub(super) async fn one(
     };
     let name = format!("{log}/{position}/{index}");
     let dead_letter = events.find_dead_letter(&name).await?;
+    Access::before_change(user, "replay").log(&events.refs_of([&dead_letter.event]));
     let answer = events.replay(&dead_letter, None, request.force).await?;
     Ok((StatusCode::ACCEPTED, Json(answer.replayed)))
 }
@@ -202,6 +207,7 @@ pub(super) async fn one(
 /// Replays the first dead letters of a list: as many as time allows, and at least one.
 pub(super) async fn many(
     State(events): State<Events>,
+    Extension(TokenUser(user)): Extension<TokenUser>,
     body: Bytes,
 ) -> Result<Json<wire::BatchReplayed>, ErrorResponse> {
     let request: wire::BatchReplay = parse_request(&body)?;
@@ -232,6 +238,8 @@ pub(super) async fn many(
             bytes += event.as_ref().map_or(0, |event| event.body.len());
             group.push((id, event));
         }
+        let replayed = group.iter().filter_map(|(_, event)| event.as_ref().ok());
+        Access::before_change(user, "replay").log(&events.refs_of(replayed));
         let append = async |(id, event): (&String, Result<Event, String>)| {
             let appended = events.append_replay(id, event?, request.force).await;
             appended.map_err(|ErrorResponse(_, why)| why)

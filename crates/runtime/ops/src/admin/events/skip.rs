@@ -6,7 +6,10 @@ use axum::{Json, body::Bytes, extract::State, http::StatusCode};
 use tracing::warn;
 
 use super::{ErrorResponse, Events, TIME_PER_REQUEST, discard::split_destination, parse_request};
-use crate::admin::wire;
+use crate::{
+    admin::{token::TOKEN_FILE, wire},
+    audit::Access,
+};
 use api::destination::DestinationReason;
 use base::{
     Event, Letter, Position, QueueId,
@@ -43,7 +46,7 @@ pub(super) async fn skip(
     let before = request.from.and_then(|it| it.checked_sub(1)).map(Position);
     let mut search = Search::new(&*queues, chosen.map(|(queue, _)| queue), before);
     let deadline = SystemClock.instant() + TIME_PER_REQUEST;
-    let (queue, position) = loop {
+    let (position, copy) = loop {
         if let Some(found) = search.read_batch(id).await.map_err(journal_failed)? {
             break found;
         }
@@ -61,7 +64,8 @@ pub(super) async fn skip(
         reason: DestinationReason::Skipped.as_str().into(),
         message: "`zen-fabric events skip` has given it up".to_owned(),
     };
-    let is_stored = queues.give_up(&queue, position, letter).await;
+    Access::before_change(TOKEN_FILE, "skip").log(&events.refs_of([&copy]));
+    let is_stored = queues.give_up(&copy.ingestor, position, letter).await;
     if !is_stored.map_err(journal_failed)? {
         let why = "it was just sent, or its namespace has no room for dead letters: replay some, or delete them with `zen-fabric events discard --dead-letters-only`";
         return Err(failed(why.to_owned()));
@@ -95,7 +99,7 @@ impl<'a> Search<'a> {
     async fn read_batch(
         &mut self,
         webhook_id: &str,
-    ) -> Result<Option<(QueueId, Position)>, SubscriptionError> {
+    ) -> Result<Option<(Position, Event)>, SubscriptionError> {
         let Some((first, queue)) = self.unread.pop_first() else {
             return Ok(None);
         };
@@ -112,6 +116,6 @@ impl<'a> Search<'a> {
         let is_wanted = |copy: &Event| header(copy, WEBHOOK_ID_HEADER) == Some(webhook_id);
         let mut read = positions.into_iter().zip(copies);
         let found = read.find(|(_, copy)| copy.as_ref().is_some_and(is_wanted));
-        Ok(found.map(|(position, _)| (queue, position)))
+        Ok(found.and_then(|(position, copy)| Some((position, copy?))))
     }
 }

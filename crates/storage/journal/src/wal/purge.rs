@@ -1,0 +1,105 @@
+//! Removes old segments by a deadline, however much of them is live, so that delivered payloads leave the disk.
+//!
+//! A purge is compaction in small steps. Its caller sets their pace, so senders never wait long for one.
+
+use tokio::sync::oneshot;
+use tracing::debug;
+
+use super::{
+    Wal,
+    engine::{Engine, WriterState, lock},
+    format::SegmentId,
+};
+use base::Millis;
+
+/// Bytes of old segments that one step reads, unless an entry is larger.
+const STEP_BYTES: u64 = 1_024 * 1_024;
+
+/// What one step of a purge has done.
+#[derive(Clone, Copy, Debug, Default)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct PurgeStep {
+    pub bytes_read: u64,
+    /// True if no segment of that age is left, also after a power cut.
+    pub is_done: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct PurgeRequest {
+    begun_by: Millis,
+    done: oneshot::Sender<PurgeStep>,
+}
+
+impl Wal {
+    /// Returns when the oldest segment was begun. No payload was written into the journal's files before that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn oldest_segment_begun_at(&self) -> Option<Millis> {
+        self.engine.oldest_segment().map(|(_, begun_at)| begun_at)
+    }
+
+    /// Goes on to remove the segments that were begun by this time. A second caller ends the first one's step undone.
+    #[doc(hidden)]
+    pub async fn purge_step(&self, begun_by: Millis) -> PurgeStep {
+        let (done, step) = oneshot::channel();
+        {
+            let state = &mut *self.engine.state();
+            if state.is_closing {
+                return PurgeStep::default();
+            }
+            *lock(&self.engine.purge_request) = Some(PurgeRequest { begun_by, done });
+            self.engine.wake_committer(state);
+        }
+        step.await.unwrap_or_default()
+    }
+}
+
+impl Engine {
+    fn oldest_segment(&self) -> Option<(SegmentId, Millis)> {
+        let state = self.state();
+        let (id, segment) = state.index.segments.first_key_value()?;
+        Some((*id, segment.begun_at))
+    }
+
+    fn overdue_segment(&self, request: &PurgeRequest) -> Option<SegmentId> {
+        let (id, begun_at) = self.oldest_segment()?;
+        (begun_at <= request.begun_by).then_some(id)
+    }
+
+    /// Closes the active segment only if it is the oldest, since each segment takes its full size of the disk.
+    pub(super) fn begin_purge_step(
+        &self,
+        writer: &mut WriterState,
+        now: Millis,
+    ) -> Option<PurgeRequest> {
+        let request = lock(&self.purge_request).take()?;
+        let active = writer.active.as_ref().map(|it| it.id);
+        if active.is_some()
+            && self.overdue_segment(&request) == active
+            && let Err(error) = self.rotate_segment(writer, now)
+        {
+            debug!(%error, "the journal isn't purged, since no segment can be begun");
+        }
+        Some(request)
+    }
+
+    pub(super) fn purge_budget(&self, writer: &WriterState, request: &PurgeRequest) -> Option<u64> {
+        let can_copy = writer.active.is_some() && writer.trim_failed_at.is_none();
+        let overdue = self.overdue_segment(request);
+        (can_copy && overdue.is_some()).then_some(STEP_BYTES)
+    }
+
+    pub(super) fn end_purge_step(&self, writer: &mut WriterState, request: PurgeRequest) {
+        let is_done =
+            self.overdue_segment(&request).is_none() && self.sync_removals(writer).is_ok();
+        let bytes_read = writer.last_trim_bytes;
+        request
+            .done
+            .send(PurgeStep {
+                bytes_read,
+                is_done,
+            })
+            .ok();
+    }
+}
