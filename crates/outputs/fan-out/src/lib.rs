@@ -40,7 +40,7 @@ use base::{LogId, mistakes::is_planted, pool::FairPool, time::Clock};
 use journal::{fan_out::FanOutLog, forward::ForwardQueues, wal::COMMIT_SHARE_BYTES};
 
 /// Stands in statuses where other Destinations have their receiver's host. No host has such a name.
-pub const RECEIVER_NAME: &str = "(subscribers)";
+pub const RECEIVER_NAME: &str = "subscribers";
 
 /// Longest time until a change is noticed that nobody announces.
 const REVIEW_EVERY: Duration = Duration::from_secs(1);

@@ -238,6 +238,22 @@ async fn a_full_team_falls_behind_and_catches_up_after_a_kill() {
 }
 
 #[tokio::test]
+async fn an_id_that_the_publisher_accepts_again_reaches_the_team_again() {
+    let shop = Shop::start(1).await;
+    shop.share(json!({ "namespaces": ["hr"] })).await;
+    let webhook = json!({ "auth": [{ "none": {} }], "idempotency": { "window": "10s" } });
+    shop.ingestor_with(webhook, json!([{ "name": "teams" }]))
+        .await;
+    let [hr] = shop.ready_teams(["hr"]).await;
+    eventually("the team has the id twice", async || {
+        shop.try_post("", &[("idempotency-key", "order-7")], "{}")
+            .await;
+        hr.service.accepted().len() >= 2
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn events_wait_for_a_pruned_subscriber_until_it_is_not_admitted() {
     let shop = Shop::start(1).await;
     shop.share(json!({ "namespaces": ["hr", "lab"] })).await;

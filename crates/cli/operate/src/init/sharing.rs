@@ -60,7 +60,7 @@ impl Setup<'_> {
             "To admit a team, an administrator labels its namespace, or you list it in subscribers.namespaces:".to_owned(),
             format!("     kubectl label namespace TEAM {label}={}", namespace_or_true(self.choices.namespace)),
             "The team then runs:".to_owned(),
-            format!("     zen-fabric init --subscribe {namespace}/{name} -n TEAM --to URL"),
+            format!("     zen-fabric init --subscribe {namespace}/{name} --sender {} -n TEAM --to URL", self.sender.name),
             "Each admitted team gets every event, until you set subscribers.when. Events wait here for a team that has no room.".to_owned(),
         ]);
         Ok(Manifest {

@@ -147,7 +147,8 @@ impl<'a> SharedEvent<'a> {
     #[must_use]
     pub fn key(&self, now: Millis) -> Key {
         let id = header(self.copy, WEBHOOK_ID_HEADER).unwrap_or(&self.copy.event_id);
-        let digest = names::digest(&[id.as_bytes()]);
+        // After the publisher's `idempotency.window`, a new event can have the same `webhook-id`.
+        let digest = names::digest(&[id.as_bytes(), &self.copy.accepted_at.0.to_be_bytes()]);
         Key {
             hash: KeyHash(digest.first_chunk().copied().unwrap_or_default()),
             window: now.since(self.request.accepted_at) + KEY_WINDOW,

@@ -126,7 +126,7 @@ impl Subscribers {
             )
         } else if entry.when.is_some() || entry.key.is_some() {
             Some(
-                "can have only name and whenFull: move `when` to the Destination's subscribers.when, and leave `key` and `ordered` to each team",
+                "can have only name and whenFull: move `when` to the Destination's subscribers.when, and leave `key` and `ordered` to each team. Events for which its `when` is false aren't kept",
             )
         } else {
             None
