@@ -88,6 +88,7 @@ gateway:
   - --journal-letter-age
   - --journal-letter-bytes
   - --journal-port
+  - --journal-purge-within
   - --journal-segment-bytes
   - --journal-share-bytes
   - --journal-total-bytes

@@ -119,7 +119,7 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
             };
             let setup = Setup { sender, choices };
             if args.share {
-                setup.publisher()?
+                setup.publisher(sender_name)?
             } else {
                 setup.manifest()
             }

@@ -71,6 +71,8 @@ use base::{disk, time::Clock};
 #[cfg(feature = "testing")]
 pub use options::Mutant;
 pub use options::{Durability, Options, OptionsError};
+#[doc(hidden)]
+pub use purge::PurgeStep;
 pub use recover::RecoverError;
 pub use stage::shares::COMMIT_SHARE_BYTES;
 

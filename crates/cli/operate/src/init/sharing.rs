@@ -32,7 +32,7 @@ impl Source {
 }
 
 impl Setup<'_> {
-    pub(super) fn publisher(&self) -> Result<Manifest, Failure> {
+    pub(super) fn publisher(&self, sender_name: &str) -> Result<Manifest, Failure> {
         let Choices {
             name, namespace, ..
         } = self.choices;
@@ -60,7 +60,7 @@ impl Setup<'_> {
             "To admit a team, an administrator labels its namespace, or you list it in subscribers.namespaces:".to_owned(),
             format!("     kubectl label namespace TEAM {label}={}", namespace_or_true(self.choices.namespace)),
             "The team then runs:".to_owned(),
-            format!("     zen-fabric init --subscribe {namespace}/{name} --sender {} -n TEAM --to URL", self.sender.name),
+            format!("     zen-fabric init --subscribe {namespace}/{name} --sender {sender_name} -n TEAM --to URL"),
             "Each admitted team gets every event, until you set subscribers.when. Events wait here for a team that has no room.".to_owned(),
         ]);
         Ok(Manifest {
