@@ -341,13 +341,8 @@ impl StatusReporter {
         let facts = journals.filter_map(|it| Some((it.current_facts(uid)?, it.outage(now))));
         let mut gateway_report = merge_current_facts(facts);
         if let Some(report) = &mut gateway_report {
-            await_all_journals(
-                report,
-                self.view
-                    .journals()
-                    .filter(|it| it.outage(now).is_none())
-                    .map(|it| it.current_facts(uid)),
-            );
+            let answering = self.view.journals().filter(|it| it.outage(now).is_none());
+            await_all_journals(report, answering.map(|it| it.current_facts(uid)));
         }
         let wall_time = self.shared.clock.now();
         let (tally, by_journal) = self.count_events(uid, ingestor, now, wall_time);
