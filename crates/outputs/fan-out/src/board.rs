@@ -41,7 +41,7 @@ pub trait Publisher: Send + Sync {
     fn note_sent(&self, copy: &PackedEvent);
 
     /// Turns an event into a dead letter. Returns false if it stays in the queue.
-    fn give_up<'a>(
+    fn store_dead_letter<'a>(
         &'a self,
         position: Position,
         copy: &'a PackedEvent,

@@ -16,7 +16,7 @@ use api::destination::SUBSCRIBERS_PER_NAMESPACE;
 use base::{IngestorUid, Millis};
 use journal::{AppendError, fan_out::Cursors};
 
-/// Time for which events wait for a subscriber that is deleted or disabled, so that a GitOps prune loses none.
+/// Time for which events wait for a subscriber that is deleted or disabled, so that a prune by Flux or Argo CD loses none.
 const AWAITED_FOR: Duration = Duration::from_hours(1);
 
 /// What the publishers' queues have read of the Destination.

@@ -301,7 +301,7 @@ impl Entry {
             .filter(|route| may_keep_route && matches!(route.state, State::Open { .. }));
         match (&self.endpoint, &self.rate_limiter) {
             _ if self.ingestor.spec.source.subscription.is_some() => {
-                self.describe_subscriber(&mut status)
+                self.describe_subscriber(&mut status);
             }
             _ if self.has_cluster_source() => {
                 status.generation = self.checked_generation;

@@ -197,7 +197,7 @@ impl Publisher for Surroundings {
 
     fn note_sent(&self, _: &PackedEvent) {}
 
-    fn give_up<'a>(
+    fn store_dead_letter<'a>(
         &'a self,
         position: Position,
         copy: &'a PackedEvent,

@@ -211,7 +211,7 @@ impl Worker<'_> {
                     sent.entry(queue.clone()).or_default().push(record.position);
                 }
                 Fate::Failed(why) => {
-                    letters.push(feed.publisher.give_up(record.position, copy, why))
+                    letters.push(feed.publisher.store_dead_letter(record.position, copy, why));
                 }
             }
         }

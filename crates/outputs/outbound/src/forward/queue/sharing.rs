@@ -94,7 +94,7 @@ impl Publisher for Queue {
         }
     }
 
-    fn give_up<'a>(
+    fn store_dead_letter<'a>(
         &'a self,
         position: Position,
         copy: &'a PackedEvent,
