@@ -18,6 +18,26 @@ creates:
           plaintext: false
   - name: NATS with all fields
     set: { spec: { kafka: null, nats: { servers: ["nats:4222"], subject: hooks.a$b._INBOX, secretRef: { name: nats }, plaintext: true } } }
+  - name: subscribers with all fields
+    set:
+      spec:
+        kafka: null
+        subscribers:
+          namespaces: [hr]
+          namespaceSelector: { matchLabels: { team: "true" }, matchExpressions: [{ key: tier, operator: Exists }] }
+          when: "true"
+  - name: subscribers without anybody
+    set: { spec: { kafka: null, subscribers: { when: "true" } } }
+    refused: spec.subscribers
+    says: say who may subscribe
+  - name: subscribers with a filter for Observations
+    set: { spec: { when: "true", kafka: null, subscribers: { namespaces: [hr] } } }
+    refused: spec
+    says: use subscribers.when
+  - name: a requirement for labels without values
+    set: { spec: { kafka: null, subscribers: { namespaceSelector: { matchExpressions: [{ key: tier, operator: In }] } } } }
+    refused: spec.subscribers.namespaceSelector.matchExpressions[0]
+    says: In and NotIn need values
   - name: two brokers
     set: { spec: { nats: { servers: ["nats:4222"], subject: hooks } } }
     refused: spec

@@ -2017,6 +2017,7 @@ spec:
                         x-kubernetes-list-type: atomic
                       matchLabels:
                         additionalProperties:
+                          maxLength: 63
                           type: string
                         description: Labels that the Namespace must have, with these values.
                         maxProperties: 64

@@ -57,7 +57,7 @@ pub struct Subscribers {
 pub struct NamespaceSelector {
     /// Labels that the Namespace must have, with these values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = MAX_TERMS))]
+    #[schemars(extend("maxProperties" = MAX_TERMS, "additionalProperties" = { "type": "string", "maxLength": LABEL }))]
     pub match_labels: BTreeMap<String, String>,
     /// Further requirements for the Namespace's labels.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
