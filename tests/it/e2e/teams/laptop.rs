@@ -83,8 +83,10 @@ pub(super) async fn listen_gets_the_events_of_both_gateways(world: &World) {
     assert_eq!(sent(), 4, "{}", listener.output());
     for gateway in [0, 1] {
         let lines = audit(world, gateway, "live");
-        assert_eq!(lines.len(), 1, "{lines:?}");
-        assert_eq!(lines[0]["user"], "token-payloads");
+        let without_refs = lines.iter().filter(|it| it["refs"].is_null());
+        assert_eq!(without_refs.count(), 1, "{lines:?}");
+        assert!(lines.len() > 1, "{lines:?}");
+        assert!(lines.iter().all(|it| it["user"] == "token-payloads"));
     }
 }
 
