@@ -9,7 +9,6 @@ use endpoint::{
     problem::{CONTRACT_VERSION, Kind, MEDIA_TYPE},
     replay::MAX_KEY,
 };
-use gateway::options::Limits;
 
 /// Returns the `OpenAPI` document of a gateway, with the limits that apply without any configuration.
 #[must_use]
@@ -64,8 +63,8 @@ fn webhook_operation() -> Value {
     let header = |name: &str, description: &str, schema: Value| json!({ "name": name, "in": "header", "description": description, "schema": schema });
     let id =
         json!({ "type": "string", "minLength": 1, "maxLength": MAX_KEY, "pattern": "^[!-~]+$" });
-    let limits = Limits::default();
-    let wait = limits.wait.as_secs();
+    let limits = config::Gateway::default();
+    let wait = limits.max_wait.as_secs();
     json!({
         "operationId": "sendEvent",
         "summary": "Send an event",
@@ -86,10 +85,10 @@ fn webhook_operation() -> Value {
         },
         "responses": webhook_responses(),
         "x-limits": {
-            "headerFields": limits.headers,
-            "headerBytes": limits.header_bytes,
-            "targetBytes": limits.target_bytes,
-            "bodyBytes": limits.body_bytes,
+            "headerFields": limits.max_headers,
+            "headerBytes": limits.max_header_bytes.as_usize(),
+            "targetBytes": endpoint::MAX_TARGET_BYTES,
+            "bodyBytes": limits.max_body_bytes.as_usize(),
             "headerSeconds": limits.header_timeout.as_secs(),
             "bodySeconds": limits.body_timeout.as_secs(),
         },

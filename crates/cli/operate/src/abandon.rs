@@ -18,8 +18,8 @@ use api::{
 };
 use base::time::SystemClock;
 use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags, output::Format};
-use engine::status::waiting::WRITTEN;
 use ops::kube::{FIELD_MANAGER, date, failure::Failure as ApiFailure};
+use resources::deadlines::WRITTEN;
 use resources::status::{self, Target};
 
 /// Time for which a gateway must have been missing. In the first five minutes ([`WRITTEN`]), cores may still write its

@@ -17,9 +17,11 @@ use command::{
     Environment, Exit, Failure, Streams, cluster::escape_query, connection::ClusterFlags,
     output::Format,
 };
-use engine::retention::due::window_is_open;
 use ops::kube::failure::Failure as ApiFailure;
-use resources::observations::{Aging, Observations};
+use resources::{
+    deadlines::window_is_open,
+    observations::{Aging, Observations},
+};
 
 const PAGE_SIZE: u32 = 500;
 

@@ -17,3 +17,6 @@ pub mod problem;
 pub mod replay;
 pub mod routes;
 pub mod tenant;
+
+/// Maximum length of a request's path and query, in bytes.
+pub const MAX_TARGET_BYTES: usize = 8 * 1_024;

@@ -112,9 +112,6 @@ const PSEUDO_FIELDS: usize = 5;
 /// Maximum bytes of HTTP/2's pseudo-header fields: names, method, scheme and authority (a DNS name: up to 253 bytes).
 const PSEUDO_BYTES: usize = 512;
 
-/// Maximum length of a request's path and query, in bytes.
-const TARGET_BYTES: usize = 8 * 1_024;
-
 /// Maximum number of bytes of request bodies in memory: ten bodies of the largest size that an Ingestor may ask
 /// for, or 262,144 of a kilobyte. One client may use an eighth, which still has room for one of the largest.
 const BODIES_BYTES: usize = 256 * 1_024 * 1_024;
@@ -141,7 +138,7 @@ impl Limits {
             streams: gateway.max_streams,
             headers: gateway.max_headers,
             header_bytes: gateway.max_header_bytes.as_usize(),
-            target_bytes: TARGET_BYTES,
+            target_bytes: endpoint::MAX_TARGET_BYTES,
             body_bytes: gateway.max_body_bytes.as_usize(),
             bodies_bytes: BODIES_BYTES,
             bodies_bytes_per_address: (BODIES_BYTES / 8).max(gateway.max_body_bytes.as_usize()),

@@ -4,6 +4,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 mod compat;
+pub mod deadlines;
 mod discovery;
 pub mod health;
 pub mod logs;

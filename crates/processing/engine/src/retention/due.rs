@@ -6,11 +6,8 @@ use api::{
 };
 use base::{LogId, Millis, Position, RecordId};
 use controllers::conditions::parse_time;
+pub use resources::deadlines::window_is_open;
 use resources::observations::Aging;
-
-/// Time after the end of a deduplication window from which no journal gets an event of it any more. A gateway stores an
-/// event a little after it accepts it, and its clock may be late, each by less than this.
-const SETTLING_MS: i64 = 60_000;
 
 /// Decision on the removal of an Observation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,13 +58,6 @@ pub fn due(object: &Aging, now: Millis) -> Due {
         // Without our annotations, no event in a journal is known to depend on the Observation.
         _ => Due::Yes,
     }
-}
-
-/// Returns whether an Observation's deduplication window may still get events: until a minute after its end.
-#[must_use]
-pub fn window_is_open(object: &Aging, now: Millis) -> bool {
-    let end = annotation(object, WINDOW_END).and_then(parse_time);
-    end.is_some_and(|end| now.0 < end.0.saturating_add(SETTLING_MS))
 }
 
 fn annotation<'a>(object: &'a Aging, name: &str) -> Option<&'a str> {

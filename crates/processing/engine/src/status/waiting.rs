@@ -8,16 +8,13 @@ use std::{sync::Arc, time::Duration};
 use super::{saturating_i64, to_timestamp};
 use api::ingestor::{GATEWAYS, Waiting};
 use base::{LogId, Millis};
+pub use resources::deadlines::WRITTEN;
 
 /// Outage after which a gateway is missing. Replacing a Pod takes less: up to a minute of draining, and the start.
 pub const MISSING: Duration = Duration::from_mins(2);
 
 /// Outage of all gateways after which Ingestors say that none serves them. A single gateway restarts faster.
 pub const UNSERVED: Duration = Duration::from_secs(30);
-
-/// Time that cores have after the loss of a gateway to write into each Ingestor's status how many of its events
-/// wait there, even with thousands of Ingestors. From then on, they take this number from the statuses.
-pub const WRITTEN: Duration = Duration::from_mins(5);
 
 /// Number of an Ingestor's unfinished events in a gateway when that gateway last answered.
 #[derive(Clone, Debug)]

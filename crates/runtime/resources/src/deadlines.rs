@@ -1,0 +1,25 @@
+//! The times that cores go by, and that commands must respect too. It does no I/O.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use crate::observations::Aging;
+use api::annotations::WINDOW_END;
+use base::Millis;
+
+/// Time that cores have after the loss of a gateway to write into each Ingestor's status how many of its events
+/// wait there, even with thousands of Ingestors. From then on, they take this number from the statuses.
+pub const WRITTEN: Duration = Duration::from_mins(5);
+
+/// Time after the end of a deduplication window from which no journal gets an event of it any more. A gateway stores an
+/// event a little after it accepts it, and its clock may be late, each by less than this.
+const SETTLING_MS: i64 = 60_000;
+
+/// Returns whether an Observation's deduplication window may still get events: until a minute after its end.
+#[must_use]
+pub fn window_is_open(object: &Aging, now: Millis) -> bool {
+    let annotations = object.metadata.annotations.as_ref();
+    let end = annotations.and_then(|it| it.get(WINDOW_END)?.parse::<Timestamp>().ok());
+    end.is_some_and(|end| now.0 < end.as_millisecond().saturating_add(SETTLING_MS))
+}
