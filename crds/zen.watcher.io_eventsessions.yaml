@@ -29,18 +29,19 @@ spec:
       openAPIV3Schema:
         description: >-
           Lets whoever knows its secret ask gateways for the events of this namespace,
-          for five minutes. `zen-fabric history -n` and `events -n` create it, and a core
+          for five minutes. Commands such as `zen-fabric get events` create it, and a core
           deletes it.
         properties:
           spec:
             description: Who has opened a session, and for what.
             properties:
               level:
-                description: "What the session allows: to list `events`, also to read their `payloads`, or also to `resend` them."
+                description: "What the session allows: to list `events`, also to read their `payloads`, also to `resend` them, or also to `erase` them."
                 enum:
                 - events
                 - payloads
                 - resend
+                - erase
                 type: string
               user:
                 description: >-

@@ -29,10 +29,10 @@ spec:
       reason: Forbidden
       messageExpression: "request.userInfo.username + ' may not use ingestors/payloads in the namespace ' + request.namespace"
     - expression: >-
-        object.spec.level != 'resend' || authorizer.group('zen.watcher.io').resource('ingestors')
-        .subresource('resend').namespace(request.namespace).check('use').allowed()
+        object.spec.level in ['events', 'payloads'] || authorizer.group('zen.watcher.io').resource('ingestors')
+        .subresource(object.spec.level).namespace(request.namespace).check('use').allowed()
       reason: Forbidden
-      messageExpression: "request.userInfo.username + ' may not use ingestors/resend in the namespace ' + request.namespace"
+      messageExpression: "request.userInfo.username + ' may not use ingestors/' + object.spec.level + ' in the namespace ' + request.namespace"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

@@ -10,7 +10,7 @@ data:
   furtherPods: "zen-fabric-gateway-1,zen-fabric-gateway-2,zen-fabric-gateway-3,zen-fabric-gateway-4,zen-fabric-gateway-5,zen-fabric-gateway-6,zen-fabric-gateway-7,zen-fabric-gateway-8"
   port: "8087"
 ---
-# The three levels, for RoleBindings in a team's namespace. Commands name them in their errors, so their names don't
+# The levels, for RoleBindings in a team's namespace. Commands name them in their errors, so their names don't
 # depend on the release.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -56,7 +56,22 @@ rules:
     resources: [ingestors/payloads, ingestors/resend]
     verbs: [use]
 ---
-# A namespace's admin can grant the three levels there, and end sessions.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: zen-fabric-erase
+rules:
+  - apiGroups: [zen.watcher.io]
+    resources: [eventsessions]
+    verbs: [create]
+  - apiGroups: [zen.watcher.io]
+    resources: [ingestors, destinations]
+    verbs: [get, list]
+  - apiGroups: [zen.watcher.io]
+    resources: [ingestors/payloads, ingestors/resend, ingestors/erase]
+    verbs: [use]
+---
+# A namespace's admin can end sessions there, and grant each level but erase, whose runs copy every team's backlog.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

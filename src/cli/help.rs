@@ -12,7 +12,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Work with your events",
         &[
-            "get", "describe", "retry", "resend", "cancel", "suspend", "resume", "ui", "check",
+            "get", "describe", "retry", "resend", "cancel", "erase", "suspend", "resume", "ui",
+            "check",
         ],
     ),
     (

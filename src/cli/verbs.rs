@@ -3,7 +3,7 @@
 use super::{Command, Environment, Exit, Failure, Streams, block_on, dispatch};
 use operate::{
     recover,
-    verbs::{change, describe, get, suspend},
+    verbs::{change, describe, erase, get, suspend},
 };
 
 #[derive(Debug, clap::Subcommand)]
@@ -18,6 +18,8 @@ pub(super) enum Verb {
     Resend(Box<change::ResendArgs>),
     /// Stop retrying waiting events, and keep them as dead letters
     Cancel(Box<change::Args>),
+    /// Remove events and their attempts from all gateways and the store, for good
+    Erase(Box<erase::Args>),
     /// Pause deliveries to a Destination; its events wait
     Suspend(suspend::Args),
     /// Continue deliveries to a suspended Destination
@@ -48,6 +50,7 @@ impl Invocation {
             Verb::Retry(args) => block_on(change::retry(&args, &environment, streams)),
             Verb::Resend(args) => block_on(change::resend(&args, &environment, streams)),
             Verb::Cancel(args) => block_on(change::cancel(&args, &environment, streams)),
+            Verb::Erase(args) => block_on(erase::run(&args, &environment, streams)),
             Verb::Suspend(args) => block_on(suspend::suspend(&args, &environment, streams)),
             Verb::Resume(args) => block_on(suspend::resume(&args, &environment, streams)),
             Verb::Recover(args) => block_on(recover::run(&args, &environment, streams)),

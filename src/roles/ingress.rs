@@ -37,7 +37,7 @@ pub(super) const READINESS_CHECKS: [&str; 3] = [gateway::JOURNAL, gateway::ACCES
 pub(super) struct Ingress {
     pub(super) gateway: gateway::Handle,
     pub(super) local: ServedJournal,
-    pub(super) purger: Purger,
+    pub(super) purger: Arc<Purger>,
     pub(super) final_marks: Arc<FinalMarks>,
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet_view: Arc<page::Fleet>,
@@ -221,10 +221,14 @@ impl Ingress {
         };
         let gateway = Gateway::serve(prepared, surroundings).await?;
         spawn_until_stopped(&tasks, "page health", reading);
-        let purger = Purger::new(config.purge.within, Arc::clone(&base.clock));
-        purger.start(&journal, &base.registry, &tasks, || {})?;
+        let purger = Purger::new(
+            config.purge.within,
+            config.store_cache_dir(),
+            Arc::clone(&base.clock),
+        );
+        let purge = purger.start(&journal, None, &base.registry, &tasks)?;
         let (name, handle) = (local_journal_name(config), gateway.local_journal().clone());
-        let local = ServedJournal::start(name, journal, handle, &base.clock, &tasks, None);
+        let local = ServedJournal::start(name, (journal, purge), handle, &base.clock, &tasks, None);
         Ok(Self {
             gateway,
             local,

@@ -7,6 +7,7 @@ use axum::{Router, middleware};
 use super::{
     ingress::{AdminTokens, Ingress},
     map::BucketOwners,
+    purge::JournalPurge,
 };
 use base::{tasks::Tasks, time::Clock};
 use config::Config;
@@ -19,6 +20,7 @@ pub(super) struct ServedJournal {
     /// Name by which statuses and commands know the journal.
     name: String,
     pub(super) wal: Arc<Wal>,
+    pub(super) purge: Arc<JournalPurge>,
     pub(super) handle: JournalHandle,
     /// Answers the questions of teams, on their port and on the admin port.
     pub(super) team_server: Arc<page::TeamServer>,
@@ -29,7 +31,7 @@ impl ServedJournal {
     /// `local` is the gateway's local journal, with which a stored one shares the limits for teams.
     pub(super) fn start(
         name: String,
-        wal: Arc<Wal>,
+        (wal, purge): (Arc<Wal>, Arc<JournalPurge>),
         handle: JournalHandle,
         clock: &Arc<dyn Clock>,
         tasks: &Tasks,
@@ -45,6 +47,7 @@ impl ServedJournal {
                 journal: Arc::<Wal>::clone(&wal),
                 facts: handle.facts(),
             },
+            purging: Arc::<JournalPurge>::clone(&purge),
             draining: handle.closing(),
             is_available: handle.is_writable(),
             clock: Arc::clone(clock),
@@ -53,6 +56,7 @@ impl ServedJournal {
         Self {
             name,
             wal,
+            purge,
             handle,
             team_server: match local {
                 Some(local) => local.team_server.start_beside(parts),
@@ -108,6 +112,7 @@ impl ServedJournal {
             fact_source: self.handle.facts(),
             recent: self.handle.recent(),
             history: self.handle.history(),
+            purging: Arc::<JournalPurge>::clone(&self.purge),
             fleet: Arc::clone(&ingress.fleet_view),
             health: Arc::clone(&ingress.health),
             stored_observations: ingress.observation_count.subscribe(),

@@ -106,6 +106,7 @@ const PURE: &[&str] = &[
     "crates/intake/gateway/src/refusals.rs",
     "crates/intake/gateway/src/secrets.rs",
     "crates/intake/gateway/src/watched_socket/refusal.rs",
+    "crates/outputs/history/src/erasure.rs",
     "crates/outputs/history/src/event.rs",
     "crates/outputs/history/src/filter.rs",
     "crates/outputs/history/src/names.rs",

@@ -125,3 +125,17 @@ pub(crate) fn proof(
         .map(|(name, value)| (name.to_string(), value.to_str().unwrap().to_owned()))
         .collect()
 }
+
+/// Returns whether a file below `folder` has this text. Files may be removed meanwhile.
+pub(crate) fn has_text(folder: &Path, text: &str) -> bool {
+    let has_it = |path: &Path| {
+        let bytes = std::fs::read(path).unwrap_or_default();
+        // Most of a segment is zeros, which a comparison skips faster than a search.
+        let end = bytes.chunks(4_096).rposition(|it| it != [0; 4_096]);
+        let written = &bytes[..end.map_or(0, |it| bytes.len().min((it + 1) * 4_096))];
+        let pattern = regex::bytes::Regex::new(&regex::escape(text)).unwrap();
+        pattern.is_match(written)
+    };
+    let mut entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.any(|it| has_text(&it.path(), text) || it.path().is_file() && has_it(&it.path()))
+}

@@ -4,6 +4,7 @@
 //! situations, and the fleets run side by side on one server.
 
 mod dev;
+mod erasure;
 mod fleet;
 mod local_events;
 mod loss;

@@ -1,12 +1,6 @@
 //! Opens and closes one stored journal, when the keeper has taken it or must give it up.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
@@ -38,7 +32,6 @@ struct MountedJournal {
     stored: Arc<StoredJournals>,
     name: String,
     journal: Arc<ServedJournal>,
-    needs_checkpoint: Arc<AtomicBool>,
     mounts: Mutex<Vec<Mount>>,
     listing: Mutex<Option<Listing>>,
     metrics: Mutex<Option<JournalRegistry>>,
@@ -110,14 +103,16 @@ impl StoredJournals {
                 registry: &metrics.registry,
                 tasks,
             })?;
-        let needs_checkpoint = Arc::<AtomicBool>::default();
-        let flag = Arc::clone(&needs_checkpoint);
-        let request_checkpoint = move || flag.store(true, Relaxed);
-        ingress
-            .purger
-            .start(&wal, &metrics.registry, tasks, request_checkpoint)?;
+        let purge = (ingress.purger).start(&wal, Some(&name), &metrics.registry, tasks)?;
         let local = Some(&ingress.local);
-        let journal = ServedJournal::start(name.clone(), wal, handle, &self.clock, tasks, local);
+        let journal = ServedJournal::start(
+            name.clone(),
+            (wal, purge),
+            handle,
+            &self.clock,
+            tasks,
+            local,
+        );
         let journal = Arc::new(journal);
         let listing = self.list_for_cores(held, &journal, &metrics.registry)?;
         let mounts = self.mount_routes(&name, &journal);
@@ -132,7 +127,6 @@ impl StoredJournals {
             stored: Arc::clone(self),
             name,
             journal,
-            needs_checkpoint,
             mounts: Mutex::new(mounts),
             listing: Mutex::new(Some(listing)),
             metrics: Mutex::new(Some(metrics)),
@@ -214,7 +208,15 @@ impl RunningJournal for MountedJournal {
     }
 
     fn take_checkpoint_request(&self) -> bool {
-        self.needs_checkpoint.swap(false, Relaxed)
+        self.journal.purge.take_checkpoint_request()
+    }
+
+    fn purge_mark(&self) -> u32 {
+        self.journal.purge.mark()
+    }
+
+    fn note_cleanup(&self, purge_mark: u32, is_complete: bool) {
+        self.journal.purge.note_cleanup(purge_mark, is_complete);
     }
 
     fn failed(&self) -> BoxFuture<'_, String> {

@@ -6,6 +6,7 @@ mod confirmed;
 mod credentials;
 mod drill_sink;
 mod dropping;
+mod erasure;
 mod fidelity;
 mod history;
 mod libraries;

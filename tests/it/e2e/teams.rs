@@ -51,6 +51,16 @@ async fn commands_ask_all_gateways() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver, helm and network namespaces: make test-all"]
+async fn a_team_erases_at_all_gateways() {
+    if network::run_in_own_namespace("e2e::teams::a_team_erases_at_all_gateways") {
+        return;
+    }
+    let world = World::start().await;
+    verbs::only_the_level_erase_erases_and_only_its_own(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kube-apiserver, helm, chromium and network namespaces: make test-all"]
 async fn a_laptop_reaches_all_gateways() {
     if network::run_in_own_namespace("e2e::teams::a_laptop_reaches_all_gateways") {

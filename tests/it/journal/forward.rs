@@ -4,6 +4,7 @@ mod compaction;
 mod dead_letters;
 mod deferred;
 mod dropping;
+mod erasure;
 mod filtered;
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc};

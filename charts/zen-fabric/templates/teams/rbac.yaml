@@ -16,9 +16,9 @@
 {{- range until $further }}
 {{- $furtherPods = append $furtherPods (printf "%s-gateway-%d" $full (add $replicas .)) }}
 {{- end }}
-# The three levels, for RoleBindings in a team's namespace. Commands name them in their errors, so their names don't
+# The levels, for RoleBindings in a team's namespace. Commands name them in their errors, so their names don't
 # depend on the release.
-{{- range $level := list "events" "payloads" "resend" }}
+{{- range $level := list "events" "payloads" "resend" "erase" }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -37,13 +37,13 @@ rules:
     verbs: [get, list]
   {{- if ne $level "events" }}
   - apiGroups: [zen.watcher.io]
-    resources: [ingestors/payloads{{ if eq $level "resend" }}, ingestors/resend{{ end }}]
+    resources: [ingestors/payloads{{ if ne $level "payloads" }}, ingestors/resend{{ end }}{{ if eq $level "erase" }}, ingestors/erase{{ end }}]
     verbs: [use]
   {{- end }}
 ---
 {{- end }}
 {{- if .Values.aggregateClusterRoles }}
-# A namespace's admin can grant the three levels there, and end sessions.
+# A namespace's admin can end sessions there, and grant each level but erase, whose runs copy every team's backlog.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -32,6 +32,7 @@ use ops::admin::{
     },
 };
 use ops::{
+    erasure::{ERASABLE_QUERY, EraseAnswer, EraseRequest, PurgeAnswer, PurgeRequest},
     histories, recovery,
     undelivered::{ChangeAnswer, ChangeRequest, ListAnswer, ListRequest},
 };
@@ -95,6 +96,8 @@ pub struct Client {
     /// `None`: there is no store, so the gateway has only one journal.
     journal_name: Option<String>,
     journal: Journal,
+    /// True if lists have all that is still in a file, which takes the level `erase`.
+    pub lists_erasable: bool,
 }
 
 /// Where a client's requests go.
@@ -124,6 +127,7 @@ impl Client {
             namespace,
             journal_name,
             journal,
+            lists_erasable: false,
         }
     }
 
@@ -277,6 +281,16 @@ impl Client {
         self.post(&path.unwrap_or_default(), request).await
     }
 
+    pub async fn erase(&self, request: &EraseRequest) -> Result<EraseAnswer, Error> {
+        let path = self.team_path("erase");
+        self.post(&path.unwrap_or_default(), request).await
+    }
+
+    pub async fn purge(&self, request: &PurgeRequest) -> Result<PurgeAnswer, Error> {
+        let path = self.team_path("purge");
+        self.post(&path.unwrap_or_default(), request).await
+    }
+
     pub async fn resend_history(&self, request: &ResendRequest) -> Result<ResendAnswer, Error> {
         let path = self.ingestor_path(&request.selection, "resend");
         self.post(path.as_deref().unwrap_or("/history/resend"), request)
@@ -296,10 +310,12 @@ impl Client {
 
     /// Returns the path of a route for teams. `None`: this client asks for the events of all namespaces.
     fn team_path(&self, route: &str) -> Option<String> {
-        Some(format!(
-            "/v1/namespaces/{}/{route}",
-            self.namespace.as_ref()?
-        ))
+        let path = format!("/v1/namespaces/{}/{route}", self.namespace.as_ref()?);
+        Some(if self.lists_erasable {
+            format!("{path}?{ERASABLE_QUERY}")
+        } else {
+            path
+        })
     }
 
     fn ingestor_path(&self, selection: &Selection, route: &str) -> Option<String> {

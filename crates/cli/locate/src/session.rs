@@ -75,7 +75,12 @@ pub fn missing_right(user: &str, namespace: &str, level: Level) -> String {
 }
 
 fn ask_for_role(level: Level) -> String {
-    format!("ask its admin for a RoleBinding to the ClusterRole zen-fabric-{level}")
+    let granter = if level == Level::Erase {
+        "an administrator of the cluster"
+    } else {
+        "its admin"
+    };
+    format!("ask {granter} for a RoleBinding to the ClusterRole zen-fabric-{level}")
 }
 
 /// The sessions of one command, one after the other.
@@ -112,12 +117,14 @@ impl Session {
             let is_wanted = level <= levels.wanted;
             Ok(is_wanted && may_use(&client, namespace, level).await?)
         };
-        let (user, has_payloads, has_resend) = tokio::try_join!(
+        let (user, has_payloads, has_resend, has_erase) = tokio::try_join!(
             own_name(&client),
             allows(Level::Payloads),
-            allows(Level::Resend)
+            allows(Level::Resend),
+            allows(Level::Erase)
         )?;
         let level = match (has_payloads, has_resend) {
+            (true, _) if has_erase => Level::Erase,
             (true, true) => Level::Resend,
             (true, false) => Level::Payloads,
             (false, _) => Level::Events,
@@ -128,7 +135,7 @@ impl Session {
                 user,
                 namespace,
                 // Who may resend lacks only the payloads.
-                level: if has_resend {
+                level: if has_resend && !has_payloads {
                     Level::Payloads
                 } else {
                     levels.needed

@@ -1,5 +1,5 @@
-//! The commands for a namespace's events: `get events`, `describe event`, `retry`, `resend`, `cancel`, `suspend` and
-//! `resume` (ADR 0050).
+//! The commands for a namespace's events: `get events`, `describe event`, `retry`, `resend`, `cancel`, `erase`,
+//! `suspend` and `resume` (ADR 0050).
 //!
 //! ```text
 //!  connect ─▶ find: histories, waiting events, dead letters ─┬─▶ get, describe
@@ -8,6 +8,7 @@
 
 pub mod change;
 pub mod describe;
+pub mod erase;
 mod find;
 pub mod get;
 mod histories;

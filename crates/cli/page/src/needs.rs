@@ -99,6 +99,22 @@ pub fn headline_and_problems(
     (headline, problems)
 }
 
+/// Adds a warning that a journal keeps delivered payloads for too long.
+pub fn add_overdue_purge((headline, problems): &mut (String, Vec<Problem>), journal: &str) {
+    if problems.is_empty() {
+        "Nothing is urgent.".clone_into(headline);
+    }
+    problems.push(Problem {
+        urgency: Urgency::Warns,
+        label: "Warning".to_owned(),
+        kind: "Journal".to_owned(),
+        name: journal.to_owned(),
+        title: "Delivered payloads stay on disk for longer than purgeWithin".to_owned(),
+        detail: "See the runbook ZenFabricPurgeOverdue.".to_owned(),
+    });
+    problems.sort_by_key(|problem| problem.urgency);
+}
+
 /// Returns sentences about the objects that the list of problems can't show.
 #[must_use]
 pub fn omissions(objects: Option<&HealthReport>) -> Vec<String> {

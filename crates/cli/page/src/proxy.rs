@@ -73,7 +73,11 @@ pub async fn serve(
     gateways: Arc<dyn Gateways>,
 ) -> io::Result<()> {
     let mut proxied = Router::new();
-    for route in Route::ALL {
+    // The page erases nothing, and `ui` may have the admin token.
+    for route in Route::ALL
+        .into_iter()
+        .filter(|it| it.level() < api::session::Level::Erase)
+    {
         let path = format!("/gateways/{{gateway}}{}", route.path());
         let handler = move |proxy, method, path, query, json| {
             pass_on((route, method), proxy, path, query, json)

@@ -79,6 +79,7 @@ pub struct PageServer {
     pub fact_source: Arc<dyn FactSource>,
     pub recent: Arc<Recent>,
     pub history: Option<Arc<history::History>>,
+    pub purging: Arc<dyn ops::erasure::Purging>,
     pub fleet: Arc<Fleet>,
     pub health: Arc<HealthReader>,
     pub stored_observations: watch::Receiver<StoredObservations>,
@@ -299,12 +300,12 @@ impl PageServer {
             (is_wanted(&name) && !is_listed).then(|| dead_letter_row(name, letter))
         });
         rows.extend(letter_rows.take(MAX_ROWS));
-        let (headline, problems) = needs::headline_and_problems(
-            &ingestors,
-            objects,
-            self.clock.now(),
-            self.dead_letter_ttl,
-        );
+        let (now, ttl) = (self.clock.now(), self.dead_letter_ttl);
+        let mut needs = needs::headline_and_problems(&ingestors, objects, now, ttl);
+        if self.purging.is_overdue() {
+            needs::add_overdue_purge(&mut needs, &self.gateway_name);
+        }
+        let (headline, problems) = needs;
         let urls = endpoint_infos
             .iter()
             .map(|(uid, info)| (self.ingestor_name(uid), &info.endpoint));

@@ -45,6 +45,7 @@ use ops::{
         events::{ErrorResponse, Events},
         token::{self, Token},
     },
+    erasure::{ERASABLE_QUERY, Purging},
     kube::sessions::{self, Scope, Sessions},
     recent::Recent,
     tap::Taps,
@@ -70,6 +71,7 @@ pub struct GatewayParts {
     pub taps: Arc<Taps>,
     pub failed_attempts: Arc<FailedAttempts>,
     pub dead_letters: Events,
+    pub purging: Arc<dyn Purging>,
     /// Cancelled when the gateway accepts no more events, which ends the long polls.
     pub draining: CancellationToken,
     /// Holds unless the journal's store stalls.
@@ -166,7 +168,7 @@ impl TeamServer {
             .layer(middleware::map_response(crate::add_security_headers))
     }
 
-    /// Returns the same routes for the admin port, whose tokens have the level `resend` in every namespace.
+    /// Returns the same routes for the admin port, whose tokens have all levels in every namespace.
     pub fn admin_routes(
         self: &Arc<Self>,
         token: Token,
@@ -225,7 +227,7 @@ impl Callers {
         } else {
             token::TOKEN_FILE
         };
-        match Scope::read(client, namespace, user, Level::Resend).await {
+        match Scope::read(client, namespace, user, Level::Erase).await {
             Ok(Some(scope)) => Ok(scope),
             Ok(None) => {
                 let detail = format!("there is no namespace {namespace}: check --namespace");
@@ -249,7 +251,9 @@ async fn answer(
     let Path(path) = path.map_err(|error| bad_request(error.body_text()))?;
     let (namespace, object) = route::parse_path(&path)?;
     let (head, body) = request.into_parts();
-    let scope = port.callers.scope(namespace, &head.headers).await?;
+    let mut scope = port.callers.scope(namespace, &head.headers).await?;
+    scope.is_for_erasure =
+        route.level() == Level::Erase || head.uri.query() == Some(ERASABLE_QUERY);
     let permit = port.limits.admit(&scope.namespace_uid)?;
     let body = axum::body::to_bytes(body, MAX_BODY_BYTES).await;
     let body = body.map_err(|error| {
@@ -339,7 +343,12 @@ fn store_stalls(consequence: &str) -> ErrorResponse {
 /// Refuses a call for which the caller's level or token isn't enough.
 fn require_level(call: &Call, port: &Port) -> Result<(), ErrorResponse> {
     let Call { route, scope, .. } = call;
-    let (has, needs, namespace) = (scope.level, route.level(), &scope.namespace);
+    let (has, namespace) = (scope.level, &scope.namespace);
+    let needs = if scope.is_for_erasure {
+        Level::Erase
+    } else {
+        route.level()
+    };
     if has < needs {
         let detail = format!(
             "the EventSession has the level {has}, and this needs {needs}: ask for the ClusterRole zen-fabric-{needs} in {namespace}"
@@ -347,6 +356,10 @@ fn require_level(call: &Call, port: &Port) -> Result<(), ErrorResponse> {
         return Err(ErrorResponse(StatusCode::FORBIDDEN, detail));
     }
     let has_page_token = scope.user == token::PAGE_FILE && port.callers.use_tokens();
+    if scope.is_for_erasure && has_page_token {
+        let detail = "the web UI's token doesn't erase events: use `zen-fabric erase`";
+        return Err(ErrorResponse(StatusCode::FORBIDDEN, detail.to_owned()));
+    }
     if *route == Route::Cancel && has_page_token {
         let detail = "the web UI's token doesn't cancel events: use `zen-fabric cancel`";
         return Err(ErrorResponse(StatusCode::FORBIDDEN, detail.to_owned()));

@@ -14,6 +14,7 @@ use base::{
 };
 use journal::{
     AppendError, Journal as _, SubscriptionError,
+    erasure::hold_off,
     forward::ForwardQueues,
     wal::{COMMIT_SHARE_BYTES, Wal},
 };
@@ -139,6 +140,14 @@ impl<'a> Batch<'a> {
         before_append: impl FnOnce(&[Event]),
     ) -> Result<u64, Error> {
         let spec = own.spec_in_force(target).ok_or(Error::TargetDeleted)?;
+        // Only the gateway's local journal is both a source and erasable, and its batches have one queue.
+        let mut no_erasures = Vec::new();
+        if let Some((source, _)) = self.events.first() {
+            no_erasures.extend(hold_off(&*source.journal.queues, &source.id).await);
+        }
+        if let Some(queues) = own.forward_queues() {
+            no_erasures.extend(hold_off(&*queues, target).await);
+        }
         let (mut copies, mut taken) = (Vec::new(), Vec::new());
         for run in self
             .events
@@ -165,6 +174,7 @@ impl<'a> Batch<'a> {
         }
         Arc::clone(own).append_group(others, last).await?;
         mark_moved(&taken).await?;
+        drop(no_erasures);
         Ok(taken.len() as u64)
     }
 }

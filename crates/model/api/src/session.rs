@@ -27,7 +27,7 @@ const USER_LENGTH: usize = 512;
     namespaced,
     derive = "PartialEq",
     attr = "non_exhaustive",
-    doc = "Lets whoever knows its secret ask gateways for the events of this namespace, for five minutes. `zen-fabric history -n` and `events -n` create it, and a core deletes it.",
+    doc = "Lets whoever knows its secret ask gateways for the events of this namespace, for five minutes. Commands such as `zen-fabric get events` create it, and a core deletes it.",
     validation = Rule::new(format!("self.metadata.name.matches('^[0-9a-f]{{{NAME_DIGITS}}}$')"))
         .message("the name is the hash of a secret"),
     printcolumn(
@@ -55,7 +55,7 @@ pub struct EventSessionSpec {
     /// Name of the user who creates the session, as the API server knows it. Gateways log it.
     #[schemars(length(max = USER_LENGTH))]
     pub user: String,
-    /// What the session allows: to list `events`, also to read their `payloads`, or also to `resend` them.
+    /// What the session allows: to list `events`, also to read their `payloads`, also to `resend` them, or also to `erase` them.
     #[schemars(schema_with = "level_schema")]
     pub level: Level,
 }
@@ -79,6 +79,8 @@ pub enum Level {
     Payloads,
     /// Send events again.
     Resend,
+    /// Erase events for good.
+    Erase,
 }
 
 impl fmt::Display for Level {
@@ -87,10 +89,11 @@ impl fmt::Display for Level {
             Self::Events => "events",
             Self::Payloads => "payloads",
             Self::Resend => "resend",
+            Self::Erase => "erase",
         })
     }
 }
 
 fn level_schema(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({ "type": "string", "enum": [Level::Events, Level::Payloads, Level::Resend] })
+    json_schema!({ "type": "string", "enum": [Level::Events, Level::Payloads, Level::Resend, Level::Erase] })
 }

@@ -53,7 +53,11 @@ pub struct AttemptLine {
 /// Returns the id by which lines name an event. Replays and resends keep it, and the time of acceptance.
 #[must_use]
 pub fn stored_event_id(event: &EventWith<impl Headers>) -> &str {
-    let id = &*event.event_id;
+    stored_id(&event.event_id)
+}
+
+#[must_use]
+pub fn stored_id(id: &str) -> &str {
     id.split_at(id.floor_char_boundary(MAX_EVENT_ID_BYTES)).0
 }
 

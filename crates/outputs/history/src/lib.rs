@@ -13,6 +13,7 @@
 mod answers;
 mod attempts;
 mod deliveries;
+mod erasure;
 mod event;
 mod filter;
 mod in_memory;

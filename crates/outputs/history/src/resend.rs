@@ -64,6 +64,7 @@ impl History {
         {
             return Ok(wait(why));
         }
+        let _no_erasure = journal::erasure::hold_off(&*self.gateway.queues, &uid).await;
         let quarter_share = self.gateway.journal.share(&uid).limit / 4;
         let step = Step {
             is_newest_first: false,

@@ -10,7 +10,7 @@ use crate::{
     store::{FileView, Folder},
 };
 use api::decision::Identity;
-use base::{IngestorUid, Position, RecordId, time::Clock};
+use base::{IngestorUid, Millis, Position, RecordId, time::Clock};
 use ops::{
     admin::history::{Delivery, Progress, Selection},
     kube::sessions::Scope,
@@ -190,7 +190,11 @@ impl History {
             IngestorUid(ingestor.uid.as_str().into()),
             Arc::clone(&self.gateway.clock),
         );
-        let oldest_shown = clock.now().minus(*keep_for);
+        let oldest_shown = if scope.is_some_and(|it| it.is_for_erasure) {
+            Millis(0)
+        } else {
+            clock.now().minus(*keep_for)
+        };
         let filter =
             Filter::new(selection, self.gateway.journal.log(), oldest_shown)?.within(scope);
         let unsearched = match step.cursor {

@@ -1,6 +1,7 @@
 //! Writes and deletes the files of all Ingestors, within one limit in bytes. Its calls block.
 
 mod companions;
+mod erase;
 mod files;
 mod folder;
 mod lineage;
@@ -10,8 +11,11 @@ use std::{collections::HashMap, io, sync::Arc, time::Duration};
 use tracing::{debug, warn};
 
 use self::files::IngestorFiles;
-pub(crate) use self::{files::FileView, folder::Folder};
-use crate::names::{ATTEMPTS_FORMAT, Extent, FileName, Lineage};
+pub(crate) use self::{erase::FilePlace, files::FileView, folder::Folder};
+use crate::{
+    erasure::Erasure,
+    names::{ATTEMPTS_FORMAT, Extent, FileName, Lineage},
+};
 use base::{IngestorUid, LogId, Millis, PackedEvent, Position, disk::Disk};
 use journal::{Tally, facts::HistoryState};
 
@@ -58,6 +62,8 @@ pub(crate) struct Store {
     attempts_since: Millis,
     has_attempts_format: bool,
     removal: Removal,
+    /// The erasures whose requests may still be in flight.
+    recent_erasures: Vec<Arc<Erasure>>,
 }
 
 /// Time at which the files of an Ingestor are deleted once it, or its `keepFor`, is removed.
@@ -81,6 +87,7 @@ impl Store {
             attempts_since: Millis(i64::MAX),
             has_attempts_format: false,
             removal: Removal::AtOnce,
+            recent_erasures: Vec::new(),
         }
     }
 
@@ -175,6 +182,7 @@ impl Store {
     /// Takes note of the Ingestors whose events are kept. Deletes their files whose time is over, and those of others
     /// as [`Removal`] says.
     pub(crate) fn review(&mut self, owners: Vec<Owner>, now: Millis) {
+        self.forget_old_erasures(now);
         let mut others = std::mem::take(&mut self.ingestors);
         for owner in owners {
             let uid = owner.uid.clone();
@@ -340,7 +348,8 @@ impl Store {
             folder.create_empty(&FileName::AttemptsFormat { format, since })?;
             self.has_attempts_format = true;
         }
-        for (keeper, lines) in self.attempts_by_keeper(uid, lines) {
+        let lines = self.without_erased_attempts(uid, lines);
+        for (keeper, lines) in self.attempts_by_keeper(uid, &lines) {
             let files = self
                 .ingestors
                 .get_mut(&keeper)

@@ -1,6 +1,7 @@
 //! Tests the store and the search on a simulated disk.
 
 mod attempts;
+mod erasure;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -3,6 +3,7 @@
 
 mod arrived;
 mod change;
+mod erase;
 mod read;
 
 use std::{
@@ -55,13 +56,14 @@ impl Candidate {
         self.delivery.id.clone()
     }
 
-    fn matches_id(&self, id: Option<&str>) -> bool {
+    fn matches_id(&self, id: Option<&str>, with_replayed: bool) -> bool {
         let is_of_event = |id| {
             is_event_id(&self.kept.event.event_id, id)
                 || self.delivery.webhook_id.as_deref() == Some(id)
                 || self.kept.id.to_string() == id
         };
-        self.delivery.id.as_deref() == id || !self.is_replayed && id.is_none_or(is_of_event)
+        self.delivery.id.as_deref() == id
+            || (with_replayed || !self.is_replayed) && id.is_none_or(is_of_event)
     }
 }
 
@@ -92,11 +94,12 @@ impl<'a> Undelivered<'a> {
                 return Err(Refusal::Invalid(why.to_owned()));
             }
         };
-        candidates.retain(|it| it.matches_id(request.id.as_deref()));
-        if selection.outcome == Some(Outcome::Waiting) {
-            self.add_retry_states(&mut candidates).await;
-        } else {
+        let is_for_erasure = self.scope.is_for_erasure;
+        candidates.retain(|it| it.matches_id(request.id.as_deref(), is_for_erasure));
+        if selection.outcome == Some(Outcome::Failed) {
             self.mark_arrived(&mut candidates).await;
+        } else if !is_for_erasure {
+            self.add_retry_states(&mut candidates).await;
         }
         let gateway = self.history.options.gateway_name.clone();
         let (with_payloads, clock) = (request.payloads, Arc::clone(&self.history.gateway.clock));
@@ -115,15 +118,23 @@ impl<'a> Undelivered<'a> {
         Ok(answer)
     }
 
-    /// Returns the namespace's queues in which events wait for a Destination.
+    /// Returns the namespace's queues in which events wait for a Destination, and for an erasure also for a core.
     fn filled_queues(&self) -> Vec<QueueId> {
-        let all = self.history.gateway.queues.tallies().into_iter();
-        let filled = all.filter_map(|(queue, tally)| (tally.backlog > 0).then_some(queue));
-        let is_own = |queue: &QueueId| {
-            let owner = self.letters.owner_of(queue);
-            queue.history_owner().is_none() && owner.is_some_and(|it| self.scope.includes(&it))
-        };
-        filled.filter(is_own).collect()
+        let gateway = &self.history.gateway;
+        let mut all = gateway.queues.tallies();
+        if self.scope.is_for_erasure {
+            all.extend(gateway.journal.tallies());
+        }
+        let filled = all.into_iter().filter(|(_, tally)| tally.backlog > 0);
+        let filled = filled.map(|(queue, _)| queue);
+        filled
+            .filter(|queue| queue.history_owner().is_none() && self.is_own(queue))
+            .collect()
+    }
+
+    fn is_own(&self, queue: &QueueId) -> bool {
+        let owner = self.letters.owner_of(queue);
+        owner.is_some_and(|it| self.scope.includes(&it))
     }
 
     async fn mark_arrived(&self, letters: &mut [Candidate]) {

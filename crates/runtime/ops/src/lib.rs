@@ -7,6 +7,7 @@ pub mod audit;
 pub mod clock;
 mod compat;
 pub mod delivery_span;
+pub mod erasure;
 pub mod escaped;
 pub mod histories;
 pub mod kube;

@@ -209,6 +209,14 @@ impl Recent {
             .cloned()
     }
 
+    #[doc(hidden)]
+    pub fn forget(&self, ingestor: &IngestorUid) {
+        let mut store = self.store.lock();
+        while store.by_ingestor.contains_key(ingestor) {
+            store.drop_oldest(ingestor);
+        }
+    }
+
     /// Stores the row that the web page shows for an event. `is_final` says that the row can't change any more.
     pub fn cache_row(&self, id: u64, row: Row, is_final: bool) {
         if let Some(entry) = self.store.lock().entries.get_mut(&id) {

@@ -7,7 +7,7 @@ use std::{fmt, num::NonZeroUsize, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
 
-use crate::{LetterSummary, SubscriptionError, Tally, fan_out::FanOutLog};
+use crate::{LetterSummary, SubscriptionError, Tally, erasure::ErasableLog, fan_out::FanOutLog};
 use base::{
     Event, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId, locks::FairGuard,
     packed,
@@ -139,6 +139,12 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     /// Returns the part of the journal that takes events for subscribers. `None`: it has none.
     #[doc(hidden)]
     fn fan_out(&self) -> Option<Arc<dyn FanOutLog>> {
+        None
+    }
+
+    /// `None`: this journal can't erase events.
+    #[doc(hidden)]
+    fn erasure(&self) -> Option<&dyn ErasableLog> {
         None
     }
 

@@ -26,6 +26,7 @@ pub mod cases;
 pub mod changes;
 mod compat;
 mod ends;
+pub mod erasure;
 pub mod facts;
 pub mod fan_out;
 pub mod forward;

@@ -25,6 +25,7 @@ mod committer;
 mod compaction;
 mod engine;
 mod entry;
+mod erasure_locks;
 mod fan_out;
 mod format;
 pub mod history;
@@ -72,7 +73,7 @@ use base::{disk, time::Clock};
 pub use options::Mutant;
 pub use options::{Durability, Options, OptionsError};
 #[doc(hidden)]
-pub use purge::PurgeStep;
+pub use purge::{PurgeLimit, PurgeStep};
 pub use recover::RecoverError;
 pub use stage::shares::COMMIT_SHARE_BYTES;
 

@@ -52,6 +52,14 @@ pub trait RunningJournal: Send + Sync + 'static {
         false
     }
 
+    /// Returns a number that rises with each purge. It is read before a checkpoint begins.
+    fn purge_mark(&self) -> u32 {
+        0
+    }
+
+    /// Tells it that the head names the checkpoint of this mark, and whether all that this replaces is deleted.
+    fn note_cleanup(&self, _purge_mark: u32, _is_complete: bool) {}
+
     /// Waits until one of its tasks has panicked, and says which.
     fn failed(&self) -> BoxFuture<'_, String>;
     /// Begins no more requests, ends the open ones, and closes the journal. While the store is down, that hangs until

@@ -264,11 +264,12 @@ impl Tenure {
         volume: Arc<Volume>,
         mut current: Uploaded,
     ) -> Result<Infallible, Fault> {
+        let mut purge_mark = 0;
         loop {
             if planted!(ServeBeforeCheckpoint) {
                 volume.wait_until_checkpoint_is_due(|| false).await;
             } else {
-                self.keep_up_until_checkpoint_is_due(&volume, &current)
+                self.keep_up_until_checkpoint_is_due(&volume, &current, purge_mark)
                     .await?;
             }
             let running = self.running();
@@ -276,6 +277,7 @@ impl Tenure {
             {
                 running.compact().await;
             }
+            purge_mark = self.running().map_or(0, |it| it.purge_mark());
             current = volume.upload_checkpoint(Pace::Background).await?;
             if planted!(CleanBeforePublish) {
                 volume.keep_up(&current).await?;
@@ -288,9 +290,13 @@ impl Tenure {
         &self,
         volume: &Arc<Volume>,
         current: &Uploaded,
+        purge_mark: u32,
     ) -> Result<(), Fault> {
         loop {
             let undone = volume.keep_up(current).await?;
+            if let Some(running) = self.running() {
+                running.note_cleanup(purge_mark, !undone.has_failed_deletion);
+            }
             let pause = if undone.lost_block.is_some() || undone.has_failed_deletion {
                 UPKEEP_IN_TROUBLE_EVERY
             } else {

@@ -137,10 +137,15 @@ impl Volume {
         let (caches, name) = (Arc::clone(&context.caches), name.to_owned());
         let open_both = move || {
             let journal = caches.open(&name, Area::Journal)?;
+            let history = caches.open(&name, Area::History)?;
             if verdict == Verdict::Replaceable {
                 Mark::Copy.write_to(journal.as_ref())?;
+                // Its blocks are checked only when they are read, so it could keep what another holder has erased.
+                for file in history.list()?.iter().filter(|it| *it != LOCK_FILE) {
+                    history.remove(file)?;
+                }
             }
-            io::Result::Ok((journal, caches.open(&name, Area::History)?))
+            io::Result::Ok((journal, history))
         };
         let (journal_cache, history_cache) = blocking(open_both).await?;
         Ok(Arc::new(Self {

@@ -1,17 +1,7 @@
 //! Tests how long delivered payloads stay on disk, and that the log says who has read or sent which event.
 
-use std::{fs, path::Path};
-
 use super::*;
-
-fn has_text(folder: &Path, text: &str) -> bool {
-    let mut files = fs::read_dir(folder).unwrap().flatten();
-    // A file may be removed meanwhile.
-    files.any(|it| {
-        let bytes = fs::read(it.path()).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).contains(text)
-    })
-}
+use crate::common::has_text;
 
 #[tokio::test]
 async fn a_delivered_payload_leaves_the_journal_behind_a_backlog() {

@@ -51,7 +51,7 @@ impl Shop {
         teams.try_into().ok().unwrap()
     }
 
-    async fn zen(&self, line: &str) -> Output {
+    pub(super) async fn zen(&self, line: &str) -> Output {
         let data = self.dir.path().join("data");
         self.dev
             .run(&format!("{line} --data-dir {}", data.display()), "")
@@ -387,4 +387,48 @@ async fn the_manifests_of_init_share_and_subscribe() {
     );
     assert!(!format!("{headers:?}").contains(&signature("the owner's secret")));
     assert_eq!(header(&headers, "x-github-event"), "push");
+}
+
+#[tokio::test]
+async fn an_erasure_covers_subscribers_only_with_all_namespaces() {
+    let shop = Shop::start(1).await;
+    shop.share(json!({ "namespaces": ["hr", "tax"] })).await;
+    shop.publish(json!({ "name": "teams" })).await;
+    let teams = shop.ready_teams(["hr", "tax"]).await;
+    shop.post("", &[], r#"["ann@example.com"]"#).await;
+    for team in &teams {
+        team.service.until_it_has(1).await;
+    }
+    let erase = "erase --contains ann@example.com --undelivered --yes";
+    let listed = async |namespace: &str| {
+        let listed = shop
+            .zen(&format!("get events -n {namespace} -o name"))
+            .await;
+        listed.ok().lines().count()
+    };
+    shop.zen(&format!("{erase} -n hr"))
+        .await
+        .prints(0, "erased 1 event\n");
+    assert_eq!(
+        [
+            listed("shop").await,
+            listed("hr").await,
+            listed("tax").await
+        ],
+        [1, 0, 1]
+    );
+
+    for round in 0..5 {
+        shop.post("", &[], &format!(r#"["ann@example.com", {round}]"#))
+            .await;
+        let resending = async {
+            for _ in 0..3 {
+                shop.zen("resend -n shop --all --yes").await;
+            }
+        };
+        let of_all = format!("{erase} -A");
+        let (erased, ()) = tokio::join!(shop.zen(&of_all), resending);
+        erased.prints(0, "purged 1 of 1 journals");
+        assert!(!shop.has_on_disk("ann@example.com"), "round {round}");
+    }
 }

@@ -13,7 +13,7 @@ struct Route {
     has_payload: bool,
 }
 
-fn all_routes(namespace: &str, letter: &str) -> [Route; 8] {
+fn all_routes(namespace: &str, letter: &str) -> [Route; 11] {
     let route = |method: &str, path: &str, body, level, has_payload| Route {
         line: format!("{method} {namespace}/{path}"),
         body,
@@ -48,6 +48,9 @@ fn all_routes(namespace: &str, letter: &str) -> [Route; 8] {
             false,
         ),
         route("POST", &format!("letters/{letter}/replay"), force, 2, false),
+        route("POST", "erase", json!({}), 3, false),
+        route("POST", "purge", json!({}), 3, false),
+        route("POST", "undelivered?erasable", json!({}), 3, false),
     ]
 }
 

@@ -40,6 +40,12 @@ pub(super) async fn the_policy_checks_user_and_level(world: &World) {
             json!({ "spec": { "user": "banker" } }),
             "spec.user must be token-resend",
         ),
+        (
+            "token-resend",
+            "shop",
+            level("erase"),
+            "may not use ingestors/erase",
+        ),
         ("token-resend", "shop", finalizer, "no finalizers"),
         ("token-resend", "bank", json!({}), "cannot create"),
     ] {

@@ -125,3 +125,32 @@ async fn others_see_and_change_nothing(world: &World, event: &Value) {
         400
     );
 }
+
+pub(super) async fn only_the_level_erase_erases_and_only_its_own(world: &World) {
+    let erase = "erase -n shop --contains mark-of --undelivered --yes";
+    let count = async |namespace: &str| {
+        let listed = world
+            .run("admin", &format!("get events -n {namespace} -o name"))
+            .await;
+        listed.ok().lines().count()
+    };
+    let of_bank = count("bank").await;
+    assert!(of_bank > 0 && count("shop").await > 0);
+    world
+        .run("token-resend", erase)
+        .await
+        .fails(1, "ClusterRole zen-fabric-erase");
+    world.kubectl(
+        "-n shop create rolebinding erase --clusterrole=zen-fabric-erase --user=token-resend",
+    );
+    eventually("the events are erased", async || {
+        world.run("token-resend", erase).await;
+        count("shop").await == 0
+    })
+    .await;
+    world
+        .run("token-resend", erase)
+        .await
+        .prints(0, "purged 2 of 2 journals");
+    assert_eq!(count("bank").await, of_bank);
+}

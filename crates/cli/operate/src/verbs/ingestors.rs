@@ -17,6 +17,7 @@ pub(super) struct IngestorInfo {
     pub(super) name: String,
     /// True for a webhook and a subscriber.
     pub(super) takes_requests: bool,
+    pub(super) is_subscriber: bool,
     pub(super) has_history: bool,
     /// The regions of `placement`, which are none for any. `None`: it has no `placement`.
     pub(super) regions: Option<Vec<String>>,
@@ -56,6 +57,7 @@ pub(super) async fn list_ingestors(
             takes_requests: ["/spec/source/webhook", "/spec/source/subscription"]
                 .iter()
                 .any(|source| ingestor.pointer(source).is_some()),
+            is_subscriber: ingestor.pointer("/spec/source/subscription").is_some(),
             has_history: ingestor.pointer("/spec/output/keepFor").is_some(),
             regions: ingestor
                 .pointer("/spec/placement")

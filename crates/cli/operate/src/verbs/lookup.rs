@@ -107,7 +107,7 @@ impl Finder {
         Ok(events)
     }
 
-    async fn candidates(
+    pub(super) async fn candidates(
         &mut self,
         id: &str,
         streams: &mut Streams<'_>,

@@ -11,7 +11,8 @@ use axum::{
 use base::Record;
 use history::{KeptEvent, Refusal};
 use ops::{
-    admin::{history::Selection, wire::LetterName},
+    admin::{history::Selection, token::PAGE_FILE, wire::LetterName},
+    audit::Access,
     recent::Entry,
 };
 use serde::{Deserialize, Serialize};
@@ -81,6 +82,7 @@ pub(super) async fn dry_run(
         );
         return (StatusCode::NOT_FOUND, why).into_response();
     }
+    let ingestor = request.ingestor.clone();
     let mut selected_id = request.chosen.unwrap_or_default();
     let (dead_letter_ids, events) = if request.kept.is_empty() {
         selected_id = page.resolve_payload_id(&request.ingestor, selected_id);
@@ -91,6 +93,8 @@ pub(super) async fn dry_run(
             Err(refusal) => return refusal.into_response(),
         }
     };
+    let shown = events.iter().map(|(_, it)| (&ingestor, &it.event.event_id));
+    Access::answered(PAGE_FILE, "try", 200).log(&shown.collect());
     let current_text = trial::mapping_text(active.spec());
     let text = request.text.unwrap_or_else(|| current_text.clone());
     let clock = Arc::clone(&page.clock);

@@ -7,7 +7,9 @@ use parking_lot::Mutex;
 use super::route::{Call, Done, Object, Route};
 use api::session::Level;
 use base::Millis;
-use ops::{admin::events::ErrorResponse, audit::Access, undelivered::ListRequest};
+use ops::{
+    admin::events::ErrorResponse, audit::Access, erasure::PurgeRequest, undelivered::ListRequest,
+};
 
 /// The life of a session. A listener with the admin token is logged again after that time.
 const LISTENER_LOGGED_FOR: Duration = Duration::from_mins(5);
@@ -28,6 +30,11 @@ impl Audit {
         let shows_messages =
             matches!(call.route, Route::Letters | Route::Undelivered) && call.scope.has_payloads();
         if call.route.level() == Level::Events && !shows_messages {
+            return;
+        }
+        // An erasure logs its refs itself, and a purge is polled every second.
+        let is_poll = |it: PurgeRequest| call.route == Route::Purge && it.up_to.is_some();
+        if result.is_ok() && (call.route == Route::Erase || call.json().is_ok_and(is_poll)) {
             return;
         }
         let (status, events, owner) = match result {

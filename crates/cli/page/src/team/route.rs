@@ -1,6 +1,6 @@
 //! Lists the routes for teams, with the level that each needs, and does the work of those for the history.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use axum::{
     body::Bytes,
@@ -41,6 +41,8 @@ with_names! {
         Cancel = "cancel",
         Histories = "histories",
         HistoryPayloads = "history-payloads",
+        Erase = "erase",
+        Purge = "purge",
     }
 }
 
@@ -54,7 +56,9 @@ impl Route {
             | Self::Retry
             | Self::Cancel
             | Self::Histories
-            | Self::HistoryPayloads => "",
+            | Self::HistoryPayloads
+            | Self::Erase
+            | Self::Purge => "",
             Self::LetterPayload | Self::Replay => "letters/{log}/{position}/{index}/",
             Self::Search | Self::Payloads | Self::Live | Self::Resend => "ingestors/{ingestor}/",
         };
@@ -73,11 +77,13 @@ impl Route {
             | Self::Retry
             | Self::Cancel
             | Self::Histories
-            | Self::HistoryPayloads => MethodFilter::POST,
+            | Self::HistoryPayloads
+            | Self::Erase
+            | Self::Purge => MethodFilter::POST,
         }
     }
 
-    pub(super) const fn level(self) -> Level {
+    pub(crate) const fn level(self) -> Level {
         match self {
             Self::Traffic | Self::Letters | Self::Search | Self::Undelivered | Self::Histories => {
                 Level::Events
@@ -86,17 +92,18 @@ impl Route {
                 Level::Payloads
             }
             Self::Replay | Self::Resend | Self::Retry | Self::Cancel => Level::Resend,
+            Self::Erase | Self::Purge => Level::Erase,
         }
     }
 
     /// Returns whether the route writes to the journal, and so waits for a commit.
     pub(super) const fn is_change(self) -> bool {
-        matches!(self.level(), Level::Resend)
+        matches!(self.level(), Level::Resend) || matches!(self, Self::Erase)
     }
 
     /// Returns whether the route reads from disk, so that a namespace has only one such request at work.
     pub(super) const fn takes_turns(self) -> bool {
-        !matches!(self, Self::Traffic | Self::Live)
+        !matches!(self, Self::Traffic | Self::Live | Self::Purge)
     }
 }
 
@@ -194,6 +201,14 @@ impl Call {
                 }
             }
             Object::Namespace if self.route == Route::Traffic => self.traffic(server),
+            Object::Namespace if self.route == Route::Purge => {
+                let (purging, request) = (Arc::clone(&server.parts.purging), self.json()?);
+                // It looks at the caches on the disk.
+                let answer = base::blocking::run(move || purging.poll(request)).await;
+                let stopping =
+                    |_| history::Refusal::Unavailable("the gateway is stopping".to_owned());
+                Done::new(&answer.map_err(stopping)?, 0)
+            }
             Object::Namespace if self.route == Route::Letters => self.list_letters(server).await,
             Object::Namespace
                 if matches!(self.route, Route::Histories | Route::HistoryPayloads) =>

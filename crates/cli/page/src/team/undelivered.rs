@@ -1,4 +1,4 @@
-//! Does the work of the routes that list, retry and cancel a team's waiting events and dead letters.
+//! Does the work of the routes that list, retry, cancel and erase a team's waiting events and dead letters.
 
 use super::{
     TeamServer,
@@ -14,6 +14,9 @@ impl Call {
             let _turn = server.shared.letter_turn.lock().await;
             let answer = events.list(&self.json()?).await?;
             return Done::showing(&answer, &answer.events);
+        }
+        if self.route == Route::Erase {
+            return Done::new(&events.erase(&self.json()?, &server.parts.recent).await?, 0);
         }
         let answer = if self.route == Route::Cancel {
             events.cancel(&self.json()?).await?

@@ -85,6 +85,10 @@ impl Worker<'_> {
         let next_time = fan_out
             .log
             .first_new_after(&self.name.namespace, &self.name.name, &after);
+        let no_erasure = match batch.events.first() {
+            Some(first) => journal::erasure::hold_off(&*fan_out.queues, &first.queue).await,
+            None => None,
+        };
         let events = batch
             .read(fan_out, next_time.unwrap_or(now))
             .await
@@ -109,6 +113,7 @@ impl Worker<'_> {
             .iter()
             .map(|it| it.store(&offer.events, fan_out, &line));
         let shortfalls = join_all(stores).await;
+        drop(no_erasure);
         for (recipient, shortfall) in offer.recipients.iter().zip(shortfalls) {
             for index in shortfall
                 .iter()

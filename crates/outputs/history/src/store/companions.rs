@@ -34,6 +34,12 @@ impl Companions {
         self.0.contains_key(&extent.position)
     }
 
+    /// Notes the size of a rewritten companion, and returns that before.
+    pub(super) fn replace_len(&mut self, extent: Extent, len: u64) -> u64 {
+        let companion = self.0.get_mut(&extent.position);
+        companion.map_or(len, |it| std::mem::replace(&mut it.len, len))
+    }
+
     /// Appends whole lines, and returns the number of bytes that the file has grown by.
     pub(super) fn append(
         &mut self,

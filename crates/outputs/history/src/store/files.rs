@@ -1,5 +1,7 @@
 //! Keeps the files of one Ingestor, and knows from which time on they have all its events.
 
+mod erase;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     io,

@@ -8,6 +8,9 @@ use crate::names::{ATTEMPTS_FORMAT, FORMAT, FileName};
 use base::{LogId, disk::Disk};
 use journal::wal::history::Codec;
 
+/// Has a file while it is rewritten. The name is that of attempts without events, which every release's start deletes.
+const TEMPORARY_FILE: &str = "rewritten-0-0-0-0.attempts";
+
 #[derive(Clone, Debug)]
 pub(crate) struct Folder {
     pub(crate) disk: Arc<dyn Disk>,
@@ -83,9 +86,38 @@ impl Folder {
         self.disk.sync_dir()
     }
 
+    /// Replaces a file atomically by what `change` makes of it, and returns its new size.
+    pub(super) fn rewrite(
+        &self,
+        name: &FileName,
+        change: impl FnOnce(&[u8]) -> Vec<u8>,
+    ) -> io::Result<u64> {
+        let name = name.to_string();
+        let file = self.disk.open(&name)?;
+        let mut old = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
+        if file.read_at(0, &mut old)? < old.len() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        let new = change(&old);
+        if new != old {
+            self.remove_named(TEMPORARY_FILE)?;
+            let temporary = self.disk.create(TEMPORARY_FILE, 0)?;
+            if let Err(error) = temporary.write_at(0, &new).and_then(|()| temporary.sync()) {
+                self.remove_named(TEMPORARY_FILE)?;
+                return Err(error);
+            }
+            self.disk.rename(TEMPORARY_FILE, &name)?;
+        }
+        Ok(new.len() as u64)
+    }
+
     /// Removes a file, unless somebody else has done so.
     pub(super) fn remove(&self, name: &FileName) -> io::Result<()> {
-        match self.disk.remove(&name.to_string()) {
+        self.remove_named(&name.to_string())
+    }
+
+    fn remove_named(&self, name: &str) -> io::Result<()> {
+        match self.disk.remove(name) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             Ok(()) | Err(_) => Ok(()),
         }

@@ -10,7 +10,7 @@ use delivery::attempts::accepted_at_of;
 
 impl Store {
     /// Returns the Ingestor and its predecessors, as far as they have files, the oldest first.
-    fn lineage_of(&self, uid: &IngestorUid) -> Vec<(&IngestorUid, &IngestorFiles)> {
+    pub(super) fn lineage_of(&self, uid: &IngestorUid) -> Vec<(&IngestorUid, &IngestorFiles)> {
         let own = self.ingestors.get_key_value(uid);
         let mut members = Vec::from_iter(own);
         if let Some(lineage) = own.and_then(|(_, files)| files.lineage) {

@@ -29,7 +29,7 @@ const LETTER_BATCH: usize = 32;
 /// Candidates, and the cursor if more may follow.
 type Part = (Vec<Candidate>, Option<String>);
 
-fn destination_of(queue: &QueueId) -> &str {
+pub(super) fn destination_of(queue: &QueueId) -> &str {
     queue
         .split_forward_queue()
         .map_or(OBSERVATIONS, |(_, name)| name)
@@ -178,7 +178,7 @@ impl Undelivered<'_> {
             for summary in summaries {
                 after = Some(summary.id);
                 let name = Some(LetterName(summary.id).to_string());
-                if (!summary.replayed || name == request.id)
+                if (!summary.replayed || name == request.id || self.scope.is_for_erasure)
                     && filter.includes_time(summary.accepted_at)
                     && let Some(ingestor) =
                         wanted_ingestor(&summary.ingestor, self.letters, self.scope, request)
@@ -196,7 +196,7 @@ impl Undelivered<'_> {
         }
     }
 
-    fn owner_filter(&self, request: &ListRequest) -> journal::forward::OwnerFilter {
+    pub(super) fn owner_filter(&self, request: &ListRequest) -> journal::forward::OwnerFilter {
         let (letters, scope, request) = (self.letters.clone(), self.scope.clone(), request.clone());
         let mut known = HashMap::new();
         Box::new(move |queue: &IngestorUid| {

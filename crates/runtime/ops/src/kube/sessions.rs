@@ -69,6 +69,9 @@ pub struct Scope {
     pub namespace_created_at: Millis,
     pub level: Level,
     pub user: String,
+    /// True if lists have all that is still in a file, such as expired events.
+    #[doc(hidden)]
+    pub is_for_erasure: bool,
 }
 
 impl Scope {
@@ -93,6 +96,7 @@ impl Scope {
             namespace_created_at,
             level,
             user: user.to_owned(),
+            is_for_erasure: false,
         }))
     }
 

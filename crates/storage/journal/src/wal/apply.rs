@@ -195,6 +195,7 @@ impl State {
             MovedEntry::DeadLetters { position } => {
                 self.index.move_dead_letters(position, from, to);
             }
+            MovedEntry::EmptiedLetters { position } => self.index.empty_dead_letters(position, to),
             MovedEntry::Spec { digest } => self.index.move_spec(&digest, from, to),
         }
     }

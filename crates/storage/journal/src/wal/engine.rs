@@ -23,6 +23,7 @@ use super::{
     commit_result::CommitFailure,
     committer::FailOnPanic,
     disk::{Disk, DiskFile},
+    erasure_locks::ErasureLocks,
     format::{BATCH_HEADER_LEN, BatchHeader, CrcSeed, SegmentEnd, SegmentId},
     index::to_u64,
     options::{Durability, Options},
@@ -56,6 +57,7 @@ pub(super) struct Engine {
     /// Held while a file beside the segments is written.
     pub(super) notes_file: Mutex<()>,
     pub(super) purge_request: Mutex<Option<PurgeRequest>>,
+    pub(super) erasure_locks: ErasureLocks,
     state: Mutex<State>,
     writer: Mutex<WriterState>,
     /// Wakes the thread that writes the journal when something waits to be written.
@@ -138,6 +140,7 @@ impl Engine {
             sharing: Sharing::new(recovered.index.live_bytes),
             notes_file: Mutex::default(),
             purge_request: Mutex::default(),
+            erasure_locks: ErasureLocks::default(),
             writer: Mutex::new(WriterState {
                 active: None,
                 previous_end: recovered.previous_end,

@@ -1,10 +1,13 @@
 //! Encodes the files of the history: the journal's entries of events, one after the other, with nothing around them.
 
 use super::{
-    entry::{event_size, put_event_head, read_event},
+    entry::{event_size, put_event_head, read_event, read_event_head},
     format::{CrcSeed, ENTRY_HEADER_LEN, EntryKind, decode_entry, push_entry},
 };
-use base::{Event, EventWith, Headers, PackedEvent, Position};
+use base::{Event, EventWith, Headers, Millis, PackedEvent, Position};
+
+/// Takes the place of an erased event. Readers of every release count it, and can't decode it.
+const ERASED: &[u8] = &[0xFF; 4];
 
 /// Writes and reads entries. Its salt seeds their checksums, so that no sender's body passes for an entry when a
 /// reader looks for the next one behind damage.
@@ -62,6 +65,21 @@ impl Codec {
                 &payload,
                 crc,
             );
+        }
+        out
+    }
+
+    /// Returns a file without its damaged bytes, and without the events for whose time and id `is_erased` holds.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn erase(self, file: &[u8], is_erased: impl Fn(Millis, &str) -> bool) -> Vec<u8> {
+        let mut out = Vec::with_capacity(file.len());
+        for Entry { position, payload } in self.decode(file) {
+            let head = read_event_head(payload);
+            let is_chosen = head.is_some_and(|it| is_erased(it.accepted_at, it.event_id));
+            let payload = if is_chosen { ERASED } else { payload };
+            let crc = crc32c::crc32c(payload);
+            push_entry(&mut out, self.0, EntryKind::Event, position.0, payload, crc);
         }
         out
     }

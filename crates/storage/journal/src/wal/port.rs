@@ -243,6 +243,11 @@ impl Letters for Wal {
         async move {
             // A replay needs no idempotency key: the dead letter's `replayed` mark prevents a second replay.
             let event = Event { key: None, ..event };
+            let lock = self.engine.erasure_lock_of(&event.ingestor);
+            let _no_erasure = lock.read().await;
+            if self.engine.replays_erased_letter(&event) {
+                return Err(AppendError::AlreadyReplayed);
+            }
             match self.append_event(event, force).await? {
                 Appended::Accepted(id) => Ok(id),
                 // This variant means a duplicate delivery, which can't occur without an idempotency key.

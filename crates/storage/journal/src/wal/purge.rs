@@ -21,13 +21,22 @@ const STEP_BYTES: u64 = 1_024 * 1_024;
 #[non_exhaustive]
 pub struct PurgeStep {
     pub bytes_read: u64,
-    /// True if no segment of that age is left, also after a power cut.
+    /// True if no segment within the limit is left, also after a power cut.
     pub is_done: bool,
+}
+
+/// The last segment that a purge removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub enum PurgeLimit {
+    BegunBy(Millis),
+    Segment(u32),
 }
 
 #[derive(Debug)]
 pub(super) struct PurgeRequest {
-    begun_by: Millis,
+    limit: PurgeLimit,
     done: oneshot::Sender<PurgeStep>,
 }
 
@@ -39,16 +48,32 @@ impl Wal {
         self.engine.oldest_segment().map(|(_, begun_at)| begun_at)
     }
 
-    /// Goes on to remove the segments that were begun by this time. A second caller ends the first one's step undone.
+    /// Returns the number of the segment that is being written. It stays the same at every gateway.
     #[doc(hidden)]
-    pub async fn purge_step(&self, begun_by: Millis) -> PurgeStep {
+    #[must_use]
+    pub fn newest_segment(&self) -> u32 {
+        let segments = &self.engine.state().index.segments;
+        segments.keys().next_back().copied().unwrap_or_default()
+    }
+
+    /// Returns how many bytes a purge up to this segment has to read at most.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bytes_up_to(&self, segment: u32) -> u64 {
+        let segments = &self.engine.state().index.segments;
+        segments.range(..=segment).map(|(_, it)| it.bytes).sum()
+    }
+
+    /// Goes on to remove the segments within a limit. A second caller ends the first one's step undone.
+    #[doc(hidden)]
+    pub async fn purge_step(&self, limit: PurgeLimit) -> PurgeStep {
         let (done, step) = oneshot::channel();
         {
             let state = &mut *self.engine.state();
             if state.is_closing {
                 return PurgeStep::default();
             }
-            *lock(&self.engine.purge_request) = Some(PurgeRequest { begun_by, done });
+            *lock(&self.engine.purge_request) = Some(PurgeRequest { limit, done });
             self.engine.wake_committer(state);
         }
         step.await.unwrap_or_default()
@@ -64,7 +89,10 @@ impl Engine {
 
     fn overdue_segment(&self, request: &PurgeRequest) -> Option<SegmentId> {
         let (id, begun_at) = self.oldest_segment()?;
-        (begun_at <= request.begun_by).then_some(id)
+        match request.limit {
+            PurgeLimit::BegunBy(time) => (begun_at <= time).then_some(id),
+            PurgeLimit::Segment(last) => (id <= last).then_some(id),
+        }
     }
 
     /// Closes the active segment only if it is the oldest, since each segment takes its full size of the disk.

@@ -85,6 +85,7 @@ pub(super) enum MovedEntry {
     Event { ingestor: u32, position: u64 },
     Key { position: u64 },
     DeadLetters { position: u64 },
+    EmptiedLetters { position: u64 },
     Spec { digest: SpecDigest },
 }
 

@@ -131,7 +131,13 @@ impl Engine {
             match self.copy_live_entries(progress, &mut copies.control, budget_bytes) {
                 Ok((next, bytes_read)) => {
                     writer.trim_progress = Some(next);
-                    writer.last_trim_bytes += bytes_read;
+                    // The unused end of a segment isn't worth a purge's pause.
+                    let most = if next.is_fully_read {
+                        budget_bytes
+                    } else {
+                        u64::MAX
+                    };
+                    writer.last_trim_bytes += bytes_read.min(most);
                     budget_bytes = budget_bytes.saturating_sub(bytes_read.max(1));
                 }
                 Err(error) => {

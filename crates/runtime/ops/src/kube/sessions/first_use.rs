@@ -13,12 +13,15 @@ use crate::{
         fence::{self, ACTIVATION_DELAY, KINDS},
     },
 };
+use api::session::Level;
 use base::Millis;
 
 /// Reason why a session never works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refusal {
     NoPolicy,
+    /// The policy is that of an earlier release, which lets everyone with `payloads` name the level.
+    LevelUnchecked,
     OlderThanPolicy,
     OlderThanNamespace,
 }
@@ -28,14 +31,20 @@ pub(super) enum Refusal {
 struct PolicyObject {
     metadata: ObjectMeta,
     #[serde(default)]
-    spec: BindingSpec,
+    spec: PolicySpec,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct BindingSpec {
+struct PolicySpec {
     policy_name: String,
     validation_actions: Vec<String>,
+    validations: Vec<Validation>,
+}
+
+#[derive(Deserialize)]
+struct Validation {
+    expression: String,
 }
 
 /// Returns the verdict on a session. Fails if the API server doesn't give what is needed for one.
@@ -50,15 +59,17 @@ pub(super) async fn check(
         fence::get_optional::<PolicyObject>(client, &bindings, POLICY),
         Scope::read(client, namespace, &session.spec.user, session.spec.level),
     )?;
-    let denies = |BindingSpec {
-                      policy_name,
-                      validation_actions,
-                  }: &BindingSpec| {
-        policy_name == POLICY && validation_actions.iter().any(|action| action == "Deny")
+    let denies = |spec: &PolicySpec| {
+        spec.policy_name == POLICY && spec.validation_actions.iter().any(|it| it == "Deny")
     };
     let Some((policy, binding)) = policy.zip(binding.filter(|it| denies(&it.spec))) else {
         return Ok(Err(Refusal::NoPolicy));
     };
+    let checks_any_level =
+        |it: &Validation| it.expression.contains("subresource(object.spec.level)");
+    if session.spec.level > Level::Resend && !policy.spec.validations.iter().any(checks_any_level) {
+        return Ok(Err(Refusal::LevelUnchecked));
+    }
     let was_in_force = |object: &PolicyObject| {
         let since = changed_at(&object.metadata).map(|at| at.plus(ACTIVATION_DELAY));
         since.is_some_and(|since| since <= session.created_at)
@@ -86,6 +97,12 @@ impl From<Refusal> for ErrorResponse {
                 StatusCode::SERVICE_UNAVAILABLE,
                 format!(
                     "no EventSession is accepted, because the admission policy {POLICY} or its binding with the action Deny is missing: an administrator has to upgrade the chart, or apply deploy/admission/sessions.yaml"
+                ),
+            ),
+            Refusal::LevelUnchecked => Self(
+                StatusCode::FORBIDDEN,
+                format!(
+                    "the admission policy {POLICY} doesn't check the level erase: an administrator has to upgrade the chart, or apply deploy/admission/sessions.yaml"
                 ),
             ),
             Refusal::OlderThanPolicy => Self(

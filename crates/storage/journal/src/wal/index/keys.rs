@@ -361,6 +361,12 @@ impl IdempotencyKeys {
         self.remove(self.by_ingestor.get(&ingestor)?.head)
     }
 
+    pub(in crate::wal) fn of_ingestor(&self, ingestor: u32) -> impl Iterator<Item = &KeySlot> {
+        let list = self.by_ingestor.get(&ingestor);
+        let oldest = list.and_then(|list| self.slots.get(list.head));
+        std::iter::successors(oldest, |slot| self.slots.get(slot.next))
+    }
+
     pub(in crate::wal) fn ingestor_ids(&self) -> Vec<u32> {
         self.by_ingestor.keys().copied().collect()
     }

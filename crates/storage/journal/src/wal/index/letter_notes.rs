@@ -103,7 +103,7 @@ impl Index {
 
     pub(in crate::wal) fn replayed_letter_count(&self, queue: &QueueId) -> u64 {
         let id = self.ingestor_id(queue);
-        let all = self.dead_letters.values();
+        let all = self.dead_letters.values().filter(|it| !it.is_erased());
         let replayed = all.filter(|it| Some(it.ingestor) == id && it.unreplayed_count() == 0);
         to_u64(replayed.count())
     }

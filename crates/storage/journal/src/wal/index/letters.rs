@@ -3,12 +3,17 @@
 use std::collections::BTreeSet;
 
 use super::{DeadLetters, Index, to_u64};
+use crate::wal::format::EntryLocation;
 use base::LetterId;
 
 /// Item index that stands for a whole event. If it is replayed, all dead letters of the event count as replayed.
 const WHOLE_EVENT: u32 = u32::MAX;
 
 impl DeadLetters {
+    pub(in crate::wal) const fn is_erased(&self) -> bool {
+        self.replay_marks.is_empty()
+    }
+
     pub(super) fn unreplayed_count(&self) -> u64 {
         let unreplayed = self.replay_marks.iter().filter(|(_, replayed)| !replayed);
         to_u64(unreplayed.count())
@@ -50,6 +55,18 @@ impl Index {
         self.remove_live_bytes(entry.location.segment, entry.location.len);
         if let Some(ingestor) = self.ingestor_mut(entry.ingestor) {
             ingestor.letter_entries = ingestor.letter_entries.saturating_sub(1);
+        }
+    }
+
+    /// Takes the entry at `location`, which has no dead letter, in place of that of the event at `position`.
+    pub(in crate::wal) fn empty_dead_letters(&mut self, position: u64, location: EntryLocation) {
+        if let Some(letters) = self.dead_letters.get(&position) {
+            let emptied = DeadLetters {
+                location,
+                replay_marks: Vec::new(),
+                ..*letters
+            };
+            self.add_dead_letters(position, emptied);
         }
     }
 

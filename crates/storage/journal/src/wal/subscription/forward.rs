@@ -1,5 +1,6 @@
 //! Gives the journal's own gateway the forward queues, through a subscription that claims nothing.
 
+mod erasure;
 mod spare_room;
 
 use std::{
@@ -15,6 +16,7 @@ use self::spare_room::SpareRoom;
 use super::{FLAKY_READ, WalSubscription};
 use crate::{
     EventOutcome, LetterSummary, OutcomeKind, SubscriptionError, Tally,
+    erasure::ErasableLog,
     fan_out::FanOutLog,
     forward::{Discarded, ForwardQueues, LetterCounts, OwnerFilter, QueuedCopy},
     wal::{
@@ -103,7 +105,9 @@ impl WalForwardQueues {
         let engine = &self.subscription.engine;
         let (queue_id, sources) = {
             let state = engine.state();
-            let Some(queue_id) = self.subscription.claimed_queue(&state, queue)?.ingestor_id else {
+            WalSubscription::ensure_open(&state)?;
+            // An erasure also reads the events that wait for a core.
+            let Some(queue_id) = state.index.ingestor_id(queue) else {
                 return Ok(vec![None; positions.len()]);
             };
             let source_of = |position: &Position| {
@@ -324,6 +328,10 @@ impl ForwardQueues for WalForwardQueues {
 
     fn fan_out(&self) -> Option<Arc<dyn FanOutLog>> {
         Some(Arc::new(WalFanOut(Arc::clone(&self.subscription.engine))))
+    }
+
+    fn erasure(&self) -> Option<&dyn ErasableLog> {
+        Some(self)
     }
 
     fn is_awaited(&self, position: Position) -> bool {

@@ -1,0 +1,284 @@
+//! Chooses the events of one namespace, and has every journal erase them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use http::StatusCode;
+use jiff::Timestamp;
+
+use crate::{
+    events::one_line,
+    process::{Client, Error},
+    verbs::{
+        find::{Finder, Query, UNDELIVERED},
+        name_of,
+    },
+};
+use command::{Failure, Streams};
+use ops::{
+    admin::history::{KeptRequest, Outcome, Selection},
+    erasure::{EraseAnswer, EraseRequest, EventName, MAX_EVENTS},
+};
+
+/// Limits of one request: for its ids, of which JSON may make six times as much, and for the bodies that it reads.
+const MAX_ID_BYTES: usize = 16 << 10;
+const MAX_BODY_BYTES: usize = 64 << 20;
+
+/// Number of requests to a busy journal, and the pause between them.
+const ATTEMPTS: u32 = 10;
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// What is known of a chosen event.
+#[derive(Debug, Default)]
+pub(super) struct Chosen {
+    body_bytes: usize,
+    /// Names of Destinations.
+    pub(super) never_reached: BTreeSet<String>,
+    awaits_core: bool,
+    is_done: bool,
+}
+
+impl Chosen {
+    fn stays(&self, undelivered: bool) -> bool {
+        self.awaits_core || !undelivered && !self.never_reached.is_empty()
+    }
+}
+
+pub(super) struct Team {
+    pub(super) finder: Finder,
+    /// Oldest first, so that one request concerns few files.
+    events: BTreeMap<EventName, Chosen>,
+    pub(super) ids_expire_at: Option<Timestamp>,
+}
+
+/// Asks until the journal is done, and returns all that it has answered.
+async fn ask(client: &Client, request: &EraseRequest) -> Result<EraseAnswer, Error> {
+    let (mut request, mut all, mut attempts) = (request.clone(), EraseAnswer::default(), 1);
+    loop {
+        match client.erase(&request).await {
+            Ok(mut answer) => {
+                all.undelivered.append(&mut answer.undelivered);
+                all.ids_expire_at = all.ids_expire_at.max(answer.ids_expire_at);
+                if answer.next.is_none() {
+                    return Ok(all);
+                }
+                (request.cursor, attempts) = (answer.next, 1);
+            }
+            Err(Error::Refused {
+                status: StatusCode::SERVICE_UNAVAILABLE,
+                ..
+            }) if attempts < ATTEMPTS => {
+                attempts += 1;
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Divides events among requests.
+fn batches<'a>(events: impl Iterator<Item = (&'a EventName, &'a Chosen)>) -> Vec<Vec<EventName>> {
+    let (mut batches, mut batch) = (Vec::new(), Vec::new());
+    let (mut id_bytes, mut body_bytes) = (0, 0);
+    for (event, chosen) in events {
+        batch.push(event.clone());
+        id_bytes += event.event_id.len() + event.ingestor.len();
+        body_bytes += chosen.body_bytes;
+        if batch.len() == MAX_EVENTS || id_bytes >= MAX_ID_BYTES || body_bytes >= MAX_BODY_BYTES {
+            batches.push(std::mem::take(&mut batch));
+            (id_bytes, body_bytes) = (0, 0);
+        }
+    }
+    batches.extend((!batch.is_empty()).then_some(batch));
+    batches
+}
+
+fn add(events: &mut BTreeMap<EventName, Chosen>, event: KeptRequest) {
+    let name = EventName {
+        accepted_at: event.accepted_at,
+        ingestor: name_of(&event.ingestor).to_owned(),
+        event_id: event.event_id,
+    };
+    let chosen = events.entry(name).or_default();
+    (chosen.body_bytes, chosen.is_done) = (event.bytes, false);
+}
+
+impl Team {
+    pub(super) fn new(mut finder: Finder) -> Self {
+        // Local journals go first, so that an event that moves into a stored one meanwhile is found there.
+        finder.journals.clients.reverse();
+        for client in &mut finder.journals.clients {
+            client.lists_erasable = true;
+        }
+        Self {
+            finder,
+            events: BTreeMap::new(),
+            ids_expire_at: None,
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.events.is_empty()
+    }
+
+    pub(super) fn subscribes(&self) -> bool {
+        self.finder.ingestors.iter().any(|it| it.is_subscriber)
+    }
+
+    /// Returns the chosen events, as far as the flag `--undelivered` lets them be erased.
+    pub(super) fn erased(
+        &self,
+        undelivered: bool,
+    ) -> impl Iterator<Item = (&EventName, &Chosen)> + Clone {
+        let all = self.events.iter();
+        all.filter(move |(_, chosen)| !chosen.stays(undelivered))
+    }
+
+    /// Adds the events that match, and whose sender's id `is_wanted`. Empty `outcomes` mean any.
+    pub(super) async fn choose(
+        &mut self,
+        selection: &Selection,
+        outcomes: &[Outcome],
+        is_wanted: impl Fn(&str) -> bool,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        let (finder, mut query) = (&mut self.finder, Query::default());
+        query.selection = selection.clone();
+        query.selection.ingestor.clone_from(&finder.ingestor);
+        let mut add = |_, event: KeptRequest| {
+            let has_outcome = event
+                .deliveries
+                .iter()
+                .any(|it| outcomes.contains(&it.outcome));
+            if is_wanted(&event.event_id) && (outcomes.is_empty() || has_outcome) {
+                add(&mut self.events, event);
+            }
+        };
+        finder
+            .in_journals(&query, &UNDELIVERED, streams, &mut add)
+            .await?;
+        finder.in_histories(&query, streams, add).await
+    }
+
+    pub(super) async fn choose_by_id(
+        &mut self,
+        id: &str,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        let found = self.finder.candidates(id, streams).await?.by_key;
+        let keys = found.into_keys().map(|it| (it.ingestor, it.event_id));
+        let names: BTreeSet<_> = keys.collect();
+        if names.len() > 1 {
+            let names = names
+                .iter()
+                .map(|(of, id)| format!("{} of {of}", one_line(id)));
+            return Err(format!(
+                "nothing was erased, since several events have the id {id}: {}. Add --ingestor, or write the whole id",
+                names.collect::<Vec<_>>().join(", ")
+            )
+            .into());
+        }
+        let Some((ingestor, event_id)) = names.first() else {
+            let namespace = &self.finder.namespace.name;
+            return Ok(writeln!(
+                streams.err,
+                "warning: found no event {id} in the namespace {namespace}"
+            )?);
+        };
+        // A `webhook-id` or a request's id has found only one of them.
+        for (key, event) in self.finder.candidates(event_id, streams).await?.by_key {
+            if (&key.ingestor, &key.event_id) == (ingestor, event_id) {
+                add(&mut self.events, event);
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks about whole events, since a filter can miss a copy.
+    pub(super) async fn find_undelivered(
+        &mut self,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        for events in batches(self.events.iter()) {
+            let request = EraseRequest {
+                events,
+                dry_run: true,
+                ..EraseRequest::default()
+            };
+            self.ask_all(&request, streams).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn erase(
+        &mut self,
+        undelivered: bool,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        for events in batches(self.erased(undelivered).filter(|(_, it)| !it.is_done)) {
+            let request = EraseRequest {
+                events,
+                undelivered,
+                ..EraseRequest::default()
+            };
+            self.ask_all(&request, streams).await?;
+        }
+        self.events.values_mut().for_each(|it| it.is_done = true);
+        Ok(())
+    }
+
+    async fn ask_all(
+        &mut self,
+        request: &EraseRequest,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        let Finder {
+            journals, report, ..
+        } = &mut self.finder;
+        for (index, client) in journals.clients.iter().enumerate() {
+            if report.left_out.contains(&index) {
+                continue;
+            }
+            let result = ask(client, request).await;
+            let answer = report
+                .answer((index, client), result, streams)?
+                .unwrap_or_default();
+            self.ids_expire_at = self.ids_expire_at.max(answer.ids_expire_at);
+            for open in answer.undelivered {
+                let event = request.events.get(open.event);
+                if let Some(chosen) = event.and_then(|it| self.events.get_mut(it)) {
+                    chosen.awaits_core |= open.awaits_core;
+                    chosen.never_reached.insert(open.destination);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Names each event that stays, and returns their number.
+    pub(super) fn print_staying(
+        &self,
+        undelivered: bool,
+        streams: &mut Streams<'_>,
+    ) -> Result<usize, Failure> {
+        let staying = self.events.iter().filter(|(_, it)| it.stays(undelivered));
+        for (event, chosen) in staying.clone() {
+            let why = if chosen.awaits_core {
+                "it awaits its Observation: run the command again when a core has made that"
+                    .to_owned()
+            } else {
+                let names = Vec::from_iter(chosen.never_reached.iter().cloned()).join(", ");
+                format!("it never reached {names}: deliver it first, or add --undelivered")
+            };
+            let (id, namespace) = (one_line(&event.event_id), &self.finder.namespace.name);
+            writeln!(
+                streams.err,
+                "error: {id} of {namespace}/{} stays, since {why}",
+                event.ingestor
+            )?;
+        }
+        Ok(staying.count())
+    }
+}

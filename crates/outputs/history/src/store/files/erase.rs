@@ -1,0 +1,63 @@
+//! Rewrites the files of one Ingestor without erased events and their attempts.
+
+use std::io;
+
+use super::{DISORDER_MS, IngestorFiles};
+use crate::{
+    erasure::{Erasure, without_lines},
+    names::FileName,
+    store::{FilePlace, Folder},
+};
+use base::Millis;
+
+impl IngestorFiles {
+    /// Returns the first position of each file that may have something of an erasure, and whether it has events.
+    pub(in crate::store) fn concerned_by(&self, erasure: &Erasure) -> Vec<(bool, u64)> {
+        let may_have_event = |index: usize| {
+            let latest = self.files.get(index + 1).map(|(next, _)| next.from);
+            let latest = latest.map_or(Millis(i64::MAX), |it| Millis(it.0 + DISORDER_MS));
+            self.files.get(index).is_some_and(|(file, _)| {
+                erasure.has_event_within(Millis(file.from.0 - DISORDER_MS), latest)
+            })
+        };
+        let (mut found, mut is_late_enough) = (Vec::new(), false);
+        for (index, (file, _)) in self.files.iter().enumerate() {
+            // After a crash, the end of a file repeats the beginning of the next.
+            if may_have_event(index) || may_have_event(index + 1) {
+                found.push((true, file.position.0));
+                is_late_enough = true;
+            }
+            if is_late_enough && self.companions.exists(*file) {
+                found.push((false, file.position.0));
+            }
+        }
+        found
+    }
+
+    /// Does nothing if the file is gone.
+    pub(in crate::store) fn erase_in(
+        &mut self,
+        folder: &Folder,
+        place: &FilePlace,
+        erasure: &Erasure,
+    ) -> io::Result<()> {
+        let mut files = self.files.iter_mut();
+        let Some((extent, len)) = files.find(|(it, _)| it.position.0 == place.position) else {
+            return Ok(());
+        };
+        let (old_len, new_len) = if place.has_events {
+            let name = FileName::Events(self.uid.clone(), *extent);
+            let is_erased = |at, id: &str| erasure.has_event(at, id);
+            let new_len = folder.rewrite(&name, |file| folder.codec.erase(file, is_erased))?;
+            (std::mem::replace(len, new_len), new_len)
+        } else {
+            let name = FileName::Attempts(self.uid.clone(), *extent);
+            let is_erased = |line: &[u8]| erasure.has_attempt(&place.ingestor, line);
+            let new_len = folder.rewrite(&name, |lines| without_lines(lines, is_erased))?;
+            (self.companions.replace_len(*extent, new_len), new_len)
+        };
+        self.bytes = self.bytes - old_len + new_len;
+        // Also if nothing has changed now: an earlier run may have failed here.
+        folder.disk.sync_dir()
+    }
+}

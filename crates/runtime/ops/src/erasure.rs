@@ -1,0 +1,84 @@
+//! The JSON of the routes `erase` and `purge` (ADR 0061). Each request can be repeated.
+
+use std::{collections::BTreeSet, fmt};
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// Query by which a list also has retried dead letters, expired events and those that wait for a core.
+pub const ERASABLE_QUERY: &str = "erasable";
+
+pub const MAX_EVENTS: usize = 1_000;
+
+/// All copies of an event have the same time of acceptance and the same id.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct EventName {
+    pub accepted_at: Timestamp,
+    /// Without the namespace.
+    pub ingestor: String,
+    pub event_id: String,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub struct EraseRequest {
+    pub events: Vec<EventName>,
+    /// False: an event with a waiting copy or an unretried dead letter stays whole.
+    pub undelivered: bool,
+    pub dry_run: bool,
+    /// [`EraseAnswer::next`] of the previous answer.
+    pub cursor: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct EraseAnswer {
+    /// What was undelivered when the request began.
+    pub undelivered: BTreeSet<OpenDelivery>,
+    /// Time until which the journal recognizes a sender's retry of these events.
+    pub ids_expire_at: Option<Timestamp>,
+    /// Absent: no file of the history has the events any more.
+    pub next: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OpenDelivery {
+    /// Index in [`EraseRequest::events`].
+    pub event: usize,
+    /// Name of a Destination, or `observations`.
+    pub destination: String,
+    /// True if a core has yet to make its Observation. Such an event is never erased.
+    pub awaits_core: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub struct PurgeRequest {
+    /// [`PurgeAnswer::up_to`] of the previous answer. Absent: all that the journal has now.
+    pub up_to: Option<u32>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PurgeAnswer {
+    /// Number of the last segment that is removed.
+    pub up_to: u32,
+    /// True if asking again would change nothing.
+    pub has_ended: bool,
+    /// Longest time for reading the rest, without the upload to a store.
+    pub seconds_left: u64,
+    pub purge_within_seconds: u64,
+    /// A sentence for each place that may still have erased bytes.
+    pub remains: Vec<String>,
+}
+
+/// Removes the old files of one journal on request.
+pub trait Purging: Send + Sync + fmt::Debug {
+    /// Begins or continues a purge, and returns at once.
+    fn poll(&self, request: PurgeRequest) -> PurgeAnswer;
+
+    /// Returns whether the journal has a file that is older than `--journal-purge-within`.
+    fn is_overdue(&self) -> bool;
+}

@@ -1,0 +1,190 @@
+//! Tests `zen-fabric erase` by searching the gateway's files.
+
+use tokio::sync::Semaphore;
+use tokio_util::task::AbortOnDropHandle;
+
+use super::*;
+use crate::common::has_text;
+
+const ANN: &str = "ann@example.com";
+
+/// Quotes each body in its response. It refuses those with `refused`, and answers those with `slow` only by a permit.
+struct Quoting {
+    url: String,
+    arrived: Arc<Mutex<Vec<String>>>,
+    permits: Arc<Semaphore>,
+    _serving: AbortOnDropHandle<()>,
+}
+
+impl Quoting {
+    async fn start() -> Self {
+        let (arrived, permits) = (Arc::<Mutex<Vec<_>>>::default(), Arc::new(Semaphore::new(0)));
+        let state = (Arc::clone(&arrived), Arc::clone(&permits));
+        let receive = async move |body: String| {
+            state.0.lock().unwrap().push(body.clone());
+            if body.contains("slow") {
+                state.1.acquire().await.unwrap().forget();
+            }
+            let is_refused = body.contains("refused") || body.contains("slow");
+            let status = StatusCode::from_u16(if is_refused { 422 } else { 200 });
+            (status.unwrap(), body)
+        };
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let router = Router::new().route("/", post(receive));
+        let serving = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+        Self {
+            url,
+            arrived,
+            permits,
+            _serving: AbortOnDropHandle::new(serving),
+        }
+    }
+
+    async fn until_it_has(&self, count: usize) {
+        let has_them = || self.arrived.lock().unwrap().len() >= count;
+        until("the service has the requests", has_them).await;
+    }
+}
+
+impl Shop {
+    async fn with_quoting_service(keep_for: Option<&str>) -> (Self, Quoting) {
+        let (shop, service) = (Self::start(1).await, Quoting::start().await);
+        let http = json!({ "url": service.url, "giveUpOn": [422] });
+        shop.destination("billing", http).await;
+        let entries =
+            json!([{ "name": "billing" }, { "name": "later", "when": "has(body.waits)" }]);
+        let output = json!({ "destinations": entries, "keepFor": keep_for });
+        let spec = json!({ "normalize": null, "output": output });
+        let manifest = ingestor_manifest("shop", "hook", spec);
+        shop.api::<Ingestor>().await.create_from(manifest).await;
+        shop.until_condition("Ready=True").await;
+        (shop, service)
+    }
+
+    async fn send(&self, id: &str, body: Value) {
+        self.post("", &[("idempotency-key", id)], &body.to_string())
+            .await;
+    }
+
+    /// Leaves out the embedded API's files, whose statuses quote responses.
+    pub(super) fn has_on_disk(&self, text: &str) -> bool {
+        let data = self.dir.path().join("data");
+        ["journal", "history"]
+            .iter()
+            .any(|it| has_text(&data.join(it), text))
+    }
+
+    async fn listed_ids(&self) -> BTreeSet<String> {
+        let listed = self.zen("get events -n shop -o json").await.ok();
+        let id = |line| serde_json::from_str::<Value>(line).unwrap()["eventId"].take();
+        listed
+            .lines()
+            .map(|it| id(it).as_str().unwrap().to_owned())
+            .collect()
+    }
+}
+
+#[tokio::test]
+async fn a_customers_events_leave_every_file_and_others_stay() {
+    let (mut shop, service) = Shop::with_quoting_service(Some("1h")).await;
+    for (name, mail) in [("ann", ANN), ("bob", "bob@example.com")] {
+        for kind in ["sent", "refused", "waits"] {
+            shop.send(&format!("{kind}-{name}"), json!({ kind: mail }))
+                .await;
+        }
+    }
+    shop.until_entry("billing", |it| it.sent == 4 && it.dead_lettered == 2)
+        .await;
+    shop.zen("retry refused-ann -n shop").await.ok();
+    shop.until_entry("billing", |it| it.dead_lettered == 3)
+        .await;
+    let erase = format!("erase -n shop --contains {ANN}");
+
+    shop.zen("erase -n shop --yes")
+        .await
+        .fails(2, "say which events");
+    shop.zen("erase -n shop --yes --contains=")
+        .await
+        .fails(2, "is empty");
+    shop.zen(&format!("{erase} --undelivered"))
+        .await
+        .complains(1, "Nothing was erased");
+    let tried = shop.zen(&format!("{erase} --undelivered --dry-run")).await;
+    tried.complains(0, "header/waits-ann of shop/hook never reached later");
+    assert_eq!(shop.listed_ids().await.len(), 6);
+
+    let careful = shop.zen(&format!("{erase} --yes")).await;
+    careful.prints(1, "erased 1 event");
+    careful.complains(1, "header/refused-ann of shop/hook stays");
+    assert_eq!(shop.listed_ids().await.len(), 5);
+
+    shop.send("slow-ann", json!({ "slow": ANN })).await;
+    service.until_it_has(8).await;
+    let erased = shop.zen(&format!("{erase} --undelivered --yes")).await;
+    erased.prints(
+        0,
+        "erased 3 events\npurged 1 of 1 journals\nsenders' ids stay until 20",
+    );
+    assert!(!shop.has_on_disk(ANN) && shop.has_on_disk("bob@example.com"));
+    let refs = ops::audit::ref_of("header/slow-ann");
+    let log = shop.dev.output();
+    assert!(
+        log.lines()
+            .any(|it| it.contains(r#"route="erase""#) && it.contains(&refs))
+    );
+    assert!(!log.contains(ANN));
+
+    service.permits.add_permits(1);
+    let repeat = shop
+        .post(
+            "",
+            &[("idempotency-key", "sent-ann")],
+            &json!({ "sent": ANN }).to_string(),
+        )
+        .await;
+    assert!(repeat.is_replay());
+    shop.send("last", json!({ "refused": "zoe" })).await;
+    until("a later attempt is stored", || {
+        shop.has_on_disk(r#"\"zoe\""#)
+    })
+    .await;
+    shop.dev.kill();
+    shop.dev = Dev::start_with(&shop.dir.path().join("data"), &["--replicas=1"]).await;
+    shop.until_condition("Ready=True").await;
+    let others = ["last", "refused-bob", "sent-bob", "waits-bob"].map(|it| format!("header/{it}"));
+    assert_eq!(shop.listed_ids().await, BTreeSet::from(others));
+    assert_eq!(shop.dead_letters().await.len(), 2);
+    assert!(!shop.has_on_disk(ANN));
+}
+
+#[tokio::test]
+async fn without_a_history_delivered_and_retried_events_go_too() {
+    let (shop, service) = Shop::with_quoting_service(None).await;
+    shop.send("sent", json!({ "sent": ANN })).await;
+    shop.send("refused", json!({ "refused": ANN })).await;
+    shop.until_entry("billing", |it| it.sent == 1 && it.dead_lettered == 1)
+        .await;
+    let other = Service::start(None).await;
+    let patch = json!({ "spec": { "http": { "url": other.url } } });
+    shop.api::<Destination>()
+        .await
+        .merge_patch("billing", patch)
+        .await;
+    eventually("the dead letter is delivered", async || {
+        shop.zen("retry -n shop --failed --yes").await;
+        !other.accepted().is_empty()
+    })
+    .await;
+    shop.until_entry("billing", |it| it.sent == 2).await;
+    drop(service);
+
+    shop.zen("erase unknown -n shop --yes")
+        .await
+        .complains(0, "found no event unknown");
+    assert!(shop.has_on_disk(ANN), "the retried dead letter has it");
+    shop.zen("erase refused -n shop --yes")
+        .await
+        .prints(0, "erased 1 event\n");
+    assert!(!shop.has_on_disk(ANN));
+}

@@ -1,0 +1,182 @@
+//! Tests the journal's part of an erasure, and the purge that follows it.
+
+use std::collections::BTreeSet;
+
+use futures::FutureExt as _;
+use journal::wal::PurgeLimit;
+use zen_fabric::{
+    journal::{AppendError, Appended, Event, Journal as _, Letter, Origin, Position, wal::Options},
+    testing::disk::{Faults, SimDisk},
+};
+
+use super::{Stepped, group, ids, options};
+use crate::{
+    common::{
+        assert_matches,
+        journal::{accepted, subscribe_all},
+    },
+    journal::power_fails_after,
+};
+
+const ADDRESS: &str = "ann@example.com";
+
+/// The events with the address. Each waits for `audit`; for `billing`, the second is a dead letter.
+const OF_ANN: [u64; 2] = [3, 8];
+const FAILED: [u64; 2] = [8, 9];
+
+fn open(disk: &SimDisk) -> Stepped {
+    let letter_bytes = 1 << 20;
+    Stepped::open(
+        disk,
+        Options {
+            letter_bytes,
+            ..options()
+        },
+    )
+}
+
+/// Fills several segments with twelve events.
+fn filled(disk: &SimDisk) -> Stepped {
+    let (journal, [_, billing, _]) = (open(disk), ids());
+    // Only a claimed bucket lets the journal end the Ingestor's own records.
+    let _core = journal.drive(subscribe_all(&*journal.wal));
+    for number in 0..12 {
+        let (mut copies, mut own) = group(number, 1_500);
+        if OF_ANN.contains(&number) {
+            for event in copies.iter_mut().chain([&mut own]) {
+                event.body = ADDRESS.into();
+            }
+        }
+        accepted(journal.drive(journal.wal.clone().append_filtered_group(&copies, &own)));
+    }
+    for (number, position) in (0..).zip(journal.positions(&billing)) {
+        if FAILED.contains(&number) {
+            let letter = Letter {
+                index: 0,
+                reason: "ReceiverRefused".into(),
+                message: if number == 8 { ADDRESS } else { "422" }.into(),
+            };
+            let giving_up = journal.queues.give_up(&billing, position, letter);
+            assert_eq!(journal.drive(giving_up), Ok(true));
+        }
+    }
+    journal
+}
+
+fn is_of_ann(event_id: &str) -> bool {
+    OF_ANN.contains(&event_id.parse().unwrap())
+}
+
+fn letter_ids(journal: &Stepped) -> Vec<String> {
+    let letters = journal.drive(journal.wal.letters(None, 100));
+    letters.iter().map(|it| it.event_id.to_string()).collect()
+}
+
+/// Does what the routes `erase` and `purge` do. `None`: the disk has failed.
+fn erase_and_purge(journal: &Stepped) -> Option<()> {
+    let log = journal.queues.erasure().unwrap();
+    for queue in &ids()[1..] {
+        let positions = journal.positions(queue);
+        let copies = journal.drive(journal.queues.read(queue, &positions)).ok()?;
+        let all = positions.into_iter().zip(copies);
+        let chosen = all.filter(|(_, it)| it.as_ref().is_some_and(|it| is_of_ann(&it.event_id)));
+        let chosen: Vec<Position> = chosen.map(|(position, _)| position).collect();
+        journal.drive(log.discard_copies(queue, &chosen)).ok()?;
+    }
+    let letters = journal.drive(journal.wal.letters(None, 100));
+    let chosen = letters.iter().filter(|it| is_of_ann(&it.event_id));
+    let chosen: Vec<_> = chosen.map(|it| it.id.record.position).collect();
+    journal.drive(log.empty_letters(&chosen)).ok()?;
+    let limit = PurgeLimit::Segment(journal.wal.newest_segment());
+    (0..50).find(|_| journal.drive(journal.wal.purge_step(limit)).is_done)?;
+    Some(())
+}
+
+fn has_address(disk: &SimDisk) -> bool {
+    let mut contents = disk
+        .files()
+        .into_iter()
+        .map(|(name, _)| disk.contents(&name));
+    contents.any(|it| String::from_utf8_lossy(&it).contains(ADDRESS))
+}
+
+#[track_caller]
+fn assert_others_are_whole(journal: &Stepped) {
+    let [_, billing, audit] = ids();
+    for (queue, gone) in [(billing, &[3, 8, 9][..]), (audit, &OF_ANN)] {
+        let expected: BTreeSet<_> = (0..12).filter(|it| !gone.contains(it)).collect();
+        let waiting = journal.numbers(&queue, &journal.positions(&queue));
+        assert!(expected.is_subset(&waiting), "{queue} has {waiting:?}");
+    }
+    assert!(letter_ids(journal).contains(&"9".to_owned()));
+    assert_eq!(journal.wal.stats().damaged, 0);
+    assert_matches!(journal.append_filtered(0, 1_500), Ok(Appended::Replayed(_)));
+}
+
+#[test]
+fn a_power_cut_at_any_write_loses_no_other_event_and_a_repeat_leaves_no_byte() {
+    for seed in 0..4 {
+        for operations in 0.. {
+            let disk = SimDisk::new(1_000 * seed + operations);
+            let journal = filled(&disk);
+            assert!(has_address(&disk) && journal.wal.stats().segments > 2);
+            disk.set_faults(power_fails_after(operations));
+            let was_complete = erase_and_purge(&journal).is_some() && !disk.is_down();
+            drop(journal);
+            disk.crash();
+            assert!(!was_complete || !has_address(&disk));
+
+            let journal = open(&disk);
+            assert_others_are_whole(&journal);
+            erase_and_purge(&journal).unwrap();
+            drop(journal);
+            disk.crash();
+            assert!(!has_address(&disk), "cut after {operations}");
+            let journal = open(&disk);
+            assert_others_are_whole(&journal);
+            assert_eq!(letter_ids(&journal), ["9"]);
+            if was_complete {
+                assert!(operations > 20, "only {operations} cuts were tried");
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn one_bad_read_during_a_purge_loses_nothing() {
+    let disk = SimDisk::new(1);
+    let journal = filled(&disk);
+    disk.set_faults(Faults {
+        blank: 1,
+        ..Faults::default()
+    });
+    let limit = PurgeLimit::Segment(journal.wal.newest_segment());
+    assert!((0..50).any(|_| journal.drive(journal.wal.purge_step(limit)).is_done));
+    assert_others_are_whole(&journal);
+}
+
+#[test]
+fn a_replay_waits_for_an_erasure_and_then_brings_nothing_back() {
+    let journal = filled(&SimDisk::new(1));
+    let id = journal.drive(journal.wal.letters(None, 1))[0].id;
+    let letter = journal.drive(journal.wal.letter(id)).unwrap();
+    let origin = Origin::Replay { letter: id };
+    let log = journal.queues.erasure().unwrap();
+
+    // These specs name no namespace.
+    let alone = journal.drive(log.lock(""));
+    let mut replay = journal.wal.replay(
+        Event {
+            origin,
+            ..letter.event
+        },
+        true,
+    );
+    assert!((&mut replay).now_or_never().is_none());
+    journal
+        .drive(log.empty_letters(&[id.record.position]))
+        .unwrap();
+    drop(alone);
+    assert_eq!(journal.drive(replay), Err(AppendError::AlreadyReplayed));
+}
