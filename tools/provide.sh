@@ -18,7 +18,7 @@
 # Prints one line for each: its name and path. On failure it says what to install.
 #
 # A program is taken from $KUBEBUILDER_ASSETS if it is there. Everything else lies in the user's cache,
-# in a folder named by the versions that are pinned beside this script: checkouts that pin the same
+# in a folder named by the versions that are pinned in tools/pins: checkouts that pin the same
 # share it, and others don't disturb them. What is missing there is built or fetched, with Go, npm, pip, Maven or micromamba.
 # Several at once make it once.
 #
@@ -26,7 +26,7 @@
 # are built in the versions of their go.mod, which may be newer.
 set -euo pipefail
 
-root=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/pins" && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/zen-fabric
 programs=(etcd kube-apiserver kubectl)
 
@@ -39,7 +39,7 @@ die() {
     exit 1
 }
 
-# Sets, for a name, the folder here that pins it (`pin`), how it is made (`how`), the package that has
+# Sets, for a name, the folder in tools/pins that pins it (`pin`), how it is made (`how`), the package that has
 # it (`package`), and what of that package is wanted (`part`).
 look_up() { # name
     part='' packages=packages.txt
@@ -113,7 +113,7 @@ build() { # name target
     local version minor ldflags="-s -w" component=k8s.io/component-base/version
     if [[ $pin == kubernetes ]]; then
         version=$(sed -n 's|^require k8s.io/kubernetes \(v[0-9.]*\).*|\1|p' "$root/kubernetes/go.mod")
-        [[ -n $version ]] || die "tools/kubernetes/go.mod names no version of k8s.io/kubernetes"
+        [[ -n $version ]] || die "tools/pins/kubernetes/go.mod names no version of k8s.io/kubernetes"
         minor=${version#v1.}
         ldflags+=" -X $component.gitVersion=$version -X $component.gitMajor=1"
         ldflags+=" -X $component.gitMinor=${minor%%.*} -X $component.gitTreeState=clean"
@@ -139,7 +139,7 @@ build_helm() { # name target
     local minor ldflags="-s -w" variable
     cd "$root/$pin" || return
     minor=$(sed -n 's|^\tk8s.io/client-go v0\.\([0-9]*\).*|\1|p' go.mod)
-    [[ -n $minor ]] || die "tools/helm/go.mod names no version of k8s.io/client-go"
+    [[ -n $minor ]] || die "tools/pins/helm/go.mod names no version of k8s.io/client-go"
     for variable in v3/pkg/chartutil v3/pkg/lint/rules v4/pkg/chart/common v4/pkg/chart/v2/lint/rules; do
         ldflags+=" -X helm.sh/helm/$variable.k8sVersionMajor=1 -X helm.sh/helm/$variable.k8sVersionMinor=$minor"
     done

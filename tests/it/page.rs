@@ -14,7 +14,7 @@ pub(crate) fn run_in_browser(scenario: &str, argument: &str) {
     run_with("page", scenario, argument);
 }
 
-/// Runs a scenario with the packages of a folder in `tools/`.
+/// Runs a scenario with the packages of a folder in `tools/pins/`.
 fn run_with(packages: &str, scenario: &str, argument: &str) {
     let mut node = Command::new("node");
     node.arg(root().join("tests/page").join(scenario))

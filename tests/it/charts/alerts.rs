@@ -545,7 +545,7 @@ const SILENT: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// Evaluates queries with `tools/promql`, which must all be valid, and returns the labels of the series that each finds.
+/// Evaluates queries with `tools/pins/promql`, which must all be valid, and returns the labels of the series that each finds.
 /// It also checks the alert rules `rules`.
 fn evaluate(rules: &str, queries: &[Value]) -> Vec<Vec<Value>> {
     let mut promql = Command::new(provided::find("promql").unwrap());

@@ -154,7 +154,7 @@ async fn every_sender_becomes_ready_and_is_forwarded() {
 async fn the_library_of_each_sender_accepts_its_forwarded_sample() {
     let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
     let calls: BTreeMap<String, String> =
-        serde_json::from_str(&read("tools/receivers/verify.json")).unwrap();
+        serde_json::from_str(&read("tools/pins/receivers/verify.json")).unwrap();
     for (count, (name, call)) in calls.iter().enumerate() {
         let key = shop.connect(name, SIGNING_SECRET, None, &service).await;
         shop.until_ready(name).await;
