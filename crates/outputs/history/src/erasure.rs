@@ -1,9 +1,12 @@
 //! Says which entries and which lines of attempts belong to the events of one erasure. It does no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    borrow::Borrow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use base::{IngestorUid, Millis};
-use delivery::attempts::{AttemptLine, accepted_at_of, stored_id};
+use delivery::attempts::{AttemptLine, stored_id};
 
 /// Memory that an event takes beside its id, in bytes.
 const BYTES_PER_EVENT: usize = 160;
@@ -55,23 +58,23 @@ impl Erasure {
         ids.is_some_and(|ids| ids.contains(stored_id(id)))
     }
 
-    /// A torn line counts too, since nobody can tell whose answer it quotes.
-    pub(crate) fn has_attempt(&self, ingestor: &IngestorUid, line: &[u8]) -> bool {
-        let is_in_time = |at| self.has_event_within(Millis(0), at) && at <= self.begun_at;
-        if !accepted_at_of(line).is_none_or(is_in_time) {
-            return false;
-        }
-        AttemptLine::parse(line).is_none_or(|line| {
-            let ids = self.ids.get(ingestor);
-            self.has_event(Millis(line.accepted_at), &line.event_id)
-                || ids.is_some_and(|ids| ids.contains(&line.event_id))
-        })
+    fn has_attempt(&self, ingestor: &IngestorUid, line: &AttemptLine) -> bool {
+        let ids = self.ids.get(ingestor);
+        self.has_event(Millis(line.accepted_at), &line.event_id)
+            || ids.is_some_and(|ids| ids.contains(&line.event_id))
     }
 }
 
-/// Returns the lines for which `is_erased` doesn't hold.
-pub(crate) fn without_lines(lines: &[u8], is_erased: impl Fn(&[u8]) -> bool) -> Vec<u8> {
+/// Returns an Ingestor's lines without those of erased events. Torn ones go too, since they may quote any answer.
+pub(crate) fn without_attempts<E: Borrow<Erasure>>(
+    lines: &[u8],
+    ingestor: &IngestorUid,
+    erasures: &[E],
+) -> Vec<u8> {
+    let is_kept = |line: &&[u8]| {
+        let mut all = erasures.iter().map(E::borrow);
+        AttemptLine::parse(line).is_some_and(|line| !all.any(|it| it.has_attempt(ingestor, &line)))
+    };
     let all = lines.split_inclusive(|byte| *byte == b'\n');
-    let kept: Vec<_> = all.filter(|line| !is_erased(line)).collect();
-    kept.concat()
+    all.filter(is_kept).collect::<Vec<_>>().concat()
 }

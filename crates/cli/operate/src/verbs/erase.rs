@@ -36,7 +36,7 @@ use ops::admin::history::{Outcome, Selection};
 const LEVELS: Levels = Levels::exactly(Level::Erase);
 
 /// What no erasure reaches. The guide says what to do about each.
-const NOT_ERASED: [&str; 9] = [
+const NOT_ERASED: [&str; 10] = [
     "Observations",
     "receivers",
     "brokers",
@@ -44,6 +44,7 @@ const NOT_ERASED: [&str; 9] = [
     "logs",
     "backups",
     "removed histories",
+    "deleted namespaces",
     "other regions",
     "external stores",
 ];
@@ -59,7 +60,7 @@ pub struct Args {
     /// Erase in all namespaces, and so for publishers and their subscribers
     #[arg(short = 'A', long)]
     all_namespaces: bool,
-    /// Also erase waiting and failed events. They never arrive
+    /// Also erase waiting and failed events, which then are never delivered
     #[arg(long)]
     undelivered: bool,
     /// Only events that were given up: dead letters
@@ -360,9 +361,11 @@ impl<'a> Erasing<'a> {
                 "purged {} of {} journals",
                 purged.count, purged.journals
             )?;
-            if let Some(until) = until {
-                writeln!(streams.out, "senders' ids stay until {until} at most")?;
-            }
+            let how_long = until.map_or_else(
+                || "for idempotency.window, and then until the next purge".to_owned(),
+                |until| format!("until {until} at most"),
+            );
+            writeln!(streams.out, "senders' ids stay {how_long}")?;
             writeln!(streams.out, "not erased: {}", not_erased.join(", "))?;
         }
         Ok(Exit::from_success(is_complete))

@@ -32,9 +32,10 @@ impl Audit {
         if call.route.level() == Level::Events && !shows_messages {
             return;
         }
-        // An erasure logs its refs itself, and a purge is polled every second.
+        // Only the last part of an erasure is logged, and the first poll of a purge.
         let is_poll = |it: PurgeRequest| call.route == Route::Purge && it.up_to.is_some();
-        if result.is_ok() && (call.route == Route::Erase || call.json().is_ok_and(is_poll)) {
+        let is_partial = |done: &Done| call.route == Route::Erase && done.events == 0;
+        if (result.as_ref()).is_ok_and(|done| is_partial(done) || call.json().is_ok_and(is_poll)) {
             return;
         }
         let (status, events, owner) = match result {

@@ -5,7 +5,7 @@ use super::{
     route::{Call, Done, Route},
 };
 use history::Undelivered;
-use ops::{admin::events::ErrorResponse, undelivered::ChangeResult};
+use ops::{admin::events::ErrorResponse, erasure::EraseRequest, undelivered::ChangeResult};
 
 impl Call {
     pub(super) async fn undelivered(&self, server: &TeamServer) -> Result<Done, ErrorResponse> {
@@ -16,7 +16,10 @@ impl Call {
             return Done::showing(&answer, &answer.events);
         }
         if self.route == Route::Erase {
-            return Done::new(&events.erase(&self.json()?, &server.parts.recent).await?, 0);
+            let request: EraseRequest = self.json()?;
+            let answer = events.erase(&request, &server.parts.recent).await?;
+            let is_done = !request.dry_run && answer.next.is_none();
+            return Done::new(&answer, if is_done { request.events.len() } else { 0 });
         }
         let answer = if self.route == Route::Cancel {
             events.cancel(&self.json()?).await?

@@ -338,7 +338,10 @@ impl OpenJournal {
         let Some(record) = first_record else {
             return Ok(StoreOutcome::Repeated(earlier));
         };
-        info!(event = %earlier.event_id, "a delivery that had ended as a dead letter is processed again");
+        info!(
+            event = ops::audit::ref_of(&earlier.event_id),
+            "a delivery that had ended as a dead letter is processed again"
+        );
         Ok(StoreOutcome::Stored(record, earlier.event_id))
     }
 }

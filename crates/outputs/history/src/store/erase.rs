@@ -5,7 +5,7 @@ use std::{borrow::Cow, io, sync::Arc, time::Duration};
 use serde::{Deserialize, Serialize};
 
 use super::Store;
-use crate::erasure::{Erasure, without_lines};
+use crate::erasure::{Erasure, without_attempts};
 use base::{IngestorUid, Millis};
 
 /// Time for which new attempts of an erased event are dropped. No request is in flight for longer.
@@ -49,11 +49,7 @@ impl Store {
         if self.recent_erasures.is_empty() {
             return lines.into();
         }
-        let is_erased = |line: &[u8]| {
-            let mut erasures = self.recent_erasures.iter();
-            erasures.any(|it| it.has_attempt(uid, line))
-        };
-        without_lines(lines, is_erased).into()
+        without_attempts(lines, uid, &self.recent_erasures).into()
     }
 
     /// Returns the files of these Ingestors that may have something of an erasure, sorted.

@@ -82,7 +82,12 @@ fn an_event_goes_with_its_repeat_and_its_attempts_even_late_ones() {
     let mut bench = Bench::with_ann();
     assert_eq!(bench.files_with(ADDRESS), 4);
     bench.erase_ann().unwrap();
-    let late = [line(START, ID, ADDRESS), line(START, "header/one", "late")];
+    let later_retry = line(bench.now.plus(Duration::from_secs(1)), ID, ADDRESS);
+    let late = [
+        line(START, ID, ADDRESS),
+        later_retry,
+        line(START, "header/one", "late"),
+    ];
     assert!(
         bench
             .store

@@ -140,7 +140,9 @@ impl Undelivered<'_> {
             erasure.add(accepted_at(event), &event.event_id, ingestor);
         }
         let ingestors: Vec<_> = ingestors.into_values().collect();
-        ingestors.iter().for_each(|uid| recent.forget(uid));
+        for uid in &ingestors {
+            recent.forget(uid);
+        }
         answer.ids_expire_at = (log.ids_expire_at(&ingestors, &erasure.times())).map(to_timestamp);
         answer.next = self.erase_in_history(request, Arc::new(erasure)).await?;
         log.sync().await.map_err(failed)?;

@@ -85,7 +85,7 @@ pub(super) struct WriterState {
     /// Number of bytes that were written, or are no longer needed, since the last attempt to free disk space.
     pub(super) churn_bytes: u64,
     pub(super) last_live_bytes: u64,
-    /// Bytes of old segments that the last round has read.
+    /// Bytes of the old entries that the last round has read. 0 only if it has read nothing.
     pub(super) last_trim_bytes: u64,
 }
 

@@ -7,7 +7,10 @@ use std::{
 
 use tokio::sync::RwLock;
 
-use super::engine::{Engine, lock};
+use super::{
+    engine::{Engine, lock},
+    index::DeadLetters,
+};
 use base::{Event, Origin, QueueId};
 
 #[derive(Debug, Default)]
@@ -37,6 +40,6 @@ impl Engine {
         };
         let index = &self.state().index;
         let letters = index.dead_letters.get(&letter.record.position.0);
-        letter.record.log == self.log_id && letters.is_some_and(|it| it.is_erased())
+        letter.record.log == self.log_id && letters.is_some_and(DeadLetters::is_erased)
     }
 }

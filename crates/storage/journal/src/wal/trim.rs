@@ -128,16 +128,11 @@ impl Engine {
                 // The last entries of this segment are written in this round, so it is removed in the next one.
                 break;
             }
-            match self.copy_live_entries(progress, &mut copies.control, budget_bytes) {
+            let entry_bytes = &mut writer.last_trim_bytes;
+            match self.copy_live_entries(progress, &mut copies.control, budget_bytes, entry_bytes) {
                 Ok((next, bytes_read)) => {
                     writer.trim_progress = Some(next);
-                    // The unused end of a segment isn't worth a purge's pause.
-                    let most = if next.is_fully_read {
-                        budget_bytes
-                    } else {
-                        u64::MAX
-                    };
-                    writer.last_trim_bytes += bytes_read.min(most);
+                    writer.last_trim_bytes = writer.last_trim_bytes.max(1);
                     budget_bytes = budget_bytes.saturating_sub(bytes_read.max(1));
                 }
                 Err(error) => {
@@ -243,12 +238,14 @@ impl Engine {
     }
 
     /// Scans about `budget_bytes` more of an old segment, and adds copies of its live (still needed) entries to `out`.
-    /// Returns how far compaction has come in this segment, and the number of bytes read.
+    /// Returns how far compaction has come in this segment, and the number of bytes read. `entry_bytes` grows by
+    /// those of entries, and so not by the unused end of a segment.
     fn copy_live_entries(
         &self,
         trim: TrimProgress,
         out: &mut StagedBatch,
         budget_bytes: u64,
+        entry_bytes: &mut u64,
     ) -> io::Result<(TrimProgress, u64)> {
         let state = self.state();
         let file = state.files.get(&trim.segment).map(Arc::clone);
@@ -274,6 +271,7 @@ impl Engine {
                     location,
                     payload,
                 }) => {
+                    *entry_bytes += u64::from(location.len);
                     let copy = self.state().copy_if_live(&header, location, payload);
                     if let Some(entry) = copy {
                         let (from, kind) = (location, entry.moved);

@@ -175,7 +175,7 @@ impl Team {
                 .iter()
                 .map(|(of, id)| format!("{} of {of}", one_line(id)));
             return Err(format!(
-                "nothing was erased, since several events have the id {id}: {}. Add --ingestor, or write the whole id",
+                "nothing was erased, since several events have the id {id}: {}. Choose one with --ingestor, or by the id that `get events -o json` shows",
                 names.collect::<Vec<_>>().join(", ")
             )
             .into());
@@ -269,7 +269,8 @@ impl Team {
                 "it awaits its Observation: run the command again when a core has made that"
                     .to_owned()
             } else {
-                let names = Vec::from_iter(chosen.never_reached.iter().cloned()).join(", ");
+                let names: Vec<_> = chosen.never_reached.iter().cloned().collect();
+                let names = names.join(", ");
                 format!("it never reached {names}: deliver it first, or add --undelivered")
             };
             let (id, namespace) = (one_line(&event.event_id), &self.finder.namespace.name);

@@ -4,7 +4,7 @@ use std::io;
 
 use super::{DISORDER_MS, IngestorFiles};
 use crate::{
-    erasure::{Erasure, without_lines},
+    erasure::{Erasure, without_attempts},
     names::FileName,
     store::{FilePlace, Folder},
 };
@@ -52,8 +52,8 @@ impl IngestorFiles {
             (std::mem::replace(len, new_len), new_len)
         } else {
             let name = FileName::Attempts(self.uid.clone(), *extent);
-            let is_erased = |line: &[u8]| erasure.has_attempt(&place.ingestor, line);
-            let new_len = folder.rewrite(&name, |lines| without_lines(lines, is_erased))?;
+            let erase = |lines: &[u8]| without_attempts(lines, &place.ingestor, &[erasure]);
+            let new_len = folder.rewrite(&name, erase)?;
             (self.companions.replace_len(*extent, new_len), new_len)
         };
         self.bytes = self.bytes - old_len + new_len;
