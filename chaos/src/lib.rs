@@ -12,7 +12,6 @@ pub mod check;
 pub mod command;
 pub mod figures;
 pub mod history;
-pub mod proxy;
 pub mod regions;
 pub mod run;
 pub mod scenario;

@@ -22,6 +22,8 @@ use http::StatusCode;
 use serde_json::{Value, json};
 use zen_fabric::{kube::client::from_kubeconfig, ops::tasks::Tasks};
 
+use testbed::proxy::{Mode, Proxy};
+
 use crate::{
     arrivals::{overdue, report_lost_and_repeated},
     bed::{
@@ -30,7 +32,6 @@ use crate::{
     },
     command,
     figures::Figures,
-    proxy::{Mode, Proxy},
     scenario::Options,
 };
 
@@ -92,7 +93,7 @@ impl Regions {
         fs::create_dir_all(&dir).attempt(format!("make {}", dir.display()))?;
         let (tasks, mut links, mut lines) = (Tasks::new(), Vec::new(), Vec::new());
         for name in NAMES {
-            let link = Proxy::start(&tasks).await?;
+            let link = Proxy::start(&tasks).await.attempt("start a proxy")?;
             let address = link.address();
             lines.push(format!(
                 "{name}: {{ address: '{address}', ca: {name}/region/tls.crt }}"

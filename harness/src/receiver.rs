@@ -6,7 +6,7 @@ use axum::{Router, body::Bytes, extract::State};
 use http::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::{net::TcpListener, runtime::Runtime};
+use testbed::server::Server;
 
 use crate::{
     clock::Moment,
@@ -57,54 +57,41 @@ impl Received {
     }
 }
 
-/// HTTP server on a thread of its own, so that it can end with all its connections, as a killed process does.
+/// Keeps of each request only what a judge needs, since a run has millions.
 #[derive(Debug)]
 pub struct Receiver {
     pub address: SocketAddr,
     pub received: Arc<Mutex<Received>>,
-    behavior: Behavior,
-    runtime: Option<Runtime>,
+    server: Server,
 }
 
 impl Receiver {
     /// Starts a receiver on a free port of the loopback interface.
     pub fn start(behavior: Behavior) -> Result<Self> {
-        let mut receiver = Self {
-            address: ([127, 0, 0, 1], 0).into(),
-            received: Arc::default(),
-            behavior,
-            runtime: None,
-        };
-        receiver.restart()?;
-        Ok(receiver)
+        let received = Arc::<Mutex<Received>>::default();
+        let state = (Arc::clone(&received), behavior);
+        let router = Router::new().fallback(receive).with_state(state);
+        let server = Server::start(router, None).attempt("start a receiver")?;
+        Ok(Self {
+            address: server.address(),
+            received,
+            server,
+        })
     }
 
     /// Listens again on the same port, after [`Receiver::kill`].
     pub fn restart(&mut self) -> Result<()> {
-        let attempt = "start a receiver";
-        let listener = std::net::TcpListener::bind(self.address).attempt(attempt)?;
-        listener.set_nonblocking(true).attempt(attempt)?;
-        self.address = listener.local_addr().attempt(attempt)?;
-        let state = (Arc::clone(&self.received), self.behavior);
-        let router = Router::new().fallback(receive).with_state(state);
-        let mut builder = tokio::runtime::Builder::new_multi_thread();
-        let runtime = builder.worker_threads(1).enable_all().build();
-        let runtime = self.runtime.insert(runtime.attempt(attempt)?);
-        // What fails here is missing in the result.
-        runtime.spawn(async { axum::serve(TcpListener::from_std(listener)?, router).await });
-        Ok(())
+        self.server.restart().attempt("start a receiver again")
     }
 
     /// Closes the port and all connections, whatever request they carry.
     pub fn kill(&mut self) {
-        if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_background();
-        }
+        self.server.kill();
     }
 
     #[must_use]
     pub fn url(&self) -> String {
-        format!("http://{}/", self.address)
+        format!("{}/", self.server.url())
     }
 
     /// Returns the manifest of a Destination that forwards to this receiver, and signs as GitHub does.
@@ -115,12 +102,6 @@ impl Receiver {
             "apiVersion": "zen.watcher.io/v1", "kind": "Destination", "metadata": { "name": name },
             "spec": { "http": { "url": self.url(), "sign": sign } },
         })
-    }
-}
-
-impl Drop for Receiver {
-    fn drop(&mut self) {
-        self.kill();
     }
 }
 

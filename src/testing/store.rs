@@ -100,7 +100,7 @@ impl Store {
         let keys = self.dir.path().join("keys");
         vec![
             format!("--store=s3://zen/{prefix}"),
-            format!("--store-endpoint=http://{}", link.address),
+            format!("--store-endpoint=http://{}", link.proxy.address()),
             format!("--store-key-file={}", keys.display()),
         ]
     }

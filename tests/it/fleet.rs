@@ -4,6 +4,5 @@
 mod duplicate_names;
 mod log;
 mod ownership;
-mod proxy;
 mod strangers;
 mod world;

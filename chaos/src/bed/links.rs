@@ -6,7 +6,7 @@ use harness::error::{Attempt as _, Result};
 use zen_fabric::ops::tasks::Tasks;
 
 use super::Bed;
-use crate::proxy::{Mode, Proxy};
+use testbed::proxy::{Mode, Proxy};
 
 /// Proxies on the connections of one core.
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ impl Links {
         let api_server = bed.cluster.url().trim_start_matches("https://").parse();
         let api_server = api_server.attempt("understand the API server's address")?;
         let proxy_to = async |target: SocketAddr| {
-            let proxy = Proxy::start(tasks).await;
+            let proxy = Proxy::start(tasks).await.attempt("start a proxy");
             proxy.inspect(|proxy| proxy.set_target(Some(target)))
         };
         Ok(Self {

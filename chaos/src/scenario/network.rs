@@ -5,10 +5,11 @@ use std::time::Duration;
 use harness::{error::Result, report::Bar};
 
 use super::Options;
+use testbed::proxy::Mode;
+
 use crate::{
     check::moved_buckets,
     figures::{Figures, float},
-    proxy::Mode,
     run::{Run, Setup, TAKEOVER},
 };
 

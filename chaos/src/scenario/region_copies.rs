@@ -4,9 +4,10 @@ use harness::error::{Attempt as _, Result};
 use tokio::time::sleep;
 
 use super::Options;
+use testbed::proxy::Mode;
+
 use crate::{
     figures::Figures,
-    proxy::Mode,
     regions::{FAULT, HOME, RECOVERY_TIME, Regions},
 };
 

@@ -4,9 +4,10 @@ use harness::{error::Result, report::Bar};
 use tokio::time::sleep;
 
 use super::Options;
+use testbed::proxy::Mode;
+
 use crate::{
     figures::{Figures, float},
-    proxy::Mode,
     regions::{FAULT, HOME, INTERCONTINENTAL, OTHER, RECOVERY_TIME, Regions},
 };
 

@@ -1,8 +1,5 @@
 //! Tests the requests that Destinations send, with receivers on the loopback interface.
 
-use std::sync::{Arc, Mutex, MutexGuard};
-
-use axum::{Router, extract::State, routing::any};
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::Full;
 use k8s_openapi::api::{
@@ -11,6 +8,7 @@ use k8s_openapi::api::{
 };
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
+use testbed::recorder::Recorder;
 use zen_fabric::api::{Destination, DestinationStatus, Ingestor, Observation};
 
 use super::dev::{Dev, Sender, found};
@@ -23,77 +21,51 @@ use crate::{
     contracts::documented,
 };
 
-/// A webhook receiver for Observations. It answers with a configurable status, and records the requests.
+/// A webhook receiver for Observations.
 struct Receiver {
     url: String,
-    requests: Arc<Mutex<Requests>>,
-    serving: tokio::task::JoinHandle<()>,
-}
-
-#[derive(Default)]
-struct Requests {
-    /// Status of the next answers.
-    status: StatusCode,
-    /// Headers and bodies of the accepted requests.
-    headers: Vec<HeaderMap>,
-    bodies: Vec<Value>,
-    refused: usize,
-}
-
-/// Answers a request of a Destination. The body of the answer is longer than `zen-fabric` reads.
-async fn receive(
-    State(requests): State<Arc<Mutex<Requests>>>,
-    headers: HeaderMap,
-    body: String,
-) -> (StatusCode, String) {
-    let mut requests = requests.lock().unwrap();
-    let status = if body.contains("poison") {
-        StatusCode::BAD_REQUEST
-    } else if body.contains("crash") {
-        StatusCode::INTERNAL_SERVER_ERROR
-    } else {
-        requests.status
-    };
-    if status.is_success() {
-        requests.headers.push(headers);
-        requests.bodies.push(serde_json::from_str(&body).unwrap());
-    } else {
-        requests.refused += 1;
-    }
-    (status, "so it is. ".repeat(2_000))
+    recorder: Recorder,
 }
 
 impl Receiver {
-    async fn new() -> Self {
-        let requests = Arc::default();
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let router = Router::new().route("/in", any(receive));
-        let router = router.with_state(Arc::clone(&requests));
-        Self {
-            url: format!("http://{}/in", listener.local_addr().unwrap()),
-            requests,
-            serving: tokio::spawn(async move { axum::serve(listener, router).await.unwrap() }),
-        }
+    fn new() -> Self {
+        let recorder = Recorder::start(None, |_| ()).unwrap();
+        let url = format!("{}/in", recorder.url);
+        let receiver = Self { url, recorder };
+        receiver.answer_with(StatusCode::OK);
+        receiver
     }
 
-    fn requests(&self) -> MutexGuard<'_, Requests> {
-        self.requests.lock().unwrap()
+    /// The body of each answer is longer than `zen-fabric` reads.
+    fn answer_with(&self, usual: StatusCode) {
+        self.recorder.answer_with(move |request| {
+            let body = String::from_utf8_lossy(request.body());
+            let status = if body.contains("poison") {
+                StatusCode::BAD_REQUEST
+            } else if body.contains("crash") {
+                StatusCode::INTERNAL_SERVER_ERROR
+            } else {
+                usual
+            };
+            (status, "so it is. ".repeat(2_000))
+        });
+    }
+
+    fn headers(&self, index: usize) -> HeaderMap {
+        self.recorder.accepted()[index].headers().clone()
     }
 
     fn bodies(&self) -> Vec<Value> {
-        self.requests().bodies.clone()
+        let accepted = self.recorder.accepted().into_iter();
+        accepted
+            .map(|it| serde_json::from_slice(it.body()).unwrap())
+            .collect()
     }
 
     /// Returns the names of the Observations that the receiver has accepted, in their order.
     fn names(&self) -> Vec<Value> {
         let name = |body: &Value| body["data"]["metadata"]["name"].clone();
         self.bodies().iter().map(name).collect()
-    }
-}
-
-impl Drop for Receiver {
-    fn drop(&mut self) {
-        self.serving.abort();
     }
 }
 
@@ -175,7 +147,7 @@ fn behind_since(status: &DestinationStatus) -> Option<&String> {
 #[tokio::test]
 async fn webhook_gets_new_severe_observations() {
     let (_dir, dev) = Dev::fresh(&["--replicas=2"]).await;
-    let receiver = Receiver::new().await;
+    let receiver = Receiver::new();
     observe(&dev, "before", "critical").await;
     let url = &receiver.url;
     let spec = json!({
@@ -187,7 +159,7 @@ async fn webhook_gets_new_severe_observations() {
     observe(&dev, "third", "critical").await;
     let hook = until_sent(&dev, "hook", 2).await;
     assert_eq!(receiver.names(), ["first", "third"]);
-    let headers = receiver.requests().headers[0].clone();
+    let headers = receiver.headers(0);
     let event = receiver.bodies().remove(0);
     assert_eq!(event["id"], first.uid().unwrap());
     documented::assert_observation(&event);
@@ -205,7 +177,7 @@ async fn webhook_gets_new_severe_observations() {
 #[tokio::test]
 async fn rejected_observations_hold_up_no_other() {
     let (_dir, dev) = Dev::fresh(&[]).await;
-    let receiver = Receiver::new().await;
+    let receiver = Receiver::new();
     create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
     let large = observation("large", "info", &"x".repeat(950 * 1_024));
     dev.observations().await.create_from(large).await;
@@ -225,7 +197,7 @@ async fn rejected_observations_hold_up_no_other() {
 /// each of `bad` is counted and gets a Kubernetes Event.
 async fn assert_gets_past(bad: &[&str]) {
     let (_dir, dev) = Dev::fresh(&["--replicas=1"]).await;
-    let receiver = Receiver::new().await;
+    let receiver = Receiver::new();
     create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
     for name in bad.iter().chain(&["next", "last"]) {
         observe(&dev, name, "info").await;
@@ -265,19 +237,22 @@ async fn webhook_gets_past_three_refusals_in_a_row() {
 #[tokio::test]
 async fn dead_receiver_is_reported_after_takeover() {
     let (dir, dev) = Dev::fresh(&[]).await;
-    let receiver = Receiver::new().await;
-    receiver.requests().status = StatusCode::SERVICE_UNAVAILABLE;
+    let receiver = Receiver::new();
+    receiver.answer_with(StatusCode::SERVICE_UNAVAILABLE);
     create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
     observe(&dev, "first", "info").await;
     let before = until_ready_says(&dev, "hook", "False ReceiverFails").await;
     assert!(behind_since(&before).is_some());
     dev.kill();
-    let tries = receiver.requests().refused;
+    let tries = receiver.recorder.refused().len();
     let dev = Dev::start(&dir.path().join("data")).await;
-    until("it is tried again", || receiver.requests().refused > tries).await;
+    until("it is tried again", || {
+        receiver.recorder.refused().len() > tries
+    })
+    .await;
     let after = until_ready_says(&dev, "hook", "False ReceiverFails").await;
     assert_eq!(behind_since(&after), behind_since(&before));
-    receiver.requests().status = StatusCode::OK;
+    receiver.answer_with(StatusCode::OK);
     assert_eq!(behind_since(&until_sent(&dev, "hook", 1).await), None);
     assert_eq!(receiver.names(), ["first"]);
 }
@@ -285,7 +260,7 @@ async fn dead_receiver_is_reported_after_takeover() {
 #[tokio::test]
 async fn chat_needs_secret_and_gets_digests() {
     let (_dir, dev) = Dev::fresh(&[]).await;
-    let receiver = Receiver::new().await;
+    let receiver = Receiver::new();
     let spec = json!({ "slack": { "secretRef": { "name": "chat" } }, "every": "2s" });
     create(&dev, "chat", spec).await;
     let status = until_ready_says(&dev, "chat", "False SecretMissing").await;
@@ -346,7 +321,7 @@ async fn signed_webhook_passes_matching_ingestor() {
 #[tokio::test]
 async fn pagerduty_gets_singles_and_batches_are_lists() {
     let (_dir, dev) = Dev::fresh(&[]).await;
-    let (pager, list) = (Receiver::new().await, Receiver::new().await);
+    let (pager, list) = (Receiver::new(), Receiver::new());
     create_secret(&dev, "pager", "R0").await;
     let pager_duty = json!({
         "secretRef": { "name": "pager" }, "url": pager.url,
@@ -377,7 +352,7 @@ async fn pagerduty_gets_singles_and_batches_are_lists() {
 #[tokio::test]
 async fn all_namespaces_sends_those_of_others() {
     let (_dir, dev) = Dev::fresh(&[]).await;
-    let receiver = Receiver::new().await;
+    let receiver = Receiver::new();
     let spec = json!({ "webhook": { "url": receiver.url }, "allNamespaces": true });
     create(&dev, "all", spec).await;
     create(&dev, "own", json!({ "webhook": { "url": receiver.url } })).await;
@@ -406,7 +381,7 @@ async fn event_loop_ends_after_few_hops() {
 #[tokio::test]
 async fn custom_body_goes_to_secret_url() {
     let (_dir, dev) = Dev::fresh(&[]).await;
-    let receiver = Receiver::new().await;
+    let receiver = Receiver::new();
     create_secret(&dev, "hook", &receiver.url).await;
     let body = "{'text': event.details.text, 'ok': event.severity != 'high'}";
     let webhook = json!({ "secretRef": { "name": "hook" }, "body": body });
@@ -416,7 +391,7 @@ async fn custom_body_goes_to_secret_url() {
     assert_eq!(hook.to.as_deref(), receiver.url.split('/').nth(2));
     let expected = json!({ "text": "<!channel>", "ok": false });
     assert_eq!(receiver.bodies(), [expected]);
-    let content_type = &receiver.requests().headers[0]["content-type"];
+    let content_type = &receiver.headers(0)["content-type"];
     assert_eq!(content_type, "application/json");
 }
 
@@ -435,7 +410,7 @@ async fn alert_changes_arrive_in_order_despite_kills() {
     let (_dir, dev) = Dev::fresh(&["--replicas=2"]).await;
     let mut receivers = Vec::new();
     for kind in ["webhook", "slack", "teams", "pagerDuty"] {
-        let receiver = Receiver::new().await;
+        let receiver = Receiver::new();
         let (url, name) = (&receiver.url, kind.to_lowercase());
         create_secret(&dev, &name, url).await;
         let mut to = json!({ "secretRef": { "name": name } });
@@ -525,7 +500,7 @@ async fn slow_receivers_take_limited_memory() {
 #[tokio::test]
 async fn resend_since_sends_stored_observations_again_with_their_ids() {
     let (_dir, dev) = Dev::fresh(&["--replicas=1"]).await;
-    let receiver = Receiver::new().await;
+    let receiver = Receiver::new();
     create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
     observe(&dev, "early", "high").await;
     // Creation times have whole seconds.
@@ -544,8 +519,5 @@ async fn resend_since_sends_stored_observations_again_with_their_ids() {
     observe(&dev, "next", "high").await;
     until_sent(&dev, "hook", 4).await;
     assert_eq!(receiver.names(), ["early", "late", "late", "next"]);
-    assert_eq!(
-        receiver.requests().headers[2]["webhook-id"],
-        *late.uid().unwrap()
-    );
+    assert_eq!(receiver.headers(2)["webhook-id"], *late.uid().unwrap());
 }

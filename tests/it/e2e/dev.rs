@@ -78,7 +78,7 @@ impl Dev {
             configure(command.args(["--gateway-port=0", "--api-port=0"]))
         });
         let ready: Ready = process.ready().await;
-        assert_eq!(ready.pid, process.child.id());
+        assert_eq!(ready.pid, process.pid());
         Self { process, ready }
     }
 

@@ -13,7 +13,6 @@ mod libraries;
 mod listen;
 mod paced;
 mod payloads;
-mod recorder;
 mod replies;
 mod restored;
 mod senders;
@@ -27,11 +26,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use axum::{
-    Router,
-    extract::{DefaultBodyLimit, State},
-    routing::post,
-};
+use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::Full;
@@ -42,13 +37,13 @@ use kube::{
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use testbed::recorder::Recorder;
 use zen_fabric::{
     api::{Destination, Ingestor, IngestorStatus, ingestor::ForwardStatus},
     gateway::sign,
     ops::admin::token::PAGE_FILE,
 };
 
-use self::recorder::Recorder;
 use super::dev::{Dev, Sender, found};
 use crate::{
     command::{Output, zen_fabric},
@@ -63,59 +58,64 @@ use crate::{
 /// A service that records the requests that it accepts.
 struct Service {
     url: String,
-    state: Arc<Mutex<ServiceState>>,
-    serving: tokio::task::JoinHandle<()>,
+    recorder: Recorder,
 }
 
-#[derive(Default)]
-struct ServiceState {
-    /// Requests whose body contains this text get a 500. The empty text is an outage.
-    fails_on: Option<&'static str>,
-    accepted: Vec<(HeaderMap, Bytes)>,
-    refused: Vec<HeaderMap>,
+fn recorder<R: IntoResponse>(answer: impl Fn(&Request<Bytes>) -> R + Send + 'static) -> Recorder {
+    Recorder::start(None, answer).unwrap()
 }
 
-async fn receive(
-    State(state): State<Arc<Mutex<ServiceState>>>,
-    headers: HeaderMap,
-    body: Bytes,
-) -> (StatusCode, &'static str) {
-    let mut state = state.lock().unwrap();
-    if state
-        .fails_on
-        .is_some_and(|text| String::from_utf8_lossy(&body).contains(text))
-    {
-        state.refused.push(headers);
-        return (StatusCode::INTERNAL_SERVER_ERROR, "out of\norder");
+fn accepting_recorder() -> Recorder {
+    recorder(|_| StatusCode::NO_CONTENT)
+}
+
+trait RecorderExt {
+    /// Waits for the request with this index.
+    async fn request(&self, index: usize) -> Request<Bytes>;
+}
+
+impl RecorderExt for Recorder {
+    async fn request(&self, index: usize) -> Request<Bytes> {
+        let nth = async || self.requests().into_iter().nth(index);
+        found("the service has the request", nth).await
     }
-    state.accepted.push((headers, body));
-    (StatusCode::NO_CONTENT, "")
 }
 
 impl Service {
-    async fn start(fails_on: Option<&'static str>) -> Self {
-        let state = Arc::new(Mutex::new(ServiceState {
-            fails_on,
-            ..ServiceState::default()
-        }));
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let router = Router::new()
-            .route("/in", post(receive))
-            .layer(DefaultBodyLimit::disable());
-        let router = router.with_state(Arc::clone(&state));
-        Self {
-            url: format!("http://{}/in", listener.local_addr().unwrap()),
-            state,
-            serving: tokio::spawn(async move { axum::serve(listener, router).await.unwrap() }),
-        }
+    /// Requests whose body contains this text get a 500. The empty text is an outage.
+    fn start(fails_on: Option<&'static str>) -> Self {
+        let recorder = recorder(|_| ());
+        let url = format!("{}/in", recorder.url);
+        let service = Self { url, recorder };
+        service.fail_on(fails_on);
+        service
+    }
+
+    fn fail_on(&self, text: Option<&'static str>) {
+        self.recorder.answer_with(move |request| {
+            if text.is_some_and(|text| String::from_utf8_lossy(request.body()).contains(text)) {
+                return (StatusCode::INTERNAL_SERVER_ERROR, "out of\norder");
+            }
+            (StatusCode::NO_CONTENT, "")
+        });
     }
 
     fn mend(&self) {
-        self.state.lock().unwrap().fails_on = None;
+        self.fail_on(None);
     }
 
     fn accepted(&self) -> Vec<(HeaderMap, Bytes)> {
-        self.state.lock().unwrap().accepted.clone()
+        let parts = self
+            .recorder
+            .accepted()
+            .into_iter()
+            .map(Request::into_parts);
+        parts.map(|(head, body)| (head.headers, body)).collect()
+    }
+
+    fn refused(&self) -> Vec<HeaderMap> {
+        let refused = self.recorder.refused().into_iter();
+        refused.map(|it| it.into_parts().0.headers).collect()
     }
 
     fn bodies(&self) -> BTreeSet<Bytes> {
@@ -131,14 +131,8 @@ impl Service {
     }
 
     async fn first_refused(&self) -> HeaderMap {
-        let first = async || self.state.lock().unwrap().refused.first().cloned();
+        let first = async || self.refused().first().cloned();
         found("the service has refused a request", first).await
-    }
-}
-
-impl Drop for Service {
-    fn drop(&mut self) {
-        self.serving.abort();
     }
 }
 
@@ -321,7 +315,7 @@ impl Shop {
 
 #[tokio::test]
 async fn the_request_arrives_as_it_came_and_makes_no_observation() {
-    let (shop, service) = (Shop::start(2).await, Service::start(None).await);
+    let (shop, service) = (Shop::start(2).await, Service::start(None));
     let secret =
         json!({ "metadata": { "name": "key" }, "stringData": { "value": "a long secret" } });
     shop.api::<Secret>().await.create_from(secret).await;
@@ -378,7 +372,7 @@ async fn the_request_arrives_as_it_came_and_makes_no_observation() {
 #[tokio::test]
 async fn when_chooses_for_each_destination_and_observations_go_on() {
     let shop = Shop::start(1).await;
-    let (all, paid) = (Service::start(None).await, Service::start(None).await);
+    let (all, paid) = (Service::start(None), Service::start(None));
     shop.destination("all", json!({ "url": all.url })).await;
     shop.destination("paid", json!({ "url": paid.url })).await;
     let entries =
@@ -420,7 +414,7 @@ async fn when_chooses_for_each_destination_and_observations_go_on() {
 #[tokio::test]
 async fn an_outage_shows_everywhere_and_loses_nothing_even_if_the_gateway_is_killed() {
     let shop = Shop::start(1).await;
-    let (works, fails) = (Service::start(None).await, Service::start(Some("")).await);
+    let (works, fails) = (Service::start(None), Service::start(Some("")));
     shop.destination("works", json!({ "url": works.url })).await;
     shop.destination("fails", json!({ "url": fails.url, "giveUpAfter": "1s" }))
         .await;
@@ -476,8 +470,8 @@ async fn an_outage_shows_everywhere_and_loses_nothing_even_if_the_gateway_is_kil
 async fn a_bad_event_becomes_a_dead_letter_that_can_be_sent_again() {
     let shop = Shop::start(1).await;
     let (billing, audit) = (
-        Service::start(Some("poison")).await,
-        Service::start(Some("poison")).await,
+        Service::start(Some("poison")),
+        Service::start(Some("poison")),
     );
     shop.destination(
         "billing",
@@ -549,7 +543,7 @@ async fn a_bad_event_becomes_a_dead_letter_that_can_be_sent_again() {
 
 #[tokio::test]
 async fn events_wait_for_their_destination_even_after_their_ingestor_is_deleted() {
-    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
     shop.ingestor(json!([{ "name": "billing" }])).await;
     shop.post("", &[], "[1]").await;
     let waits_for = async |reason: &str| {
@@ -576,7 +570,7 @@ async fn events_wait_for_their_destination_even_after_their_ingestor_is_deleted(
 
 #[tokio::test]
 async fn events_that_can_never_be_sent_become_dead_letters() {
-    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
     shop.destination("works", json!({ "url": service.url }))
         .await;
     shop.ingestor(json!([{ "name": "works" }, { "name": "typo" }]))
@@ -597,7 +591,7 @@ async fn events_that_can_never_be_sent_become_dead_letters() {
 
 #[tokio::test]
 async fn another_team_with_the_same_namespace_gets_no_event() {
-    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
     shop.ingestor(json!([{ "name": "billing" }])).await;
     shop.post("", &[], "[1]").await;
     shop.replace_namespace().await;
@@ -645,7 +639,7 @@ async fn printed_commands_forward_the_sample_also_after_a_restart() {
 #[tokio::test]
 async fn page_and_check_show_what_was_sent_and_what_waits() {
     let shop = Shop::start(1).await;
-    let service = Service::start(Some("poison")).await;
+    let service = Service::start(Some("poison"));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.ingestor(json!([{ "name": "billing" }])).await;

@@ -199,7 +199,7 @@ impl Gateway {
     }
 
     fn signal(&self, signal: Signal) {
-        send_signal(self.process.child.id(), signal).unwrap();
+        send_signal(self.process.pid(), signal).unwrap();
     }
 }
 

@@ -75,7 +75,7 @@ async fn only_second_ctrl_c_aborts() {
     for signal in [Signal::TERM, Signal::TERM, Signal::INT] {
         dev.signal(signal);
         tokio::time::sleep(Duration::from_millis(100)).await;
-        assert_eq!(dev.process.child.try_wait().unwrap(), None);
+        assert_eq!(dev.process.child.ended(), None);
     }
     dev.signal(Signal::INT);
     let status = dev.process.ended().await;
@@ -130,7 +130,9 @@ async fn unread_output_blocks_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
     let (unread, full) = full_pipe().await;
-    let mut dev = Dev::start_as(&data, |command| command.stdout(full)).await;
+    let (pid, fd) = (std::process::id(), std::os::fd::AsRawFd::as_raw_fd(&full));
+    let script = format!(r#"exec "$0" "$@" >/proc/{pid}/fd/{fd}"#);
+    let mut dev = Dev::start_as(&data, |command| super::process::in_shell(command, &script)).await;
     // A new child is listed, though the line about it can't be written.
     let first = &dev.children()[0];
     send_signal(first.pid, Signal::KILL).unwrap();
@@ -163,13 +165,13 @@ async fn probes_answer_during_start() {
     let _api = mute_api(&kubeconfig).await;
     let ready_file = data.with_extension("ready.json");
     fs::write(&ready_file, r#"{"pid":1}"#).unwrap();
-    let mut process = Process::run("dev", &data, |command| {
+    let process = Process::run("dev", &data, |command| {
         command
             .args(["--gateway-port=0", "--kubeconfig"])
             .arg(&kubeconfig)
     });
     let readyz = found("the API is what is waited for", async || {
-        if let Some(status) = process.child.try_wait().unwrap() {
+        if let Some(status) = process.child.ended() {
             panic!("ended with {status}: {}", process.output());
         }
         let answer = process.ask("/readyz").await;

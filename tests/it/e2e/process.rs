@@ -2,9 +2,10 @@
 //! own process id.
 
 use std::{
+    ffi::{OsStr, OsString},
     fs,
     path::{Path, PathBuf},
-    process::{self, Command, ExitStatus, Stdio},
+    process::{Command, ExitStatus},
 };
 
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
@@ -12,6 +13,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
+use zen_fabric::testing::cluster;
 
 use crate::{
     command::{Output, zen_fabric},
@@ -23,8 +25,34 @@ use crate::{
 
 /// A running process of `zen-fabric`. It is killed when this value is dropped.
 pub(crate) struct Process {
-    pub(crate) child: process::Child,
+    pub(crate) child: cluster::Process,
     data: PathBuf,
+}
+
+/// Starts a command with a new log. It ends with the returned value, or with the tests' process, however that ends.
+pub(crate) fn start(command: &Command, log: PathBuf) -> cluster::Process {
+    // `env` takes its options first, and then becomes the program.
+    let (mut options, mut variables) = (Vec::<OsString>::new(), Vec::new());
+    if let Some(folder) = command.get_current_dir() {
+        options.extend(["-C".into(), folder.into()]);
+    }
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => variables.push([name, value].join(OsStr::new("="))),
+            None => options.extend(["-u".into(), name.into()]),
+        }
+    }
+    let words = [command.get_program()]
+        .into_iter()
+        .chain(command.get_args());
+    let args = options
+        .into_iter()
+        .chain(variables)
+        .chain(words.map(OsString::from));
+    let _ = fs::remove_file(&log);
+    let process = cluster::Process::alone("env".into(), args.collect(), log).unwrap();
+    process.start().unwrap();
+    process
 }
 
 impl Process {
@@ -58,16 +86,15 @@ impl Process {
     }
 
     fn spawn(data: &Path, configure: impl FnOnce(&mut Command) -> &mut Command) -> Self {
-        let output = fs::File::create(data.with_extension("out")).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_zen-fabric"));
-        command
-            .stdin(Stdio::null())
-            .stdout(output.try_clone().unwrap())
-            .stderr(output);
         Self {
-            child: configure(&mut command).spawn().unwrap(),
+            child: start(configure(&mut command), data.with_extension("out")),
             data: data.to_owned(),
         }
+    }
+
+    pub(crate) fn pid(&self) -> u32 {
+        self.child.id().unwrap()
     }
 
     /// Waits until the process has printed a line with this text, and returns the line.
@@ -83,7 +110,7 @@ impl Process {
 
     /// Waits until the process has exited.
     pub(crate) async fn ended(&mut self) -> ExitStatus {
-        found("the process ends", async || self.child.try_wait().unwrap()).await
+        found("the process ends", async || self.child.ended()).await
     }
 
     /// Returns what the process has printed so far.
@@ -98,7 +125,7 @@ impl Process {
     /// Waits until the process has written its ready file, and returns the file's content.
     pub(crate) async fn ready<T: DeserializeOwned>(&mut self) -> T {
         found("the process is ready", async || {
-            if let Some(status) = self.child.try_wait().unwrap() {
+            if let Some(status) = self.child.ended() {
                 panic!("it ended with {status}:\n{}", self.output());
             }
             serde_json::from_str(&self.ready_file()).ok()
@@ -129,9 +156,19 @@ impl Drop for Process {
         if std::thread::panicking() {
             eprintln!("--- output of the process ---\n{}", self.output());
         }
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
+}
+
+/// Lets a script of `sh` start a command, with `exec "$0" "$@"`.
+pub(crate) fn in_shell<'a>(command: &'a mut Command, script: &str) -> &'a mut Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", script]).arg(command.get_program());
+    let variables = command
+        .get_envs()
+        .map(|(name, value)| (name, value.unwrap()));
+    shell.args(command.get_args()).envs(variables);
+    *command = shell;
+    command
 }
 
 /// Sends a signal to a process that the test has started, or that `zen-fabric dev` has started for it.

@@ -38,7 +38,7 @@ async fn silent_replica_is_challenged() {
     fleet.until_settled().await;
     let holders = fleet.log.holders();
 
-    proxy.set_connected(false);
+    proxy.set_mode(testbed::proxy::Mode::Drop);
     let finds_it_silent = |pod: &str| {
         let mut members = fleet.snapshot(pod).members.into_iter();
         members.any(|member| member.pod == "core-2" && member.link.as_deref() == Some("silent"))
@@ -53,7 +53,7 @@ async fn silent_replica_is_challenged() {
     fleet.replicas["core-2"].api.set_connected(false);
     fleet.until_covered_by(&["core-0", "core-1"]).await;
 
-    proxy.set_connected(true);
+    proxy.set_mode(testbed::proxy::Mode::OPEN);
     fleet.replicas["core-2"].api.set_connected(true);
     fleet.until_settled().await;
     let holders = fleet.log.holders();

@@ -8,6 +8,7 @@ use std::{
 };
 
 use prometheus::Registry;
+use testbed::proxy::Proxy;
 use tokio::{net::TcpListener, runtime::Runtime};
 use zen_fabric::{
     coordination::{
@@ -25,10 +26,7 @@ use zen_fabric::{
     ops::{tasks::Tasks, threads, time::SystemClock},
 };
 
-use super::{
-    log::{Log, Workers},
-    proxy::Proxy,
-};
+use super::log::{Log, Workers};
 use crate::common::{
     api::{Switch, switched},
     counter, install,
@@ -89,8 +87,9 @@ impl Fleet {
     /// Starts a replica that other replicas reach only through the returned proxy.
     pub(super) async fn start_behind_proxy(&mut self, pod: &str) -> Proxy {
         let (listener, address) = listen();
-        let proxy = Proxy::to(address).await;
-        self.start_at(pod, listener, proxy.address).await;
+        let proxy = Proxy::start(&Tasks::new()).await.unwrap();
+        proxy.set_target(Some(address));
+        self.start_at(pod, listener, proxy.address()).await;
         proxy
     }
 

@@ -220,7 +220,7 @@ impl Gateway {
     }
 
     pub(super) fn signal(&self, signal: Signal) {
-        send_signal(self.process().child.id(), signal).unwrap();
+        send_signal(self.process().pid(), signal).unwrap();
     }
 
     pub(super) fn kill(&mut self) {

@@ -1,15 +1,9 @@
 //! Sends numbered events, and receives them as a service does.
 
-use std::{
-    collections::BTreeMap,
-    net::SocketAddr,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
-use axum::{Router, extract::State, routing::post};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, StatusCode};
+use http::{Request, StatusCode};
 use http_body_util::Full;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{
@@ -17,7 +11,7 @@ use kube::{
     api::{Patch, PatchParams},
 };
 use serde_json::{Value, json};
-use tokio_util::task::AbortOnDropHandle;
+use testbed::recorder::Recorder;
 use zen_fabric::api::{Destination, Ingestor};
 
 use crate::common::{
@@ -42,32 +36,15 @@ pub(crate) const FALLBACK: &str = "later";
 /// Longest pause of a queue whose service was down.
 const LONGEST_BACKOFF: Duration = Duration::from_mins(1);
 
-pub(crate) struct Service {
-    state: Arc<Mutex<Received>>,
-    _serving: AbortOnDropHandle<()>,
+pub(crate) struct Service(Recorder);
+
+fn number_of(request: &Request<Bytes>) -> u64 {
+    let event: Value = serde_json::from_slice(request.body()).unwrap();
+    event["n"].as_u64().unwrap()
 }
 
-#[derive(Default)]
-struct Received {
-    /// The status of all responses, unless the service works.
-    failure: Option<StatusCode>,
-    /// Number and `webhook-id` of each accepted request.
-    accepted: Vec<(u64, HeaderValue)>,
-}
-
-async fn receive(
-    State(state): State<Arc<Mutex<Received>>>,
-    headers: HeaderMap,
-    body: Bytes,
-) -> (StatusCode, String) {
-    let mut state = state.lock().unwrap();
-    if let Some(status) = state.failure {
-        return (status, String::new());
-    }
-    let event: Value = serde_json::from_slice(&body).unwrap();
-    let id = headers["webhook-id"].clone();
-    state.accepted.push((event["n"].as_u64().unwrap(), id));
-    (StatusCode::OK, event["n"].to_string())
+fn accept(request: &Request<Bytes>) -> String {
+    number_of(request).to_string()
 }
 
 async fn create_replying_ingestor(client: &Client, service: SocketAddr) {
@@ -95,8 +72,8 @@ async fn create_replying_ingestor(client: &Client, service: SocketAddr) {
 impl Service {
     /// Starts the service, and creates its Destination and the Ingestors that forward to it.
     pub(crate) async fn start(client: &Client) -> Self {
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let recorder = Recorder::start(None, accept).unwrap();
+        let url = format!("{}/", recorder.url);
         let destination = json!({
             "apiVersion": "zen.watcher.io/v1", "kind": "Destination",
             "metadata": { "name": "service" }, "spec": { "http": { "url": url } },
@@ -107,45 +84,39 @@ impl Service {
             let spec = json!({ "normalize": null, "output": { "destinations": [entry] } });
             create::<Ingestor>(client, NAMESPACE, ingestor_manifest(NAMESPACE, name, spec)).await;
         }
-        create_replying_ingestor(client, listener.local_addr().unwrap()).await;
-
-        let state = Arc::default();
-        let router = Router::new().route("/", post(receive));
-        let router = router.with_state(Arc::clone(&state));
-        let serving = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-        Self {
-            state,
-            _serving: AbortOnDropHandle::new(serving),
-        }
+        create_replying_ingestor(client, recorder.address).await;
+        Self(recorder)
     }
 
     pub(crate) fn go_down(&self) {
-        self.state.lock().unwrap().failure = Some(StatusCode::SERVICE_UNAVAILABLE);
+        self.0.answer_with(|_| StatusCode::SERVICE_UNAVAILABLE);
     }
 
     pub(crate) fn refuse(&self) {
-        self.state.lock().unwrap().failure = Some(StatusCode::UNPROCESSABLE_ENTITY);
+        self.0.answer_with(|_| StatusCode::UNPROCESSABLE_ENTITY);
     }
 
     pub(crate) fn come_back(&self) {
-        self.state.lock().unwrap().failure = None;
+        self.0.answer_with(accept);
     }
 
     /// Returns how many requests the service has accepted, with repeats.
     pub(crate) fn requests(&self) -> usize {
-        self.state.lock().unwrap().accepted.len()
+        self.0.accepted().len()
     }
 
     pub(crate) fn requests_for(&self, numbers: &[u64]) -> usize {
-        let accepted = &self.state.lock().unwrap().accepted;
-        accepted.iter().filter(|it| numbers.contains(&it.0)).count()
+        let accepted = self.0.accepted().into_iter();
+        accepted
+            .filter(|it| numbers.contains(&number_of(it)))
+            .count()
     }
 
     /// Returns the events in the order of their first arrival. Asserts that each repeat has the same `webhook-id`.
     pub(crate) fn arrivals(&self) -> Vec<u64> {
-        let accepted = self.state.lock().unwrap().accepted.clone();
         let (mut ids, mut arrivals) = (BTreeMap::new(), Vec::new());
-        for (number, id) in accepted {
+        for request in self.0.accepted() {
+            let (number, id) = (number_of(&request), request.headers()["webhook-id"].clone());
             match ids.insert(number, id.clone()) {
                 None => arrivals.push(number),
                 Some(earlier) => assert_eq!(earlier, id, "event {number} has two ids"),

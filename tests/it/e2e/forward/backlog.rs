@@ -5,7 +5,7 @@ use super::*;
 impl Shop {
     /// Starts with three events that wait for the Destination `billing`, whose service is down.
     async fn with_backlog(replicas: u8) -> (Self, Service) {
-        let (shop, service) = (Self::start(replicas).await, Service::start(Some("")).await);
+        let (shop, service) = (Self::start(replicas).await, Service::start(Some("")));
         shop.destination("billing", json!({ "url": service.url }))
             .await;
         shop.ingestor(json!([{ "name": "billing" }])).await;
@@ -200,7 +200,7 @@ async fn discard_asks_first_and_the_status_counts_what_it_removed() {
 
 #[tokio::test]
 async fn discard_can_keep_the_waiting_events() {
-    let (shop, service) = (Shop::start(1).await, Service::start(Some("")).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(Some("")));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.ingestor(json!([{ "name": "billing" }])).await;
@@ -226,7 +226,7 @@ async fn discard_can_keep_the_waiting_events() {
 
 #[tokio::test]
 async fn services_that_hang_hold_up_no_other_queue() {
-    let (shop, quick) = (Shop::start(1).await, Service::start(None).await);
+    let (shop, quick) = (Shop::start(1).await, Service::start(None));
     let hanging = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/", hanging.local_addr().unwrap());
     for name in ["a", "b"] {

@@ -62,7 +62,7 @@ fn assert_signed(sender: &str, request: &Request<Bytes>, sign: &Auth, key: &str)
 /// Sends a sender's sample. Compares what its service gets with what a laptop gets, live and from the history.
 async fn compare(shop: &Shop, name: &str, recipe: &Value, key: &str, service: &Recorder) {
     shop.until_ready(name).await;
-    let laptop = Recorder::accepting().await;
+    let laptop = accepting_recorder();
     let flags = format!("shop/{name} --to {}", laptop.address);
     let (_listener, greeting) = shop.listen(name, &flags).await;
     let local_key = greeting.rsplit(' ').next().unwrap();
@@ -130,7 +130,7 @@ async fn init_send_a_destination_and_listen_agree_for_every_sender() {
             without_key.push(name);
             continue;
         }
-        let service = Recorder::accepting().await;
+        let service = accepting_recorder();
         let algorithm = recipe["auth"]["publicKey"]["algorithm"].as_str();
         let key = shop.connect(&name, SECRET, algorithm, &service).await;
         senders.push((name, recipe, key, service));

@@ -5,7 +5,7 @@ use super::*;
 impl Shop {
     /// Starts with an Ingestor that answers after `archive`, and also forwards to `other`.
     async fn answering_after(flags: &[&str], archive: Value, timeout: &str) -> (Self, Recorder) {
-        let (shop, other) = (Self::start_with(flags).await, Recorder::accepting().await);
+        let (shop, other) = (Self::start_with(flags).await, accepting_recorder());
         shop.destination("archive", archive).await;
         shop.destination("other", json!({ "url": other.url })).await;
         let webhook = json!({ "auth": [{ "none": {} }], "response": { "after": "archive", "timeout": timeout } });
@@ -37,13 +37,13 @@ fn assert_not_delivered(answer: &Answer) {
 
 #[tokio::test]
 async fn a_2xx_means_that_the_destination_has_the_event() {
-    let archive = Recorder::accepting().await;
+    let archive = accepting_recorder();
     let (shop, _other) = Shop::answering_after(&[], json!({ "url": archive.url }), "10s").await;
     for count in 1..=20 {
         shop.post("", &[], "{}").await;
         assert_eq!(archive.requests().len(), count);
     }
-    archive.answer_with(StatusCode::BAD_GATEWAY);
+    archive.answer_with(|_| StatusCode::BAD_GATEWAY);
     let unwanted = shop
         .post("", &[("prefer", "wait=10")], r#"{"skip":true}"#)
         .await;
@@ -52,10 +52,10 @@ async fn a_2xx_means_that_the_destination_has_the_event() {
 
 #[tokio::test]
 async fn a_repeat_waits_for_the_first_copy_also_after_a_restart() {
-    let archive = Recorder::accepting().await;
+    let archive = accepting_recorder();
     let (shop, _other) = Shop::answering_after(&[], json!({ "url": archive.url }), "1s").await;
     shop.deliver_until_accepted("early").await;
-    archive.answer_with(StatusCode::BAD_GATEWAY);
+    archive.answer_with(|_| StatusCode::BAD_GATEWAY);
     for _ in 0..2 {
         assert_not_delivered(&shop.deliver("late").await);
     }
@@ -65,7 +65,7 @@ async fn a_repeat_waits_for_the_first_copy_also_after_a_restart() {
     let shop = shop.restart().await;
     assert!(shop.deliver_until_accepted("early").await.is_replay());
     assert_not_delivered(&shop.deliver("late").await);
-    archive.answer_with(StatusCode::OK);
+    archive.answer_with(|_| StatusCode::OK);
     assert!(shop.deliver_until_accepted("late").await.is_replay());
     for name in ["archive", "other"] {
         assert_eq!(
@@ -77,13 +77,13 @@ async fn a_repeat_waits_for_the_first_copy_also_after_a_restart() {
 
 #[tokio::test]
 async fn a_copy_that_was_given_up_is_stored_anew_for_that_destination_alone() {
-    let archive = Recorder::start(|_| StatusCode::UNPROCESSABLE_ENTITY).await;
+    let archive = recorder(|_| StatusCode::UNPROCESSABLE_ENTITY);
     let http = json!({ "url": archive.url, "giveUpOn": [422] });
     let (shop, other) = Shop::answering_after(&[], http, "10s").await;
     assert_not_delivered(&shop.deliver("one").await);
     shop.until_entry("archive", |entry| entry.dead_lettered == 1)
         .await;
-    archive.answer_with(StatusCode::OK);
+    archive.answer_with(|_| StatusCode::OK);
     for _ in 0..2 {
         assert_eq!(shop.deliver("one").await.status, 202);
     }
@@ -102,7 +102,7 @@ async fn a_copy_that_was_given_up_is_stored_anew_for_that_destination_alone() {
 
 #[tokio::test]
 async fn a_namespace_waits_in_half_of_the_places_and_delays_no_shutdown() {
-    let archive = Recorder::start(|_| StatusCode::BAD_GATEWAY).await;
+    let archive = recorder(|_| StatusCode::BAD_GATEWAY);
     let (shop, other) =
         Shop::answering_after(&["--max-waiters=2"], json!({ "url": archive.url }), "10s").await;
     let (first, second) = (

@@ -19,11 +19,10 @@ const CLIENT_SECRET: &str = "Zq8/the+client:s3cret";
 /// Starts a token endpoint whose tokens are numbered from 0.
 pub(super) async fn token_endpoint() -> Recorder {
     let count = AtomicUsize::new(0);
-    Recorder::start(move |_| {
+    recorder(move |_| {
         let token = format!("Kx7v-t0ken-{}", count.fetch_add(1, Relaxed));
         Json(json!({ "access_token": token, "token_type": "bearer", "expires_in": 3_600 }))
     })
-    .await
 }
 
 impl Shop {
@@ -37,10 +36,17 @@ impl Shop {
     }
 }
 
+fn tls_recorder<R: IntoResponse>(
+    tls: TlsAcceptor,
+    answer: impl Fn(&Request<Bytes>) -> R + Send + 'static,
+) -> Recorder {
+    Recorder::start(Some(tls), answer).unwrap()
+}
+
 #[tokio::test]
 async fn one_token_serves_until_it_is_refused_and_is_never_shown() {
     let (shop, tokens) = (Shop::start(1).await, token_endpoint().await);
-    let service = Recorder::start(|request| {
+    let service = recorder(|request| {
         let headers = request.headers();
         let is_revoked =
             request.body() == "[50]" && headers["authorization"] == "Bearer Kx7v-t0ken-0";
@@ -56,8 +62,7 @@ async fn one_token_serves_until_it_is_refused_and_is_never_shown() {
             },
             echo,
         )
-    })
-    .await;
+    });
     shop.secret("key", json!({ "value": "Jw4m-api-key" })).await;
     let headers = json!([{ "name": "x-key", "secretRef": { "name": "key" } }]);
     let oauth2 = shop.oauth2(&tokens.url).await;
@@ -85,15 +90,14 @@ async fn one_token_serves_until_it_is_refused_and_is_never_shown() {
     shop.until_entry("billing", |entry| entry.sent == 51).await;
     assert_eq!(tokens.requests().len(), 2);
 
-    let echo = Recorder::start(|request| {
+    let echo = recorder(|request| {
         let headers = request.headers();
         let echo = format!(
             "{:?} {:?} {CLIENT_SECRET}",
             headers["authorization"], headers["x-key"]
         );
         (StatusCode::FORBIDDEN, echo)
-    })
-    .await;
+    });
     let patch = json!({ "spec": { "http": { "url": echo.url } } });
     shop.api::<Destination>()
         .await
@@ -115,9 +119,9 @@ async fn one_token_serves_until_it_is_refused_and_is_never_shown() {
 
 #[tokio::test]
 async fn events_wait_without_a_token() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let error = json!({ "error": "invalid_client", "error_description": CLIENT_SECRET });
-    let refusing = Recorder::start(move |_| (StatusCode::UNAUTHORIZED, Json(error.clone()))).await;
+    let refusing = recorder(move |_| (StatusCode::UNAUTHORIZED, Json(error.clone())));
     let oauth2 = shop.oauth2(&refusing.url).await;
     shop.destination("billing", json!({ "url": service.url, "oauth2": oauth2 }))
         .await;
@@ -163,12 +167,8 @@ fn mutual_tls(ca: &ClientCa) -> TlsAcceptor {
 
 #[tokio::test]
 async fn tls_names_the_authority_and_the_client_and_each_fault_says_what_to_write() {
-    let (shop, ca, plain) = (
-        Shop::start(1).await,
-        ClientCa::new(),
-        Recorder::accepting().await,
-    );
-    let service = Recorder::listen(Some(mutual_tls(&ca)), |_| StatusCode::OK).await;
+    let (shop, ca, plain) = (Shop::start(1).await, ClientCa::new(), accepting_recorder());
+    let service = tls_recorder(mutual_tls(&ca), |_| StatusCode::OK);
     let (certificate, key) = ca.issue("gateway");
     let values =
         json!({ "ca.crt": ca.pem, "tls.crt": certificate.pem(), "tls.key": key.serialize_pem() });
@@ -230,13 +230,9 @@ async fn tls_names_the_authority_and_the_client_and_each_fault_says_what_to_writ
 
 #[tokio::test]
 async fn a_token_endpoint_may_have_its_own_ca_and_its_own_form_of_login() {
-    let (shop, ca, service) = (
-        Shop::start(1).await,
-        ClientCa::new(),
-        Recorder::accepting().await,
-    );
+    let (shop, ca, service) = (Shop::start(1).await, ClientCa::new(), accepting_recorder());
     let unencoded = format!("Basic {}", STANDARD.encode(format!("shop:{CLIENT_SECRET}")));
-    let tokens = Recorder::listen(Some(mutual_tls(&ca)), move |request| {
+    let tokens = tls_recorder(mutual_tls(&ca), move |request| {
         if request
             .headers()
             .get("authorization")
@@ -253,8 +249,7 @@ async fn a_token_endpoint_may_have_its_own_ca_and_its_own_form_of_login() {
                 Json(json!({ "error": "invalid_client" })),
             )
         }
-    })
-    .await;
+    });
     let (certificate, key) = ca.issue("gateway");
     let values =
         json!({ "ca.crt": ca.pem, "tls.crt": certificate.pem(), "tls.key": key.serialize_pem() });

@@ -12,8 +12,8 @@ fn body(number: i64) -> String {
 async fn dead_and_disabled_destinations_keep_only_their_newest_events() {
     // The events for each Destination are one and a half times the share.
     let flags = ["--journal-share-bytes=4MiB", "--max-body-bytes=1MiB"];
-    let (shop, healthy) = (Shop::start_with(&flags).await, Recorder::accepting().await);
-    let dead = Recorder::start(|_| StatusCode::BAD_GATEWAY).await;
+    let (shop, healthy) = (Shop::start_with(&flags).await, accepting_recorder());
+    let dead = recorder(|_| StatusCode::BAD_GATEWAY);
     shop.destination("healthy", json!({ "url": healthy.url }))
         .await;
     for name in ["dead", "disabled"] {
@@ -54,7 +54,7 @@ async fn dead_and_disabled_destinations_keep_only_their_newest_events() {
 
     let shop = shop.restart().await;
     let before = dead.requests().len();
-    dead.answer_with(StatusCode::OK);
+    dead.answer_with(|_| StatusCode::OK);
     assert_eq!(
         shop.until_entry("dead", |entry| entry.sent == 31)
             .await

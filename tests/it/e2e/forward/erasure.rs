@@ -1,7 +1,7 @@
 //! Tests `zen-fabric erase` by searching the gateway's files.
 
+use testbed::server::Server;
 use tokio::sync::Semaphore;
-use tokio_util::task::AbortOnDropHandle;
 
 use super::*;
 use crate::common::has_text;
@@ -10,18 +10,17 @@ const ANN: &str = "ann@example.com";
 
 /// Quotes each body in its response. It refuses those with `refused`, and answers those with `slow` only by a permit.
 struct Quoting {
-    url: String,
-    arrived: Arc<Mutex<Vec<String>>>,
+    server: Server,
+    arrived: Arc<Mutex<usize>>,
     permits: Arc<Semaphore>,
-    _serving: AbortOnDropHandle<()>,
 }
 
 impl Quoting {
-    async fn start() -> Self {
-        let (arrived, permits) = (Arc::<Mutex<Vec<_>>>::default(), Arc::new(Semaphore::new(0)));
+    fn start() -> Self {
+        let (arrived, permits) = (Arc::new(Mutex::new(0)), Arc::new(Semaphore::new(0)));
         let state = (Arc::clone(&arrived), Arc::clone(&permits));
         let receive = async move |body: String| {
-            state.0.lock().unwrap().push(body.clone());
+            *state.0.lock().unwrap() += 1;
             if body.contains("slow") {
                 state.1.acquire().await.unwrap().forget();
             }
@@ -29,28 +28,24 @@ impl Quoting {
             let status = StatusCode::from_u16(if is_refused { 422 } else { 200 });
             (status.unwrap(), body)
         };
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}/", listener.local_addr().unwrap());
-        let router = Router::new().route("/", post(receive));
-        let serving = tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+        let server = Server::start(axum::Router::new().fallback(receive), None).unwrap();
         Self {
-            url,
+            server,
             arrived,
             permits,
-            _serving: AbortOnDropHandle::new(serving),
         }
     }
 
     async fn until_it_has(&self, count: usize) {
-        let has_them = || self.arrived.lock().unwrap().len() >= count;
+        let has_them = || *self.arrived.lock().unwrap() >= count;
         until("the service has the requests", has_them).await;
     }
 }
 
 impl Shop {
     async fn with_quoting_service(keep_for: Option<&str>) -> (Self, Quoting) {
-        let (shop, service) = (Self::start(1).await, Quoting::start().await);
-        let http = json!({ "url": service.url, "giveUpOn": [422] });
+        let (shop, service) = (Self::start(1).await, Quoting::start());
+        let http = json!({ "url": service.server.url(), "giveUpOn": [422] });
         shop.destination("billing", http).await;
         let entries =
             json!([{ "name": "billing" }, { "name": "later", "when": "has(body.waits)" }]);
@@ -165,7 +160,7 @@ async fn without_a_history_delivered_and_retried_events_go_too() {
     shop.send("refused", json!({ "refused": ANN })).await;
     shop.until_entry("billing", |it| it.sent == 1 && it.dead_lettered == 1)
         .await;
-    let other = Service::start(None).await;
+    let other = Service::start(None);
     let patch = json!({ "spec": { "http": { "url": other.url } } });
     shop.api::<Destination>()
         .await

@@ -27,7 +27,7 @@ impl Shop {
 
 #[tokio::test]
 async fn headers_keep_their_bytes_and_describe_the_body_that_is_sent() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.ingestor(json!([{ "name": "billing" }])).await;
@@ -56,7 +56,7 @@ async fn headers_keep_their_bytes_and_describe_the_body_that_is_sent() {
 
 #[tokio::test]
 async fn a_body_is_parsed_only_if_something_reads_it() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.ingestor(json!([{ "name": "billing", "when": "!('x-body' in headers)" }]))
@@ -96,7 +96,7 @@ async fn a_when_that_is_never_true_shows_in_a_condition() {
 async fn unsigned_ids_stay_the_senders_until_a_resend() {
     let (shop, service) = (
         Shop::start_with(&["--history-bytes=64MiB"]).await,
-        Recorder::accepting().await,
+        accepting_recorder(),
     );
     shop.secret("key", json!({ "value": "a long secret" }))
         .await;
@@ -152,7 +152,7 @@ async fn unsigned_ids_stay_the_senders_until_a_resend() {
 #[tokio::test]
 async fn the_status_decides_however_the_body_ends() {
     let shop = Shop::start(1).await;
-    let service = Recorder::start(|request| {
+    let service = recorder(|request| {
         let start = stream::iter([Ok::<_, std::io::Error>("ok")]);
         match request.uri().path() {
             "/open" => Body::from_stream(start.chain(stream::pending())).into_response(),
@@ -167,8 +167,7 @@ async fn the_status_decides_however_the_body_ends() {
             )
                 .into_response(),
         }
-    })
-    .await;
+    });
     for name in ["open", "moved", "long"] {
         shop.destination(name, json!({ "url": format!("{}/{name}", service.url) }))
             .await;

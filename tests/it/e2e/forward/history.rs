@@ -253,7 +253,7 @@ async fn a_removed_history_can_come_back_until_it_is_erased() {
     assert_eq!(erase().await, 0);
     assert_eq!(shop.listed("").await.len(), 1);
 
-    let service = Service::start(None).await;
+    let service = Service::start(None);
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     let ingestors = shop.api::<Ingestor>().await;
@@ -359,7 +359,7 @@ async fn without_a_history_an_ingestor_serves_only_if_it_has_another_output() {
 
 #[tokio::test]
 async fn an_unwritable_history_holds_up_neither_senders_nor_retire() {
-    let (shop, service) = (Shop::start_with(&[]).await, Service::start(None).await);
+    let (shop, service) = (Shop::start_with(&[]).await, Service::start(None));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.keeping(forwarding_to(json!([{ "name": "billing" }])))
@@ -394,7 +394,7 @@ async fn an_unwritable_history_holds_up_neither_senders_nor_retire() {
 
 #[tokio::test]
 async fn the_page_has_true_outcomes_answers_and_finds_payloads() {
-    let (shop, service) = (Shop::start_with(&[]).await, Service::start(Some("")).await);
+    let (shop, service) = (Shop::start_with(&[]).await, Service::start(Some("")));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.keeping(json!({

@@ -38,7 +38,7 @@ pub(super) fn judge(service: &Recorder, request: &Request<Bytes>, script: &str) 
 #[tokio::test]
 #[ignore = "needs receivers: make test-all"]
 async fn the_providers_libraries_accept_what_is_forwarded_during_a_rotation() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let values =
         json!({ "hook-token": "for the provider alone", "hook-secret": OLD, "hook-secret-2": NEW });
     shop.secret("key", values).await;
@@ -128,7 +128,7 @@ impl Shop {
 #[tokio::test]
 #[ignore = "needs receivers: make test-all"]
 async fn the_sample_sends_a_cloud_event_in_binary_mode() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let urls = [("http://events.demo.svc:8080", &*service.url)];
     shop.try_sample("cloudevents", "github-webhook", &urls, r#"{"ref":"main"}"#)
         .await;
@@ -148,7 +148,7 @@ async fn the_sample_sends_a_cloud_event_in_binary_mode() {
 
 #[tokio::test]
 async fn the_sample_calls_a_service_behind_oauth2() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let tokens = credentials::token_endpoint().await;
     shop.secret(
         "ledger-client",

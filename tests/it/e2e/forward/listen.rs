@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 use zen_fabric::{gateway::sign, ops::admin::token::PAGE_FILE};
 
-use super::{Recorder, Service, Shop};
+use super::{RecorderExt as _, Service, Shop, accepting_recorder, recorder};
 use crate::{
     command::{zen_fabric, zen_fabric_with},
     common::{assert_contains, eventually, until, web::Sender},
@@ -34,7 +34,7 @@ impl Shop {
 
 #[tokio::test]
 async fn the_service_gets_each_new_event_signed_with_the_local_secret() {
-    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
     shop.dev.push("earlier", "{}").await;
     let flags = format!("github --to {} --where body.n!=2", service.url);
     let (listener, greeting) = shop.listen("ann", &flags).await;
@@ -84,7 +84,7 @@ async fn the_service_gets_each_new_event_signed_with_the_local_secret() {
 
 #[tokio::test]
 async fn a_named_destination_is_reproduced_and_refusals_are_explained() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     shop.secret("token", json!({ "value": "a-real-token" }))
         .await;
     let http = json!({
@@ -94,9 +94,9 @@ async fn a_named_destination_is_reproduced_and_refusals_are_explained() {
     shop.destination("api", http).await;
     shop.ingestor(json!([{ "name": "api", "when": "body.n > 1", "key": "body.n" }]))
         .await;
-    let refusing = Recorder::start(|_| (StatusCode::BAD_REQUEST, "no such\norder")).await;
+    let refusing = recorder(|_| (StatusCode::BAD_REQUEST, "no such\norder"));
     let moved = (StatusCode::FOUND, [("location", "/hook/?token=1")]);
-    let redirecting = Recorder::start(move |_| moved).await;
+    let redirecting = recorder(move |_| moved);
     let port = refusing.address.port();
     let flags = format!("shop/hook --to {port} --destination api --header x-shop:b");
     let (named, _) = shop.listen("named", &flags).await;
@@ -124,22 +124,22 @@ async fn a_named_destination_is_reproduced_and_refusals_are_explained() {
 
 #[tokio::test]
 async fn a_paused_listener_is_told_what_it_has_missed() {
-    let (mut shop, service) = (Shop::start(1).await, Service::start(None).await);
-    let billing = Service::start(None).await;
+    let (mut shop, service) = (Shop::start(1).await, Service::start(None));
+    let billing = Service::start(None);
     shop.destination("billing", json!({ "url": billing.url }))
         .await;
     shop.ingestor(json!([{ "name": "billing" }])).await;
     let flags = format!("shop/hook --to {}", service.url);
     let (listener, greeting) = shop.listen("ann", &flags).await;
     assert_contains(&greeting, "Requests aren't signed");
-    send_signal(listener.child.id(), Signal::STOP).unwrap();
+    send_signal(listener.pid(), Signal::STOP).unwrap();
     // A tap holds 8 MiB.
     let padding = "x".repeat(1_000_000);
     for number in 0..12 {
         let body = json!([number, padding]).to_string();
         shop.post("", &[], &body).await;
     }
-    send_signal(listener.child.id(), Signal::CONT).unwrap();
+    send_signal(listener.pid(), Signal::CONT).unwrap();
     let note = listener.line_with("missed").await;
     let missed: usize = note.split(' ').nth(1).unwrap().parse().unwrap();
     assert_eq!(note, format!("missed {missed} events at local"));
@@ -211,7 +211,7 @@ async fn wrong_input_and_the_page_token_are_refused() {
 
 #[tokio::test]
 async fn send_takes_the_lines_of_a_history() {
-    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
     let bodies = [r#"{ "n": 1 }"#, r#"{"n":2}"#];
     for (id, body) in ["a", "b"].into_iter().zip(bodies) {
         shop.dev.push(id, body).await;

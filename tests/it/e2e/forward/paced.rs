@@ -56,7 +56,7 @@ impl Shop {
 
 #[tokio::test]
 async fn a_failing_event_holds_up_only_its_key_also_over_a_kill() {
-    let service = Service::start(Some("poison")).await;
+    let service = Service::start(Some("poison"));
     let mut shop = Shop::ordered_by_customer(2, &service).await;
     shop.post_with_poison().await;
     shop.until_entry("billing", |it| it.sent == 5).await;
@@ -72,7 +72,7 @@ async fn a_failing_event_holds_up_only_its_key_also_over_a_kill() {
 
 #[tokio::test]
 async fn the_status_names_the_event_that_blocks_a_key_and_skip_gives_it_up() {
-    let service = Service::start(Some("poison")).await;
+    let service = Service::start(Some("poison"));
     let shop = Shop::ordered_by_customer(1, &service).await;
     shop.post_with_poison().await;
     let refused = service.first_refused().await;
@@ -102,7 +102,7 @@ async fn the_status_names_the_event_that_blocks_a_key_and_skip_gives_it_up() {
 
 #[tokio::test]
 async fn removing_ordered_sends_the_waiting_events() {
-    let service = Service::start(Some("poison")).await;
+    let service = Service::start(Some("poison"));
     let shop = Shop::ordered_by_customer(1, &service).await;
     shop.post_with_poison().await;
     shop.until_entry("billing", |it| it.sent == 5).await;
@@ -118,7 +118,7 @@ async fn removing_ordered_sends_the_waiting_events() {
 
 #[tokio::test]
 async fn a_successor_without_ordered_is_reported() {
-    let service = Service::start(Some("")).await;
+    let service = Service::start(Some(""));
     let shop = Shop::ordered_by_customer(1, &service).await;
     shop.post_with_poison().await;
     shop.api::<Ingestor>().await.delete_named("hook").await;
@@ -128,7 +128,7 @@ async fn a_successor_without_ordered_is_reported() {
 
 #[tokio::test]
 async fn order_outlasts_a_prune_and_a_restart() {
-    let service = Service::start(Some("")).await;
+    let service = Service::start(Some(""));
     let shop = Shop::ordered_by_customer(1, &service).await;
     shop.post_with_poison().await;
     shop.api::<Ingestor>().await.delete_named("hook").await;
@@ -139,7 +139,7 @@ async fn order_outlasts_a_prune_and_a_restart() {
     let shop = shop.restart().await;
 
     // The deleted Ingestor's events get their turn without a successor.
-    service.state.lock().unwrap().fails_on = Some("poison");
+    service.fail_on(Some("poison"));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     service.until_it_has(5).await;
@@ -165,7 +165,7 @@ async fn order_outlasts_a_prune_and_a_restart() {
 
 #[tokio::test]
 async fn skip_finds_an_event_behind_megabytes_of_another_key() {
-    let service = Service::start(Some("")).await;
+    let service = Service::start(Some(""));
     let shop = Shop::ordered_by_customer(1, &service).await;
     for n in 0..5 {
         let body = json!({ "customer": "ann", "n": n, "text": "x".repeat(600_000) });
@@ -173,7 +173,7 @@ async fn skip_finds_an_event_behind_megabytes_of_another_key() {
     }
     shop.post("", &[], r#"{"customer":"bob"}"#).await;
     let refused = found("the second key is tried", async || {
-        let refused = &service.state.lock().unwrap().refused;
+        let refused = service.refused();
         refused.iter().find(|it| it["zen-key"] == "bob").cloned()
     })
     .await;
@@ -187,7 +187,7 @@ async fn skip_finds_an_event_behind_megabytes_of_another_key() {
 
 #[tokio::test]
 async fn events_wait_for_a_rate_limit_without_a_failure_until_it_is_raised() {
-    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
     let limit = json!({ "rate": 1, "period": "1h" });
     shop.destination("billing", json!({ "url": service.url, "rateLimit": limit }))
         .await;

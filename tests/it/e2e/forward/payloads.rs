@@ -11,7 +11,7 @@ async fn a_delivered_payload_leaves_the_journal_behind_a_backlog() {
         "--max-body-bytes=256KiB",
         "--journal-segment-bytes=1MiB",
     ];
-    let (mut shop, service) = (Shop::launch(&flags).await, Service::start(None).await);
+    let (mut shop, service) = (Shop::launch(&flags).await, Service::start(None));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.ingestor(json!([

@@ -49,10 +49,7 @@ fn reply_within(request: &Request<Bytes>) -> u64 {
 
 impl Shop {
     async fn with_bot(flags: &[&str], timeout: &str) -> (Self, Recorder) {
-        let (shop, bot) = (
-            Self::start_with(flags).await,
-            Recorder::start(respond).await,
-        );
+        let (shop, bot) = (Self::start_with(flags).await, recorder(respond));
         shop.secret("key", json!({ "value": KEY })).await;
         let sign = json!({ "github": { "secretRef": { "name": "key" } } });
         shop.destination(
@@ -226,14 +223,14 @@ async fn a_response_passes_whole_and_from_a_listed_host_or_is_withheld() {
 #[tokio::test]
 async fn the_event_of_a_fallback_survives_a_kill_and_an_old_one_expires() {
     let (shop, bot) = Shop::with_bot(&[], "1s").await;
-    bot.answer_with(StatusCode::BAD_GATEWAY);
+    bot.answer_with(|_| StatusCode::BAD_GATEWAY);
     shop.ask_bot(WITHOUT_FALLBACK, "modal")
         .await
         .is_problem(503);
     assert_is_fallback(&shop.ask_bot(WITH_FALLBACK, "late").await);
     let shop = shop.restart().await;
     shop.until_condition("Ready=True").await;
-    bot.answer_with(StatusCode::OK);
+    bot.answer_with(|_| StatusCode::OK);
     shop.until_described("late", "The sender got the fallback")
         .await;
     shop.until_described("modal", "the sender didn't get it")
@@ -261,7 +258,7 @@ async fn the_event_of_a_fallback_survives_a_kill_and_an_old_one_expires() {
 async fn a_sender_without_room_to_wait_or_at_a_stopping_gateway_is_answered_as_a_late_one() {
     for (ingestor, status) in [(WITH_FALLBACK, 200), (WITHOUT_FALLBACK, 503)] {
         let (shop, bot) = Shop::with_bot(&["--max-waiters=2"], "10s").await;
-        bot.answer_with(StatusCode::BAD_GATEWAY);
+        bot.answer_with(|_| StatusCode::BAD_GATEWAY);
         let [first, second] = ["first", "second"].map(|it| Box::pin(shop.ask_bot(ingestor, it)));
         let (without_room, waiting) = futures::future::select(first, second).await.factor_first();
         assert_eq!(without_room.status, status);

@@ -6,7 +6,7 @@ use super::{Service, Shop};
 
 #[tokio::test]
 async fn check_reports_the_events_of_a_replaced_namespace_until_they_are_discarded() {
-    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
     shop.ingestor(json!([{ "name": "billing" }])).await;
     shop.post("", &[], "[1]").await;
     shop.post("", &[], "[2]").await;

@@ -111,7 +111,7 @@ fn body_of(file: &Value) -> Vec<u8> {
 
 #[tokio::test]
 async fn every_sender_becomes_ready_and_is_forwarded() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let mut keys = Vec::new();
     let files = case_files();
     for file in &files {
@@ -152,7 +152,7 @@ async fn every_sender_becomes_ready_and_is_forwarded() {
 #[tokio::test]
 #[ignore = "needs receivers: make test-all"]
 async fn the_library_of_each_sender_accepts_its_forwarded_sample() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let calls: BTreeMap<String, String> =
         serde_json::from_str(&read("tools/pins/receivers/verify.json")).unwrap();
     for (count, (name, call)) in calls.iter().enumerate() {
@@ -184,7 +184,7 @@ async fn the_library_of_each_sender_accepts_its_forwarded_sample() {
 
 #[tokio::test]
 async fn the_method_is_forwarded_and_no_sender_can_fake_it() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     let webhook = json!({ "auth": [{ "none": {} }], "methods": ["POST", "PUT"] });

@@ -5,7 +5,7 @@ use super::*;
 #[tokio::test]
 async fn a_shaped_put_is_signed_last_and_sent_once() {
     let shop = Shop::start(1).await;
-    let service = Recorder::start(|_| "x".repeat(1 << 20)).await;
+    let service = recorder(|_| "x".repeat(1 << 20));
     shop.secret("key", json!({ "value": "a long secret" }))
         .await;
     shop.secret("billing", json!({ "token": "an API key", "other": "x" }))
@@ -62,7 +62,7 @@ async fn a_shaped_put_is_signed_last_and_sent_once() {
 
 #[tokio::test]
 async fn events_that_can_not_be_shaped_wait_for_a_corrected_expression() {
-    let (shop, service) = (Shop::start(1).await, Recorder::accepting().await);
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let set_path = async |path: &str| {
         let patch = json!({ "spec": { "http": { "path": path } } });
         shop.api::<Destination>()
@@ -93,7 +93,7 @@ async fn events_that_can_not_be_shaped_wait_for_a_corrected_expression() {
 #[tokio::test]
 async fn a_service_that_rejects_everything_causes_five_dead_letters() {
     let shop = Shop::start(1).await;
-    let service = Recorder::start(|_| (StatusCode::UNPROCESSABLE_ENTITY, "no such customer")).await;
+    let service = recorder(|_| (StatusCode::UNPROCESSABLE_ENTITY, "no such customer"));
     shop.destination("billing", json!({ "url": service.url, "giveUpOn": [422] }))
         .await;
     shop.ingestor(json!([{ "name": "billing" }])).await;
@@ -109,11 +109,11 @@ async fn a_service_that_rejects_everything_causes_five_dead_letters() {
         letter["message"],
         "422 Unprocessable Entity: no such customer"
     );
-    service.answer_with(StatusCode::OK);
+    service.answer_with(|_| StatusCode::OK);
     let entry = shop.until_entry("billing", |entry| entry.sent == 35).await;
     assert_eq!(entry.dead_lettered, 5);
 
-    service.answer_with(StatusCode::UNPROCESSABLE_ENTITY);
+    service.answer_with(|_| StatusCode::UNPROCESSABLE_ENTITY);
     shop.post("", &[], "{}").await;
     shop.until_entry("billing", |entry| entry.dead_lettered == 6)
         .await;

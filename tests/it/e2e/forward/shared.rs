@@ -27,7 +27,7 @@ impl Shop {
     }
 
     async fn team(&self, name: &'static str) -> Team {
-        let (client, service) = (self.dev.client().await, Service::start(None).await);
+        let (client, service) = (self.dev.client().await, Service::start(None));
         common::namespace(&client, name).await;
         let team = Team {
             name,
@@ -325,7 +325,7 @@ async fn an_entry_with_when_or_a_broken_expression_holds_all_events() {
 
 #[tokio::test]
 async fn the_manifests_of_init_share_and_subscribe() {
-    let (shop, service) = (Shop::start(1).await, Service::start(None).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
     let client = shop.dev.client().await;
     common::namespace(&client, "hr").await;
     let labels = json!({ "metadata": { "labels": { "subscribe.zen.io/github": "shop" } } });

@@ -44,7 +44,7 @@ fn span_of<'a>(spans: &'a [Span], request: &HeaderMap) -> &'a Span {
 
 #[tokio::test]
 async fn each_attempt_is_a_child_of_the_request() {
-    let service = Service::start(Some("")).await;
+    let service = Service::start(Some(""));
     let (mut shop, received) = forward_traced(&service, "01").await;
     service.first_refused().await;
     service.mend();
@@ -55,7 +55,7 @@ async fn each_attempt_is_a_child_of_the_request() {
     let mut spans = received.lock().unwrap().clone();
     spans.retain(|span| hex(&span.trace_id) == TRACE_ID);
     let parent = spans.iter().find(|span| span.name == "request").unwrap();
-    let refused = service.state.lock().unwrap().refused.clone();
+    let refused = service.refused();
     let deliveries = spans.iter().filter(|span| span.name == "deliver");
     assert_eq!(deliveries.count(), refused.len() + 1);
 
@@ -90,7 +90,7 @@ async fn each_attempt_is_a_child_of_the_request() {
 
 #[tokio::test]
 async fn attempts_of_an_unsampled_trace_keep_the_stored_traceparent() {
-    let service = Service::start(Some("")).await;
+    let service = Service::start(Some(""));
     let (mut shop, received) = forward_traced(&service, "00").await;
     let refused = service.first_refused().await;
     service.mend();

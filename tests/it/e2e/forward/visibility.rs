@@ -9,7 +9,7 @@ const BILLING: &str = r#"destination="billing",namespace="shop""#;
 
 #[tokio::test]
 async fn one_failing_event_is_a_warning_and_an_outage_is_logged_twice() {
-    let (shop, service) = (Shop::start(1).await, Service::start(Some("")).await);
+    let (shop, service) = (Shop::start(1).await, Service::start(Some("")));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.ingestor(json!([{ "name": "billing" }])).await;
@@ -25,7 +25,7 @@ async fn one_failing_event_is_a_warning_and_an_outage_is_logged_twice() {
         has_event("DeliveryFailing").await
     })
     .await;
-    service.state.lock().unwrap().fails_on = Some("poison");
+    service.fail_on(Some("poison"));
     shop.post("", &[], "[1]").await;
     let message = shop.until_condition("Degraded=True EventsFailing").await;
     assert_contains(&message, "at the Destination billing (127.0.0.1:");
@@ -69,10 +69,7 @@ async fn one_failing_event_is_a_warning_and_an_outage_is_logged_twice() {
 #[tokio::test]
 async fn a_pause_is_normal_until_half_of_the_share_is_used() {
     let flags = ["--max-body-bytes=1MiB", "--journal-share-bytes=4MiB"];
-    let (shop, service) = (
-        Shop::start_with(&flags).await,
-        Service::start(Some("")).await,
-    );
+    let (shop, service) = (Shop::start_with(&flags).await, Service::start(Some("")));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.ingestor(json!([{ "name": "billing" }])).await;
@@ -167,10 +164,7 @@ async fn dead_letters_of_both_kinds_are_counted_and_evictions_show() {
 #[tokio::test]
 async fn the_example_of_the_readme_reaches_the_service_with_stripes_signature() {
     let readme = read("README.md");
-    let ((_dir, dev), service) = (
-        Dev::fresh(&["--replicas=1"]).await,
-        Service::start(None).await,
-    );
+    let ((_dir, dev), service) = (Dev::fresh(&["--replicas=1"]).await, Service::start(None));
     let after = |text: &str, end| {
         readme
             .split_once(text)

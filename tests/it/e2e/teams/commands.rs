@@ -241,7 +241,7 @@ pub(super) async fn name_the_missing_right(world: &World) {
 
 pub(super) async fn name_silent_gateways(world: &mut World) {
     // A stopped process takes connections and never answers, as if a firewall dropped the packets.
-    send_signal(world.gateways[1].child.id(), Signal::STOP).unwrap();
+    send_signal(world.gateways[1].pid(), Signal::STOP).unwrap();
     let listed = world.run("token-events", &format!("{LIST} -o json")).await;
     listed.complains(
         1,

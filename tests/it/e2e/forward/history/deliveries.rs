@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use axum::Router;
 use tokio::sync::Notify;
 
 use super::*;
@@ -170,10 +171,7 @@ async fn an_answer_that_comes_while_the_gateway_stops_is_on_record() {
 
 #[tokio::test]
 async fn a_replay_waits_and_is_sent_and_a_discarded_event_is_never_sent() {
-    let (shop, service) = (
-        Shop::start_with(&[]).await,
-        Service::start(Some("poison")).await,
-    );
+    let (shop, service) = (Shop::start_with(&[]).await, Service::start(Some("poison")));
     shop.destination(
         "billing",
         json!({ "url": service.url, "giveUpAfter": "1s" }),
@@ -234,7 +232,7 @@ async fn a_replay_waits_and_is_sent_and_a_discarded_event_is_never_sent() {
 #[tokio::test]
 async fn an_event_stays_failed_when_its_dead_letter_has_expired() {
     let shop = Shop::start_with(&["--journal-letter-age=1s"]).await;
-    let service = Service::start(Some("poison")).await;
+    let service = Service::start(Some("poison"));
     shop.destination(
         "billing",
         json!({ "url": service.url, "giveUpAfter": "1s" }),
@@ -305,7 +303,7 @@ async fn observations_have_a_result_and_an_empty_list_says_why() {
 
 #[tokio::test]
 async fn without_keep_for_a_team_gets_the_events_in_memory() {
-    let (shop, service) = (Shop::start_with(&[]).await, Service::start(None).await);
+    let (shop, service) = (Shop::start_with(&[]).await, Service::start(None));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.ingestor(json!([{ "name": "billing" }])).await;

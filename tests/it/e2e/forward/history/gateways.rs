@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use axum::{Router, routing::post};
 use jiff::Timestamp;
 use zen_fabric::api::Observation;
 
@@ -89,7 +90,7 @@ impl Drop for Cluster {
 async fn kills_lose_and_repeat_nothing_and_a_range_comes_again_from_both_gateways() {
     let kills = std::env::var("ZEN_HISTORY_KILLS").map_or(2, |it| it.parse().unwrap());
     let shop = Shop::start_with(&[]).await;
-    let (billing, audit) = (Service::start(None).await, Service::start(None).await);
+    let (billing, audit) = (Service::start(None), Service::start(None));
     shop.destination("billing", json!({ "url": billing.url }))
         .await;
     shop.destination("audit", json!({ "url": audit.url })).await;

@@ -8,7 +8,7 @@ use crate::command::{Files, zen_fabric_with};
 #[tokio::test]
 async fn a_resend_goes_to_one_receiver_with_new_ids_or_the_same() {
     let shop = Shop::start_with(&[]).await;
-    let (billing, audit) = (Service::start(None).await, Service::start(None).await);
+    let (billing, audit) = (Service::start(None), Service::start(None));
     shop.destination("billing", json!({ "url": billing.url }))
         .await;
     shop.destination("audit", json!({ "url": audit.url })).await;
@@ -76,7 +76,7 @@ async fn a_resend_goes_to_one_receiver_with_new_ids_or_the_same() {
 
 #[tokio::test]
 async fn a_resend_waits_while_its_queue_is_long() {
-    let (shop, service) = (Shop::start_with(&[]).await, Service::start(Some("")).await);
+    let (shop, service) = (Shop::start_with(&[]).await, Service::start(Some("")));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.keeping(json!({ "normalize": null })).await;
@@ -99,7 +99,7 @@ async fn a_resend_waits_while_its_queue_is_long() {
 #[tokio::test]
 async fn a_resend_says_that_events_were_deleted_while_it_waited() {
     let shop = Shop::start_with(&["--history-bytes=1MiB"]).await;
-    let service = Service::start(Some("")).await;
+    let service = Service::start(Some(""));
     shop.destination("billing", json!({ "url": service.url }))
         .await;
     shop.keeping(json!({ "normalize": null })).await;

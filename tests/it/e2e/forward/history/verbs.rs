@@ -21,7 +21,7 @@ impl Team {
             Arc::<Mutex<Vec<_>>>::default(),
         );
         let (broken, log) = (Arc::clone(&is_broken), Arc::clone(&accepted));
-        let service = Recorder::start(move |request| {
+        let service = recorder(move |request| {
             let body: Value = serde_json::from_slice(request.body()).unwrap();
             let id = text(&body, "id").to_owned();
             let status = match broken.load(Ordering::Relaxed) {
@@ -34,8 +34,7 @@ impl Team {
                 }
             };
             (status, [("retry-after", "3600")], "says billing")
-        })
-        .await;
+        });
         let shop = Shop::start_with(&[]).await;
         shop.destination("billing", json!({ "url": service.url, "giveUpOn": [422] }))
             .await;
