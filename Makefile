@@ -45,7 +45,7 @@ run-failover: crates first-build ## Start three gateways with SeaweedFS as their
 	./tools/failover.sh target/debug/zen-fabric $(dir $(DATA_DIR))failover
 
 first-build:
-	@test -e target/debug/zen-fabric || echo "The first build compiles 300 crates, which takes several minutes; Cargo shows how far it is. Later ones take seconds."
+	@test -e target/debug/zen-fabric || echo "The first build compiles 400 crates, which takes several minutes; Cargo shows how far it is. Later ones take seconds."
 
 build: ## Build the release binary
 	$(CARGO) build --release --bin zen-fabric
@@ -129,7 +129,7 @@ test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare th
 	RUSTDOC="$(CURDIR)/tools/rustdoc.sh" nice $(TEST) --doc
 	$(TEST) --test it -- --ignored public_api::
 
-public-api: ## Add new paths of the library to contracts/rust-api.txt; removes none
+public-api: ## Add new paths of the kinds, below api::, to contracts/rust-api.txt; removes none
 	@UPDATE_GOLDEN=1 $(MAKE) test-docs
 
 tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, Kafka, Gitea, SeaweedFS, MinIO, Garage, Azurite and mdBook (from KUBEBUILDER_ASSETS, the user's cache, Go, Maven or conda-forge)

@@ -211,7 +211,7 @@ impl Choices<'_> {
         let mut details = Vec::new();
         if reads_keys {
             details.push(format!(
-                "{} apply -f deploy/rbac/secrets.yaml   # lets the gateway read keys",
+                "{} apply -f deploy/rbac/secrets.yaml   # opens all its Secrets; in production, grant them by name, as the Ingestor's status says",
                 self.kubectl()
             ));
         }

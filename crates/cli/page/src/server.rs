@@ -472,7 +472,9 @@ fn dead_letter_row(ingestor: String, dead_letter: LetterSummary) -> ListRow {
     let mut facts = vec![("Event id", dead_letter.event_id.to_string())];
     let (word, rest) = match dead_letter.ingestor.split_forward_queue() {
         Some((_, name)) => {
-            facts.push(("Send again", format!("zen-fabric events replay {id}")));
+            let (namespace, _) = ingestor.split_once('/').unwrap_or(("NAMESPACE", ""));
+            let command = format!("zen-fabric retry {id} -n {namespace}");
+            facts.push(("Send again", command));
             (NOT_FORWARDED, format!("to {name}: {}", failure.message))
         }
         None => ("Not processed", failure.message),
