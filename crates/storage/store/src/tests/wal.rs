@@ -253,9 +253,10 @@ fn the_history_is_fetched_when_it_is_first_used() {
     journal.journal_disk.sync_dir().unwrap();
     machine.kill();
     damage(&machine.cache_dir().join("g0/history/h"), 555);
+    // A takeover empties the cache, which may have what another holder has erased.
     assert_eq!(
         (read(&*machine.start().history_disk, "h"), fetched()),
-        (content, 1)
+        (content, 11)
     );
 }
 
