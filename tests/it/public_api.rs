@@ -15,6 +15,10 @@ use crate::{common::root, repository::read};
 
 const LISTING: &str = "contracts/rust-api.txt";
 
+/// Only the kinds may gain paths. All others are these many.
+const OPEN_PART: &str = "api::";
+const CLOSED_PATHS: usize = 6_788;
+
 /// The description of each of our crates, by name.
 struct Crates(BTreeMap<String, Value>);
 
@@ -154,17 +158,32 @@ fn listing_has_just_the_public_paths() {
 
     let mut listed: BTreeSet<String> = read(LISTING).lines().map(str::to_owned).collect();
     if env::var_os("UPDATE_GOLDEN").is_some() {
-        listed.extend(public.iter().cloned());
+        listed.extend(
+            public
+                .iter()
+                .filter(|it| it.starts_with(OPEN_PART))
+                .cloned(),
+        );
         let lines: String = listed.iter().map(|line| format!("{line}\n")).collect();
         fs::write(root().join(LISTING), lines).unwrap();
     }
     let (gone, new) = (&listed - &public, &public - &listed);
+    let (of_kinds, others): (Vec<_>, Vec<_>) = new.iter().partition(|it| it.starts_with(OPEN_PART));
     assert!(
         gone.is_empty(),
         "users' programs need these paths; keep them in their crate's compat.rs: {gone:#?}"
     );
     assert!(
-        new.is_empty(),
-        "these paths would have to stay forever; hide them, or run `make public-api`: {new:#?}"
+        others.is_empty(),
+        "the library is closed; move these to a module that src/lib.rs doesn't re-export: {others:#?}"
     );
+    assert!(of_kinds.is_empty(), "run `make public-api`: {of_kinds:#?}");
+}
+
+/// Adding a line by hand would reopen the library.
+#[test]
+fn only_the_kinds_gain_paths() {
+    let listing = read(LISTING);
+    let closed = listing.lines().filter(|it| !it.starts_with(OPEN_PART));
+    assert_eq!(closed.count(), CLOSED_PATHS);
 }
