@@ -235,9 +235,9 @@ picture: ## Take the README's picture of the page, docs/page.png
 	$(CARGO) build --quiet $(PROGRAM)
 	node tests/page/picture.mjs "$$(./tools/provide.sh page | cut -d' ' -f2)/node_modules" target/debug/zen-fabric docs/page.png
 
-lab: build ## Start a small real cluster here to install the charts in; ARGS=try: measure. Linux, root, containerd
+lab: $(if $(RELEASE),,build) ## Start a small real cluster here to install the charts in; ARGS=try: measure; RELEASE=target/publish: with what `make release` has made. Linux, root, containerd
 	./tools/provide.sh etcd kube-apiserver kube-controller-manager kube-scheduler kubectl helm kubelet seaweedfs
-	$(CARGO) run -p lab -- $(ARGS)
+	$(CARGO) run -p lab -- $(if $(RELEASE),--release $(RELEASE)) $(ARGS)
 
 clean-data: ## Remove what `make run` has stored
 	rm -rf $(DATA_DIR)

@@ -2,7 +2,7 @@
 # A real node for the lab: containerd and a kubelet. `lab --containerd` starts it in the lab's namespaces,
 # with which it ends.
 #
-#   lab/node.sh DIR KUBECONFIG KUBELET TAG=ARCHIVE…   the images of Zen Fabric
+#   lab/node.sh DIR KUBECONFIG KUBELET NAME=ARCHIVE…   the images of Zen Fabric, each with a tag or a whole reference
 #   lab/node.sh --clean DIR    removes the node's control groups when its input and then the node have ended
 #
 # Nothing of this machine changes: mounts of its own cover the folders that a node writes to, and the kernel's
@@ -153,7 +153,9 @@ images import "$dir/shell.tar"
 for image in "$@"; do
     # An archive names its image by the version that the program tells, which two releases may share.
     name=$(images import "${image#*=}" | sed -n 's/^unpacking \([^ ]*\) .*/\1/p')
-    if [[ $name != *:"${image%%=*}" ]]; then images tag --force "$name" "${name%:*}:${image%%=*}"; fi
+    wanted=${image%%=*}
+    [[ $wanted == */* ]] || wanted=${name%:*}:$wanted
+    if [[ $name != "$wanted" ]]; then images tag --force "$name" "$wanted"; fi
 done
 exec "$kubelet" --config="$dir/kubelet.yaml" --kubeconfig="$kubeconfig" --node-ip=198.18.0.1 \
     --hostname-override=node-0

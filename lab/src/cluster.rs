@@ -26,7 +26,7 @@ use zen_fabric::{
     testing::cluster::{EtcdSync, Options, Process, RealCluster, User},
 };
 
-use crate::{metrics, node, service, storage};
+use crate::{metrics, node, release::Release, service, storage};
 
 /// IP address of the API server and of the node, in the lab's network namespace. RFC 2544 reserves it for measurements.
 pub(crate) const NODE_IP: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 1);
@@ -40,6 +40,16 @@ pub(crate) struct Plan {
     pub(crate) binary: PathBuf,
     /// Other releases of `zen-fabric`, each with its image tag and program.
     pub(crate) others: Vec<(String, PathBuf)>,
+    /// Without it, the lab makes an image of `binary`, and installs the repository's chart.
+    pub(crate) release: Option<Release>,
+}
+
+impl Plan {
+    /// Returns the chart to install. A relative path starts at the repository.
+    pub(crate) fn chart(&self) -> &Path {
+        let packaged = self.release.as_ref().map(|it| it.chart.as_path());
+        packaged.unwrap_or_else(|| Path::new("charts/zen-fabric"))
+    }
 }
 
 /// Running test cluster. Dropping it ends the cluster.

@@ -18,6 +18,7 @@ mod apart;
 mod cluster;
 mod metrics;
 mod node;
+mod release;
 mod service;
 mod storage;
 mod trial;
@@ -33,6 +34,7 @@ use harness::error::{Attempt as _, Result};
 use tokio::signal::unix::{SignalKind, signal};
 
 use cluster::{Cluster, Plan};
+use release::Release;
 
 /// A small real Kubernetes cluster on this machine. Needs root, containerd, runc and CNI plugins.
 #[derive(Debug, Parser)]
@@ -43,6 +45,9 @@ struct Cli {
     /// Another release, which charts can install by its tag
     #[arg(long = "image", value_name = "TAG=BINARY", value_parser = image)]
     images: Vec<(String, PathBuf)>,
+    /// Take the program, the image and the chart from this folder, which `make release` has made
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["binary", "images"])]
+    release: Option<PathBuf>,
     /// Folder for the lab's files; the lab deletes everything in it at the start
     #[arg(long, default_value = "target/lab")]
     dir: PathBuf,
@@ -138,10 +143,16 @@ async fn outside(cli: &Cli, dir: &Path) -> Result<ExitCode> {
 async fn inside(cli: &Cli) -> Result<ExitCode> {
     let others = cli.images.iter();
     let others = others.map(|(tag, binary)| Ok((tag.clone(), absolute(binary)?)));
+    let dir = absolute(&cli.dir)?;
+    let release = match &cli.release {
+        Some(folder) => Some(Release::unpack(&absolute(folder)?, &dir).await?),
+        None => None,
+    };
     let plan = Plan {
-        dir: absolute(&cli.dir)?,
-        binary: absolute(&cli.binary)?,
+        dir,
+        binary: absolute(release.as_ref().map_or(&cli.binary, |it| &it.binary))?,
         others: others.collect::<Result<_>>()?,
+        release,
     };
     let mut terminate = signal(SignalKind::terminate()).attempt("wait for signals")?;
     let mut interrupt = signal(SignalKind::interrupt()).attempt("wait for signals")?;
@@ -173,10 +184,11 @@ fn welcome(cluster: &Cluster) -> String {
     format!(
         "The cluster is ready. In another terminal, in this folder:\n\n  \
          export KUBECONFIG={}\n  \
-         helm upgrade --install zen-fabric charts/zen-fabric --namespace zen-system --create-namespace --wait\n  \
+         helm upgrade --install zen-fabric {} --namespace zen-system --create-namespace --wait\n  \
          kubectl get pods --all-namespaces\n\n\
          docs/dev/lab.md says what else works here. Ctrl-C ends the cluster and all that runs in it.",
-        cluster.kubeconfig.display()
+        cluster.kubeconfig.display(),
+        cluster.plan.chart().display()
     )
 }
 

@@ -42,12 +42,8 @@ pub(crate) async fn start(site: &Site, plan: &Plan) -> Result<Process> {
         site.api.kubeconfig(&User::admin()).into(),
         kubelet.into(),
     ];
-    // The image of this release comes last, so that its tag is its own even if another release was given the same one.
-    let own = (version(&plan.binary).await?, plan.binary.clone());
-    for (tag, binary) in plan.others.iter().chain([&own]) {
-        let archive = site.dir.join(format!("{tag}.tar"));
-        pack(binary, &archive).await?;
-        let mut image = OsString::from(format!("{tag}="));
+    for (name, archive) in images(plan).await? {
+        let mut image = OsString::from(format!("{name}="));
         image.push(archive);
         args.push(image);
     }
@@ -68,6 +64,22 @@ pub(crate) async fn start(site: &Site, plan: &Plan) -> Result<Process> {
     })
     .await?;
     Ok(node)
+}
+
+/// Returns the archive of each image, with the tag or the whole reference by which charts name it.
+async fn images(plan: &Plan) -> Result<Vec<(String, PathBuf)>> {
+    if let Some(release) = plan.release.clone() {
+        return Ok(vec![(release.image_reference, release.image_archive)]);
+    }
+    // The image of this release comes last, so that its tag is its own even if another release was given the same one.
+    let own = (version(&plan.binary).await?, plan.binary.clone());
+    let mut images = Vec::new();
+    for (tag, binary) in plan.others.iter().chain([&own]) {
+        let archive = plan.dir.join(format!("{tag}.tar"));
+        pack(binary, &archive).await?;
+        images.push((tag.clone(), archive));
+    }
+    Ok(images)
 }
 
 /// Process that deletes the node's control groups when this program ends, also by SIGKILL. They would otherwise remain
@@ -128,7 +140,7 @@ async fn version(binary: &Path) -> Result<String> {
     version.ok_or_else(|| Error::new(format!("{attempt}; it says {text:?}")))
 }
 
-fn succeeded(output: io::Result<Output>, attempt: &str) -> Result<String> {
+pub(crate) fn succeeded(output: io::Result<Output>, attempt: &str) -> Result<String> {
     let output = output.attempt(attempt)?;
     let [out, err] =
         [output.stdout, output.stderr].map(|text| String::from_utf8_lossy(&text).into_owned());

@@ -126,10 +126,12 @@ impl Trial {
     /// Installs or upgrades the chart with `helm upgrade --install … --wait` and these values; returns how long it took.
     async fn install_with(&self, values: &[&str]) -> Result<Duration> {
         let begun = Moment::now();
-        let usual = "upgrade --install zen-fabric charts/zen-fabric --namespace zen-system \
-                     --create-namespace --wait --timeout=10m";
+        let usual = "upgrade --install --namespace zen-system --create-namespace --wait \
+                     --timeout=10m zen-fabric";
+        let chart = self.cluster.plan.chart().to_string_lossy();
         let words: Vec<&str> = usual
             .split_whitespace()
+            .chain([chart.as_ref()])
             .chain(values.iter().copied())
             .collect();
         self.run(&self.helm, &words).await?;
