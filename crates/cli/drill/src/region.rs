@@ -165,18 +165,25 @@ impl Drain<'_> {
     }
 }
 
+/// Creates a test Ingestor in both regions, and runs `measure`. Meanwhile a heartbeat on each Ingestor tells other
+/// drills that this one is running.
+pub(super) async fn with_ingestors<'a>(
+    [home, other]: &[Fixture; 2],
+    streams: &mut Streams<'a>,
+    measure: impl AsyncFnOnce(&mut Streams<'a>) -> Result<Report, Failure>,
+) -> Result<Report, Failure> {
+    home.create_ingestor(streams).await?;
+    other.create_ingestor(streams).await?;
+    tokio::select! {
+        report = measure(streams) => report,
+        () = home.heartbeat_until_deleted() => Err(super::Error::IngestorDeleted.into()),
+        () = other.heartbeat_until_deleted() => Err(super::Error::IngestorDeleted.into()),
+    }
+}
+
 impl RegionDrill<'_> {
-    /// Creates a test Ingestor in both regions, drains the home region, and measures the failover. Meanwhile a
-    /// heartbeat on each Ingestor tells other drills that this one is running.
     async fn run(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
-        let [home, other] = &self.fixtures;
-        home.create_ingestor(streams).await?;
-        other.create_ingestor(streams).await?;
-        tokio::select! {
-            report = self.measure(streams) => report,
-            () = home.heartbeat_until_deleted() => Err(super::Error::IngestorDeleted.into()),
-            () = other.heartbeat_until_deleted() => Err(super::Error::IngestorDeleted.into()),
-        }
+        with_ingestors(&self.fixtures, streams, async |it| self.measure(it).await).await
     }
 
     /// Drains the region and ends the drain while events are sent, and reports what senders saw.

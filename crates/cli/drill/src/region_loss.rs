@@ -247,14 +247,7 @@ impl RegionLoss<'_> {
     }
 
     async fn run(&self, streams: &mut Streams<'_>) -> Result<Report, Failure> {
-        let [home, other] = &self.fixtures;
-        home.create_ingestor(streams).await?;
-        other.create_ingestor(streams).await?;
-        tokio::select! {
-            report = self.measure(streams) => report,
-            () = home.heartbeat_until_deleted() => Err(super::Error::IngestorDeleted.into()),
-            () = other.heartbeat_until_deleted() => Err(super::Error::IngestorDeleted.into()),
-        }
+        region::with_ingestors(&self.fixtures, streams, async |it| self.measure(it).await).await
     }
 
     async fn in_time<T>(
