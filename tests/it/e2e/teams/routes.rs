@@ -21,6 +21,7 @@ fn all_routes(namespace: &str, letter: &str) -> [Route; 11] {
         has_payload,
     };
     let force = json!({ "force": true });
+    let failed = json!({ "selection": { "outcome": "failed" } });
     [
         route("GET", "traffic", Value::Null, 0, false),
         route("GET", "letters", Value::Null, 0, false),
@@ -50,7 +51,7 @@ fn all_routes(namespace: &str, letter: &str) -> [Route; 11] {
         route("POST", &format!("letters/{letter}/replay"), force, 2, false),
         route("POST", "erase", json!({}), 3, false),
         route("POST", "purge", json!({}), 3, false),
-        route("POST", "undelivered?erasable", json!({}), 3, false),
+        route("POST", "undelivered?erasable", failed, 3, false),
     ]
 }
 
@@ -227,12 +228,16 @@ pub(super) async fn a_new_namespace_inherits_nothing(world: &World) {
         "an old session",
     );
 
-    let secret = user.session("lab", "resend").await;
+    let secret = user.session("lab", "erase").await;
     let assert_nothing_is_inherited = async || {
-        for route in all_routes("lab", &letter) {
+        // The answer to a purge has no events.
+        let routes = all_routes("lab", &letter).into_iter();
+        for route in routes.filter(|it| !it.line.ends_with("/purge")) {
             let (status, text) = user.ask(&route.line, &secret, &route.body).await;
             let is_empty = |list| text.contains(&format!("\"{list}\":[]"));
-            let is_empty = ["items", "events", "queued"].into_iter().any(is_empty);
+            let is_empty = ["items", "events", "queued", "undelivered"]
+                .into_iter()
+                .any(is_empty);
             // The traffic of a new Ingestor has only zeros behind its times.
             let counts = text.split_once("\"ingestors\"").map(|(_, counts)| counts);
             let is_zero = counts.is_some_and(|it| !it.contains(|char| matches!(char, '1'..='9')));

@@ -36,7 +36,8 @@ pub(super) const LEVELS: [&str; 3] = ["events", "payloads", "resend"];
 /// How users log in. The user `token-events` has the level `events` in `shop`, and so on.
 pub(super) const LOGINS: [&str; 3] = ["certificate", "token", "account"];
 
-/// `banker` has the level `resend` in `bank` and `lab`, and `stranger` in `shop`, but isn't in `teams.subjects`.
+/// `banker` has the level `resend` in `bank`, and `erase` in `lab`. `stranger` has `resend` in `shop`, but isn't in
+/// `teams.subjects`.
 const OTHER_USERS: [&str; 2] = ["banker", "stranger"];
 
 const NAMESPACES: [&str; 3] = ["shop", "bank", "lab"];
@@ -285,7 +286,7 @@ impl World {
             bind("shop", level, &subjects);
         }
         bind("bank", "resend", "--user=banker");
-        bind("lab", "resend", "--user=banker");
+        bind("lab", "erase", "--user=banker");
     }
 
     fn write_kubeconfig(&self, name: &str, login: Value) {
