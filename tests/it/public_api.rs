@@ -15,7 +15,7 @@ use crate::{common::root, repository::read};
 
 const LISTING: &str = "contracts/rust-api.txt";
 
-/// Only the kinds may gain paths. All others are these many.
+/// Only the kinds gain paths freely. The count of all others rises only for a field or variant that a message needs.
 const OPEN_PART: &str = "api::";
 const CLOSED_PATHS: usize = 6_788;
 
