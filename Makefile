@@ -45,7 +45,7 @@ run-failover: crates first-build ## Start three gateways with SeaweedFS as their
 	./tools/failover.sh target/debug/zen-fabric $(dir $(DATA_DIR))failover
 
 first-build:
-	@test -e target/debug/zen-fabric || echo "The first build compiles 400 crates, which takes several minutes; Cargo shows how far it is. Later ones take seconds."
+	@test -e target/debug/zen-fabric || echo "The first build compiles 400 crates, which takes about 8 minutes on two CPUs; Cargo shows how far it is. Later ones take seconds."
 
 build: ## Build the release binary
 	$(CARGO) build --release --bin zen-fabric
