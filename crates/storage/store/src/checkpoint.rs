@@ -56,7 +56,8 @@ struct FileSnapshot {
 impl Snapshot {
     pub(crate) fn of(files: &BTreeMap<String, Arc<Node>>, commit: u64) -> Self {
         let of_file = |(path, node): (&String, &Arc<Node>)| {
-            let meta = node.meta.lock();
+            let mut meta = node.meta.lock();
+            meta.layout.note_snapshot();
             Arc::new(FileSnapshot {
                 path: path.clone(),
                 node: Arc::clone(node),

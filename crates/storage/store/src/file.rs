@@ -19,7 +19,7 @@ pub(crate) struct Layout {
     block_bytes: u64,
     /// Bytes that were written. The file in the cache may be longer, by its preallocation or a failed write.
     length: u64,
-    /// Length in the last checkpoint.
+    /// Length in the last checkpoint, which may still be uploading.
     stored_length: u64,
     blocks: Vec<Block>,
     changes: u64,
@@ -71,7 +71,7 @@ impl Layout {
         ranges.map(|bytes| bytes.end - bytes.start).sum()
     }
 
-    /// Returns how much of the block into which an append goes has been in a checkpoint already.
+    /// Returns how much of the block into which an append goes is in a checkpoint already.
     pub(crate) fn stored_part_of_last_block(&self) -> u64 {
         let start = self.length - self.length % self.block_bytes;
         self.stored_length.min(self.length).saturating_sub(start)
@@ -129,6 +129,11 @@ impl Layout {
         self.last_rewrite <= earlier.changes
     }
 
+    /// Notes that a checkpoint begins to upload the file as it is now.
+    pub(crate) const fn note_snapshot(&mut self) {
+        self.stored_length = self.length;
+    }
+
     /// Notes that a checkpoint has the blocks as they were `earlier`. Returns whether nothing has changed since.
     pub(crate) fn note_checkpoint(&mut self, earlier: &Self, stored: &[Arc<StoredBlock>]) -> bool {
         for (block, stored) in self.blocks.iter_mut().zip(stored) {
@@ -136,7 +141,6 @@ impl Layout {
                 *block = Block::Cached(Arc::clone(stored));
             }
         }
-        self.stored_length = earlier.length;
         self.changes == earlier.changes
     }
 

@@ -260,6 +260,18 @@ fn the_history_is_fetched_when_it_is_first_used() {
     );
 }
 
+#[test]
+fn an_append_counts_as_a_rewrite_while_the_checkpoint_is_still_uploading() {
+    let machine = Machine::new(BLOCK_BYTES);
+    let journal = machine.start();
+    let file = journal.history_disk.create("h", 0).unwrap();
+    file.write_at(0, &[1; 1_000]).unwrap();
+    file.sync().unwrap();
+    assert_eq!(file.bytes_rewritten_by_append(), 0);
+    futures::executor::block_on(journal.volume.snapshot()).unwrap();
+    assert_eq!(file.bytes_rewritten_by_append(), 1_000);
+}
+
 fn damage(file: &Path, offset: usize) {
     let mut content = fs::read(file).unwrap();
     content[offset] ^= 1;
