@@ -2,6 +2,7 @@
 
 use harness::{
     error::{Error, Result},
+    program,
     report::{Bar, Measured, Results, format_number, percentile},
 };
 
@@ -70,14 +71,15 @@ pub(super) async fn highest_rate(
     let (mut passed, mut too_high) = (None, None);
     for _ in 0..MAX_TRIES {
         let first = running.sender.ledger.sent();
-        let keeps_up = keeps_up(running, rate)?;
+        let failure = try_rate(running, rate)?;
         running.until_delivered().await?;
-        if keeps_up {
-            passed = Some((rate, running.delays_since(first)));
-            rate /= STEP;
-        } else {
+        if let Some(failure) = failure {
+            program::print(&format!("{row}: {what}: {rate:.0}/s fails {failure}"))?;
             too_high = Some(rate);
             rate *= STEP;
+        } else {
+            passed = Some((rate, running.delays_since(first)));
+            rate /= STEP;
         }
         if let (Some((rate, delays)), Some(too_high)) = (&passed, too_high) {
             let [p50, p99] = [50, 99].map(|percent| format_number(percentile(delays, percent)));
@@ -96,22 +98,25 @@ pub(super) async fn highest_rate(
     )))
 }
 
-/// Sends at a rate for a minute. Stops early if requests fail or are answered late, or a backlog grows.
-fn keeps_up(running: &mut Running, rate: f64) -> Result<bool> {
+/// Sends at a rate for a minute. If requests fail or are answered late, or a backlog grows, it stops and says so.
+fn try_rate(running: &mut Running, rate: f64) -> Result<Option<String>> {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "a rate is positive, and far below the limit"
     )]
     let pace = Pace::Open(rate.round() as u32);
-    for _ in 0..PARTS {
+    for part in 1..=PARTS {
         let outcome = running.sender.send(pace, PART)?;
         let lateness = outcome.elapsed.saturating_sub(PART.measure).as_secs_f64();
         let max_lateness = MAX_LATENESS + running.traffic.as_ref().map_or(0.0, |_| COMMITS_WAIT);
         let backlog = float(running.backlog()) / rate;
         if !outcome.errors.is_empty() || lateness > max_lateness || backlog > MAX_BACKLOG {
-            return Ok(false);
+            return Ok(Some(format!(
+                "in part {part}: the last response is {lateness:.2} s late, the backlog is {backlog:.2} s, errors: {:?}",
+                outcome.errors
+            )));
         }
     }
-    Ok(true)
+    Ok(None)
 }
