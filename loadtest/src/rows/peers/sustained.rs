@@ -94,7 +94,7 @@ pub(super) async fn highest_rate(
         }
     }
     Err(Error::new(format!(
-        "find a sustained rate for {what}: there is no result after {MAX_TRIES} tries, the last near {rate:.0}/s"
+        "find a sustained rate for {what}: there is no result after {MAX_TRIES} tries, and the next would be {rate:.0}/s"
     )))
 }
 
