@@ -1,4 +1,4 @@
-# Publishes a tag such as v0.4.0. By hand, log in and run the last two commands.
+# Publishes a tag such as v0.5.0. By hand, log in and run the last two commands.
 name: Release
 on:
   push: { tags: ["v*"] }

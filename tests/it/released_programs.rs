@@ -3,6 +3,7 @@
 #![allow(clippy::needless_update, reason = "later releases add fields")]
 
 mod b26f93dd;
+mod c22b3db2;
 mod next;
 #[path = "released_programs/033c0f6d.rs"]
 mod release_033c0f6d;
