@@ -6,7 +6,7 @@ use std::{
     process::Command,
 };
 
-use crate::common::assert_contains;
+use crate::{common::assert_contains, repository::read};
 
 const LICENCES: &[&str] = &[
     "0BSD",
@@ -37,6 +37,24 @@ const BANNED: &[(&str, &str)] = &[
         "kube-leader-election",
         "its patch lacks the resourceVersion",
     ),
+];
+
+/// The project's stack. Our own crates must depend on each of these directly.
+const STACK: &[&str] = &[
+    "axum",
+    "governor",
+    "hashring",
+    "hmac",
+    "jsonwebtoken",
+    "kube",
+    "opentelemetry",
+    "prometheus",
+    "prost",
+    "rustls",
+    "sha2",
+    "tokio",
+    "tonic",
+    "tracing",
 ];
 
 /// Rust packages that may occur in one version only, since crates exchange their types.
@@ -146,4 +164,21 @@ fn what_is_built_keeps_the_policy() {
     let tree = tree(&["--workspace", "--all-features", "--edges=normal,build,dev"]);
     assert_contains(&tree, "\nfoca v");
     assert_eq!(complaints(&tree), BTreeSet::new());
+}
+
+#[test]
+fn the_stack_stays_in_use() {
+    let direct = tree(&[
+        "--package=zen-fabric*",
+        "--edges=normal",
+        "--depth=1",
+        "--no-dedupe",
+    ]);
+    for name in STACK {
+        assert_contains(&direct, &format!("\n{name} v"));
+    }
+    // Our crates use it as `kube::runtime`.
+    assert_contains(&tree(&["--edges=normal"]), "\nkube-runtime v");
+    // Banned from the product. The scenario `electors` runs it against our Leases.
+    assert_contains(&read("chaos/rival/Cargo.toml"), "\nkube-leader-election = ");
 }

@@ -3,7 +3,6 @@
 use std::fmt;
 
 use aws_lc_rs::{
-    hmac,
     rand::SystemRandom,
     signature::{
         ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair,
@@ -11,7 +10,9 @@ use aws_lc_rs::{
     },
 };
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use serde_json::{Value, json};
+use sha2::Sha256;
 use x509_parser::pem::Pem;
 
 use crate::{
@@ -21,7 +22,7 @@ use crate::{
 
 /// Private key or shared secret with which tokens and requests are signed.
 pub enum Signer {
-    Shared(hmac::Key),
+    Shared(Hmac<Sha256>),
     Rsa(Box<RsaKeyPair>),
     P256(EcdsaKeyPair),
     P384(EcdsaKeyPair),
@@ -48,7 +49,9 @@ impl Signer {
                     "a shared secret has 32 bytes at least, and a private key is in PEM",
                 );
             }
-            return Ok(Self::Shared(hmac::Key::new(hmac::HMAC_SHA256, secret)));
+            return Hmac::new_from_slice(secret)
+                .map(Self::Shared)
+                .or_else(|error| unreadable(&error.to_string()));
         }
         let block = Pem::iter_from_buffer(pem.as_bytes()).next();
         let Some(Ok(block)) = block else {
@@ -105,7 +108,8 @@ impl Signer {
         let random = SystemRandom::new();
         match (self, algorithm) {
             (Self::Shared(key), Algorithm::Hs256) => {
-                Some(hmac::sign(key, message).as_ref().to_vec())
+                let tag = key.clone().chain_update(message).finalize();
+                Some(tag.into_bytes().to_vec())
             }
             (Self::P256(key), Algorithm::Es256) | (Self::P384(key), Algorithm::Es384) => {
                 Some(key.sign(&random, message).ok()?.as_ref().to_vec())
