@@ -27,7 +27,7 @@ mod fleet;
 mod network;
 mod pod;
 
-use base::testing::simulation::with_mistakes;
+use base::{mistakes::Mistake, testing::simulation::with_mistakes};
 
 use self::{episodes::Episode, fleet::Fleet};
 
@@ -44,11 +44,7 @@ fn require(holds: bool, rule: &str) -> Verdict {
 }
 
 /// Returns the number of acknowledged events. The seed's remainder chooses the first episode.
-fn simulate(
-    seed: u64,
-    episodes: usize,
-    mistakes: &'static [&'static str],
-) -> Result<usize, String> {
+fn simulate(seed: u64, episodes: usize, mistakes: &'static [Mistake]) -> Result<usize, String> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     let history = async {
@@ -106,23 +102,31 @@ fn the_rules_hold_in_every_history() {
 #[test]
 fn every_planted_mistake_is_found() {
     use Episode::*;
-    let cases: [(&[&str], Episode, &str); 12] = [
+    let cases: [(&[Mistake], Episode, &str); 12] = [
         (
-            &["NoEarlyRepeat", "RingWaitsOneSecond"],
+            &[Mistake::NoEarlyRepeat, Mistake::RingWaitsOneSecond],
             SlowPuts,
             "more often",
         ),
-        (&["NoEarlyRepeat"], SlowPuts, "waits too long"),
-        (&["RingWaitsOneSecond"], Burst, "more often"),
-        (&["BurstsFillCommits"], Burst, "waits too long"),
-        (&["WaitingCountsAsStall"], LargeBodies, "more often"),
-        (&["LargeWritesTakeNoTurns"], LargeBodies, "waits too long"),
-        (&["StalledOwnerMeansOwnJournal"], Outage, "more often"),
-        (&["ReturningCountsAsOutage"], Freeze, "local journal"),
-        (&["FreezeCountsAsStall"], Freeze, "local journal"),
-        (&["AnswerBeforeCommit"], Loss, "is lost"),
-        (&["UnseenMeansDeleted"], StaleCatalog, "unseen"),
-        (&["HistoryCommitsOneByOne"], ManyHistories, "history"),
+        (&[Mistake::NoEarlyRepeat], SlowPuts, "waits too long"),
+        (&[Mistake::RingWaitsOneSecond], Burst, "more often"),
+        (&[Mistake::BurstsFillCommits], Burst, "waits too long"),
+        (&[Mistake::WaitingCountsAsStall], LargeBodies, "more often"),
+        (
+            &[Mistake::LargeWritesTakeNoTurns],
+            LargeBodies,
+            "waits too long",
+        ),
+        (
+            &[Mistake::StalledOwnerMeansOwnJournal],
+            Outage,
+            "more often",
+        ),
+        (&[Mistake::ReturningCountsAsOutage], Freeze, "local journal"),
+        (&[Mistake::FreezeCountsAsStall], Freeze, "local journal"),
+        (&[Mistake::AnswerBeforeCommit], Loss, "is lost"),
+        (&[Mistake::UnseenMeansDeleted], StaleCatalog, "unseen"),
+        (&[Mistake::HistoryCommitsOneByOne], ManyHistories, "history"),
     ];
     let mut missed = Vec::new();
     for (mistakes, episode, rule) in cases {

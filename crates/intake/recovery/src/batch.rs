@@ -9,8 +9,9 @@ use futures::future::try_join_all;
 
 use crate::GatewayJournal;
 use base::{
-    Event, Millis, Origin, Position, QueueId, SpecDigest, condition::Condition,
-    mistakes::is_planted,
+    Event, Millis, Origin, Position, QueueId, SpecDigest,
+    condition::Condition,
+    mistakes::{Mistake, is_planted},
 };
 use journal::{
     AppendError, Journal as _, SubscriptionError,
@@ -169,7 +170,7 @@ impl<'a> Batch<'a> {
             return Ok(0);
         };
         before_append(&copies);
-        if is_planted("MarksBeforeAppend") {
+        if is_planted(Mistake::MarksBeforeAppend) {
             mark_moved(&taken).await?;
         }
         Arc::clone(own).append_group(others, last).await?;

@@ -1,15 +1,43 @@
 //! Marks the places at which a simulation can switch wrong logic on, to show that it finds the mistake.
 
-/// Returns whether this thread's simulation has planted the mistake of this name. A release build has no simulation.
+/// Wrong logic that a simulation must find. A misspelt one fails to compile, in the product and in the test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mistake {
+    // The ring and the choice of a journal
+    FreezeCountsAsStall,
+    ReturningCountsAsOutage,
+    RingWaitsOneSecond,
+    StalledOwnerMeansOwnJournal,
+    UnseenMeansDeleted,
+    WaitingCountsAsStall,
+    // Commits to the store
+    AnswerBeforeCommit,
+    BurstsFillCommits,
+    HistoryCommitsOneByOne,
+    LargeWritesTakeNoTurns,
+    NoEarlyRepeat,
+    // Moves between journals
+    MarksBeforeAppend,
+    // The fan-out of shared events
+    BatchBeforeListing,
+    CursorSavedBeforeAppends,
+    FailingWhenPasses,
+    MarksIgnoreCursor,
+    OutrunsKeys,
+    SentDespiteTeamBehind,
+}
+
+/// Returns whether this thread's simulation has planted this mistake. A release build has no simulation.
 #[inline]
 #[must_use]
 #[cfg_attr(
     not(any(test, feature = "testing")),
-    expect(unused_variables, reason = "only a simulation reads the name")
+    expect(unused_variables, reason = "only a simulation reads it")
 )]
-pub fn is_planted(name: &str) -> bool {
+pub fn is_planted(mistake: Mistake) -> bool {
     #[cfg(any(test, feature = "testing"))]
-    if crate::testing::simulation::has_mistake(name) {
+    if crate::testing::simulation::has_mistake(mistake) {
         return true;
     }
     false

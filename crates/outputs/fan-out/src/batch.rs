@@ -1,7 +1,10 @@
 //! Chooses and reads the next events of the queues that feed one Destination.
 
 use crate::{FanOut, Feed};
-use base::{Millis, PackedEvent, Position, QueueId, RecordId, mistakes::is_planted};
+use base::{
+    Millis, PackedEvent, Position, QueueId, RecordId,
+    mistakes::{Mistake, is_planted},
+};
 use journal::{
     SubscriptionError,
     fan_out::{Cursors, KEYS_PER_SUBSCRIBER},
@@ -113,7 +116,7 @@ impl Batch {
 
     /// Returns whether a restart could offer a subscriber more events again than it has keys for.
     pub(crate) fn exceeds_keys_after(&self, unsettled: usize) -> bool {
-        unsettled + self.events.len() > KEYS_PER_SUBSCRIBER && !is_planted("OutrunsKeys")
+        unsettled + self.events.len() > KEYS_PER_SUBSCRIBER && !is_planted(Mistake::OutrunsKeys)
     }
 
     /// Returns each event, or `None` if it is damaged or has left. `next_time` is that of the first new event behind them.

@@ -12,7 +12,10 @@ use tokio::sync::Notify;
 
 use crate::{Name, progress::Progress};
 use api::{decision::Identity, destination::Subscribers};
-use base::{IngestorUid, Millis, PackedEvent, Position, QueueId, mistakes::is_planted};
+use base::{
+    IngestorUid, Millis, PackedEvent, Position, QueueId,
+    mistakes::{Mistake, is_planted},
+};
 use decide::forward::SharingCondition;
 use journal::{facts::ForwardProblem, fan_out::FanOutLog};
 
@@ -172,7 +175,7 @@ impl Board {
     #[must_use]
     pub fn order_limit(&self, log: &dyn FanOutLog, ingestor: &Identity) -> Option<Millis> {
         let uid = IngestorUid(ingestor.uid.as_str().into());
-        if !log.is_subscriber(&uid) || is_planted("MarksIgnoreCursor") {
+        if !log.is_subscriber(&uid) || is_planted(Mistake::MarksIgnoreCursor) {
             return None;
         }
         let (team, state) = (

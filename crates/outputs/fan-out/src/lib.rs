@@ -36,7 +36,12 @@ pub use self::{
     },
 };
 use self::{progress::CursorFile, worker::Worker};
-use base::{LogId, mistakes::is_planted, pool::FairPool, time::Clock};
+use base::{
+    LogId,
+    mistakes::{Mistake, is_planted},
+    pool::FairPool,
+    time::Clock,
+};
 use journal::{fan_out::FanOutLog, forward::ForwardQueues, wal::COMMIT_SHARE_BYTES};
 
 /// Stands in statuses where other Destinations have their receiver's host. No host has such a name.
@@ -126,7 +131,7 @@ impl FanOut {
     }
 
     fn listing(&self) -> Option<Arc<Listing>> {
-        let planted = || is_planted("BatchBeforeListing").then(Arc::default);
+        let planted = || is_planted(Mistake::BatchBeforeListing).then(Arc::default);
         self.host.listing().or_else(planted)
     }
 

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 use crate::{FanOut, Inlet, Name, Namespace, batch::Read};
-use base::{Millis, mistakes::is_planted};
+use base::{
+    Millis,
+    mistakes::{Mistake, is_planted},
+};
 use decide::forward::{SharedEvent, SharingCondition, SharingFilter};
 use journal::{
     AppendError,
@@ -78,7 +81,7 @@ impl Judge<'_> {
             let message =
                 || format!("subscribers.when failed for {team}, which hasn't got the event: {why}");
             self.failure.get_or_insert_with(message);
-            is_planted("FailingWhenPasses")
+            is_planted(Mistake::FailingWhenPasses)
         })
     }
 }
@@ -185,7 +188,7 @@ fn fate_among(bystanders: &[Bystander], read: &Read, mut judge: Judge<'_>) -> Fa
     let mut is_wanted =
         |team: &Bystander| judge.is_wanted_by(&team.name, team.namespace.as_deref());
     let mut behind = bystanders.iter().filter(|it| !has_had_offer(it));
-    if behind.any(&mut is_wanted) && !is_planted("SentDespiteTeamBehind") {
+    if behind.any(&mut is_wanted) && !is_planted(Mistake::SentDespiteTeamBehind) {
         return Fate::Stays;
     }
     // The event was held, so nobody remembers whether `when` has failed for the others.

@@ -14,7 +14,10 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::sleep;
 
 use self::world::{Team, World};
-use base::testing::{seeded::Seeded, simulation::with_mistakes};
+use base::{
+    mistakes::Mistake,
+    testing::{seeded::Seeded, simulation::with_mistakes},
+};
 
 const STEPS: usize = 14;
 
@@ -62,7 +65,7 @@ async fn play(seed: u64) -> Result<usize, String> {
     verdict.map(|()| world.acknowledged())
 }
 
-fn simulate(seed: u64, mistakes: &'static [&'static str]) -> Result<usize, String> {
+fn simulate(seed: u64, mistakes: &'static [Mistake]) -> Result<usize, String> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     with_mistakes(mistakes, || {
@@ -91,13 +94,13 @@ fn each_team_gets_exactly_its_events_in_every_history() {
 #[test]
 fn every_planted_mistake_is_found() {
     // The seed at which each search begins only saves time, and its remainder chooses the plot.
-    let cases: [(&[&str], u64, &str); 6] = [
-        (&["SentDespiteTeamBehind"], 0, "is lost"),
-        (&["CursorSavedBeforeAppends"], 3, "is lost"),
-        (&["BatchBeforeListing"], 2, "is lost"),
-        (&["FailingWhenPasses"], 0, "isn't meant"),
-        (&["MarksIgnoreCursor"], 0, "overtakes"),
-        (&["OutrunsKeys"], 4, "twice"),
+    let cases: [(&[Mistake], u64, &str); 6] = [
+        (&[Mistake::SentDespiteTeamBehind], 0, "is lost"),
+        (&[Mistake::CursorSavedBeforeAppends], 3, "is lost"),
+        (&[Mistake::BatchBeforeListing], 2, "is lost"),
+        (&[Mistake::FailingWhenPasses], 0, "isn't meant"),
+        (&[Mistake::MarksIgnoreCursor], 0, "overtakes"),
+        (&[Mistake::OutrunsKeys], 4, "twice"),
     ];
     let mut missed = Vec::new();
     for (mistakes, first, rule) in cases {

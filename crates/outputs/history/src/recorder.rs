@@ -17,7 +17,11 @@ use tokio::sync::{Notify, watch};
 
 use self::transfer::{Transfer, TransferLimits};
 use crate::{History, names::Lineage, shared_limit::Member, store::Owner};
-use base::{HISTORY_QUEUE, IngestorUid, mistakes::is_planted, wait::sleep_until};
+use base::{
+    HISTORY_QUEUE, IngestorUid,
+    mistakes::{Mistake, is_planted},
+    wait::sleep_until,
+};
 use journal::{Tally, forward::MAX_DEFERRAL};
 use ops::metrics::Registrar;
 
@@ -209,7 +213,7 @@ impl History {
                     attempts,
                     deferral,
                 };
-                if is_planted("HistoryCommitsOneByOne") {
+                if is_planted(Mistake::HistoryCommitsOneByOne) {
                     transfers.ingestors.remove(&transfer.run().await);
                 } else {
                     transfers.running.push(transfer.run().boxed());

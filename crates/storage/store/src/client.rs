@@ -12,7 +12,10 @@ use std::{
     time::Duration,
 };
 
-use base::{backoff::doubled, mistakes::is_planted};
+use base::{
+    backoff::doubled,
+    mistakes::{Mistake, is_planted},
+};
 use bytes::Bytes;
 use object_store::{PutMode, UpdateVersion};
 use parking_lot::Mutex;
@@ -258,7 +261,7 @@ impl Client {
         on_refusals: impl FnOnce(),
     ) -> Written {
         let writing = self.write_if(name, bytes.clone(), None);
-        if bytes.len() as u64 >= SMALL_BYTES || is_planted("NoEarlyRepeat") {
+        if bytes.len() as u64 >= SMALL_BYTES || is_planted(Mistake::NoEarlyRepeat) {
             let watching = async {
                 while !self.waits.lock().is_write_refused(name) {
                     sleep(LONGEST_PAUSE).await;

@@ -7,7 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::{mistakes::is_planted, time::Clock};
+use base::{
+    mistakes::{Mistake, is_planted},
+    time::Clock,
+};
 use parking_lot::Mutex;
 
 const BEAT_EVERY: Duration = Duration::from_millis(250);
@@ -55,7 +58,7 @@ impl Pulse {
     fn beat(&self) -> (Instant, Instant) {
         let mut times = self.times.lock();
         let now = self.clock.instant();
-        if now > times.last_beat + FREEZE && !is_planted("FreezeCountsAsStall") {
+        if now > times.last_beat + FREEZE && !is_planted(Mistake::FreezeCountsAsStall) {
             times.running_since = now;
         }
         times.last_beat = now;

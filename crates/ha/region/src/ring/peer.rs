@@ -19,7 +19,10 @@ use crate::{
     link::{AnyError, describe_failure, is_gateway_error},
     pb::{self, membership::State},
 };
-use base::{LogId, mistakes::is_planted};
+use base::{
+    LogId,
+    mistakes::{Mistake, is_planted},
+};
 
 /// Time for which a gateway without a store is no member after `Store` has timed out. With a slow disk it still answers
 /// probes, and would otherwise delay and duplicate every event that it owns.
@@ -198,7 +201,7 @@ impl Peer {
                 Err(why) => return OwnerOutcome::Refused(why),
             }
         };
-        let reports_stalls = reports_stalls && !is_planted("RingWaitsOneSecond");
+        let reports_stalls = reports_stalls && !is_planted(Mistake::RingWaitsOneSecond);
         let for_bytes = STORE_TIMEOUT * ring.outgoing_bytes.held() / BYTES_PER_TIMEOUT;
         let usual = if reports_stalls {
             MAX_WAIT

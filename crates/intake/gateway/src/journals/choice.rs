@@ -9,7 +9,10 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::Notify;
 
 use super::OpenJournal;
-use base::{condition::Condition, mistakes::is_planted};
+use base::{
+    condition::Condition,
+    mistakes::{Mistake, is_planted},
+};
 use config::StoreMode;
 
 /// Says into which journal a gateway accepts events now. The default is that of a gateway without a store.
@@ -104,7 +107,7 @@ impl JournalChoice {
     /// Returns whether the store works, so that a journal which is unavailable has moved, or is about to be back.
     pub(crate) fn does_store_work(&self) -> bool {
         let expected = self.expects_own_journal.get();
-        expected.is_some_and(Condition::holds) && !is_planted("ReturningCountsAsOutage")
+        expected.is_some_and(Condition::holds) && !is_planted(Mistake::ReturningCountsAsOutage)
     }
 
     /// Returns whether the own journal takes no events, and waiting for it is in vain.

@@ -27,7 +27,7 @@ use crate::{
 };
 use base::{
     condition::Condition,
-    mistakes::is_planted,
+    mistakes::{Mistake, is_planted},
     tasks::Tasks,
     testing::{disk::SimDisk, simulation::Process},
     time::Clock,
@@ -300,7 +300,7 @@ impl Host for JournalHost {
             let (committing, store) = (Arc::clone(&wal), Arc::clone(&held));
             Tasks::new().spawn("stored committer", async move {
                 let sync = || async {
-                    if is_planted("AnswerBeforeCommit") {
+                    if is_planted(Mistake::AnswerBeforeCommit) {
                         return Ok(());
                     }
                     store.commit().await

@@ -156,7 +156,7 @@ fn an_interruption_loses_nothing_and_repeats_one_batch_at_most() {
 
 #[test]
 fn marking_before_the_append_is_found() {
-    let broken = with_mistakes(&["MarksBeforeAppend"], cut_power_at_each_step);
+    let broken = with_mistakes(&[Mistake::MarksBeforeAppend], cut_power_at_each_step);
     assert!(broken.unwrap_err().contains("lost"));
 }
 

@@ -10,15 +10,17 @@ use std::{
 use parking_lot::Mutex;
 use tokio_util::either::Either;
 
+use crate::mistakes::Mistake;
+
 thread_local! {
     /// The planted mistakes. `None`: the thread runs no simulation.
-    static MISTAKES: Cell<Option<&'static [&'static str]>> = const { Cell::new(None) };
+    static MISTAKES: Cell<Option<&'static [Mistake]>> = const { Cell::new(None) };
     /// The process whose task is being polled.
     static CURRENT: RefCell<Option<Process>> = const { RefCell::new(None) };
 }
 
 /// Marks this thread as a simulation with these `mistakes` while `simulate` runs.
-pub fn with_mistakes<T>(mistakes: &'static [&'static str], simulate: impl FnOnce() -> T) -> T {
+pub fn with_mistakes<T>(mistakes: &'static [Mistake], simulate: impl FnOnce() -> T) -> T {
     MISTAKES.set(Some(mistakes));
     let result = simulate();
     MISTAKES.set(None);
@@ -29,8 +31,8 @@ pub(crate) fn is_running() -> bool {
     MISTAKES.get().is_some()
 }
 
-pub(crate) fn has_mistake(name: &str) -> bool {
-    MISTAKES.get().is_some_and(|all| all.contains(&name))
+pub(crate) fn has_mistake(mistake: Mistake) -> bool {
+    MISTAKES.get().is_some_and(|all| all.contains(&mistake))
 }
 
 /// The futures of one simulated process, with all tasks that they spawn. Clones name the same process.

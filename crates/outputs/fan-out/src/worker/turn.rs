@@ -16,7 +16,10 @@ use crate::{
     batch::{Batch, MAX_EVENTS, Read},
     offer::{Bystander, Fate, Offer, Recipient, Shortfall},
 };
-use base::{Position, QueueId, mistakes::is_planted};
+use base::{
+    Position, QueueId,
+    mistakes::{Mistake, is_planted},
+};
 use journal::{fan_out::Cursors, forward::MAX_DEFERRAL};
 
 pub(super) enum Turn {
@@ -101,7 +104,7 @@ impl Worker<'_> {
         let when = feeds.rules.as_ref().and_then(|it| it.when.clone().ok()?);
         let deciding = base::blocking::run(move || (offer.decide(when.as_ref(), now), offer));
         let (mut fates, offer) = deciding.await.map_err(|it| it.to_string())?;
-        if is_planted("CursorSavedBeforeAppends") && matches!(turn, Turn::New) {
+        if is_planted(Mistake::CursorSavedBeforeAppends) && matches!(turn, Turn::New) {
             self.offered.clone_from(&after);
             self.publish();
             self.save().await;
