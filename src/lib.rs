@@ -10,7 +10,9 @@
 //! Pure code has no async, no clock, no sockets and no Kubernetes client. `tests/it/architecture.rs` has the list of
 //! pure files.
 //!
-//! Every path of this library stays, so it re-exports no globs. `contracts/rust-api.txt` lists the paths.
+//! [`api`] is the part to use: it has the kinds. The other modules are internals, kept for the programs that use them.
+//! Every path in `contracts/rust-api.txt` stays, so the library re-exports no globs. A hidden item that isn't listed
+//! there can change in any release.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

@@ -1,5 +1,6 @@
 //! Compares every path below `zen_fabric::` with the listing `contracts/rust-api.txt`: modules, items, fields, variants
-//! and methods. Signatures and implemented traits are left to `released_programs`.
+//! and methods. Signatures and implemented traits are left to `released_programs`. A new `#[doc(hidden)]` item promises
+//! nothing, and stays unlisted.
 //!
 //! The paths come from rustdoc's JSON, which `tools/rustdoc.sh` writes. Tools such as cargo-public-api don't follow
 //! re-exports into other crates, and nearly all of this library is such.
@@ -9,7 +10,7 @@ use std::{
     env, fs,
 };
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{common::root, repository::read};
 
@@ -29,6 +30,9 @@ struct Item<'a> {
     name: &'a str,
     kind: &'a str,
     inner: &'a Value,
+    /// True if it has `#[doc(hidden)]`, or its re-export has.
+    is_hidden: bool,
+    is_non_exhaustive: bool,
 }
 
 fn text(value: &Value) -> &str {
@@ -39,11 +43,14 @@ fn local_item<'a>(home: &'a Value, id: &str) -> Option<Item<'a>> {
     let item = home["index"].get(id).filter(|it| it["crate_id"] == 0)?;
     let (kind, inner) = item["inner"].as_object()?.iter().next()?;
     let name = text(&item["name"]);
+    let attributes = item["attrs"].to_string();
     Some(Item {
         home,
         name,
         kind,
         inner,
+        is_hidden: attributes.contains("doc(hidden)"),
+        is_non_exhaustive: attributes.contains("non_exhaustive"),
     })
 }
 
@@ -54,6 +61,15 @@ impl Item<'_> {
         let ids = ids.into_iter().flatten();
         ids.filter_map(|id| local_item(self.home, &id.to_string()))
             .collect()
+    }
+
+    /// Returns whether users' literals, matches or implementations of `parent` must name this member, hidden or not.
+    fn is_required_by(self, parent: Self) -> bool {
+        match self.kind {
+            "struct_field" | "variant" => !parent.is_non_exhaustive,
+            "function" => parent.kind == "trait" && self.inner["has_body"] == false,
+            _ => false,
+        }
     }
 
     /// Returns what a user can do with the name. A struct may become an alias of another one.
@@ -94,6 +110,8 @@ impl Crates {
                     name: "",
                     kind,
                     inner: &Value::Null,
+                    is_hidden: false,
+                    is_non_exhaustive: false,
                 });
             }
             let home = self.0.get(text(&path[0]))?;
@@ -130,7 +148,12 @@ impl Crates {
                 globbed.extend(self.members(target));
             } else {
                 let name = text(&member.inner["name"]);
-                members.push(Item { name, ..target });
+                let is_hidden = member.is_hidden || target.is_hidden;
+                members.push(Item {
+                    name,
+                    is_hidden,
+                    ..target
+                });
             }
         }
         // A module's own names hide those of a glob.
@@ -139,13 +162,52 @@ impl Crates {
         [members, globbed].concat()
     }
 
-    fn list(&self, prefix: &str, item: Item<'_>, lines: &mut BTreeSet<String>) {
+    /// Adds the paths below `item` to `lines`, without the hidden ones that aren't `listed`.
+    fn list(
+        &self,
+        prefix: &str,
+        item: Item<'_>,
+        listed: &BTreeSet<String>,
+        lines: &mut BTreeSet<String>,
+    ) {
         for member in self.members(item) {
             let path = format!("{prefix}{}", member.name);
-            lines.insert(format!("{path} {}", member.role()));
-            self.list(&format!("{path}::"), member, lines);
+            let line = format!("{path} {}", member.role());
+            if !member.is_hidden || member.is_required_by(item) || listed.contains(&line) {
+                lines.insert(line);
+                self.list(&format!("{path}::"), member, listed, lines);
+            }
         }
     }
+}
+
+#[test]
+fn a_hidden_member_stays_unlisted_unless_it_breaks_literals() {
+    let paths_of_struct = |attributes: Value| {
+        let hidden = json!([{ "other": "#[doc(hidden)]" }]);
+        let item = |name, attrs: &Value, inner| json!({ "crate_id": 0, "name": name, "attrs": attrs, "inner": inner });
+        let members = json!({ "kind": { "plain": { "fields": [1] } }, "impls": [2] });
+        let home = json!({ "index": {
+            "0": item("Released", &attributes, json!({ "struct": members })),
+            "1": item("added", &hidden, json!({ "struct_field": {} })),
+            "2": item("", &json!([]), json!({ "impl": { "items": [3, 4, 5] } })),
+            "3": item("internal", &hidden, json!({ "function": {} })),
+            "4": item("listed", &hidden, json!({ "function": {} })),
+            "5": item("visible", &json!([]), json!({ "function": {} })),
+        } });
+        let listed = BTreeSet::from(["listed fn".to_owned()]);
+        let mut paths = BTreeSet::new();
+        Crates(BTreeMap::new()).list("", local_item(&home, "0").unwrap(), &listed, &mut paths);
+        Vec::from_iter(paths)
+    };
+    assert_eq!(
+        paths_of_struct(json!(["non_exhaustive"])),
+        ["listed fn", "visible fn"]
+    );
+    assert_eq!(
+        paths_of_struct(json!([])),
+        ["added field", "listed fn", "visible fn"]
+    );
 }
 
 #[test]
@@ -154,9 +216,9 @@ fn listing_has_just_the_public_paths() {
     let (crates, mut public) = (Crates::read(), BTreeSet::new());
     let library = &crates.0["zen_fabric"];
     let top = crates.resolve(library, &library["root"]).unwrap();
-    crates.list("", top, &mut public);
-
     let mut listed: BTreeSet<String> = read(LISTING).lines().map(str::to_owned).collect();
+    crates.list("", top, &listed, &mut public);
+
     if env::var_os("UPDATE_GOLDEN").is_some() {
         listed.extend(
             public
@@ -175,7 +237,7 @@ fn listing_has_just_the_public_paths() {
     );
     assert!(
         others.is_empty(),
-        "the library is closed; move these to a module that src/lib.rs doesn't re-export: {others:#?}"
+        "the library is closed; mark these #[doc(hidden)], and add no field or variant to an exhaustive type: {others:#?}"
     );
     assert!(of_kinds.is_empty(), "run `make public-api`: {of_kinds:#?}");
 }
