@@ -1,4 +1,4 @@
-//! Words the message about events that keep failing, and adds up those of several gateways. It begins with their number.
+//! Counts the events of a queue that keep failing while its receiver accepts others, and words that for a status.
 
 /// Reason of such a message in a status.
 pub const REASON: &str = "EventsFailing";
@@ -6,23 +6,42 @@ pub const REASON: &str = "EventsFailing";
 /// Maximum length of a message in a status, which a longer number must not exceed.
 const MAX_CHARS: usize = 1_024;
 
+/// Gateways before 0.5.0 send only a message, with these words between the count and the last failure. Cores before
+/// 0.5.0 look for them too.
 const MIDDLE: &str = " failing, though the receiver has accepted others since: ";
 
-#[must_use]
-pub fn message(count: usize, last_failure: &str) -> String {
-    let events = if count == 1 {
-        "event keeps"
-    } else {
-        "events keep"
-    };
-    format!("{count} {events}{MIDDLE}{last_failure}")
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FailingEvents {
+    pub count: u64,
+    pub last_failure: String,
 }
 
-/// Returns the first message with the sum of both counts. `None`: one of them is another message.
-#[must_use]
-pub fn sum(one: &str, other: &str) -> Option<String> {
-    let count = |message: &str| message.split_once(' ')?.0.parse::<usize>().ok();
-    let (_, last_failure) = one.split_once(MIDDLE)?;
-    let sum = message(count(one)?.checked_add(count(other)?)?, last_failure);
-    Some(sum.chars().take(MAX_CHARS).collect())
+impl FailingEvents {
+    #[must_use]
+    pub const fn new(count: u64, last_failure: String) -> Self {
+        Self {
+            count,
+            last_failure,
+        }
+    }
+
+    /// Reads the message of a gateway before 0.5.0. `None`: it is about something else.
+    #[must_use]
+    pub fn from_older_gateway(message: &str) -> Option<Self> {
+        let (beginning, last_failure) = message.split_once(MIDDLE)?;
+        let (count, _) = beginning.split_once(' ')?;
+        Some(Self::new(count.parse().ok()?, last_failure.to_owned()))
+    }
+
+    #[must_use]
+    pub fn message(&self) -> String {
+        let events = if self.count == 1 {
+            "event keeps"
+        } else {
+            "events keep"
+        };
+        let message = format!("{} {events}{MIDDLE}{}", self.count, self.last_failure);
+        message.chars().take(MAX_CHARS).collect()
+    }
 }

@@ -167,6 +167,8 @@ pub struct ForwardState {
     pub host: Option<String>,
     /// Why events don't reach the receiver now.
     pub failure: Option<ForwardProblem>,
+    /// The parts of `failure`, if its reason is `EventsFailing`. Gateways before 0.5.0 leave it out.
+    pub failing_events: Option<base::failing_events::FailingEvents>,
     /// Since when events don't reach the receiver. It is set once that has lasted for ten seconds.
     pub behind_since: Option<Millis>,
     /// The last dead letter, dropped event or failed expression, for ten minutes, or a mistake in `when` or `key`.

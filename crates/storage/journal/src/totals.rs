@@ -1,6 +1,9 @@
 //! Adds up the event counts and the facts of an Ingestor over all gateways, for its status. Does no I/O.
 
-use base::{failing_events, pace::is_pacing_reason};
+use base::{
+    failing_events::{self, FailingEvents},
+    pace::is_pacing_reason,
+};
 
 use crate::{
     Tally,
@@ -172,14 +175,26 @@ fn add_forward_queue(totals: &mut Vec<ForwardState>, queue: ForwardState) {
         .is_some_and(|it| is_pacing_reason(&it.reason));
     if is_behind_longer || total.failure.is_none() || (is_only_paced && queue.failure.is_some()) {
         (total.failure, total.behind_since) = (queue.failure, queue.behind_since);
-    } else if let Some((own, other)) = total.failure.as_mut().zip(queue.failure)
-        && [&own.reason, &other.reason] == [failing_events::REASON; 2]
-        && let Some(sum) = failing_events::sum(&own.message, &other.message)
+        total.failing_events = queue.failing_events;
+    } else if let Some(mut sum) = failing_events_of(total)
+        && let Some(other) = failing_events_of(&queue)
+        && let Some(failure) = &mut total.failure
     {
-        own.message = sum;
+        sum.count = sum.count.saturating_add(other.count);
+        failure.message = sum.message();
+        total.failing_events = Some(sum);
     }
     total.host = total.host.take().or(queue.host);
     total.recent_problem = total.recent_problem.take().or(queue.recent_problem);
+}
+
+fn failing_events_of(queue: &ForwardState) -> Option<FailingEvents> {
+    let failure = queue
+        .failure
+        .as_ref()
+        .filter(|it| it.reason == failing_events::REASON)?;
+    let counted = queue.failing_events.clone();
+    counted.or_else(|| FailingEvents::from_older_gateway(&failure.message))
 }
 
 /// Adds the requests that one gateway refused to the totals by reason. The details of the latest request are kept.
@@ -217,21 +232,31 @@ mod tests {
     #[test]
     fn failing_events_are_counted_at_all_gateways() {
         let mut totals = Vec::new();
-        for count in [1, 4, 2] {
+        let of_older_gateway =
+            "4 events keep failing, though the receiver has accepted others since: 503";
+        for (count, message) in [
+            (Some(1), "reworded"),
+            (None, of_older_gateway),
+            (Some(2), ""),
+        ] {
             let failure = Some(ForwardProblem {
                 reason: failing_events::REASON.to_owned(),
-                message: failing_events::message(count, "500"),
+                message: message.to_owned(),
             });
             add_forward_queue(
                 &mut totals,
                 ForwardState {
                     failure,
+                    failing_events: count.map(|it| FailingEvents::new(it, "500".to_owned())),
                     ..ForwardState::default()
                 },
             );
         }
         let message = totals.remove(0).failure.unwrap().message;
-        assert_eq!(message, failing_events::message(7, "500"));
+        assert_eq!(
+            message,
+            "7 events keep failing, though the receiver has accepted others since: 500"
+        );
     }
 
     #[test]

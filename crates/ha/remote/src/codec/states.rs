@@ -1,7 +1,7 @@
 //! Converts messages with the event counts and states of Ingestors.
 
 use crate::pb;
-use base::Millis;
+use base::{Millis, failing_events::FailingEvents};
 use journal::{
     ItemTally, Tally,
     facts::{
@@ -172,6 +172,8 @@ fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
         dropped: queue.dropped,
         backlog: queue.backlog,
         discarded_dead_letters: queue.discarded_dead_letters,
+        failing_events: (queue.failing_events > 0)
+            .then(|| FailingEvents::new(queue.failing_events, queue.last_event_failure)),
         destination_generation: queue.destination_generation,
         host: queue.host,
         failure: queue.failure.map(parse_problem),
@@ -191,6 +193,11 @@ fn encode_forward_queue(queue: &ForwardState) -> pb::ForwardQueue {
         dropped: queue.dropped,
         backlog: queue.backlog,
         discarded_dead_letters: queue.discarded_dead_letters,
+        failing_events: queue.failing_events.as_ref().map_or(0, |it| it.count),
+        last_event_failure: queue
+            .failing_events
+            .map(|it| it.last_failure)
+            .unwrap_or_default(),
         destination_generation: queue.destination_generation,
         host: queue.host,
         failure: queue.failure.map(encode_problem),

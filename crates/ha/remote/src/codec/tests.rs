@@ -193,6 +193,10 @@ fn forward_states(is_filled: bool) -> Vec<journal::facts::ForwardState> {
         damaged: 2,
         dropped: 7,
         discarded_dead_letters: 8,
+        failing_events: Some(base::failing_events::FailingEvents::new(
+            2,
+            "500".to_owned(),
+        )),
         destination_generation: Some(9),
         is_removed: false,
         drops_oldest: false,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use http::StatusCode;
 
 use api::{destination::DestinationReason, ingestor::FORWARD_MESSAGE};
-use base::{Millis, Position, pace::is_pacing_reason};
+use base::{Millis, Position, failing_events::FailingEvents, pace::is_pacing_reason};
 use decide::text::clip;
 use delivery::shape::InvalidField;
 use journal::{facts::ForwardProblem, outgoing::NotSent};
@@ -74,6 +74,7 @@ pub(super) struct QueueHealth {
     pub(super) destination_generation: Option<i64>,
     pub(super) tried_up_to: Option<Position>,
     pub(super) failure: Option<ForwardProblem>,
+    pub(super) failing_events: Option<FailingEvents>,
     pub(super) behind_since: Option<Millis>,
     message_changed_at: Millis,
 }
@@ -82,6 +83,7 @@ impl QueueHealth {
     /// Sets why events wait at present. `None`: the queue works.
     pub(super) fn update(&mut self, hindrance: Option<&Hindrance<'_>>, now: Millis) {
         let behind_since = self.behind_since.take();
+        let mut failing_events = None;
         let failure = match hindrance {
             Some(Hindrance::Paused(problem)) => (*problem).clone(),
             Some(Hindrance::Outage(problem, lasted)) => {
@@ -90,10 +92,15 @@ impl QueueHealth {
                 (*problem).clone()
             }
             Some(Hindrance::SingleEvents(count, last, lasted)) if *lasted >= BEHIND_AFTER => {
-                let message = base::failing_events::message(*count, &last.message);
+                let failing = FailingEvents::new(*count as u64, last.message.clone());
+                let message = failing_events.insert(failing).message();
                 problem(DestinationReason::EventsFailing, &message)
             }
-            Some(Hindrance::SingleEvents(..)) | None => return self.failure = None,
+            Some(Hindrance::SingleEvents(..)) | None => {
+                self.failure = None;
+                self.failing_events = None;
+                return;
+            }
         };
         let has_same_reason = self
             .failure
@@ -101,6 +108,7 @@ impl QueueHealth {
             .is_some_and(|old| old.reason == failure.reason);
         if !has_same_reason || now.since(self.message_changed_at) >= NEW_MESSAGE_EVERY {
             (self.failure, self.message_changed_at) = (Some(failure), now);
+            self.failing_events = failing_events;
         }
     }
 

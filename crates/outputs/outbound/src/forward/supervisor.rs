@@ -335,6 +335,7 @@ fn forward_state(
         destination_generation: health.destination_generation,
         host: health.host,
         failure: health.failure,
+        failing_events: health.failing_events,
         behind_since: health.behind_since,
         ..ForwardState::default()
     }
