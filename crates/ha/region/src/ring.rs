@@ -34,7 +34,7 @@ use self::dialer::TlsDialer;
 pub use self::{
     dialer::{Dialer, Transport},
     event::{LaterAnswer, OwnerOutcome, RingEvent},
-    peer::{Patience, Peer},
+    peer::Peer,
 };
 use super::{Dependencies, health::PROBE_INTERVAL};
 use ::peer::{Bounds, ExpectedPeer, Role};

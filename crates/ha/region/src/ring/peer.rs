@@ -28,10 +28,6 @@ use base::{
 /// probes, and would otherwise delay and duplicate every event that it owns.
 const SUSPENSION: Duration = Duration::from_secs(10);
 
-/// Just below what the shortest `response.timeout` gives an owner. With `reply`, a sender that uploads slowly leaves it
-/// less, and must not be able to suspend it.
-const MIN_SUSPENDING_TIMEOUT: Duration = Duration::from_millis(450);
-
 /// An owner without a store gets [`STORE_TIMEOUT`] once more for so many bytes under way, which its disk must write.
 const BYTES_PER_TIMEOUT: u32 = 8 << 20;
 
@@ -40,15 +36,6 @@ const MAX_WAIT: Duration = Duration::from_mins(1);
 
 /// Interval at which a late hand-over looks whether a probe has reported a stall.
 const STALL_POLL: Duration = Duration::from_millis(50);
-
-/// The time that a sender has left for the owner.
-#[derive(Clone, Copy, Debug)]
-pub struct Patience {
-    /// Holds if the owner's store stalls. One that only has much to upload is waited for.
-    pub in_stall: Duration,
-    /// Holds in any case.
-    pub deadline: Option<Duration>,
-}
 
 #[derive(Debug)]
 pub struct Peer {
@@ -185,8 +172,14 @@ impl Peer {
         }
     }
 
-    /// Asks this gateway once to store an event.
-    pub async fn store(&self, ring: &Ring, event: &RingEvent, patience: Patience) -> OwnerOutcome {
+    /// Asks this gateway once to store an event. It is given up after `wait_in_stall` if its store stalls, and waited
+    /// for if it only has much to upload.
+    pub async fn store(
+        &self,
+        ring: &Ring,
+        event: &RingEvent,
+        wait_in_stall: Duration,
+    ) -> OwnerOutcome {
         let Some(_reservation) = ring
             .outgoing_bytes
             .try_take_in(&event.namespace, event.size())
@@ -203,18 +196,17 @@ impl Peer {
         };
         let reports_stalls = reports_stalls && !is_planted(Mistake::RingWaitsOneSecond);
         let for_bytes = STORE_TIMEOUT * ring.outgoing_bytes.held() / BYTES_PER_TIMEOUT;
-        let usual = if reports_stalls {
+        let limit = if reports_stalls {
             MAX_WAIT
         } else {
             STORE_TIMEOUT + for_bytes
         };
-        let limit = patience.deadline.map_or(usual, |it| it.min(usual));
         let lost = &connection.lost;
         let result = tokio::select! {
             biased;
             result = timeout(limit, connection.store(event, uptime)) => result,
             () = lost.cancelled() => return OwnerOutcome::Refused("it doesn't answer".to_owned()),
-            () = self.until_stalled(patience.in_stall) => return OwnerOutcome::Stalled,
+            () = self.until_stalled(wait_in_stall) => return OwnerOutcome::Stalled,
         };
         let why = match result {
             Ok(Ok(outcome)) => {
@@ -233,7 +225,7 @@ impl Peer {
             }
             Err(_) => {
                 // A gateway whose store stalls leaves the ring by itself.
-                if !reports_stalls && limit >= MIN_SUSPENDING_TIMEOUT + for_bytes {
+                if !reports_stalls {
                     self.suspend(ring.clock.instant(), limit);
                 }
                 "no answer came in time"

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use tonic::{Status, body::Body, codegen::http::Request, service::Routes};
 use tower::{BoxError, ServiceExt as _};
 
-use super::{Dialer, OwnerOutcome, Patience, Ring, RingEvent, RingHost, SenderAnswer, Transport};
+use super::{Dialer, OwnerOutcome, Ring, RingEvent, RingHost, SenderAnswer, Transport};
 use base::{
     IngestorUid, KeyHash, LogId, Millis, PackedHeaders, PayloadDigest, tasks::Tasks,
     testing::clock::RuntimeClock,
@@ -115,13 +115,12 @@ impl Pair {
         }
     }
 
-    async fn store(&self, event: RingEvent, deadline: Option<Duration>) -> String {
-        let patience = Patience {
-            in_stall: Duration::from_secs(3),
-            deadline,
-        };
+    async fn store(&self, event: RingEvent) -> String {
         let peer = self.caller.owner(&event.key).unwrap();
-        match peer.store(&self.caller, &event, patience).await {
+        match peer
+            .store(&self.caller, &event, Duration::from_secs(3))
+            .await
+        {
             OwnerOutcome::Stored(answer, _) => answer.event_id,
             other => format!("{other:?}"),
         }
@@ -159,7 +158,7 @@ async fn events_share_batches_and_each_gets_its_own_outcome() {
     let pair = Pair::start(true).await;
     let send = async |number: u64| {
         sleep(Duration::from_millis(number)).await;
-        pair.store(event(&number.to_string()), None).await
+        pair.store(event(&number.to_string())).await
     };
     let start = Instant::now();
     let answers = join_all((0..40).map(send)).await;
@@ -169,7 +168,7 @@ async fn events_share_batches_and_each_gets_its_own_outcome() {
     assert_eq!(arrivals[0], start, "the first doesn't wait");
     assert!(arrivals.len() <= 6, "{} batches", arrivals.len());
     assert_eq!(pair.received()[0], event("0"));
-    assert_eq!(pair.store(event("conflict"), None).await, "Conflict");
+    assert_eq!(pair.store(event("conflict")).await, "Conflict");
 }
 
 #[tokio::test(start_paused = true)]
@@ -184,7 +183,7 @@ async fn a_large_event_a_waiting_sender_and_an_earlier_release_get_a_call() {
     };
     for (has_stream, sent) in [(true, large), (true, waiting), (false, event("a"))] {
         let pair = Pair::start(has_stream).await;
-        assert_eq!(pair.store(sent.clone(), None).await, "a");
+        assert_eq!(pair.store(sent.clone()).await, "a");
         let digest = None;
         assert_eq!(pair.received(), [RingEvent { digest, ..sent }]);
     }
@@ -193,12 +192,12 @@ async fn a_large_event_a_waiting_sender_and_an_earlier_release_get_a_call() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_event_holds_up_no_other_and_one_that_is_given_up_is_not_sent() {
     let pair = Pair::start(true).await;
-    let slow = pair.store(event("slow"), Some(Duration::from_secs(1)));
+    let slow = pair.store(event("slow"));
     let others = async {
         sleep(Duration::from_millis(1)).await;
-        let hasty = pair.store(event("hasty"), Some(Duration::from_millis(1)));
-        assert!(hasty.await.contains("no answer came in time"));
-        assert_eq!(pair.store(event("next"), None).await, "next");
+        let hasty = tokio::time::timeout(Duration::from_millis(1), pair.store(event("hasty")));
+        assert!(hasty.await.is_err());
+        assert_eq!(pair.store(event("next")).await, "next");
     };
     let (slow, ()) = tokio::join!(slow, others);
     assert!(slow.contains("no answer came in time"), "{slow}");
@@ -210,7 +209,7 @@ async fn a_stream_that_ends_refuses_its_events_and_takes_the_owner_out_at_once()
     let pair = Pair::start(true).await;
     let start = Instant::now();
     let stop = sleep(COMMIT).map(|()| pair.owners_tasks.token().cancel());
-    let (outcome, ()) = tokio::join!(pair.store(event("slow"), None), stop);
+    let (outcome, ()) = tokio::join!(pair.store(event("slow")), stop);
     assert!(outcome.starts_with("Refused"), "{outcome}");
     assert_eq!(start.elapsed(), COMMIT);
     assert!(pair.caller.owner(&KeyHash([1; 16])).is_none());

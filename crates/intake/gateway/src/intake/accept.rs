@@ -15,7 +15,7 @@ use super::{
     deliver::{StoreOutcome, VerifiedRequest},
     head::StoredHead,
     region::{self, RegionChoice},
-    reply::ReplyDeadlines,
+    reply::reply_deadline,
     ring::Holder,
     store::{Stored, Submission, open_spec},
 };
@@ -82,7 +82,7 @@ impl Intake {
         let check = || self.check_request(head, route, &mut payload, client, &pending.span);
         let mut verified = run_blocking_if(is_slow_to_verify, check)?;
         verified.request_id = Some(pending.id);
-        verified.reply_deadlines = ReplyDeadlines::of(route, pending.arrived_at);
+        verified.reply_deadline = reply_deadline(route, pending.arrived_at);
         verified.wait_seconds = prefer::wait_seconds(&head.headers, self.limits.max_wait.as_secs());
         let submission = Submission {
             head: &StoredHead::of_request(head, route, &verified.body),
@@ -228,7 +228,7 @@ impl Intake {
             client: Some(client),
             request_id: None,
             wait_seconds: None,
-            reply_deadlines: None,
+            reply_deadline: None,
             traceparent: traceparent.map(String::into_boxed_str),
             format,
             body: unpacked.unwrap_or(raw_body),

@@ -1,6 +1,6 @@
 //! Stores a verified request in the journal as a new event. A repeated delivery reprocesses the event's dead letters.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{net::IpAddr, sync::Arc, time::Instant};
 
 use bytes::Bytes;
 use decide::pipeline::WHOLE;
@@ -10,7 +10,7 @@ use tracing::{info, warn};
 use crate::{
     answer::ResponseFormat,
     body::BodyMemory,
-    intake::{confirm::AwaitedCopy, reply::ReplyDeadlines, store::Submission},
+    intake::{confirm::AwaitedCopy, store::Submission},
     journals::OpenJournal,
 };
 use base::{
@@ -47,7 +47,7 @@ pub(super) struct VerifiedRequest<'a> {
     /// Seconds of `Prefer: wait`, within the gateway's limit.
     pub(super) wait_seconds: Option<u64>,
     /// Set if the Ingestor has `reply`.
-    pub(super) reply_deadlines: Option<ReplyDeadlines>,
+    pub(super) reply_deadline: Option<Instant>,
     pub(super) traceparent: Option<Box<str>>,
     pub(super) format: ResponseFormat,
     pub(super) body: Bytes,
@@ -137,8 +137,8 @@ impl OpenJournal {
         };
         // It stays out of the append, which outlives a sender that hangs up.
         let register = |delivery: &Delivery| {
-            let (deadlines, (destination, _)) =
-                (verified.reply_deadlines?, route.endpoint.after.as_ref()?);
+            let (deadline, (destination, _)) =
+                (verified.reply_deadline?, route.endpoint.after.as_ref()?);
             let key = (
                 route.ingestor.forward_queue(destination),
                 Arc::clone(&delivery.event_id),
@@ -147,7 +147,7 @@ impl OpenJournal {
                 self.pools
                     .forwarding
                     .waiting_senders
-                    .register(key, deadlines.reply),
+                    .register(key, deadline),
             ))
         };
         let mut pending = register(&verified.delivery);

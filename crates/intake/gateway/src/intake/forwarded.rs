@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use http::request::Parts;
 
-use super::{deliver::VerifiedRequest, reply::ReplyDeadlines, store::Submission};
+use super::{deliver::VerifiedRequest, store::Submission};
 use crate::answer::ResponseFormat;
 use base::{Headers as _, KeyHash, Millis, time::Clock};
 use endpoint::{
@@ -85,7 +85,7 @@ impl<'a> VerifiedRequest<'a> {
             client: None,
             request_id: None,
             wait_seconds: None,
-            reply_deadlines: None,
+            reply_deadline: None,
             traceparent: event.traceparent,
             format: ResponseFormat::Json,
             body: event.body,
@@ -94,7 +94,6 @@ impl<'a> VerifiedRequest<'a> {
     }
 
     pub(super) fn of_ring_event(event: &'a RingEvent, clock: &dyn Clock) -> Self {
-        let deadlines = |left| ReplyDeadlines::new(clock.instant(), left);
         Self {
             delivery: Delivery {
                 event_id: Arc::clone(&event.event_id),
@@ -106,7 +105,7 @@ impl<'a> VerifiedRequest<'a> {
             client: event.client,
             request_id: event.request_id.as_deref(),
             wait_seconds: event.wait_seconds,
-            reply_deadlines: event.reply_within.map(deadlines),
+            reply_deadline: event.reply_within.map(|left| clock.instant() + left),
             traceparent: event.traceparent.clone(),
             format: ResponseFormat::Json,
             body: event.body.clone(),

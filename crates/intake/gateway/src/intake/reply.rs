@@ -19,34 +19,11 @@ use region::ring::{LaterAnswer, SenderReply};
 /// Time beyond the sender's deadline for the owner's answer to arrive, which the owner gives at that deadline.
 const OWNER_GRACE: Duration = Duration::from_millis(200);
 
-/// Least time for which the ring or the store is tried. A write that is given up may still succeed, as a duplicate.
-const MIN_REMOTE_TIME: Duration = Duration::from_millis(100);
-
-/// The times that `response.timeout` sets for a request with `reply`. They count from its arrival.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct ReplyDeadlines {
-    pub(super) reply: Instant,
-    /// Half-way. From then on the local journal takes the event, so that the service has time left.
-    remote_write: Instant,
-}
-
-impl ReplyDeadlines {
-    pub(super) fn new(arrived_at: Instant, timeout: Duration) -> Self {
-        Self {
-            reply: arrived_at + timeout,
-            remote_write: arrived_at + timeout / 2,
-        }
-    }
-
-    /// `None`: the Ingestor has no `reply`.
-    pub(super) fn of(route: &Route, arrived_at: Instant) -> Option<Self> {
-        let (_, timeout) = route
-            .endpoint
-            .reply
-            .as_ref()
-            .and(route.endpoint.after.as_ref())?;
-        Some(Self::new(arrived_at, *timeout))
-    }
+/// Returns when a sender stops waiting for the service. `None`: the Ingestor has no `reply`.
+pub(super) fn reply_deadline(route: &Route, arrived_at: Instant) -> Option<Instant> {
+    let endpoint = &route.endpoint;
+    let (_, timeout) = endpoint.reply.as_ref().and(endpoint.after.as_ref())?;
+    Some(arrived_at + *timeout)
 }
 
 fn fallback_of(route: &Route) -> Option<Reply> {
@@ -76,11 +53,6 @@ fn from_message(reply: SenderReply) -> Reply {
 impl Intake {
     pub(super) fn time_until(&self, deadline: Instant) -> Duration {
         deadline.saturating_duration_since(self.clock.instant())
-    }
-
-    /// Returns for how long a request may wait for the ring or the store. `None`: not at all.
-    pub(super) fn remote_write_timeout(&self, deadlines: ReplyDeadlines) -> Option<Duration> {
-        Some(self.time_until(deadlines.remote_write)).filter(|left| *left >= MIN_REMOTE_TIME)
     }
 
     /// Waits until the outcome of an event's copy is on disk. `None`: the sender gets the usual 2xx.
@@ -117,14 +89,14 @@ impl Intake {
     pub(super) async fn wait_for_owners_reply(
         &self,
         route: &Route,
-        deadlines: ReplyDeadlines,
+        deadline: Instant,
         mut answer: Answer,
         later: LaterAnswer,
     ) -> Result<Answer, Problem> {
         let ended = tokio::select! {
             biased;
             ended = later.0 => ended,
-            () = tokio::time::sleep(self.time_until(deadlines.reply) + OWNER_GRACE) => None,
+            () = tokio::time::sleep(self.time_until(deadline) + OWNER_GRACE) => None,
             () = self.draining.cancelled() => None,
         };
         let why = match ended

@@ -21,8 +21,7 @@ use base::mistakes::{Mistake, is_planted};
 use endpoint::{problem::Problem, routes::Route};
 use ops::metrics::Registrar;
 use region::ring::{
-    LaterAnswer, MAX_BODY_BYTES, OwnerOutcome, Patience, Peer, Ring, RingEvent, STORE_TIMEOUT,
-    SenderAnswer,
+    LaterAnswer, MAX_BODY_BYTES, OwnerOutcome, Peer, Ring, RingEvent, STORE_TIMEOUT, SenderAnswer,
 };
 
 #[derive(Clone, Debug)]
@@ -93,7 +92,7 @@ impl Intake {
             joined.own.inc();
             return None;
         };
-        let reply_within = verified.reply_deadlines.map(|it| self.time_until(it.reply));
+        let reply_within = verified.reply_deadline.map(|it| self.time_until(it));
         let event = Box::new(submission.to_ring_event(key, manifest.digests.output, reply_within));
         let joined = joined.clone();
         Some(OtherOwner {
@@ -137,18 +136,8 @@ impl Intake {
         memory: Option<BodyMemory>,
     ) -> Result<Holder, NotStored> {
         let (route, verified) = (submission.route, submission.verified);
-        let deadline = verified
-            .reply_deadlines
-            .map(|it| self.remote_write_timeout(it));
-        let outcome = if deadline == Some(None) {
-            OwnerOutcome::Refused("its sender has too little time left".to_owned())
-        } else {
-            let patience = Patience {
-                in_stall: self.time_left_in_stall(submission.began_at),
-                deadline: deadline.flatten(),
-            };
-            peer.store(&joined.ring, event, patience).await
-        };
+        let wait_in_stall = self.time_left_in_stall(submission.began_at);
+        let outcome = peer.store(&joined.ring, event, wait_in_stall).await;
         let (why, reach) = match outcome {
             OwnerOutcome::Stored(answer, later) => {
                 joined.handed_over.inc();
@@ -184,9 +173,9 @@ impl Intake {
         later: LaterAnswer,
     ) -> Result<Answer, Problem> {
         let (route, verified) = (submission.route, submission.verified);
-        if let Some(deadlines) = verified.reply_deadlines {
+        if let Some(deadline) = verified.reply_deadline {
             return self
-                .wait_for_owners_reply(route, deadlines, stored_answer, later)
+                .wait_for_owners_reply(route, deadline, stored_answer, later)
                 .await;
         }
         let (after, started_at) = (route.endpoint.after.as_ref(), self.clock.instant());

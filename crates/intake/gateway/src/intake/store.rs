@@ -131,22 +131,9 @@ impl Intake {
         reach: Reach,
         memory: &mut Option<BodyMemory>,
     ) -> Result<Stored, NotStored> {
-        let storing = async {
-            match self.repeat_in_other_journal(submission, reach).await {
-                Some(result) => result,
-                None => self.store_in_own_journal(submission, reach, memory).await,
-            }
-        };
-        // Without the local journal, a late answer is better than a refusal.
-        let deadlines = submission.verified.reply_deadlines;
-        match deadlines.filter(|_| self.choice.may_use_local() && reach != Reach::Owner) {
-            None => storing.await,
-            Some(deadlines) => {
-                let timeout = self.remote_write_timeout(deadlines);
-                let timeout = timeout.ok_or(NotStored::StoreUnavailable)?;
-                let stored = tokio::time::timeout(timeout, storing).await;
-                stored.unwrap_or(Err(NotStored::StoreUnavailable))
-            }
+        match self.repeat_in_other_journal(submission, reach).await {
+            Some(result) => result,
+            None => self.store_in_own_journal(submission, reach, memory).await,
         }
     }
 
