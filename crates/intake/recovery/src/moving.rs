@@ -17,7 +17,7 @@ use crate::{
     sources::Sources,
 };
 use base::{Event, LetterId, QueueId, SpecDigest};
-use journal::Journal as _;
+use journal::{AppendError, Journal as _};
 use ops::{
     admin::{events::replay_event, token::TOKEN_FILE},
     audit::Access,
@@ -41,6 +41,26 @@ struct Route {
     sources: Vec<SourceQueue>,
     dead_letters: VecDeque<(Arc<SourceJournal>, LetterId)>,
     moved: u64,
+}
+
+/// Why a route's turn has moved nothing.
+enum Obstacle {
+    /// The route gets another turn.
+    TryAgain(String),
+    /// Its events stay.
+    GiveUp(String),
+}
+
+impl From<batch::Error> for Obstacle {
+    fn from(error: batch::Error) -> Self {
+        match error {
+            // After a failure of the source, the batch may have been appended, so another attempt would repeat it.
+            batch::Error::Source(_)
+            | batch::Error::TargetDeleted
+            | batch::Error::Append(AppendError::TooLarge { .. }) => Self::GiveUp(error.to_string()),
+            batch::Error::Append(_) => Self::TryAgain(error.to_string()),
+        }
+    }
 }
 
 /// A selected queue of one journal, with its dead letters.
@@ -153,14 +173,22 @@ impl<'a> Plan<'a> {
                     return Ok(());
                 }
                 let _turn = sources.opened.batch_turn.lock().await;
-                let turn = timeout(MAX_STANDSTILL, self.take_turn(*index)).await;
-                match turn.unwrap_or_else(|_| Err("a write to a store hangs".to_owned())) {
-                    Ok(progress) => {
-                        (moved_at, has_moved) = (clock.instant(), true);
-                        report(*index, progress);
+                let route = self.routes.get_mut(*index).ok_or("the plan has changed")?;
+                let turn = route.take_turn(self.recovery, self.request, &self.journals);
+                let turn = timeout(MAX_STANDSTILL, turn).await;
+                let hangs = |_| Err(Obstacle::TryAgain("a write to a store hangs".to_owned()));
+                match turn.unwrap_or_else(hangs) {
+                    Ok(()) => {
+                        moved_at = clock.instant();
+                        has_moved = true;
                     }
-                    Err(why) => obstacle = why,
+                    Err(Obstacle::TryAgain(why)) => obstacle = why,
+                    Err(Obstacle::GiveUp(why)) => {
+                        moved_at = clock.instant();
+                        route.target = Err(why);
+                    }
                 }
+                report(*index, route.progress());
                 if clock.instant() >= moved_at + MAX_STANDSTILL {
                     return Err(format!(
                         "nothing has moved for a minute, because {obstacle}"
@@ -195,66 +223,6 @@ impl<'a> Plan<'a> {
             .filter(|(_, route)| !must_wait(route))
             .map(|(index, _)| index)
             .collect()
-    }
-
-    /// Moves one batch of a route, or retries some of its dead letters. The error says why that can't be done now.
-    async fn take_turn(&mut self, index: usize) -> Result<QueueProgress, String> {
-        let (recovery, settings) = (self.recovery, &self.recovery.settings);
-        let route = self.routes.get_mut(index).ok_or("the plan has changed")?;
-        let target = route.target.clone()?;
-        if let Some(journal) = self.journals.iter().find(|it| !it.is_held.holds()) {
-            return Err(format!(
-                "the lease of journal {} can't be renewed",
-                journal.name
-            ));
-        }
-        let own = recovery.gateway.own_journal().ok_or(STORE_DOWN)?;
-        // The question may have stood open for long.
-        if let Some(why) =
-            plan::changed_target(self.request, &settings.region, own.target(&target).as_ref())
-        {
-            route.target = Err(why.to_string());
-            return Ok(route.progress());
-        }
-        if recovery.gateway.used_bytes() >= settings.journal.total_bytes / 2 {
-            return Err("the gateway uses half of --journal-total-bytes. Repeat the command when its Destinations have taken more".to_owned());
-        }
-        if !batch::has_share_left(&own.wal, &target) {
-            return Err(format!(
-                "{} uses half of its share of the journal. Repeat the command when its Destinations have taken more",
-                route.ingestor
-            ));
-        }
-        let (label, accepted_at) = match self.request.source {
-            // With the old time, a restored namespace would hide the event from its team.
-            Source::External(_) => ("external", Some(settings.clock.now())),
-            Source::Cache(_) => ("cache", None),
-        };
-        let batch = Batch::next(&route.sources, &own, &target, &settings.journal).ok_or_else(|| {
-            let (ingestor, destination) = (&route.ingestor, &route.destination);
-            format!("{ingestor} has whenFull: DropOldest for {destination}, and would drop events. Repeat the command when that has taken more")
-        })?;
-        if batch.is_empty() {
-            return route.retry_dead_letters().await.map(|()| route.progress());
-        }
-        let audit = |copies: &[Event]| {
-            let moved = copies.iter().map(|it| (&route.ingestor, &it.event_id));
-            Access::before_change(TOKEN_FILE, "recover").log(&moved.collect());
-        };
-        match batch.move_to(&own.wal, &target, accepted_at, audit).await {
-            Ok(count) => {
-                route.moved += count;
-                recovery.moved.with_label_values(&[label]).inc_by(count);
-            }
-            Err(batch::Error::Append(error))
-                if !matches!(error, journal::AppendError::TooLarge { .. }) =>
-            {
-                return Err(batch::Error::Append(error).to_string());
-            }
-            // After a failure of the source, the batch may have been appended, so another attempt would repeat it.
-            Err(error) => route.target = Err(error.to_string()),
-        }
-        Ok(route.progress())
     }
 }
 
@@ -316,6 +284,64 @@ impl Route {
             moved: self.moved,
             stay: self.target.clone().err(),
         }
+    }
+
+    /// Moves one batch, or retries some dead letters.
+    async fn take_turn(
+        &mut self,
+        recovery: &Recovery,
+        request: &Request,
+        journals: &[Arc<SourceJournal>],
+    ) -> Result<(), Obstacle> {
+        use Obstacle::{GiveUp, TryAgain};
+        let settings = &recovery.settings;
+        let ingestor = &self.ingestor;
+        let target = self.target.clone().map_err(GiveUp)?;
+        if let Some(journal) = journals.iter().find(|it| !it.is_held.holds()) {
+            let name = &journal.name;
+            return Err(TryAgain(format!(
+                "the lease of journal {name} can't be renewed"
+            )));
+        }
+        let own = recovery.gateway.own_journal();
+        let own = own.ok_or_else(|| TryAgain(STORE_DOWN.to_owned()))?;
+        // The question may have stood open for long.
+        if let Some(why) =
+            plan::changed_target(request, &settings.region, own.target(&target).as_ref())
+        {
+            return Err(GiveUp(why.to_string()));
+        }
+        if recovery.gateway.used_bytes() >= settings.journal.total_bytes / 2 {
+            let why = "the gateway uses half of --journal-total-bytes. Repeat the command when its Destinations have taken more";
+            return Err(TryAgain(why.to_owned()));
+        }
+        if !batch::has_share_left(&own.wal, &target) {
+            return Err(TryAgain(format!(
+                "{ingestor} uses half of its share of the journal. Repeat the command when its Destinations have taken more"
+            )));
+        }
+        let (label, accepted_at) = match request.source {
+            // With the old time, a restored namespace would hide the event from its team.
+            Source::External(_) => ("external", Some(settings.clock.now())),
+            Source::Cache(_) => ("cache", None),
+        };
+        let Some(batch) = Batch::next(&self.sources, &own, &target, &settings.journal) else {
+            let destination = &self.destination;
+            return Err(TryAgain(format!(
+                "{ingestor} has whenFull: DropOldest for {destination}, and would drop events. Repeat the command when that has taken more"
+            )));
+        };
+        if batch.is_empty() {
+            return self.retry_dead_letters().await.map_err(TryAgain);
+        }
+        let audit = |copies: &[Event]| {
+            let moved = copies.iter().map(|it| (ingestor, &it.event_id));
+            Access::before_change(TOKEN_FILE, "recover").log(&moved.collect());
+        };
+        let count = batch.move_to(&own.wal, &target, accepted_at, audit).await?;
+        self.moved += count;
+        recovery.moved.with_label_values(&[label]).inc_by(count);
+        Ok(())
     }
 
     /// Queues one batch of dead letters again in their own journals, which note that durably.
