@@ -15,6 +15,7 @@ use crate::{
     batch::{self, Batch, SourceJournal, SourceQueue},
     plan::{self, Planner, Queue, Stay},
     sources::Sources,
+    survey::DeadLetters,
 };
 use base::{Event, LetterId, QueueId, SpecDigest};
 use journal::{AppendError, Journal as _};
@@ -64,7 +65,7 @@ impl From<batch::Error> for Obstacle {
 }
 
 /// A selected queue of one journal, with its dead letters.
-type Found = (Arc<SourceJournal>, Queue, VecDeque<LetterId>);
+type Found = (Arc<SourceJournal>, Queue, DeadLetters);
 
 pub(crate) struct Plan<'a> {
     recovery: &'a Recovery,
@@ -109,7 +110,12 @@ impl<'a> Plan<'a> {
         let (targets, region) = (own.targets(), &recovery.settings.region);
         let owners = plan.journals.iter().flat_map(|it| it.owners_of_queues());
         let owners: Vec<_> = owners.collect();
-        let planner = Planner::new(request, region, &targets, &in_force, &owners);
+        let mut planner = Planner::new(request, region, &targets, &in_force, &owners);
+        for (_, queue, letters) in &found {
+            if letters.has_replaced_namespace {
+                planner.note_replaced_namespace(&queue.ingestor);
+            }
+        }
         plan.routes = routes(&found, request, &planner);
         let awaiting = plan
             .journals
@@ -127,7 +133,7 @@ impl<'a> Plan<'a> {
             let mut dead_letters = journal.dead_letters().await;
             for (id, waiting) in journal.backlogs() {
                 let letters = dead_letters.remove(&id).unwrap_or_default();
-                if waiting == 0 && letters.is_empty() {
+                if waiting == 0 && letters.ids.is_empty() {
                     continue;
                 }
                 match journal.queue(&id) {
@@ -248,7 +254,7 @@ fn routes(found: &[Found], request: &Request, planner: &Planner<'_>) -> Vec<Rout
             journal: Arc::clone(journal),
             id: queue.id.clone(),
         });
-        let letters = letters.iter().map(|id| (Arc::clone(journal), *id));
+        let letters = letters.ids.iter().map(|id| (Arc::clone(journal), *id));
         route.dead_letters.extend(letters);
     }
     routes.into_values().collect()

@@ -71,6 +71,8 @@ pub(crate) struct Planner<'a> {
     /// The UIDs under each namespace's name: in the source's specs in force, and in those of all its queues.
     in_force: BTreeMap<&'a str, BTreeSet<&'a str>>,
     with_queues: BTreeMap<&'a str, BTreeSet<&'a str>>,
+    /// The UIDs of the namespaces whose successor a gateway of the source has seen.
+    replaced: BTreeSet<&'a str>,
 }
 
 fn uids_by_namespace<'a>(
@@ -122,7 +124,13 @@ impl<'a> Planner<'a> {
             targets: targets.iter().map(|it| (it.names(), it)).collect(),
             in_force: uids_by_namespace(in_force),
             with_queues: uids_by_namespace(with_queues),
+            replaced: BTreeSet::new(),
         }
+    }
+
+    /// Keeps all queues of this Ingestor's namespace from moving, in every journal.
+    pub(crate) fn note_replaced_namespace(&mut self, ingestor: &'a Identity) {
+        self.replaced.insert(&ingestor.namespace_uid);
     }
 
     /// Returns the queue to which a selected one moves.
@@ -147,6 +155,9 @@ impl<'a> Planner<'a> {
 
     fn check_namespace(&self, ingestor: &Identity) -> Result<(), Stay> {
         let (name, uid) = (&*ingestor.namespace, &*ingestor.namespace_uid);
+        if self.replaced.contains(uid) {
+            return Err(Stay::EarlierNamespace);
+        }
         match self.in_force.get(name) {
             Some(uids) if !uids.contains(uid) => Err(Stay::EarlierNamespace),
             Some(uids) if uids.len() > 1 => Err(Stay::SeveralNamespaces),

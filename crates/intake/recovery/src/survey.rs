@@ -14,6 +14,14 @@ use journal::Journal as _;
 /// Number of dead letters that one call lists.
 const LETTER_PAGE: usize = 1_000;
 
+#[derive(Default)]
+pub(crate) struct DeadLetters {
+    /// Those that nobody has retried or cancelled, and that haven't expired. The oldest is first.
+    pub(crate) ids: VecDeque<LetterId>,
+    /// True if one was given up because its namespace was deleted and created again.
+    pub(crate) has_replaced_namespace: bool,
+}
+
 fn parse_queue(id: &QueueId, specs: &[impl AsRef<str>]) -> Option<Queue> {
     let parse = |text: &str| serde_json::from_str::<QueueSpec>(text).ok();
     let spec = parse(specs.first()?.as_ref())?;
@@ -109,10 +117,9 @@ impl SourceJournal {
         waiting.filter_map(describe).collect()
     }
 
-    /// Returns the dead letters of each queue that may be sent again, the oldest first.
-    pub(crate) async fn dead_letters(&self) -> BTreeMap<QueueId, VecDeque<LetterId>> {
+    pub(crate) async fn dead_letters(&self) -> BTreeMap<QueueId, DeadLetters> {
         let unwanted = [DestinationReason::Skipped, DestinationReason::Expired];
-        let (mut by_queue, mut after) = (BTreeMap::<_, VecDeque<_>>::new(), None);
+        let (mut by_queue, mut after) = (BTreeMap::<_, DeadLetters>::new(), None);
         loop {
             let is_queue = Box::new(|id: &QueueId| id.split_forward_queue().is_some());
             let listing = (self.queues).letters_of(is_queue, Millis(i64::MIN), after, LETTER_PAGE);
@@ -127,7 +134,9 @@ impl SourceJournal {
                     .any(|it| it.as_str() == &*letter.letter.reason);
                 if !letter.replayed && !is_unwanted {
                     let of_queue = by_queue.entry(letter.ingestor).or_default();
-                    of_queue.push_back(letter.id);
+                    of_queue.ids.push_back(letter.id);
+                    of_queue.has_replaced_namespace |=
+                        *letter.letter.reason == *DestinationReason::NamespaceReplaced.as_str();
                 }
             }
         }

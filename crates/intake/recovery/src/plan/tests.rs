@@ -177,3 +177,18 @@ fn a_target_that_has_changed_since_the_plan_gets_nothing() {
         Some(Stay::PlacementHere("us".to_owned()))
     );
 }
+
+#[test]
+fn no_queue_of_a_replaced_namespace_moves_even_if_it_is_named() {
+    let named = Request {
+        only: vec!["shop".parse().unwrap()],
+        ..request()
+    };
+    let witness = queue("shop:1/other:b", &["us"]);
+    let source = queue("shop:1/hook:a", &["us"]);
+    let targets = [queue("shop:9/hook:z", &["us"])];
+    let mut planner = Planner::new(&named, "us", &targets, [], [&source.ingestor]);
+    assert_eq!(planner.target_of(&source), Ok(targets[0].id.clone()));
+    planner.note_replaced_namespace(&witness.ingestor);
+    assert_eq!(planner.target_of(&source), Err(Stay::EarlierNamespace));
+}
