@@ -10,6 +10,7 @@
 mod entry;
 mod hook;
 mod input;
+pub(crate) mod invalid_entry;
 mod key_objects;
 pub(crate) mod namespace_ages;
 mod path_claims;

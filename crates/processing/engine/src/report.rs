@@ -41,9 +41,9 @@ use super::{
     metrics::set_gauge,
     shared::Shared,
     status::{
-        StatusChange, StatusInputs, await_all_journals, change, compute_fleet_status,
-        eviction_shown_for, gap_shown_for, keep_stored_silence, merge_current_facts,
-        silence_recheck_after, truncation_shown_for,
+        StatusChange, StatusInputs, change, compute_fleet_status, differing_effects,
+        eviction_shown_for, gap_shown_for, keep_stored_silence, silence_recheck_after,
+        truncation_shown_for,
     },
     verdict::{Verdict, verdict},
 };
@@ -337,13 +337,10 @@ impl StatusReporter {
         ingestor: &Ingestor,
         now: Instant,
     ) -> (IngestorStatus, Option<Instant>) {
-        let journals = self.view.journals();
-        let facts = journals.filter_map(|it| Some((it.current_facts(uid)?, it.outage(now))));
-        let mut gateway_report = merge_current_facts(facts);
-        if let Some(report) = &mut gateway_report {
-            let answering = self.view.journals().filter(|it| it.outage(now).is_none());
-            await_all_journals(report, answering.map(|it| it.current_facts(uid)));
-        }
+        let gateway_report = self.view.merged_facts(uid, now);
+        let effects = gateway_report
+            .as_ref()
+            .and_then(|it| differing_effects(it, self.view.accepting(uid, now)));
         let wall_time = self.shared.clock.now();
         let (tally, by_journal) = self.count_events(uid, ingestor, now, wall_time);
         let write_state = self.shared.write_states.find(uid);
@@ -388,7 +385,7 @@ impl StatusReporter {
             core: self.context.core_account(),
             now: wall_time,
         };
-        let mut status = compute_fleet_status(&inputs, Some(&by_journal));
+        let mut status = compute_fleet_status(&inputs, Some(&by_journal), effects);
         let cut_expires_in = truncation_shown_for(status.truncated.as_ref(), wall_time);
         let eviction_expires_in =
             eviction_shown_for(status.evicted_dead_letters.as_ref(), wall_time);

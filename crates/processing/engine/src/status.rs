@@ -3,6 +3,7 @@
 mod auth;
 mod forward;
 mod history;
+mod invalid_expression;
 mod journal_usage;
 pub(crate) mod journals;
 pub(crate) mod missing;
@@ -22,6 +23,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Condition, jiff::Timestamp}
 
 use self::journals::CountsByJournal;
 pub(super) use self::{
+    invalid_expression::differing_effects,
     journal_usage::eviction_shown_for,
     missing::merge_current_facts,
     refused::new_refusals_note,
@@ -100,13 +102,15 @@ pub enum StatusChange {
 /// Computes an Ingestor's status from its stored status, the gateways' report (`facts`) and their backlogs (`waiting`).
 #[must_use]
 pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
-    compute_fleet_status(inputs, None)
+    compute_fleet_status(inputs, None, None)
 }
 
 /// Computes the status like [`compute_status`]. With `journals`, it also counts the events of gateways that are gone.
+/// `effects` is the result of [`differing_effects`].
 pub(crate) fn compute_fleet_status(
     inputs: &StatusInputs<'_>,
     journals: Option<&CountsByJournal>,
+    effects: Option<String>,
 ) -> IngestorStatus {
     let ingestor = inputs.ingestor;
     let stored_status = ingestor.status.as_ref();
@@ -125,8 +129,9 @@ pub(crate) fn compute_fleet_status(
         .unwrap_or_else(|| degraded_condition(inputs));
     let silent = silence::silent_condition(inputs, last_event_time.as_deref());
     let unauthenticated = auth::unauthenticated_condition(inputs);
+    let accepted = invalid_expression::with_effects(accepted_condition(inputs), effects);
     let states = [
-        (ConditionType::Accepted, Some(accepted_condition(inputs))),
+        (ConditionType::Accepted, Some(accepted)),
         (ConditionType::Ready, Some(ready_condition(inputs))),
         (ConditionType::Degraded, Some(degraded)),
         (ConditionType::Unauthenticated, unauthenticated),
@@ -282,8 +287,7 @@ fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     };
     if let Some(spec_error) = &report.refused {
         let consequence = match spec_error {
-            Refusal::Expression(_) if report.serving => "; the last valid spec still applies",
-            Refusal::Expression(_) => "",
+            Refusal::Expression(error) => invalid_expression::effect(error, report.serving),
             Refusal::Configuration(_) if report.serving => {
                 "; the other entries of `auth` still work"
             }

@@ -2,17 +2,17 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use super::invalid_entry::{InvalidEntry, form_in_force, refusal_of};
 use api::{
     Ingestor,
     condition::Reason,
-    decision::{Identity, QueueEntry},
+    decision::Identity,
     destination::Subscribers,
     ingestor::{FORWARD_MESSAGE, Forward, history_reasons},
 };
 use base::{HISTORY_QUEUE, IngestorUid};
 use decide::{
     forward::{CompiledQueue, StoredPolicy},
-    pipeline::CompileError,
     text::clip,
 };
 use endpoint::routes::Endpoint;
@@ -30,8 +30,7 @@ pub(super) struct QueueSpecs {
     keeps_history: bool,
     /// Why entries aren't in force as they are written.
     pub(super) refusal: Option<Refusal>,
-    /// The names of those entries.
-    pub(super) broken: Vec<String>,
+    pub(super) invalid_entries: Vec<InvalidEntry>,
     /// For a subscriber, the regions that all its publishers allow. `None`: it has no publisher.
     pub(super) publishers_regions: Option<Vec<String>>,
 }
@@ -93,13 +92,13 @@ impl QueueSpecs {
         let entries = self.entries(ingestor);
         self.stored
             .retain(|name, _| entries.iter().any(|entry| entry.name == *name));
-        let (mut queues, mut errors, mut broken) = (Vec::new(), Vec::new(), Vec::new());
+        let mut queues = Vec::new();
+        let mut invalid_entries = Vec::new();
         for (index, entry) in entries.iter().enumerate() {
             let identity = Identity::of(ingestor, namespace_uid);
             let stored = self.stored.get(&entry.name);
-            let (queue, error) = form_in_force(identity, entry, stored);
-            broken.extend(error.as_ref().map(|_| entry.name.clone()));
-            errors.extend(error.map(|error| format!("output.destinations[{index}].{error}")));
+            let (queue, error) = form_in_force(&identity, entry, stored);
+            invalid_entries.extend(error.map(|error| InvalidEntry::new(index, entry, &error)));
             let mut policy = StoredPolicy::of(entry, ingestor.spec.placement.as_ref());
             if ingestor.spec.source.subscription.is_some() {
                 // A prune of the publisher must not keep `recover` from moving the teams' events.
@@ -120,8 +119,8 @@ impl QueueSpecs {
                 None => {}
             }
         }
-        self.refusal = (!errors.is_empty()).then(|| Refusal::Expression(errors.join("; ")));
-        self.broken = broken;
+        self.refusal = refusal_of(&invalid_entries, &queues);
+        self.invalid_entries = invalid_entries;
         QueueStep::Stored(queues.into())
     }
 
@@ -167,42 +166,4 @@ pub(super) fn forward_entries(
     };
     let entries = ingestor.spec.output.destinations.iter();
     entries.enumerate().map(state).collect()
-}
-
-/// Returns the form in which an entry is used, and the error of an expression that doesn't compile. Such an entry
-/// keeps its last good form. Without one it loses its expressions, so that a typing mistake loses no event.
-fn form_in_force(
-    ingestor: Identity,
-    entry: &Forward,
-    stored: Option<&CompiledQueue>,
-) -> (Option<CompiledQueue>, Option<String>) {
-    let wanted = QueueEntry::from(entry);
-    // The namespace's UID changes if the gateway saw a new Ingestor before its new Namespace.
-    if stored
-        .is_some_and(|stored| stored.spec().forward == wanted && stored.spec().ingestor == ingestor)
-    {
-        return (stored.cloned(), None);
-    }
-    let error: CompileError = match CompiledQueue::new(ingestor.clone(), wanted.clone()) {
-        Ok(queue) => return (Some(queue), None),
-        Err(error) => error,
-    };
-    let plain = QueueEntry {
-        // A `key` that doesn't compile is no reason to forward other events.
-        when: wanted.when.filter(|_| error.field != "when"),
-        key: None,
-        destination: wanted.destination,
-    };
-    let queue = stored
-        .cloned()
-        .or_else(|| CompiledQueue::new(ingestor, plain).ok());
-    let gets_all = queue
-        .as_ref()
-        .is_some_and(|queue| queue.spec().forward.when.is_none());
-    let consequence = if gets_all && entry.when.is_some() {
-        format!(", so {} gets every event", entry.name)
-    } else {
-        String::new()
-    };
-    (queue, Some(format!("{error}{consequence}")))
 }

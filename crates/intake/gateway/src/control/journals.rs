@@ -21,6 +21,10 @@ impl ControlLoop {
             let (Some(specs), statuses) = (&journal.specs, &journal.statuses) else {
                 continue;
             };
+            let of_journal = |(uid, facts): (IngestorUid, Option<IngestorState>)| {
+                let facts = facts.map(|it| self.facts_in(journal, &uid, it));
+                (uid, facts)
+            };
             if specs.is_complete() {
                 // `hooks` lists every Ingestor that was rebuilt or deleted.
                 specs.update(changes.hooks.iter().filter_map(|(uid, _)| self.wanted(uid)));
@@ -36,6 +40,24 @@ impl ControlLoop {
                 specs.update(wanted);
             }
         }
+    }
+
+    /// Adapts the catalog's facts, which are those of the local journal, to a stored one.
+    fn facts_in(
+        &self,
+        journal: &OpenJournal,
+        uid: &IngestorUid,
+        mut facts: IngestorState,
+    ) -> IngestorState {
+        // Only the local journal's statuses keep it current.
+        facts.single = false;
+        facts.refused = facts
+            .refused
+            .and_then(|refusal| match self.catalog.active_specs(uid) {
+                Some(specs) => specs.refusal_in(&*journal.log, refusal),
+                None => Some(refusal),
+            });
+        facts
     }
 
     /// `None`: the catalog has no usable spec, so each journal keeps the one that it has.
@@ -73,14 +95,4 @@ impl ControlLoop {
         let unknown = counted.filter(|uid| !self.catalog.knows(uid));
         unknown.filter_map(with_identity).collect()
     }
-}
-
-/// Leaves out what only the local journal's statuses keep current.
-fn of_journal(
-    (uid, mut facts): (IngestorUid, Option<IngestorState>),
-) -> (IngestorUid, Option<IngestorState>) {
-    if let Some(facts) = &mut facts {
-        facts.single = false;
-    }
-    (uid, facts)
 }

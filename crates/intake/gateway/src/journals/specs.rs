@@ -6,10 +6,11 @@ use futures::future::{join, join_all};
 use tokio::sync::watch;
 use tracing::warn;
 
+use crate::catalog::invalid_entry::{InvalidEntry, refusal_of};
 use base::{IngestorUid, SpecDigest};
 use decide::forward::{CompiledQueue, StoredPolicy};
 use endpoint::routes::Spec;
-use journal::{AppendError, port::Log};
+use journal::{AppendError, facts::Refusal, port::Log};
 
 /// Wait before a failed write is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -20,8 +21,29 @@ pub(crate) struct ActiveSpecs {
     pub(crate) spec: Spec,
     /// The decision spec.
     pub(crate) text: Arc<str>,
-    /// The Destinations whose entry doesn't compile.
-    pub(crate) broken_queues: Vec<String>,
+    pub(crate) invalid_entries: Vec<InvalidEntry>,
+}
+
+impl ActiveSpecs {
+    /// Returns the queues as a stored journal uses them: an invalid entry keeps the form that it has there.
+    fn queues_in(&self, journal: &dyn Log) -> Arc<[CompiledQueue]> {
+        let form_in_force = |queue: &CompiledQueue| {
+            let mut invalid = self.invalid_entries.iter();
+            let is_invalid = invalid.any(|it| it.written.destination == queue.destination());
+            let own = is_invalid.then(|| last_good_form(journal, queue)).flatten();
+            own.unwrap_or_else(|| queue.clone())
+        };
+        self.spec.forward_queues.iter().map(form_in_force).collect()
+    }
+
+    /// Words the catalog's `refusal` for a stored journal, if it is about invalid entries.
+    pub(crate) fn refusal_in(&self, journal: &dyn Log, refusal: Refusal) -> Option<Refusal> {
+        let entries = &self.invalid_entries;
+        if refusal_of(entries, &self.spec.forward_queues).as_ref() == Some(&refusal) {
+            return refusal_of(entries, &self.queues_in(journal));
+        }
+        Some(refusal)
+    }
 }
 
 /// `None`: the Ingestor is deleted.
@@ -158,16 +180,7 @@ async fn record(
     uid: &IngestorUid,
     wanted: &ActiveSpecs,
 ) -> Result<Spec, AppendError> {
-    let form_in_force = |queue: &CompiledQueue| {
-        let is_broken = wanted
-            .broken_queues
-            .iter()
-            .any(|it| it == queue.destination());
-        let own = is_broken.then(|| last_good_form(journal, queue)).flatten();
-        own.unwrap_or_else(|| queue.clone())
-    };
-    let queues = wanted.spec.forward_queues.iter().map(form_in_force);
-    let forward_queues: Arc<[CompiledQueue]> = queues.collect();
+    let forward_queues = wanted.queues_in(journal);
     let queue_writes = forward_queues
         .iter()
         .map(|it| put(journal, &it.id, &it.text));

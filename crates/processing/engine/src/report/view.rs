@@ -9,11 +9,18 @@ use std::{
 use futures::future::select_all;
 use tokio::sync::watch;
 
-use crate::{log::GatewayJournal, owned::BucketOwnership, shared::Shared};
+use crate::{
+    log::GatewayJournal,
+    owned::BucketOwnership,
+    shared::Shared,
+    status::{await_all_journals, merge_current_facts},
+};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId};
+use controllers::Gateway as _;
 use journal::{
     NewsCursor,
     changes::{ChangeSet, Cursor},
+    facts::IngestorState,
 };
 
 #[derive(Debug, Default)]
@@ -160,6 +167,27 @@ impl ChangeTracker {
 
     pub(super) fn journals(&self) -> impl Iterator<Item = &Arc<GatewayJournal>> {
         self.journals.iter().map(|(journal, _)| journal)
+    }
+
+    pub(super) fn merged_facts(&self, uid: &IngestorUid, now: Instant) -> Option<IngestorState> {
+        let facts = self
+            .journals()
+            .filter_map(|it| Some((it.current_facts(uid)?, it.outage(now))));
+        let mut merged = merge_current_facts(facts)?;
+        let answering = self.journals().filter(|it| it.outage(now).is_none());
+        await_all_journals(&mut merged, answering.map(|it| it.current_facts(uid)));
+        Some(merged)
+    }
+
+    /// Returns the name of each journal that takes new events, with its report about an Ingestor.
+    pub(super) fn accepting(
+        &self,
+        uid: &IngestorUid,
+        now: Instant,
+    ) -> impl Iterator<Item = (Arc<str>, IngestorState)> {
+        self.journals()
+            .filter(move |it| it.outage(now).is_none() && !it.role().refuses_events())
+            .filter_map(|it| Some((it.gateway_name(), it.current_facts(uid)?)))
     }
 
     /// Returns whether this core has the event counts of every gateway, except those that count as missing.

@@ -15,7 +15,7 @@ impl Catalog {
         Some(ActiveSpecs {
             spec: entry.active_spec.clone().filter(|_| !entry.lacks_queues)?,
             text: Arc::clone(&entry.active_source.0),
-            broken_queues: entry.queue_specs.broken.clone(),
+            invalid_entries: entry.queue_specs.invalid_entries.clone(),
         })
     }
 

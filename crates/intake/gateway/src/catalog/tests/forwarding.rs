@@ -125,3 +125,33 @@ fn an_ingestor_without_a_working_output_accepts_nothing() {
     world.apply(applied("first", broken));
     assert_eq!(world.serves("first"), Err(Kind::Closed));
 }
+
+#[test]
+fn a_new_gateway_keeps_what_is_valid_in_an_invalid_entry() {
+    const TYPO: &str = "body.(";
+    let cases = [
+        (TYPO, "body.id", "so a gets every event"),
+        (
+            "body.paid",
+            TYPO,
+            "gets events without a key, which can break their order",
+        ),
+        (
+            TYPO,
+            TYPO,
+            "gets all events, without a key, which can break their order",
+        ),
+    ];
+    for (when, key, effect) in cases {
+        let mut world = World::with_secret();
+        let entry = json!({ "name": "a", "when": when, "key": key, "ordered": true });
+        world.apply(applied("first", forwarding(json!([entry]))));
+        let State::Open { spec, .. } = &world.route("first").state else {
+            panic!("the endpoint is closed");
+        };
+        let used = &spec.forward_queues[0].spec().forward;
+        assert_eq!(used.when.as_deref(), (when != TYPO).then_some(when));
+        assert_eq!(used.key.as_deref(), (key != TYPO).then_some(key));
+        assert!(world.expression_error().ends_with(effect), "{effect}");
+    }
+}
