@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Pause before a failed probe is repeated.
-const RETRY_EVERY: Duration = Duration::from_secs(15);
+const RETRY_EVERY: Duration = Duration::from_secs(10);
 
 pub(crate) fn conditions_probe_name(settings: &Settings) -> String {
     format!("probe/{}", settings.own_journal)

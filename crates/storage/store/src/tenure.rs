@@ -34,9 +34,12 @@ const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 /// Time for a last write of the head. Without that write, the others wait for 10 s of silence.
 const LAST_WRITE_WITHIN: Duration = Duration::from_secs(2);
 
-/// Interval at which a journal that writes no checkpoint looks for missing objects, and that while it has trouble.
+/// Interval at which a journal that writes no checkpoint looks for missing objects, and that while one is lost.
 const UPKEEP_EVERY: Duration = Duration::from_mins(10);
 const UPKEEP_IN_TROUBLE_EVERY: Duration = Duration::from_mins(1);
+
+/// Pause after a failed deletion. The status shows that failure until a deletion succeeds.
+const DELETE_AGAIN_AFTER: Duration = Duration::from_secs(10);
 
 /// Longest time from the request to release a journal until its tenure has ended.
 pub(crate) const RELEASE_WITHIN: Duration = CLOSE_WITHIN
@@ -297,7 +300,9 @@ impl Tenure {
             if let Some(running) = self.running() {
                 running.note_cleanup(purge_mark, !undone.has_failed_deletion);
             }
-            let pause = if undone.lost_block.is_some() || undone.has_failed_deletion {
+            let pause = if undone.has_failed_deletion {
+                DELETE_AGAIN_AFTER
+            } else if undone.lost_block.is_some() {
                 UPKEEP_IN_TROUBLE_EVERY
             } else {
                 UPKEEP_EVERY

@@ -12,7 +12,7 @@ use crate::{failure::Failure, objects::Operation};
 /// Least time between two log lines about failures, of which an outage has dozens a second.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
-/// Number of failed deletions in a row from which they are a problem, whatever their cause: three checkpoints' worth.
+/// Number of failed deletions in a row from which they are a problem, whatever their cause: three rounds of upkeep.
 /// A late deletion harms no journal.
 const SUSPECT_DELETIONS: u32 = 12;
 

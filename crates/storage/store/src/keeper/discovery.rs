@@ -66,6 +66,8 @@ impl Discovery {
         let is_old = context.now() >= self.listed_at + LIST_EVERY;
         if needs_listing || is_unknown || is_old || self.owed_listings > 0 {
             let Ok(heads) = context.client.try_list(HEADS).await else {
+                // The status shows the failure until a listing succeeds.
+                self.owed_listings = self.owed_listings.max(1);
                 return;
             };
             (self.heads, self.listed_at) = (heads, context.now());

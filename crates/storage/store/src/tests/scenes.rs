@@ -466,3 +466,17 @@ async fn a_restart_under_the_same_lock_takes_its_journals_at_once() {
         assert!(second.serves("g0") && second.serves("g1"));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_status_is_clear_within_15_seconds_after_the_store_has_failed() {
+    for calm_seconds in [20, 35, 50] {
+        let (fleet, [pod]) = fleet_of(["g0"]).await;
+        fleet.run_for(calm_seconds).await.unwrap();
+        fleet.store.weather.lock().errors = 100;
+        fleet.run_for(14).await.unwrap();
+        assert!(pod.keeper.status().problem.is_some());
+        fleet.store.weather.lock().errors = 0;
+        fleet.run_for(15).await.unwrap();
+        assert_eq!(pod.keeper.status().problem, None);
+    }
+}
