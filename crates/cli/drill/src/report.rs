@@ -78,7 +78,7 @@ fn write_table(verdict: &Verdict, f: &mut fmt::Formatter<'_>) -> fmt::Result {
 
 fn write_forwarding(figures: &Forwarding, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     writeln!(f, "\n| what the receiver saw | whole drill |\n|---|---:|")?;
-    writeln!(f, "| events lost | {} |", figures.lost)?;
+    writeln!(f, "| events not yet delivered | {} |", figures.lost)?;
     writeln!(f, "| duplicated | {} |", figures.duplicated)?;
     writeln!(f, "| overtaken | {} |", figures.overtaken)?;
     let pause = millis_or_dash(figures.longest_pause);

@@ -141,7 +141,7 @@ async fn check_leaves_a_running_drill_alone() {
         0,
         "note: forwarding wasn't checked, because another drill runs",
     );
-    drilled.prints(1, "| events lost | 0 |");
+    drilled.prints(1, "| events not yet delivered | 0 |");
     drilled.prints(1, "**WRONG**: the longest pause of delivery was");
 }
 
