@@ -15,6 +15,7 @@ mod forwarded;
 mod head;
 pub(crate) mod inlet;
 pub(crate) mod owner;
+mod preview;
 pub(crate) mod region;
 mod reply;
 pub(crate) mod ring;

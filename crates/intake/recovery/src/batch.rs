@@ -203,7 +203,7 @@ fn moved_copy(
 ) -> Event {
     // A journal marks its own dead letter at that position as replayed.
     if let Origin::Replay { letter } = &mut event.origin {
-        letter.record.position = Position(u64::MAX);
+        letter.record.position = Position::NO_DEAD_LETTER;
     }
     Event {
         ingestor: target.clone(),

@@ -2,6 +2,7 @@
 
 mod header_bytes;
 mod headers;
+pub mod records;
 mod shared;
 mod stored_policy;
 #[cfg(test)]

@@ -80,6 +80,12 @@ impl fmt::Debug for LogId {
 )]
 pub struct Position(pub u64);
 
+impl Position {
+    /// No record has it. A replay names it in place of its dead letter, so that the journal marks none as replayed.
+    #[doc(hidden)]
+    pub const NO_DEAD_LETTER: Self = Self(u64::MAX);
+}
+
 /// Identifies an event's record by its journal and its position there, however often it is read.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RecordId {

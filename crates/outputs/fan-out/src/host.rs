@@ -71,8 +71,8 @@ pub trait Inlet: Send + Sync {
     /// Returns the writes that store an event, in their order. It may compute for long.
     fn groups(&self, event: &SharedEvent<'_>, now: Millis) -> Vec<Group>;
 
-    /// Shows an event to listeners, after its last write has stored it as `record`.
-    fn note_stored(&self, publishers_copy: &PackedEvent, last: &Group, record: RecordId);
+    /// Shows an event to listeners, after the last of its `writes` has stored it as `record`.
+    fn note_stored(&self, publishers_copy: &PackedEvent, writes: &[Group], record: RecordId);
 }
 
 pub trait NamespaceReader: Send {

@@ -21,6 +21,7 @@ mod report;
 mod simulation;
 mod teams;
 mod worker;
+mod writes;
 
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
@@ -34,6 +35,7 @@ pub use self::{
         Host, Inlet, Listing, Name, Namespace, NamespaceReader, Subscriber, SubscriberState,
         Subscriptions,
     },
+    writes::writes_of,
 };
 use self::{progress::CursorFile, worker::Worker};
 use base::{

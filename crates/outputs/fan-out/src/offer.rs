@@ -127,6 +127,7 @@ impl Recipient {
         let _staged = fan_out.staged.acquire_many(permits).await;
         drop(first_in_line);
         let stored = fan_out.log.append_groups(&self.groups).await;
+        let mut start = 0;
         for (index, end) in self.wanted.iter().copied() {
             if end > stored.records.len() {
                 let refused = self
@@ -137,13 +138,14 @@ impl Recipient {
                 return Some(Shortfall { index, refusal });
             }
             let last = end.saturating_sub(1);
-            if let (Some(Some(read)), Some(group), Some(Some(record))) = (
+            if let (Some(Some(read)), Some(writes), Some(Some(record))) = (
                 events.get(index),
-                self.groups.get(last),
+                self.groups.get(start..end),
                 stored.records.get(last),
             ) {
-                inlet.note_stored(&read.copy, group, *record);
+                inlet.note_stored(&read.copy, writes, *record);
             }
+            start = end;
         }
         None
     }

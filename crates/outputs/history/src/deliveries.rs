@@ -7,12 +7,12 @@ use std::{
 
 use crate::{
     History, KeptEvent,
-    attempts::{AttemptCollector, AttemptSummary, EventKey, for_each_line, key_of},
+    attempts::{AttemptCollector, EventKey, for_each_line, key_of},
     moves::waiting_in,
     outcome::{Evidence, has_sent_all},
     store::FileView,
 };
-use base::{IngestorUid, Millis, Position, RecordId};
+use base::{IngestorUid, Millis, RecordId};
 use ops::admin::history::{Delivery, Outcome};
 
 /// Number of attempts to one Destination that an answer has, over all its events. The newest ones are kept.
@@ -51,37 +51,39 @@ impl History {
             return Vec::new();
         };
         // An attempt is recorded before its event leaves the queue. So in this order, none is missed in between.
-        let queued: BTreeSet<Position> = events
-            .iter()
-            .flat_map(|kept| self.queued_copies(kept))
-            .collect();
+        let mut queued = Vec::new();
+        for kept in events {
+            queued.push(self.waiting_destinations(kept).await);
+        }
         let moved = self.waiting_elsewhere(events).await;
         let (attempts, attempts_since) = self.attempts_of(uid, events, detail).await;
         let state = self.gateway.ingestors.facts(uid).unwrap_or_default();
         let mut all = Vec::new();
-        for kept in events {
+        for (kept, queued) in events.iter().zip(queued) {
             tokio::task::yield_now().await;
             let mut summaries = attempts.of(&kept.event);
             let entries = state.entries().map(|entry| &entry.name);
             for name in kept.destinations.iter().chain(entries) {
                 summaries.entry(name.clone()).or_default();
             }
-            let delivery = |(name, summary): (String, AttemptSummary)| {
-                let copy = kept.copy_record(&name);
+            let mut deliveries = Vec::new();
+            for (name, summary) in summaries {
+                let had_copy = kept.destinations.contains(&name);
+                let copy = self.letter_record(kept, &name).await;
                 let tally = self.gateway.journal.tally(&uid.forward_queue(&name));
                 let has_attempts = summary.was_sent || summary.failures > 0;
                 let may_be_resent_unrecorded =
                     tally.replays > 0 && kept.event.accepted_at < attempts_since;
                 let evidence = Evidence {
                     has_succeeded: summary.was_sent,
-                    is_queued: copy.is_some_and(|copy| queued.contains(&copy.position))
+                    is_queued: queued.contains(&&*name)
                         || moved.contains(&(name.clone(), key_of(&kept.event))),
                     was_given_up: summary.was_given_up
                         || copy.is_some_and(|copy| {
                             !summary.was_sent && self.has_unreplayed_letter(copy)
                         }),
-                    was_never_queued: copy.is_none() && !has_attempts && !may_be_resent_unrecorded,
-                    must_be_sent: (copy.is_some() || has_attempts) && has_sent_all(&tally),
+                    was_never_queued: !had_copy && !has_attempts && !may_be_resent_unrecorded,
+                    must_be_sent: (had_copy || has_attempts) && has_sent_all(&tally),
                 };
                 let mut delivery = Delivery::default();
                 delivery.destination = name;
@@ -89,9 +91,9 @@ impl History {
                 delivery.failures = summary.failures;
                 delivery.last_status = summary.last_request.1;
                 delivery.attempts = summary.newest.into_values().collect();
-                (delivery, evidence)
-            };
-            all.push(summaries.into_iter().map(delivery).collect::<Vec<_>>());
+                deliveries.push((delivery, evidence));
+            }
+            all.push(deliveries);
         }
         let mut resends = self.queued_resends(uid, events, &all).await;
         let predecessor = uid.clone();
@@ -127,18 +129,6 @@ impl History {
         let has_failed_again = || !self.gateway.journal.unsettled(record).is_empty();
         let is_replayed = self.gateway.queues.is_replayed(record.position);
         is_replayed.is_some_and(|is_replayed| !is_replayed || has_failed_again())
-    }
-
-    /// Returns the positions of an event's first copies that still wait.
-    fn queued_copies(&self, kept: &KeptEvent) -> Vec<Position> {
-        let if_queued = |name: &String| {
-            let position = kept.copy_record(name)?.position;
-            let queue = kept.event.ingestor.forward_queue(name);
-            let previous = position.0.checked_sub(1).map(Position);
-            let next = self.gateway.queues.oldest_after(&queue, previous)?;
-            (next.position == position).then_some(position)
-        };
-        kept.destinations.iter().filter_map(if_queued).collect()
     }
 
     async fn attempts_of(

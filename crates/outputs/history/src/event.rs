@@ -3,16 +3,15 @@
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use base::{Event, Headers as _, Millis, PackedEvent, Position, RecordId};
+use base::{Event, Millis, Position, RecordId};
 use decide::{
-    forward::header,
+    forward::{
+        header,
+        records::{DESTINATIONS_NOTE, REQUEST_ID_NOTE, adjacent_copies, annotate_packed},
+    },
     names::{EVENT_TYPE_HEADER, MAX_TYPE_CHARS},
 };
 use ops::admin::history::{Delivery, KeptRequest, Payload};
-
-// Notes are stored as headers with names that no sender can use, so that the journal's encoding serves.
-const DESTINATIONS_NOTE: &str = ":destinations";
-const REQUEST_ID_NOTE: &str = ":request-id";
 
 /// Headers in which the gateway or a sender names the type of an event.
 const TYPE_HEADERS: [&str; 5] = [
@@ -41,23 +40,6 @@ pub fn annotate(copies: &mut [Event], request_id: Option<&str>) {
     if let Some((kept, annotated)) = copies.last_mut().zip(packed.last()) {
         *kept = base::unpacked(annotated);
     }
-}
-
-/// Does what [`annotate`] does, for the copies that a gateway makes.
-#[doc(hidden)]
-pub fn annotate_packed(copies: &mut [PackedEvent], request_id: Option<&str>) {
-    let Some((kept, others)) = copies.split_last_mut() else {
-        return;
-    };
-    if kept.ingestor.history_owner().is_none() {
-        return;
-    }
-    let queues = others.iter().map(|copy| &copy.ingestor);
-    let names = queues.filter_map(|queue| Some(queue.split_forward_queue()?.1));
-    let names = names.collect::<Vec<_>>().join(",");
-    let request_id = request_id.map(|id| (REQUEST_ID_NOTE, id));
-    let notes = [(DESTINATIONS_NOTE, &*names)].into_iter().chain(request_id);
-    kept.headers = kept.headers.pairs().chain(notes).collect();
 }
 
 pub(crate) fn to_timestamp(at: Millis) -> Timestamp {
@@ -95,9 +77,12 @@ impl KeptEvent {
         }
     }
 
-    /// Returns the record of the copy that a Destination got when the event came, if it got one.
+    /// Returns the record of the copy that a Destination got when the event came. `None`: it got none, or the
+    /// body is so large that the copy may have had a write of its own.
     pub(crate) fn copy_record(&self, destination: &str) -> Option<RecordId> {
-        let mut backwards = self.destinations.iter().rev().zip(1..);
+        // The history's copy is one of the adjacent ones.
+        let adjacent = adjacent_copies(self.event.body.len()) - 1;
+        let mut backwards = self.destinations.iter().rev().take(adjacent).zip(1..);
         let (_, distance) = backwards.find(|(name, _)| *name == destination)?;
         let position = Position(self.id.position.0.checked_sub(distance)?);
         Some(RecordId {

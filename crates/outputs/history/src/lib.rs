@@ -16,6 +16,7 @@ mod deliveries;
 mod erasure;
 mod event;
 mod filter;
+mod first_copies;
 mod in_memory;
 mod moves;
 mod names;
@@ -45,9 +46,13 @@ use std::{
 use parking_lot::Mutex;
 use prometheus::Registry;
 
+#[doc(hidden)]
+pub use decide::forward::records::annotate_packed;
+
 pub use self::{
     deliveries::Detail,
-    event::{KeptEvent, annotate, annotate_packed},
+    event::{KeptEvent, annotate},
+    outcome::has_sent_all,
     routes::{Refusal, routes},
     search::Found,
     shared_limit::SharedLimit,

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crate::{
-    History, KeptEvent, Refusal,
+    Found, History, KeptEvent, Refusal,
     filter::count_failure,
     search::{MAX_EVENTS, Step},
 };
 use api::{DecisionSpec, ingestor::Strategy};
-use base::{Event, IngestorUid, LetterId, Origin, SpecDigest};
+use base::{Event, IngestorUid, LetterId, Origin, RecordId, SpecDigest};
 use decide::{
     forward::{self, CompiledQueue},
     pipeline::WHOLE,
@@ -87,30 +87,7 @@ impl History {
                 "nothing was resent, since the history of {name} still lacks its newest {unsearched} events: try again in a moment"
             )));
         }
-        let mut answer = ResendAnswer {
-            progress: found.progress,
-            ..ResendAnswer::default()
-        };
-        // A `when` may parse megabytes.
-        let copying = base::blocking::run(move || {
-            let mut copies = Vec::new();
-            for mut kept in found.events {
-                // A deleted predecessor may have accepted it.
-                kept.event.ingestor.clone_from(&uid);
-                let copy = target.copy(&kept, run.as_deref(), &mut answer.progress);
-                let ids = if copy.is_some() {
-                    &mut answer.queued
-                } else {
-                    &mut answer.unwanted
-                };
-                ids.push(kept.id.to_string());
-                copies.extend(copy);
-            }
-            (answer, copies)
-        });
-        let (answer, copies) = copying
-            .await
-            .map_err(|error| Refusal::Unavailable(error.to_string()))?;
+        let (answer, copies) = self.copies_of(found, &request.to, target, uid, run).await?;
         let Some((last, others)) = copies.split_last().filter(|_| !request.dry_run) else {
             return Ok(answer);
         };
@@ -129,6 +106,45 @@ impl History {
             ) => Ok(wait(error.to_string())),
             Err(error) => Err(Refusal::Unavailable(error.to_string())),
         }
+    }
+
+    /// Makes the copies for the Ingestor `uid` and its output `to`, and the answer that names their events.
+    async fn copies_of(
+        &self,
+        found: Found,
+        to: &str,
+        target: Target,
+        uid: IngestorUid,
+        run: Option<String>,
+    ) -> Result<(ResendAnswer, Vec<Event>), Refusal> {
+        let mut answer = ResendAnswer {
+            progress: found.progress,
+            ..ResendAnswer::default()
+        };
+        let mut letters = Vec::new();
+        for kept in &found.events {
+            letters.push(self.letter_record(kept, to).await);
+        }
+        // A `when` may parse megabytes.
+        let copying = base::blocking::run(move || {
+            let mut copies = Vec::new();
+            for (mut kept, letter) in found.events.into_iter().zip(letters) {
+                // A deleted predecessor may have accepted it.
+                kept.event.ingestor.clone_from(&uid);
+                let copy = target.copy(&kept, letter, run.as_deref(), &mut answer.progress);
+                let ids = if copy.is_some() {
+                    &mut answer.queued
+                } else {
+                    &mut answer.unwanted
+                };
+                ids.push(kept.id.to_string());
+                copies.extend(copy);
+            }
+            (answer, copies)
+        });
+        copying
+            .await
+            .map_err(|error| Refusal::Unavailable(error.to_string()))
     }
 
     fn target(&self, uid: &IngestorUid, request: &ResendRequest) -> Result<Target, Refusal> {
@@ -184,7 +200,13 @@ impl History {
 
 impl Target {
     /// Returns the event to queue. `None`: the entry's `when` is false for it.
-    fn copy(&self, kept: &KeptEvent, run: Option<&str>, progress: &mut Progress) -> Option<Event> {
+    fn copy(
+        &self,
+        kept: &KeptEvent,
+        letter: Option<RecordId>,
+        run: Option<&str>,
+        progress: &mut Progress,
+    ) -> Option<Event> {
         // A dead letter of the first record counts as replayed, so that `events replay --all` doesn't send it as well.
         let replay_of = |record| Origin::Replay {
             letter: LetterId {
@@ -207,7 +229,7 @@ impl Target {
             count_failure(progress, kept, message);
         }
         let mut copy = base::unpacked(copies.events.first()?);
-        copy.origin = replay_of(kept.copy_record(queue.destination()).unwrap_or(kept.id));
+        copy.origin = replay_of(letter.unwrap_or(kept.id));
         if let Some(run) = run {
             forward::mark_resent(&mut copy, run);
         }

@@ -432,3 +432,49 @@ async fn an_erasure_covers_subscribers_only_with_all_namespaces() {
         assert!(!shop.has_on_disk("ann@example.com"), "round {round}");
     }
 }
+
+#[tokio::test]
+async fn the_history_knows_all_destinations_of_an_event_that_takes_several_writes() {
+    let shop = Shop::start_with(&["--history-bytes=1GiB"]).await;
+    shop.share(json!({ "namespaces": ["shop"] })).await;
+    let names = ["a", "b", "c"];
+    let subscriber = json!({
+        "source": { "webhook": null, "subscription": { "namespace": "shop", "destination": "teams" } },
+        "normalize": null,
+        "output": { "destinations": names.map(|name| json!({ "name": name })), "keepFor": "1h" },
+    });
+    let publisher = json!({
+        "source": { "webhook": { "maxBodyBytes": 25 << 20 } },
+        "normalize": null,
+        "output": { "destinations": [{ "name": "teams" }] },
+    });
+    let ingestors = shop.api::<Ingestor>().await;
+    for (name, spec) in [("team", subscriber), ("hook", publisher)] {
+        ingestors
+            .create_from(ingestor_manifest("shop", name, spec))
+            .await;
+    }
+    shop.until_condition("Ready=True").await;
+    let destinations = shop.api::<Destination>().await;
+    eventually("the subscriber is admitted", async || {
+        let status = destinations.get("teams").await.unwrap().status;
+        status.is_some_and(|it| it.subscribers == ["shop/team"])
+    })
+    .await;
+
+    // The Destinations don't exist, so no attempt tells the history of them.
+    shop.post("", &[], &"1".repeat(20 << 20)).await;
+    let outcomes = async || {
+        let data = shop.dir.path().join("data");
+        let line = format!(
+            "history list --ingestor shop/team --json --data-dir {}",
+            data.display()
+        );
+        let listed = zen_fabric(&line).await;
+        let event: Value = serde_json::from_str(&listed.out).ok()?;
+        Some([0, 1, 2].map(|index| event["deliveries"][index]["outcome"].clone()))
+    };
+    assert_eq!(found("it is kept", &outcomes).await, ["waiting"; 3]);
+    shop.zen("cancel -n shop --destination a --yes").await.ok();
+    assert_eq!(outcomes().await.unwrap(), ["failed", "waiting", "waiting"]);
+}

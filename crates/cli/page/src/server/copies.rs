@@ -104,12 +104,15 @@ impl PageServer {
     }
 
     async fn last_answer(&self, event: &RecentEvent, destination: &str) -> Option<String> {
-        let (_, _, copy) = copies(event).find(|(name, ..)| *name == destination)?;
+        let (_, queue, copy) = copies(event).find(|(name, ..)| *name == destination)?;
         let dead_letter = self
             .journal
             .letter(self.journal.unsettled(copy).pop()?)
             .await?;
-        Some(dead_letter.letter.message)
+        // Another event can lie between the copies of a large shared one.
+        let is_own = dead_letter.event.ingestor == *queue
+            && dead_letter.event.event_id == event.record.event.event_id;
+        is_own.then_some(dead_letter.letter.message)
     }
 
     /// Returns the Destinations for which an event was queued, each with the state of its copy.
@@ -135,6 +138,30 @@ impl PageServer {
         let Some(queues) = self.journal.forward_queues() else {
             return CopyState::Unknown;
         };
+        let request = &event.record.event;
+        let is_shared = || {
+            queues
+                .fan_out()
+                .is_some_and(|it| it.is_subscriber(&request.ingestor))
+        };
+        let has_dead_letter = || {
+            let mut letters = self.journal.unsettled(copy).into_iter();
+            letters.any(|it| queues.letter_owner(it).as_ref() == Some(queue))
+        };
+        // The copies of a large shared event may have had writes of their own, so `copy` may be another event's.
+        if !event.has_payload && is_shared() && !has_dead_letter() {
+            let tally = self.journal.tally(queue);
+            return if !queues
+                .waiting_accepted_at(queue, &[request.accepted_at])
+                .is_empty()
+            {
+                CopyState::Waits
+            } else if history::has_sent_all(&tally) {
+                CopyState::Sent
+            } else {
+                CopyState::Unknown
+            };
+        }
         let previous = copy.position.0.checked_sub(1).map(Position);
         let next_waiting = queues.oldest_after(queue, previous);
         if next_waiting.is_some_and(|next| next.position == copy.position) {

@@ -2,14 +2,19 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
 
 use super::{accept::run_blocking_if, confirm::AwaitedCopy};
 use crate::journals::OpenJournal;
 use api::{condition::Reason, ingestor::FORWARD_MESSAGE};
 use base::{BorrowedEvent, QueueId};
-use decide::{forward, text::clip};
+use decide::{
+    forward::{
+        self,
+        records::{Arrival, EventRecords},
+    },
+    text::clip,
+};
 use endpoint::routes::{Route, Spec};
 use journal::{AppendError, Appended, facts::ForwardProblem};
 use outbound::forward::IngestorTable as _;
@@ -20,13 +25,13 @@ const LARGE_BODY: usize = 64 * 1_024;
 type Storing = BoxFuture<'static, Result<Appended, AppendError>>;
 
 impl OpenJournal {
-    pub(super) fn report_failed_expressions(&self, errors: Vec<(QueueId, String)>) {
+    pub(super) fn report_failed_expressions(&self, errors: &[(QueueId, String)]) {
         for (queue, message) in errors {
             let problem = ForwardProblem {
                 reason: Reason::ExpressionErrors.to_string(),
-                message: clip(&message, FORWARD_MESSAGE),
+                message: clip(message, FORWARD_MESSAGE),
             };
-            self.statuses.record_forward_problem(&queue, problem);
+            self.statuses.record_forward_problem(queue, problem);
         }
     }
 
@@ -34,7 +39,7 @@ impl OpenJournal {
     /// the copy for which the sender waits.
     pub(super) async fn store_with_copies(
         &self,
-        mut event: BorrowedEvent<'_>,
+        event: BorrowedEvent<'_>,
         (route, spec): (&Route, &Spec),
         request_id: Option<&str>,
     ) -> (Storing, Vec<QueueId>, Option<Box<AwaitedCopy>>) {
@@ -46,21 +51,18 @@ impl OpenJournal {
         } else {
             None
         };
-        let mut copies = run_blocking_if(is_slow, || forward::copies(queues, &event));
+        let arrival = Arrival::Request(request_id);
+        let build = || EventRecords::new(event, arrival, queues, spec.only_forwards);
+        let mut records = run_blocking_if(is_slow, build);
         drop(lock);
-        history::annotate_packed(&mut copies.events, request_id);
-        self.report_failed_expressions(copies.errors);
+        self.report_failed_expressions(&records.errors);
         let after = route.endpoint.after.as_ref();
         let awaited =
-            after.and_then(|(name, _)| AwaitedCopy::mark(&mut copies.events, &event, name));
+            after.and_then(|(name, _)| AwaitedCopy::mark(&mut records.copies, &records.own, name));
         let journal = Arc::clone(&self.log);
-        if spec.only_forwards {
-            // The record only counts the event and keeps its idempotency key, which needs the real body's digest.
-            (event.headers, event.query) = (&[], Box::default());
-            event.body = Bytes::from_static(b"{}");
-        }
-        let storing = journal.append_packed_group(&copies.events, &event, spec.only_forwards);
-        let queues = copies.events.into_iter().map(|copy| copy.ingestor);
+        let storing =
+            journal.append_packed_group(&records.copies, &records.own, records.is_filtered);
+        let queues = records.copies.into_iter().map(|copy| copy.ingestor);
         (storing, queues.collect(), awaited.map(Box::new))
     }
 }

@@ -14,18 +14,14 @@ use crate::{
     journals::OpenJournal,
 };
 use base::{
-    Event, Key, LetterId, Millis, Origin, PayloadDigest, QueueId, Record, RecordId, SpecDigest,
-    with_headers,
+    Event, Key, LetterId, Millis, Origin, PayloadDigest, RecordId, SpecDigest, with_headers,
 };
 use endpoint::{
     replay::{self, Changed, Delivery},
     routes::{Route, Spec},
 };
 use journal::{AppendError, Appended, EarlierDelivery, port::owned, wal::COMMIT_SHARE_BYTES};
-use ops::{
-    admin::events::replay_event,
-    recent::{AwaitedOutcome, RecentEvent},
-};
+use ops::admin::events::replay_event;
 use outbound::forward::PendingReply;
 
 /// Maximum number of dead letters that are replayed one by one. Each takes as much room in the journal as the whole
@@ -180,21 +176,13 @@ impl OpenJournal {
         } = submission;
         let headers = submission.head.headers.as_slice();
         let is_duplicate_despite_body = verified.on_changed_body == Changed::Same;
-        let (ingestor_name, client) = (Arc::clone(&route.endpoint.title), verified.client);
         let store = Arc::clone(self);
         let id = Arc::clone(&event.event_id);
-        let recent_copy = self.recent.copy(&event).map(|(event, has_payload)| {
-            let headers = owned(headers);
-            let request_id = verified.request_id.map(Box::from);
-            Box::new((Event { headers, ..event }, has_payload, request_id))
-        });
-        let tap_copy = self.taps.is_open(&event.ingestor).then(|| {
-            let headers = owned(headers);
-            Box::new(Event {
-                headers,
-                ..event.clone()
-            })
-        });
+        let mut preview = self.preview(&event, &route.endpoint.title, || owned(headers));
+        if let Some(preview) = &mut preview {
+            preview.client = verified.client;
+            preview.request_id = verified.request_id.map(Box::from);
+        }
         let (storing, forward_queues, awaited) = if spec.forward_queues.is_empty() {
             (
                 Arc::clone(&self.log).append_with(event, headers),
@@ -221,22 +209,8 @@ impl OpenJournal {
                 Err(error) => Err(error),
             };
             let record = appended.as_ref().ok().map(|outcome| store.count(outcome));
-            if let (Some(event), Some((id, false))) = (tap_copy, record) {
-                store.tap(*event, id, &forward_queues);
-            }
-            if let (Some(recent_copy), Some((id, is_repeat))) = (recent_copy, record) {
-                let (event, has_payload, request_id) = *recent_copy;
-                let outcome = || AwaitedOutcome::new(Arc::clone(&store.log), id);
-                store.recent.keep(RecentEvent {
-                    record: Record { id, event },
-                    ingestor: ingestor_name,
-                    client,
-                    has_payload,
-                    is_repeat,
-                    forward_queues,
-                    request_id,
-                    outcome: (!is_repeat).then(outcome),
-                });
+            if let Some((preview, (id, is_repeat))) = preview.zip(record) {
+                store.show(*preview, id, is_repeat, forward_queues);
             }
             let delivered = match appended {
                 Ok(outcome) => store.with_awaited_copy(outcome, awaited, is_new).await,
@@ -260,17 +234,6 @@ impl OpenJournal {
                 (earlier.record, true)
             }
         }
-    }
-
-    /// Shows a stored event to its Ingestor's listeners, under the id that it has in the history, if it is there.
-    pub(super) fn tap(&self, event: Event, mut id: RecordId, forward_queues: &[QueueId]) {
-        let last_queue = forward_queues.last();
-        if last_queue.is_some_and(|queue| queue.history_owner().is_some()) {
-            // The history's copy lies directly in front of the event's record.
-            id.position.0 -= 1;
-        }
-        let now = event.accepted_at;
-        self.taps.add(Record { id, event }, now);
     }
 
     /// Finds the record of the copy for which the sender waits. `is_new` is false for a repeated delivery.

@@ -108,11 +108,10 @@ impl<'a> SharedEvent<'a> {
         }
         let origin = match copy.origin {
             Origin::Request => Origin::Request,
-            // No dead letter has this position, so none is marked as replayed.
             Origin::Replay { .. } => Origin::Replay {
                 letter: LetterId {
                     record: RecordId {
-                        position: Position(u64::MAX),
+                        position: Position::NO_DEAD_LETTER,
                         ..record
                     },
                     index: WHOLE,
@@ -158,7 +157,11 @@ impl<'a> SharedEvent<'a> {
 
     /// Returns one subscriber's copies. `event` is the request as that subscriber stores it.
     #[must_use]
-    pub fn copies(&self, queues: &[CompiledQueue], event: &EventWith<impl Headers>) -> Copies {
+    pub(super) fn copies(
+        &self,
+        queues: &[CompiledQueue],
+        event: &EventWith<impl Headers>,
+    ) -> Copies {
         let inputs = |source: &str, used| self.inputs(event, source, used);
         let mut copies = copies_with(queues, event, inputs, OPERATIONS_PER_TEAM);
         let run = header(self.copy, RESEND_HEADER);

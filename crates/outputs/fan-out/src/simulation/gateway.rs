@@ -17,7 +17,10 @@ use base::{
     Event, IngestorUid, Letter, Millis, PackedEvent, Position, RecordId, SpecDigest,
     testing::disk::SimDisk,
 };
-use decide::forward::{CompiledQueue, SharedEvent};
+use decide::forward::{
+    CompiledQueue, SharedEvent,
+    records::{Arrival, EventRecords},
+};
 use journal::{
     Journal as _,
     facts::SubscriptionReport,
@@ -223,12 +226,14 @@ impl Inlet for OneQueue {
             key: Some(shared.key(now)),
             ..shared.request().clone()
         };
-        vec![Group {
-            copies: shared.copies(std::slice::from_ref(&self.2), &event).events,
+        let queues = std::slice::from_ref(&self.2);
+        writes_of(EventRecords::new(
             event,
-            is_filtered: true,
-        }]
+            Arrival::Shared(shared),
+            queues,
+            true,
+        ))
     }
 
-    fn note_stored(&self, _: &PackedEvent, _: &Group, _: RecordId) {}
+    fn note_stored(&self, _: &PackedEvent, _: &[Group], _: RecordId) {}
 }

@@ -22,6 +22,7 @@ use base::{
     testing::{clock::RuntimeClock, disk::SimDisk, seeded::Seeded},
     time::Clock,
 };
+use decide::forward::records::{Arrival, EventRecords};
 use journal::Journal as _;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -207,10 +208,8 @@ impl World {
                 query: "".into(),
                 body: body.to_string().into(),
             };
-            let copy = decide::forward::copies(&publisher, &request)
-                .events
-                .remove(0);
-            gateway.wal.append(base::unpacked(&copy))
+            let records = EventRecords::new(request, Arrival::Request(None), &publisher, true);
+            gateway.wal.append(base::unpacked(&records.copies[0]))
         });
         for (number, result) in (first..).zip(join_all(appends).await) {
             self.ledger.lock().bursts[number] = result.is_ok().then_some(first);

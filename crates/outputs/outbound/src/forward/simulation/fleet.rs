@@ -18,6 +18,7 @@ use base::{
     Event, Letter, LetterId, LogId, Millis, Origin, PayloadDigest, Position, QueueId, RecordId,
     SpecDigest, tasks::Tasks, testing::disk::SimDisk, time::Clock as _,
 };
+use decide::forward::records::{Arrival, EventRecords};
 use journal::{
     Appended,
     port::{Letters as _, Log as _},
@@ -167,7 +168,8 @@ impl Fleet {
             query: Box::default(),
             body: vec![0; body_bytes].into(),
         };
-        let copy = base::unpacked(&decide::forward::copies(&[queue], &event).events[0]);
+        let records = EventRecords::new(event, Arrival::Request(None), &[queue], true);
+        let copy = base::unpacked(&records.copies[0]);
         let sender = (spec.destination == REPLYING && !is_replay).then(|| {
             let key = (copy.ingestor.clone(), copy.event_id.clone());
             gateway
@@ -177,7 +179,7 @@ impl Fleet {
         match gateway.queues.complete(gateway.queues.wal.append(copy)) {
             Ok(Appended::Accepted(record)) => {
                 self.ledger
-                    .note_copy(spec, event.ingestor, record, is_replay, sender);
+                    .note_copy(spec, records.own.ingestor, record, is_replay, sender);
                 Some(record)
             }
             refused => {

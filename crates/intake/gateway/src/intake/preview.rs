@@ -1,0 +1,79 @@
+//! Shows stored events to those who watch an Ingestor: `zen-fabric listen`, and the web UI's recent events.
+
+use std::{net::IpAddr, sync::Arc};
+
+use crate::journals::OpenJournal;
+use base::{Event, QueueId, Record, RecordId};
+use ops::recent::{AwaitedOutcome, RecentEvent};
+
+/// Copies of an event, which wait until the journal has it.
+pub(super) struct Preview {
+    for_listeners: Option<Event>,
+    /// The flag is false if the body was too large, and is left out.
+    for_web_ui: Option<(Event, bool)>,
+    ingestor_name: Arc<str>,
+    pub(super) client: Option<IpAddr>,
+    pub(super) request_id: Option<Box<str>>,
+}
+
+impl OpenJournal {
+    /// `None`: nobody would see the event, so its `headers` aren't copied either.
+    pub(super) fn preview(
+        &self,
+        event: &Event,
+        ingestor_name: &Arc<str>,
+        headers: impl Fn() -> Vec<(Box<str>, Box<str>)>,
+    ) -> Option<Box<Preview>> {
+        let with_headers = |event| Event {
+            headers: headers(),
+            ..event
+        };
+        let is_tapped = self.taps.is_open(&event.ingestor);
+        let recent = self.recent.copy(event);
+        (is_tapped || recent.is_some()).then(|| {
+            Box::new(Preview {
+                for_listeners: is_tapped.then(|| with_headers(event.clone())),
+                for_web_ui: recent.map(|(event, has_payload)| (with_headers(event), has_payload)),
+                ingestor_name: Arc::clone(ingestor_name),
+                client: None,
+                request_id: None,
+            })
+        })
+    }
+
+    /// `id` is the event's own record, and `forward_queues` are those that got a copy.
+    pub(super) fn show(
+        &self,
+        preview: Preview,
+        id: RecordId,
+        is_repeat: bool,
+        forward_queues: Vec<QueueId>,
+    ) {
+        if let Some(event) = preview.for_listeners.filter(|_| !is_repeat) {
+            self.tap(event, id, &forward_queues);
+        }
+        if let Some((event, has_payload)) = preview.for_web_ui {
+            self.recent.keep(RecentEvent {
+                record: Record { id, event },
+                ingestor: preview.ingestor_name,
+                client: preview.client,
+                has_payload,
+                is_repeat,
+                forward_queues,
+                request_id: preview.request_id,
+                outcome: (!is_repeat).then(|| AwaitedOutcome::new(Arc::clone(&self.log), id)),
+            });
+        }
+    }
+
+    /// Shows a stored event to its Ingestor's listeners, under the id that it has in the history, if it is there.
+    fn tap(&self, event: Event, mut id: RecordId, forward_queues: &[QueueId]) {
+        let last_queue = forward_queues.last();
+        if last_queue.is_some_and(|queue| queue.history_owner().is_some()) {
+            // The history's copy lies directly in front of the event's record.
+            id.position.0 -= 1;
+        }
+        let now = event.accepted_at;
+        self.taps.add(Record { id, event }, now);
+    }
+}
