@@ -324,6 +324,7 @@ impl Queues for Remote {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl IngestorStates for Remote {
     fn gateway(&self) -> Option<Arc<str>> {
         self.shared.gateway.clone()
@@ -397,6 +398,7 @@ impl IngestorStates for Remote {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Intake for Remote {
     /// Sends events from a source inside the cluster to the gateway's journal. Oversized ones are dropped and counted.
     fn append_all(&self, mut batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {

@@ -303,6 +303,7 @@ impl StatusTable {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl FactSource for StatusTable {
     /// Returns what this gateway reports for an Ingestor's status, with the current counts of refused requests.
     fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {

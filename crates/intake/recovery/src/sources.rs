@@ -191,6 +191,21 @@ impl RunningJournal for ExternalJournal {
         }
     }
 
+    /// A recovery neither compacts nor purges another cluster's journal: that is left to its own gateways.
+    fn compact(&self) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
+
+    fn take_checkpoint_request(&self) -> bool {
+        false
+    }
+
+    fn purge_mark(&self) -> u32 {
+        0
+    }
+
+    fn note_cleanup(&self, _: u32, _: bool) {}
+
     fn failed(&self) -> BoxFuture<'_, String> {
         let broken = self.journal.wal.broken().cancelled_owned();
         let describe = |()| "its writer panicked; the log says where".to_owned();

@@ -32,6 +32,7 @@ macro_rules! as_the_whole_does {
     };
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Log for Parts<dyn Journal> {
     /// Appends `event` with these headers, by forwarding to the wrapped [`Journal`]. `Parts` adapts a whole journal to
     /// narrower traits; [`Log`] is the one for storing events.
@@ -111,6 +112,7 @@ impl Queues for Parts<dyn Source> {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl IngestorStates for Parts<dyn Source> {
     as_the_whole_does! {
         fn gateway(&self) -> Option<Arc<str>>;
@@ -125,6 +127,7 @@ impl IngestorStates for Parts<dyn Source> {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Intake for Parts<dyn Source> {
     fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         self.0.append(batch)

@@ -279,6 +279,7 @@ impl IngestorStates for Local {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Intake for Local {
     fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         if self.draining.is_cancelled() {

@@ -140,6 +140,7 @@ macro_rules! as_a_part_does {
     };
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl<T: Log + Endpoints + Intake + Letters> Journal for T {
     /// Appends `event` with these borrowed headers. Forwards to [`Log`], the part of a journal that stores events.
     fn append_with(
@@ -270,6 +271,7 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl<T: Queues + IngestorStates + Intake> Source for T {
     as_a_part_does! {
         Queues: fn log(&self) -> LogId;

@@ -23,6 +23,7 @@ impl StoredDisk {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Disk for StoredDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let _entered = self.volume.enter()?;
@@ -56,6 +57,9 @@ impl Disk for StoredDisk {
         }
     }
 
+    /// The volume unlocks its cache when it closes.
+    fn release(&self) {}
+
     fn wait_for_turn(&self) {
         self.volume.wait_for_turn();
     }
@@ -71,6 +75,7 @@ struct StoredDiskFile {
     file: OpenFile,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl DiskFile for StoredDiskFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let (volume, meta) = (&self.disk.volume, &self.file.node.meta);

@@ -3,7 +3,7 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use base::disk::Disk;
-use futures::{FutureExt as _, future::BoxFuture};
+use futures::future::BoxFuture;
 
 use crate::{Bucket, Lease};
 
@@ -44,21 +44,15 @@ pub trait RunningJournal: Send + Sync + 'static {
     /// Returns the numbers for the journal's head. It is also called during and after [`RunningJournal::close`].
     fn usage(&self) -> Usage;
     /// Removes the bytes of finished events from the journal's files, as far as it can.
-    fn compact(&self) -> BoxFuture<'_, ()> {
-        async {}.boxed()
-    }
+    fn compact(&self) -> BoxFuture<'_, ()>;
     /// Returns whether it has purged old files since the last call. Only a checkpoint removes their bytes from the store.
-    fn take_checkpoint_request(&self) -> bool {
-        false
-    }
+    fn take_checkpoint_request(&self) -> bool;
 
     /// Returns a number that rises with each purge. It is read before a checkpoint begins.
-    fn purge_mark(&self) -> u32 {
-        0
-    }
+    fn purge_mark(&self) -> u32;
 
     /// Tells it that the head names the checkpoint of this mark, and whether all that this replaces is deleted.
-    fn note_cleanup(&self, _purge_mark: u32, _is_complete: bool) {}
+    fn note_cleanup(&self, purge_mark: u32, is_complete: bool);
 
     /// Waits until one of its tasks has panicked, and says which.
     fn failed(&self) -> BoxFuture<'_, String>;

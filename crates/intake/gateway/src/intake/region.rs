@@ -46,6 +46,7 @@ pub(crate) struct ForwardedEventSink {
     pub(crate) terminating: CancellationToken,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Taker for ForwardedEventSink {
     /// Reports whether this gateway accepts events from other regions. `refuses` is the reason why it doesn't. `alone`
     /// says that only this gateway is stopping, so the caller should reconnect to reach another one.

@@ -359,6 +359,16 @@ impl RunningJournal for OpenedJournal {
         self.wal.compact().boxed()
     }
 
+    fn take_checkpoint_request(&self) -> bool {
+        false
+    }
+
+    fn purge_mark(&self) -> u32 {
+        0
+    }
+
+    fn note_cleanup(&self, _: u32, _: bool) {}
+
     fn failed(&self) -> BoxFuture<'_, String> {
         self.tasks.wait_for_panic().map(str::to_owned).boxed()
     }

@@ -44,6 +44,7 @@ pub struct SimDisk {
 struct SimState {
     rng: Seeded,
     faults: Faults,
+    has_costly_syncs: bool,
     operations: u64,
     /// Number of simulated power cuts so far. A file handle that was opened before the last one fails.
     power_cuts: u64,
@@ -142,6 +143,7 @@ impl SimDisk {
         let sim = SimState {
             rng: Seeded::new(seed),
             faults: Faults::default(),
+            has_costly_syncs: false,
             operations: 0,
             power_cuts: 0,
             file_ids: BTreeMap::new(),
@@ -153,6 +155,14 @@ impl SimDisk {
         Self {
             sim: Arc::new(Mutex::new(sim)),
         }
+    }
+
+    /// Makes a journal on this disk defer its marks, as it does with a store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_costly_syncs(self, has_costly_syncs: bool) -> Self {
+        self.sim.lock().has_costly_syncs = has_costly_syncs;
+        self
     }
 
     /// Returns an independent disk with the same content.
@@ -287,6 +297,10 @@ fn to_usize(len: u64) -> usize {
 }
 
 impl Disk for SimDisk {
+    fn has_costly_syncs(&self) -> bool {
+        self.sim.lock().has_costly_syncs
+    }
+
     fn list(&self) -> io::Result<Vec<String>> {
         let mut sim = self.sim.lock();
         sim.begin_operation()?;

@@ -55,6 +55,7 @@ impl Wal {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Log for Wal {
     fn log(&self) -> LogId {
         self.engine.log_id

@@ -437,6 +437,21 @@ impl RunningJournal for RandomJournal {
         Usage { waiting, bytes }
     }
 
+    /// Its files have no events. The gateways' simulation compacts and purges real journals.
+    fn compact(&self) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
+
+    fn take_checkpoint_request(&self) -> bool {
+        false
+    }
+
+    fn purge_mark(&self) -> u32 {
+        0
+    }
+
+    fn note_cleanup(&self, _: u32, _: bool) {}
+
     fn failed(&self) -> BoxFuture<'_, String> {
         let panicked = self.panicked.cancelled();
         panicked.map(|()| "a task has panicked".to_owned()).boxed()

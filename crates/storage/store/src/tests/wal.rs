@@ -54,6 +54,20 @@ impl RunningJournal for IdleJournal {
         Usage::default()
     }
 
+    fn compact(&self) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
+
+    fn take_checkpoint_request(&self) -> bool {
+        false
+    }
+
+    fn purge_mark(&self) -> u32 {
+        0
+    }
+
+    fn note_cleanup(&self, _: u32, _: bool) {}
+
     fn failed(&self) -> BoxFuture<'_, String> {
         std::future::pending().boxed()
     }

@@ -82,6 +82,7 @@ pub(super) fn to_letter(problem: &ForwardProblem) -> Letter {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl Backlog for Queue {
     fn is_replay(&self, position: Position) -> bool {
         self.shared

@@ -41,7 +41,12 @@ impl Fleet {
         let start = |log: LogId| {
             (
                 log,
-                Gateway::start(log.0.into(), SimDisk::new(seed), &cluster, &ledger),
+                Gateway::start(
+                    log.0.into(),
+                    SimDisk::new(seed).with_costly_syncs(seed % 4 == 3),
+                    &cluster,
+                    &ledger,
+                ),
             )
         };
         let gateways = RunningGateways::default();

@@ -1,12 +1,14 @@
 //! Stands between the loop and a real journal: it lets the disk take time or fail, and tells the ledger what is stored.
 
 use std::{
+    future::poll_fn,
     num::NonZeroUsize,
     pin::pin,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
+    task::Poll,
     time::Duration,
 };
 
@@ -16,10 +18,15 @@ use super::{
     Mistake,
     ledger::{Ledger, Outcome},
 };
-use base::{Event, IngestorUid, Letter, Millis, Position, QueueId, RecordId};
+use base::{
+    Event, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId, RecordId,
+    locks::FairGuard,
+};
 use journal::{
-    SubscriptionError, Tally,
-    forward::{ForwardQueues, LetterCounts, QueuedCopy},
+    LetterSummary, SubscriptionError, Tally,
+    erasure::ErasableLog,
+    fan_out::FanOutLog,
+    forward::{Discarded, ForwardQueues, LetterCounts, OwnerFilter, QueuedCopy},
     port::Log as _,
     wal::Wal,
 };
@@ -33,6 +40,14 @@ pub(super) struct Queues {
     pub(super) ledger: Arc<Ledger>,
     pub(super) fails_writes: AtomicBool,
     pub(super) fails_reads: AtomicBool,
+}
+
+async fn wait_for_disk(fails: &AtomicBool) -> Result<(), SubscriptionError> {
+    tokio::time::sleep(DISK_TIME).await;
+    if fails.load(Relaxed) {
+        return Err(SubscriptionError::Disk("simulated".to_owned()));
+    }
+    Ok(())
 }
 
 impl Queues {
@@ -53,11 +68,21 @@ impl Queues {
         fails: &AtomicBool,
         call: BoxFuture<'_, Result<T, SubscriptionError>>,
     ) -> Result<T, SubscriptionError> {
-        tokio::time::sleep(DISK_TIME).await;
-        if fails.load(Relaxed) {
-            return Err(SubscriptionError::Disk("simulated".to_owned()));
-        }
+        wait_for_disk(fails).await?;
         self.complete(call)
+    }
+
+    async fn read_by<T>(
+        &self,
+        call: BoxFuture<'_, Result<T, SubscriptionError>>,
+        queue: &QueueId,
+        positions: &[Position],
+    ) -> Result<T, SubscriptionError> {
+        let read = self.on_disk(&self.fails_reads, call).await;
+        if read.is_err() && Mistake::UnreadableEventIsDiscarded.is_planted() {
+            self.complete(self.real.discard(queue, positions[0]))?;
+        }
+        read
     }
 
     pub(super) fn waiting(&self, queue: &QueueId) -> Vec<Position> {
@@ -78,6 +103,7 @@ impl Queues {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl ForwardQueues for Queues {
     fn tallies(&self) -> Vec<(QueueId, Tally)> {
         self.real.tallies()
@@ -111,15 +137,17 @@ impl ForwardQueues for Queues {
         queue: &'a QueueId,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<Event>>, SubscriptionError>> {
-        Box::pin(async {
-            let read = self
-                .on_disk(&self.fails_reads, self.real.read(queue, positions))
-                .await;
-            if read.is_err() && Mistake::UnreadableEventIsDiscarded.is_planted() {
-                self.complete(self.real.discard(queue, positions[0]))?;
-            }
-            read
-        })
+        self.read_by(self.real.read(queue, positions), queue, positions)
+            .boxed()
+    }
+
+    fn read_packed<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<Vec<Option<PackedEvent>>, SubscriptionError>> {
+        self.read_by(self.real.read_packed(queue, positions), queue, positions)
+            .boxed()
     }
 
     fn mark_sent<'a>(
@@ -127,15 +155,39 @@ impl ForwardQueues for Queues {
         queue: &'a QueueId,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
-        Box::pin(async {
-            match self
-                .on_disk(&self.fails_writes, self.real.mark_sent(queue, positions))
-                .await
-            {
-                Err(_) if Mistake::FailedCommitCountsAsDone.is_planted() => Ok(()),
-                marked => marked.inspect(|()| self.settle(positions, Outcome::Sent)),
+        self.mark_sent_deferred(queue, positions, Duration::ZERO)
+    }
+
+    fn mark_sent_deferred<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+        deferral: Duration,
+    ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
+        Box::pin(async move {
+            match wait_for_disk(&self.fails_writes).await {
+                Err(_) if Mistake::FailedCommitCountsAsDone.is_planted() => return Ok(()),
+                result => result?,
             }
+            // Unlike `complete`, this lets time pass while the mark waits for another commit.
+            let mut marking = self.real.mark_sent_deferred(queue, positions, deferral);
+            let committing = poll_fn(|context| {
+                if let ready @ Poll::Ready(_) = marking.poll_unpin(context) {
+                    return ready;
+                }
+                self.wal.step();
+                marking.poll_unpin(context)
+            });
+            committing
+                .await
+                .inspect(|()| self.settle(positions, Outcome::Sent))
         })
+    }
+
+    fn commit_deferred(&self) -> BoxFuture<'static, ()> {
+        let committed = self.real.commit_deferred();
+        self.wal.step();
+        committed
     }
 
     fn give_up<'a>(
@@ -197,5 +249,93 @@ impl ForwardQueues for Queues {
             Ok(count)
         };
         self.on_disk(&self.fails_writes, dropping.boxed()).boxed()
+    }
+
+    fn mark_moved<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
+        self.on_disk(&self.fails_writes, self.real.mark_moved(queue, positions))
+            .boxed()
+    }
+
+    fn fan_out(&self) -> Option<Arc<dyn FanOutLog>> {
+        self.real.fan_out()
+    }
+
+    fn erasure(&self) -> Option<&dyn ErasableLog> {
+        self.real.erasure()
+    }
+
+    fn is_awaited(&self, position: Position) -> bool {
+        self.real.is_awaited(position)
+    }
+
+    fn wait_for_large_turn<'a>(&'a self, queue: &'a QueueId) -> BoxFuture<'a, Option<FairGuard>> {
+        self.real.wait_for_large_turn(queue)
+    }
+
+    fn waiting_accepted_at(&self, queue: &QueueId, times: &[Millis]) -> Vec<Position> {
+        self.real.waiting_accepted_at(queue, times)
+    }
+
+    fn is_replayed(&self, position: Position) -> Option<bool> {
+        self.real.is_replayed(position)
+    }
+
+    fn highest_position(&self) -> Position {
+        self.real.highest_position()
+    }
+
+    fn letter_owner(&self, id: LetterId) -> Option<IngestorUid> {
+        self.real.letter_owner(id)
+    }
+
+    fn letters_of(
+        &self,
+        is_wanted: OwnerFilter,
+        accepted_since: Millis,
+        after: Option<LetterId>,
+        limit: usize,
+    ) -> BoxFuture<'_, Vec<LetterSummary>> {
+        async move {
+            self.complete(
+                self.real
+                    .letters_of(is_wanted, accepted_since, after, limit),
+            )
+        }
+        .boxed()
+    }
+
+    fn save_letter_counts(&self) -> BoxFuture<'_, Result<(), SubscriptionError>> {
+        self.on_disk(&self.fails_writes, self.real.save_letter_counts())
+            .boxed()
+    }
+
+    fn discard<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        up_to: Position,
+    ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>> {
+        self.on_disk(&self.fails_writes, self.real.discard(queue, up_to))
+            .boxed()
+    }
+
+    fn replayed_letter_count(&self, queue: &QueueId) -> u64 {
+        self.real.replayed_letter_count(queue)
+    }
+
+    fn last_letter_at(&self) -> Option<Millis> {
+        self.real.last_letter_at()
+    }
+
+    fn discard_letters<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        up_to: Millis,
+    ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>> {
+        self.on_disk(&self.fails_writes, self.real.discard_letters(queue, up_to))
+            .boxed()
     }
 }

@@ -236,6 +236,7 @@ impl WalForwardQueues {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl ForwardQueues for WalForwardQueues {
     fn tallies(&self) -> Vec<(QueueId, Tally)> {
         let state = self.subscription.engine.state();
