@@ -1,8 +1,6 @@
 //! Purges each journal of a gateway in time or on request, and slowly enough that senders don't notice (ADR 0060).
 
-mod leftovers;
-
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use prometheus::{PullingGauge, Registry};
@@ -10,12 +8,14 @@ use tokio::{
     sync::Notify,
     time::{sleep, timeout},
 };
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
 
-use self::leftovers::Leftovers;
 use super::spawn_until_stopped;
 use base::{Millis, tasks::Tasks, time::Clock};
 use journal::wal::{PurgeLimit, Wal};
 use ops::erasure::{PurgeAnswer, PurgeRequest, Purging};
+use store::{CacheFolders, Leftover};
 
 /// Rate at which the purges of all journals of a gateway read together.
 const BYTES_PER_SECOND: u64 = 8 * 1_024 * 1_024;
@@ -32,7 +32,9 @@ pub(super) struct Purger {
     clock: Arc<dyn Clock>,
     /// Held during the pause that follows a step, but not during the step, which may wait for a store.
     pause: tokio::sync::Mutex<()>,
-    leftovers: Leftovers,
+    caches: CacheFolders,
+    /// The stored journals that were opened, each with a token that is cancelled when it closes.
+    served: Mutex<BTreeMap<String, CancellationToken>>,
 }
 
 /// The purges of one journal.
@@ -64,7 +66,8 @@ impl Purger {
             limit,
             clock,
             pause: tokio::sync::Mutex::default(),
-            leftovers: Leftovers::new(cache_dir),
+            caches: CacheFolders::at(&cache_dir),
+            served: Mutex::default(),
         })
     }
 
@@ -84,7 +87,7 @@ impl Purger {
             requested: Notify::new(),
         });
         if let Some(name) = stored_name {
-            self.leftovers.note_served(name, tasks.token());
+            self.served.lock().insert(name.to_owned(), tasks.token());
         }
         let running = Arc::clone(&purge);
         spawn_until_stopped(tasks, "journal-purge", async move {
@@ -108,6 +111,23 @@ impl Purger {
             "Age that no file of the journal should reach",
             Box::new(move || limit.as_secs_f64()),
         )?))
+    }
+
+    /// Returns a sentence for each copy of a journal on the volume that no purge reaches. It blocks.
+    fn leftovers(&self) -> Vec<String> {
+        let is_served = |name: &str| {
+            self.served
+                .lock()
+                .get(name)
+                .is_some_and(|it| !it.is_cancelled())
+        };
+        let leftovers = self.caches.leftovers(is_served);
+        for leftover in &leftovers {
+            if let Leftover::Unreadable(error) = leftover {
+                warn!(%error, "an erasure can't tell whether a cache has payloads");
+            }
+        }
+        leftovers.iter().map(Leftover::to_string).collect()
     }
 
     /// A purge begins at half of the limit, which leaves it the other half.
@@ -195,7 +215,7 @@ impl Purging for JournalPurge {
                 Vec::from_iter(has_failed.then(|| UNDELETED.to_owned())),
             )
         } else {
-            (progress.on_disk > up_to, self.purger.leftovers.describe())
+            (progress.on_disk > up_to, self.purger.leftovers())
         };
         PurgeAnswer {
             up_to,

@@ -215,7 +215,7 @@ impl StoredJournals {
             own_journal: holder.clone(),
             holder,
             cluster,
-            cache_dir: config.store_cache_dir(),
+            caches: store::CacheFolders::at(&config.store_cache_dir()),
             interval: config.store.interval,
             total_bytes: config.journal.total_bytes.0,
             is_retired: self.leaving.is_cancelled(),

@@ -282,15 +282,21 @@ async fn a_bucket_of_format_1_opens_whole() {
         own_journal: "dev".to_owned(),
         holder: "dev".to_owned(),
         cluster: "6b4336bd-27e1-4bac-8497-d5e475a9451e".to_owned(),
-        cache_dir: "unused".into(),
+        caches: store::CacheFolders::in_memory(Arc::default(), Arc::default()),
         interval: Duration::from_millis(1),
         total_bytes: 1 << 30,
         is_retired: false,
         lock_id: None,
     };
     // Its gateway was killed, so the takeover waits for 10 s of silence.
-    let keeper =
-        Keeper::start_in_memory(settings, restorer, Arc::new(SystemClock), &Tasks::new()).unwrap();
+    let keeper = Keeper::start(
+        settings,
+        restorer,
+        Arc::new(SystemClock),
+        &prometheus::Registry::new(),
+        &Tasks::new(),
+    )
+    .unwrap();
     let held = tokio::time::timeout(Duration::from_mins(2), restored.recv()).await;
     let held = held
         .unwrap_or_else(|_| panic!("{:?}", keeper.status()))

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    fs, io,
     sync::{Arc, OnceLock},
 };
 
@@ -42,15 +41,13 @@ impl ExternalStores {
         own: &store::Settings,
         settings: &Settings,
     ) -> prometheus::Result<()> {
-        let dir = settings.external_dir.clone();
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(|| fs::remove_dir_all(dir)).await
-            && error.kind() != io::ErrorKind::NotFound
-        {
-            warn!(%error, path = %settings.external_dir.display(), "can't delete the caches of an interrupted recovery");
+        let caches = settings.caches.clone();
+        if let Ok(Err(error)) = base::blocking::run(move || caches.remove_external()).await {
+            warn!(%error, "can't delete the caches of an interrupted recovery");
         }
         let start = |(name, bucket)| {
-            let (dir, clock) = (&settings.external_dir, Arc::clone(&settings.clock));
-            ExternalStore::start(bucket, own, dir, clock, &settings.tasks).map(|it| (name, it))
+            let clock = Arc::clone(&settings.clock);
+            ExternalStore::start(bucket, own, clock, &settings.tasks).map(|it| (name, it))
         };
         let stores: prometheus::Result<_> = buckets.into_iter().map(start).collect();
         let stores = stores?;

@@ -19,7 +19,7 @@ mod session;
 mod sources;
 mod survey;
 
-use std::{collections::BTreeMap, fmt, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, Opts, Registry};
@@ -33,7 +33,7 @@ use journal::{
     wal::{self, Wal},
 };
 use ops::admin::journals::ExternalStoreStatus;
-use store::Bucket;
+use store::{Bucket, CacheFolders};
 
 pub use routes::Announcements;
 
@@ -59,10 +59,7 @@ pub struct Settings {
     pub region: String,
     /// The limits of the gateway's journals.
     pub journal: wal::Options,
-    /// The folder with the caches that are set aside.
-    pub set_aside_dir: PathBuf,
-    /// The folder for the caches of external journals, which is emptied at the start.
-    pub external_dir: PathBuf,
+    pub caches: CacheFolders,
     /// Cancelled when the gateway begins to stop or to retire.
     pub leaving: CancellationToken,
     pub clock: Arc<dyn Clock>,

@@ -63,12 +63,13 @@ impl Sources {
     }
 
     pub(crate) async fn open_cache(&self, name: &str) -> Result<(), String> {
-        let set_aside = &self.opened.recovery.settings.set_aside_dir;
-        let mut caches = std::fs::read_dir(set_aside).into_iter().flatten().flatten();
-        let cache = caches.find(|it| it.file_name() == name);
-        let cache =
-            cache.ok_or("it has no such cache: `zen-fabric check` names those of each gateway")?;
-        let disk = RealDisk::open(&cache.path().join("journal"));
+        let caches = &self.opened.recovery.settings.caches;
+        let folder = caches
+            .set_aside_journal(name)
+            .map_err(|it| it.to_string())?;
+        let folder =
+            folder.ok_or("it has no such cache: `zen-fabric check` names those of each gateway")?;
+        let disk = RealDisk::open(&folder);
         let disk = Arc::new(disk.map_err(|error| error_chain(&error))?);
         let opening = self
             .opened

@@ -43,14 +43,32 @@ pub(crate) trait Caches: Send + Sync + 'static {
     /// Opens a folder, which is created if it is missing.
     fn open(&self, journal: &str, area: Area) -> io::Result<Arc<dyn Disk>>;
     fn exists(&self, journal: &str) -> bool;
-    /// Returns the names of all journals that have a cache.
-    fn journals(&self) -> Vec<String>;
+    /// Returns the names of all caches, and of the folders that a person has put among them.
+    fn folders(&self) -> io::Result<Vec<String>>;
+    fn bytes(&self, journal: &str) -> io::Result<u64>;
     fn remove(&self, journal: &str) -> io::Result<()>;
     /// Moves a cache to where no gateway uses or deletes it.
     fn set_aside(&self, journal: &str, new_name: &str, reason: &str) -> io::Result<()>;
-    fn list_set_aside(&self) -> Vec<SetAsideCache>;
+    fn list_set_aside(&self) -> io::Result<Vec<SetAsideCache>>;
+    /// Counts every file among the caches that are set aside, such as an archive that a person has made there.
+    fn set_aside_bytes(&self) -> io::Result<u64>;
+    /// Returns the folder with the journal's files of a cache that is set aside.
+    fn set_aside_journal(&self, name: &str) -> PathBuf;
     /// Returns the space of the disk, on which what is cached of `journal` counts as free.
     fn space_for(&self, journal: &str) -> io::Result<DiskSpace>;
+}
+
+impl dyn Caches {
+    /// Returns the names of all journals that have a cache.
+    pub(crate) fn journals(&self) -> io::Result<Vec<String>> {
+        let mut names = self.folders()?;
+        names.retain(|it| is_plain_name(it));
+        Ok(names)
+    }
+
+    pub(crate) fn remove_all(&self) -> io::Result<()> {
+        self.folders()?.iter().try_for_each(|it| self.remove(it))
+    }
 }
 
 pub(crate) struct CacheDir(pub(crate) PathBuf);
@@ -61,9 +79,42 @@ impl CacheDir {
     }
 }
 
-fn bytes_in(folder: &Path) -> u64 {
-    let files = fs::read_dir(folder).into_iter().flatten().flatten();
-    files.filter_map(|it| Some(it.metadata().ok()?.len())).sum()
+/// Turns the error for a path that doesn't exist into `None`, and adds the path to any other.
+fn unless_absent<T>(result: io::Result<T>, path: &Path) -> io::Result<Option<T>> {
+    use io::ErrorKind::{NotADirectory, NotFound};
+    match result {
+        Ok(found) => Ok(Some(found)),
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
+        Err(error) => {
+            let why = format!("can't read {}: {error}", path.display());
+            Err(io::Error::new(error.kind(), why))
+        }
+    }
+}
+
+/// Returns the paths in a folder, sorted.
+fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let listed = fs::read_dir(folder).and_then(|all| all.map(|it| Ok(it?.path())).collect());
+    let mut paths: Vec<_> = unless_absent(listed, folder)?.unwrap_or_default();
+    paths.sort();
+    Ok(paths)
+}
+
+fn name_of(path: &Path) -> String {
+    path.file_name().unwrap_or_default().display().to_string()
+}
+
+/// A path that can't be examined counts as a folder, so that nobody takes it for absent.
+fn may_be_folder(path: &Path) -> bool {
+    unless_absent(fs::metadata(path), path).map_or(true, |it| it.is_some_and(|it| it.is_dir()))
+}
+
+/// Returns the size of a file, or of all files below a folder.
+fn bytes_in(path: &Path) -> io::Result<u64> {
+    match unless_absent(fs::metadata(path), path)? {
+        Some(found) if found.is_dir() => entries(path)?.iter().map(|it| bytes_in(it)).sum(),
+        found => Ok(found.map_or(0, |it| it.len())),
+    }
 }
 
 impl Caches for CacheDir {
@@ -78,15 +129,16 @@ impl Caches for CacheDir {
     }
 
     fn exists(&self, journal: &str) -> bool {
-        self.0.join(journal).is_dir()
+        may_be_folder(&self.0.join(journal))
     }
 
-    fn journals(&self) -> Vec<String> {
-        let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        let names = entries.filter_map(|it| it.file_name().into_string().ok());
-        names
-            .filter(|it| is_plain_name(it) && self.exists(it))
-            .collect()
+    fn folders(&self) -> io::Result<Vec<String>> {
+        let folders = entries(&self.0)?.into_iter().filter(|it| may_be_folder(it));
+        Ok(folders.map(|it| name_of(&it)).collect())
+    }
+
+    fn bytes(&self, journal: &str) -> io::Result<u64> {
+        bytes_in(&self.0.join(journal))
     }
 
     fn remove(&self, journal: &str) -> io::Result<()> {
@@ -105,35 +157,32 @@ impl Caches for CacheDir {
         Ok(())
     }
 
-    fn list_set_aside(&self) -> Vec<SetAsideCache> {
-        let describe = |entry: fs::DirEntry| {
-            let folder = entry.path();
+    fn list_set_aside(&self) -> io::Result<Vec<SetAsideCache>> {
+        let describe = |folder: PathBuf| {
             let reason = fs::read_to_string(folder.join(REASON_FILE));
-            SetAsideCache {
-                name: entry.file_name().to_string_lossy().into_owned(),
-                bytes: Area::ALL
-                    .map(|it| bytes_in(&folder.join(it.name())))
-                    .iter()
-                    .sum(),
+            let sizes = Area::ALL.iter().map(|it| bytes_in(&folder.join(it.name())));
+            Ok(SetAsideCache {
+                name: name_of(&folder),
+                bytes: sizes.sum::<io::Result<_>>()?,
                 reason: reason.unwrap_or_else(|_| "the gateway's log had the reason".to_owned()),
-            }
+            })
         };
-        let entries = fs::read_dir(self.set_aside_dir())
-            .into_iter()
-            .flatten()
-            .flatten();
-        let mut caches: Vec<_> = entries
-            .filter(|it| it.path().is_dir())
-            .map(describe)
-            .collect();
-        caches.sort_by(|one, other| one.name.cmp(&other.name));
-        caches
+        let all = entries(&self.set_aside_dir())?.into_iter();
+        all.filter(|it| may_be_folder(it)).map(describe).collect()
+    }
+
+    fn set_aside_bytes(&self) -> io::Result<u64> {
+        bytes_in(&self.set_aside_dir())
+    }
+
+    fn set_aside_journal(&self, name: &str) -> PathBuf {
+        self.set_aside_dir().join(name).join(Area::Journal.name())
     }
 
     fn space_for(&self, journal: &str) -> io::Result<DiskSpace> {
         let existing = self.0.ancestors().find(|dir| dir.is_dir());
         let disk = rustix::fs::statvfs(existing.unwrap_or_else(|| ".".as_ref()))?;
-        let cached = bytes_in(&self.0.join(journal).join(Area::Journal.name()));
+        let cached = bytes_in(&self.0.join(journal).join(Area::Journal.name()))?;
         // As for `df`, blocks that are reserved for others don't count.
         let usable = disk.f_blocks.saturating_sub(disk.f_bfree) + disk.f_bavail;
         Ok(DiskSpace {

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 pub use self::takeover::Takeover;
 use crate::{
     Bucket, Settings,
-    cache::{CacheDir, Caches},
+    cache::Caches,
     client::Client,
     context::Sizes,
     format::{HEADS, head_name, journal_of_head},
@@ -94,18 +94,17 @@ impl fmt::Debug for ExternalStore {
 }
 
 impl ExternalStore {
-    /// Starts to watch `bucket` for the gateway with the settings `own`. Recoveries use and empty `cache_dir`.
+    /// Starts to watch `bucket` for the gateway with the settings `own`.
     ///
     /// # Errors
     /// A metric is invalid.
     pub fn start(
         bucket: Bucket,
         own: &Settings,
-        cache_dir: &std::path::Path,
         clock: Arc<dyn Clock>,
         tasks: &Tasks,
     ) -> prometheus::Result<Arc<Self>> {
-        let caches: Arc<dyn Caches> = Arc::new(CacheDir(cache_dir.to_owned()));
+        let caches = Arc::clone(&own.caches.external);
         Self::start_in((caches, Sizes::default()), bucket, own, clock, tasks)
     }
 

@@ -1,11 +1,11 @@
 //! Defines what the keeper needs from the gateway around it.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use base::disk::Disk;
 use futures::future::BoxFuture;
 
-use crate::{Bucket, Lease};
+use crate::{Bucket, CacheFolders, Lease};
 
 /// What a gateway's flags and surroundings say about its stored journals.
 #[derive(Clone, Debug)]
@@ -17,8 +17,7 @@ pub struct Settings {
     pub holder: String,
     /// UID of the namespace `kube-system`. No journal of another cluster is taken.
     pub cluster: String,
-    /// The cache of a journal is the folder of its name in here.
-    pub cache_dir: PathBuf,
+    pub caches: CacheFolders,
     /// Least time between the starts of two commits of one journal.
     pub interval: Duration,
     /// Bytes into which the local journal and all stored ones must fit for one more to be adopted.

@@ -112,8 +112,15 @@ impl Context {
 
     pub(crate) async fn list_set_aside(&self) {
         let caches = Arc::clone(&self.caches);
-        let listed = blocking(move || caches.list_set_aside()).await;
-        *self.set_aside.lock() = listed;
+        let listed = blocking(move || caches.folders().and_then(|_| caches.list_set_aside())).await;
+        // A folder that can't be read may have the only copy of events too. So `check` fails, and `retire` refuses.
+        *self.set_aside.lock() = listed.unwrap_or_else(|error| {
+            vec![crate::SetAsideCache {
+                name: "(unknown)".to_owned(),
+                bytes: 0,
+                reason: error.to_string(),
+            }]
+        });
     }
 
     async fn inspect(&self, name: &str, cache: &Arc<Cache>) -> Result<Verdict, Fault> {

@@ -22,7 +22,7 @@ use tracing::warn;
 use self::jobs::Job;
 use crate::{
     Host, Lease, Settings, StartError, Status,
-    cache::{CacheDir, Caches},
+    cache::Caches,
     client::OpenRequest,
     context::{Context, Sizes},
     format::CheckpointId,
@@ -111,8 +111,7 @@ impl Keeper {
         registry: &Registry,
         tasks: &Tasks,
     ) -> prometheus::Result<Self> {
-        let caches = Arc::new(CacheDir(settings.cache_dir.clone()));
-        let surroundings = (caches as Arc<dyn Caches>, Sizes::default());
+        let surroundings = (Arc::clone(&settings.caches.own_cluster), Sizes::default());
         Self::start_in(surroundings, settings, host, clock, registry, tasks)
     }
 

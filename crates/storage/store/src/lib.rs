@@ -41,6 +41,7 @@ mod disk;
 mod external;
 mod failure;
 mod file;
+mod folders;
 mod format;
 mod head;
 mod host;
@@ -65,6 +66,7 @@ mod volume;
 
 pub use bucket::{Bucket, Location};
 pub use external::{ExternalState, ExternalStatus, ExternalStore, StoppedJournals, Takeover};
+pub use folders::{CacheFolders, Leftover};
 pub use host::{HeldJournal, Host, RunningJournal, Settings, Usage};
 pub use keeper::Keeper;
 pub use lease::Lease;

@@ -81,7 +81,8 @@ impl Context {
             };
             (position.lock_id.as_ref() == Some(own_lock)).then_some(position.incarnation)
         };
-        let journals = self.caches.journals();
+        // Without a cache's mark, the takeover waits for the lease to end.
+        let journals = self.caches.journals().unwrap_or_default();
         blocking(move || journals.into_iter().filter_map(ended).collect()).await
     }
 }

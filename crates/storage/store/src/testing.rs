@@ -1,18 +1,16 @@
 //! Lets a simulation run real keepers on a store and caches in memory. It decides how long each request takes.
 
-use std::{collections::BTreeMap, fmt, io, sync::Arc};
+use std::{collections::BTreeMap, fmt, io, path::PathBuf, sync::Arc};
 
-use base::{disk::Disk, tasks::Tasks, testing::disk::SimDisk, time::Clock};
+use base::{disk::Disk, testing::disk::SimDisk};
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
 use object_store::{PutMode, UpdateVersion, memory::InMemory};
 use parking_lot::Mutex;
-use prometheus::Registry;
 
 use crate::{
-    Bucket, HeldJournal, Host, Keeper, SetAsideCache, Settings,
+    Bucket, CacheFolders, HeldJournal, SetAsideCache,
     cache::{Area, Caches},
-    context::Sizes,
     head::DiskSpace,
     keys::Keys,
     objects::{Listed, Object, Objects, Prefixed, Request},
@@ -156,10 +154,18 @@ impl Caches for MemoryCaches {
         self.0.lock().keys().any(|(name, _)| name == journal)
     }
 
-    fn journals(&self) -> Vec<String> {
+    fn folders(&self) -> io::Result<Vec<String>> {
+        let mut names: Vec<_> = self.0.lock().keys().map(|(name, _)| name.clone()).collect();
+        names.retain(|name| !name.contains(' '));
+        names.dedup();
+        Ok(names)
+    }
+
+    fn bytes(&self, journal: &str) -> io::Result<u64> {
         let disks = self.0.lock();
-        let names = disks.keys().map(|(name, _)| name.clone());
-        names.filter(|name| !name.contains(' ')).collect()
+        let own = disks.iter().filter(|((name, _), _)| name == journal);
+        let files = own.flat_map(|(_, disk)| disk.files());
+        Ok(files.map(|(_, len)| len as u64).sum())
     }
 
     fn remove(&self, journal: &str) -> io::Result<()> {
@@ -177,7 +183,7 @@ impl Caches for MemoryCaches {
         Ok(())
     }
 
-    fn list_set_aside(&self) -> Vec<SetAsideCache> {
+    fn list_set_aside(&self) -> io::Result<Vec<SetAsideCache>> {
         let disks = self.0.lock();
         let journals = disks
             .iter()
@@ -190,7 +196,15 @@ impl Caches for MemoryCaches {
                 reason: reason.to_owned(),
             })
         };
-        journals.filter_map(describe).collect()
+        Ok(journals.filter_map(describe).collect())
+    }
+
+    fn set_aside_bytes(&self) -> io::Result<u64> {
+        Ok(self.list_set_aside()?.iter().map(|it| it.bytes).sum())
+    }
+
+    fn set_aside_journal(&self, name: &str) -> PathBuf {
+        name.into()
     }
 
     fn space_for(&self, _: &str) -> io::Result<DiskSpace> {
@@ -199,17 +213,13 @@ impl Caches for MemoryCaches {
     }
 }
 
-impl Keeper {
-    /// Like [`Keeper::start`], with empty caches in memory.
-    pub fn start_in_memory(
-        settings: Settings,
-        host: Arc<dyn Host>,
-        clock: Arc<dyn Clock>,
-        tasks: &Tasks,
-    ) -> prometheus::Result<Self> {
-        let caches: Arc<dyn Caches> = Arc::new(MemoryCaches::default());
-        let (surroundings, registry) = ((caches, Sizes::default()), Registry::new());
-        Self::start_in(surroundings, settings, host, clock, &registry, tasks)
+impl CacheFolders {
+    #[must_use]
+    pub fn in_memory(own_cluster: Arc<MemoryCaches>, external: Arc<MemoryCaches>) -> Self {
+        Self {
+            own_cluster,
+            external,
+        }
     }
 }
 

@@ -161,14 +161,14 @@ impl Pod {
             own_journal: journal_name(index),
             holder: journal_name(index),
             cluster: "cluster".to_owned(),
-            cache_dir: "unused".into(),
+            caches: store::CacheFolders::in_memory(Arc::default(), Arc::default()),
             interval: config::Config::default().store.interval,
             total_bytes: wal::Options::default().total_bytes,
             is_retired: false,
             lock_id: None,
         };
         let keeper =
-            Keeper::start_in_memory(settings, host.clone(), Arc::clone(clock), &tasks).unwrap();
+            Keeper::start(settings, host.clone(), Arc::clone(clock), &registry, &tasks).unwrap();
         let expecting = keeper.clone();
         choice.wait_while(Condition::new(move || expecting.expects_own_journal()));
         Self {

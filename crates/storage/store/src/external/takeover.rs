@@ -137,13 +137,7 @@ impl Takeover {
             warn!("an external journal didn't close in time");
         }
         let caches = Arc::clone(&self.context.caches);
-        let remove_all = move || {
-            caches
-                .journals()
-                .iter()
-                .try_for_each(|it| caches.remove(it))
-        };
-        if let Err(error) = blocking(remove_all).await {
+        if let Err(error) = blocking(move || caches.remove_all()).await {
             warn!(%error, "can't delete the caches of a recovery; the next start does");
         }
     }

@@ -80,5 +80,7 @@ impl Discovery {
 fn journal_names(context: &Context, heads: &[Listed]) -> BTreeSet<String> {
     let with_head = heads.iter().filter_map(|it| journal_of_head(&it.name));
     let with_head = with_head.map(str::to_owned);
-    with_head.chain(context.caches.journals()).collect()
+    // A cache that isn't listed stays untouched, and the status reports the error.
+    let cached = context.caches.journals().unwrap_or_default();
+    with_head.chain(cached).collect()
 }

@@ -212,9 +212,9 @@ fn a_cache_that_is_set_aside_is_listed_until_a_person_removes_it() {
         .write_at(0, &[1; 5_000])
         .unwrap();
     caches.set_aside("g0", "g0.17", "a reason").unwrap();
-    let cache = caches.list_set_aside().remove(0);
+    let cache = caches.list_set_aside().unwrap().remove(0);
     assert_eq!((&*cache.name, &*cache.reason), ("g0.17", "a reason"));
     assert!(cache.bytes >= 5_000 && !caches.exists("g0"));
     std::fs::remove_dir_all(data.path().join("set-aside/g0.17")).unwrap();
-    assert_eq!(caches.list_set_aside(), []);
+    assert_eq!(caches.list_set_aside().unwrap(), []);
 }

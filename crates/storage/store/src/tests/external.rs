@@ -144,7 +144,7 @@ async fn a_recovery_releases_the_heads_with_their_cluster_and_deletes_its_caches
             ("cluster-1", "recovery-us-pod-g0")
         );
     }
-    assert!(rescuer.caches.journals().is_empty());
+    assert!(rescuer.caches.folders().unwrap().is_empty());
 }
 
 #[tokio::test(start_paused = true)]

@@ -148,7 +148,7 @@ pub(super) fn settings(name: &str, bucket: crate::Bucket) -> Settings {
         own_journal: name.to_owned(),
         holder: format!("pod-{name}"),
         cluster: "cluster-1".to_owned(),
-        cache_dir: "unused".into(),
+        caches: crate::CacheFolders::in_memory(Arc::default(), Arc::default()),
         interval: Duration::from_millis(50),
         total_bytes: 1 << 20,
         is_retired: false,
