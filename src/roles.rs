@@ -16,24 +16,20 @@ pub mod dev;
 mod error;
 pub mod gateway;
 mod ingress;
-mod journal_gate;
+mod journal_routes;
 mod map;
 mod open_files;
 mod process;
-mod purge;
 mod regions;
 mod replica;
 mod retirement;
 mod ring;
-mod served_journal;
 mod stored;
 mod teams;
 
 use std::{fs, io, net::SocketAddr, path::Path};
 
 use tokio::net::TcpListener;
-
-use ::base::tasks::Tasks;
 
 pub use error::Error;
 pub use retirement::remove_marker as unretire;
@@ -47,26 +43,6 @@ fn peer_files(fleet: &config::Fleet) -> peer::Files {
         certificate: file(&fleet.peer_cert),
         key: file(&fleet.peer_key),
     }
-}
-
-/// Returns the name of this process's Pod, or of the machine if no Pod is configured: in a Pod they are the same.
-fn pod_name(config: &config::Config) -> String {
-    config.fleet.pod_name.clone().unwrap_or_else(|| {
-        let host = fs::read_to_string("/proc/sys/kernel/hostname");
-        host.map_or_else(|_| "unnamed".to_owned(), |host| host.trim().to_owned())
-    })
-}
-
-/// Runs `work` in the background until it ends, or `tasks` are stopped.
-fn spawn_until_stopped(
-    tasks: &Tasks,
-    name: &'static str,
-    work: impl Future<Output = ()> + Send + 'static,
-) {
-    let stop = tasks.token();
-    tasks.spawn(name, async move {
-        stop.run_until_cancelled(work).await;
-    });
 }
 
 /// Opens a port for other processes, and returns it with its address. The error says `what` should connect there,

@@ -6,7 +6,7 @@ use kube::Client;
 use prometheus::IntGauge;
 use tracing::{info, warn};
 
-use super::{base::ProcessContext, error::Error, pod_name, spawn_until_stopped};
+use super::{base::ProcessContext, error::Error};
 use config::Config;
 use ops::{
     clock::{FleetClock, TOLERATED},
@@ -53,12 +53,12 @@ pub(super) async fn monitor_skew(config: &Config, base: &ProcessContext) -> Resu
         client,
         clock: Arc::clone(&base.fleet_clock),
         offset_gauge: offset,
-        pod_name: pod_name(config),
+        pod_name: config.pod_name(),
         logged_skew_seconds: 0,
     };
     let first = tokio::time::timeout(FIRST_TIMEOUT, monitor.correct_clock()).await;
     let mut has_answered = first.unwrap_or(false);
-    spawn_until_stopped(&base.tasks, "clock", async move {
+    base.tasks.spawn_until_stopped("clock", async move {
         loop {
             let wait = if has_answered {
                 INTERVAL

@@ -22,10 +22,11 @@ use super::{
     error::Error,
     ingress::{self, AdminTokens, Ingress},
     process, regions,
-    stored::{self, Neighbours, PreparedStore, StoredJournals},
+    stored::{self, MountedStore, Neighbours},
 };
 use base::tasks::Tasks;
 use config::{Bytes, Config, LoadedConfig};
+use lifecycle::PreparedStore;
 use ops::{
     admin::token::Token,
     printer::Printer,
@@ -55,7 +56,7 @@ struct Running {
     api_tasks: Tasks,
     ingress: Arc<Ingress>,
     /// `None`: the gateway has no store.
-    stored: Option<Arc<StoredJournals>>,
+    stored: Option<Arc<MountedStore>>,
     /// Address at which gateways of other regions reach this one.
     region_address: Option<String>,
     cores: Cores,
@@ -93,7 +94,7 @@ pub async fn run(mut loaded: LoadedConfig, printer: Printer) -> Result<(), Error
     options.receivers.extend(receiver::loopback_networks());
     let gateway = gateway::PreparedGateway::of(options).await?;
     let gateway = gateway.allowing_loopback_replies();
-    let gateway = gateway.with_history(ingress::history_options(&loaded.config));
+    let gateway = gateway.with_history(lifecycle::history_options(&loaded.config));
     let (gateway, store) = stored::prepare(&loaded.config, gateway)?;
     let starting = Box::pin(start(&loaded, gateway, store));
     let connections = loaded.config.gateway.max_connections;
@@ -116,7 +117,7 @@ async fn start(
     let gates = ingress::READINESS_CHECKS.into_iter().chain(["api"]);
     let base =
         ProcessContext::start(config, gates.chain(cores::readiness_checks(&config.fleet))).await?;
-    let journal = ingress::open_journal(config, &base).await?;
+    let journals = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
     // The token is kept, so that a page that is open in a browser still works after a restart.
     let keeps_old_token = true;
@@ -135,7 +136,7 @@ async fn start(
     gate.open();
     let regions = regions::open_dev(config, &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
-    let ingress = Ingress::start(gateway, journal, api.client.clone(), config, &base).await?;
+    let ingress = Ingress::start(gateway, journals, api.client.clone(), config, &base).await?;
     let ingress = Arc::new(ingress);
     let choice = store.as_ref().map(|store| &store.choice);
     let (cores, journal_port) = Cores::start(loaded, &base, &api, &ingress, choice).await?;
@@ -148,12 +149,12 @@ async fn start(
             sessions: None,
         };
         let is_retired = false;
-        StoredJournals::start(store, neighbours, is_retired, config, &base)
+        MountedStore::start(store, neighbours, is_retired, config)
     };
     let stored = store.zip(journal_port).map(start_stored).transpose()?;
     let (region_address, region_routes) =
         regions::serve(config, regions, &ingress, client, &base).await?;
-    let routes = stored::admin_routes(stored.as_ref(), &ingress, &tokens, config);
+    let routes = stored::admin_routes(stored.as_deref(), &ingress, &tokens, config);
     let routes = routes
         .merge(region_routes)
         .merge(cores.routes(tokens.admin));

@@ -12,10 +12,11 @@ use super::{
     process, regions,
     retirement::{self, GatewayRetirement},
     ring,
-    stored::{self, Neighbours, PreparedStore, StoredJournals},
+    stored::{self, MountedStore, Neighbours},
     teams,
 };
 use config::Config;
+use lifecycle::PreparedStore;
 use ops::{
     admin::{self, retire::Retiring as _, token::Token},
     kube::client,
@@ -47,7 +48,7 @@ struct Running {
     base: ProcessContext,
     ingress: Arc<Ingress>,
     /// `None`: the gateway has no store.
-    stored: Option<Arc<StoredJournals>>,
+    stored: Option<Arc<MountedStore>>,
     /// Address at which cores read the journal.
     journal_address: String,
     /// Address at which gateways of other regions reach this one.
@@ -65,7 +66,7 @@ pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
     // This validates the gateway's settings, so it comes before anything is started or written.
     let options = gateway::Options::from_config(&config.gateway);
     let gateway = gateway::PreparedGateway::of(options).await?;
-    let gateway = gateway.with_history(ingress::history_options(&config));
+    let gateway = gateway.with_history(lifecycle::history_options(&config));
     let (gateway, store) = stored::prepare(&config, gateway)?;
     let connections = config.gateway.max_connections;
     let starting = Box::pin(start(&config, gateway, store));
@@ -81,7 +82,7 @@ async fn start(
     let base = ProcessContext::start(config, ingress::READINESS_CHECKS).await?;
     // The clock is corrected first, because opening the journal drops expired entries.
     clock::monitor_skew(config, &base).await?;
-    let journal = ingress::open_journal(config, &base).await?;
+    let journals = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
     let reuse_old_token = false;
     let tokens = AdminTokens {
@@ -95,7 +96,7 @@ async fn start(
     let credentials = ingress::load_credentials(super::peer_files(&config.fleet), &base).await?;
     let regions = regions::open(config, Arc::clone(&credentials), &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
-    let ingress = Ingress::start(gateway, journal, client.clone(), config, &base).await?;
+    let ingress = Ingress::start(gateway, journals, client.clone(), config, &base).await?;
     let ingress = Arc::new(ingress);
     let ring_routes = ring::join(config, Arc::clone(&credentials), &ingress, &base).await?;
     let choice = store.as_ref().map(|store| &store.choice);
@@ -109,7 +110,7 @@ async fn start(
         tokens: tokens.clone(),
         sessions: sessions.clone(),
     };
-    let start_stored = |store| StoredJournals::start(store, neighbours, is_retired, config, &base);
+    let start_stored = |store| MountedStore::start(store, neighbours, is_retired, config);
     let stored = store.map(start_stored).transpose()?;
     let teams_address =
         teams::serve(config, credentials, sessions, &ingress, stored.as_ref()).await?;
@@ -126,7 +127,7 @@ async fn start(
         Arc::<GatewayRetirement>::clone(&retirement),
         tokens.admin.clone(),
     );
-    let routes = stored::admin_routes(stored.as_ref(), &ingress, &tokens, config)
+    let routes = stored::admin_routes(stored.as_deref(), &ingress, &tokens, config)
         .merge(retire)
         .merge(status_routes)
         .merge(ring_routes)

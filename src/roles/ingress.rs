@@ -9,22 +9,16 @@ use tracing::warn;
 use super::{
     base::ProcessContext,
     error::{Error, peer_failed, write_failed},
-    journal_gate, listen,
+    journal_routes::JournalRoutes,
+    listen,
     map::{self, BucketOwners, MapWatch},
-    pod_name,
-    purge::Purger,
-    served_journal::ServedJournal,
-    spawn_until_stopped,
 };
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
-use config::{Bytes, Config, SyncMode};
+use config::{Bytes, Config};
 use gateway::{Gateway, Surroundings, final_marks::FinalMarks, journals::JournalChoice};
-use journal::{
-    Journal as _, Local,
-    outgoing::StoredObservations,
-    wal::{self, Wal},
-};
-use ops::{admin::token::Token, metrics::journal::JournalMetrics, shutdown::Draining};
+use journal::{Journal as _, Local, outgoing::StoredObservations, wal::Wal};
+use lifecycle::{Environment, OpenError, ServedJournal, ThreadOpener};
+use ops::{admin::token::Token, shutdown::Draining};
 use remote::server::{
     Served,
     journals::{Check, Journals},
@@ -36,8 +30,9 @@ pub(super) const READINESS_CHECKS: [&str; 3] = [gateway::JOURNAL, gateway::ACCES
 /// A running gateway: the parts that all its journals share, and its local journal.
 pub(super) struct Ingress {
     pub(super) gateway: gateway::Handle,
-    pub(super) local: ServedJournal,
-    pub(super) purger: Arc<Purger>,
+    pub(super) journals: Arc<lifecycle::Journals>,
+    pub(super) local: Arc<ServedJournal>,
+    pub(super) local_routes: JournalRoutes,
     pub(super) final_marks: Arc<FinalMarks>,
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet_view: Arc<page::Fleet>,
@@ -66,33 +61,31 @@ pub(super) struct AdminTokens {
     pub(super) page: Token,
 }
 
-/// Opens the journal, whose lock keeps other processes out of the data directory, and registers its metrics. Its
-/// readiness check fails while it is being opened, and later, by a background task, whenever it is full.
+/// Checks the volume, and opens the local journal on it.
 pub(super) async fn open_journal(
     config: &Config,
     base: &ProcessContext,
-) -> Result<Arc<Wal>, Error> {
-    let ready_check = base.readiness.gate(gateway::JOURNAL);
-    ready_check.shut("reading what is stored");
+) -> Result<Arc<lifecycle::Journals>, Error> {
     let path = config.journal_dir();
     make_dir(&path).map_err(write_failed(&path))?;
     require_volume_size(&path, config)?;
-    let (folder, options) = (path.clone(), journal_options(config));
-    let clock = Arc::clone(&base.clock);
-    // Opening reads the journal's files, which would block other tasks for long.
-    let opening = tokio::task::spawn_blocking(move || Wal::open(&folder, options, clock));
-    let journal = match opening.await {
-        Ok(opened) => opened.map_err(|source| Error::Journal { path, source })?,
-        Err(panicked) => return Err(Error::Io(std::io::Error::other(panicked))),
-    };
-    let metrics = JournalMetrics::new(Arc::<Wal>::clone(&journal))?;
-    base.registry.register(Box::new(metrics))?;
-    // With a store, `stored` takes the check over.
     if config.store.url.is_none() {
-        journal_gate::fail_while_refusing(Arc::clone(&journal), || None, config, base);
         warn_of_abandoned_store(config);
     }
-    Ok(journal)
+    let opening = lifecycle::Journals::open(Environment {
+        config: config.clone(),
+        opener: Box::new(ThreadOpener),
+        caches: store::CacheFolders::at(&config.store_cache_dir()),
+        clock: Arc::clone(&base.clock),
+        registry: base.registry.clone(),
+        readiness: base.readiness.clone(),
+        tasks: base.tasks.clone(),
+    });
+    opening.await.map_err(|error| match error {
+        OpenError::Journal(source) => Error::Journal { path, source },
+        OpenError::Panicked(panic) => Error::Io(std::io::Error::other(panic)),
+        OpenError::Metrics(error) => Error::Metrics(error),
+    })
 }
 
 fn warn_of_abandoned_store(config: &Config) {
@@ -102,49 +95,6 @@ fn warn_of_abandoned_store(config: &Config) {
             path = %caches.display(),
             "this gateway has used a store, and has no --store now: events that wait there aren't delivered. Run it with --store-mode drain until none waits, and then delete this folder"
         );
-    }
-}
-
-/// Returns the journal's limits from the configuration. `share_bytes` is the quota of one Ingestor, and `letter_*`
-/// limit the dead letters. `keys` counts idempotency keys, of which one Ingestor may use a quarter.
-pub(super) fn journal_options(config: &Config) -> wal::Options {
-    let keys = usize::try_from(config.journal.keys).unwrap_or(usize::MAX);
-    wal::Options {
-        segment_bytes: config.journal.segment_bytes.0,
-        total_bytes: config.journal.total_bytes.0,
-        share_bytes: config.journal_share().0,
-        record_bytes: config.largest_record().as_usize(),
-        keys,
-        keys_per_ingestor: keys / 4,
-        letter_bytes: config.journal.letter_bytes.0,
-        letter_age: config.journal.letter_age,
-        durability: match config.journal.sync {
-            SyncMode::Durable => wal::Durability::Synced,
-            SyncMode::UnsafeNoSync => wal::Durability::Unsafe,
-        },
-        ..wal::Options::default()
-    }
-}
-
-pub(super) fn history_options(config: &Config) -> history::Options {
-    history::Options {
-        dir: config.history_dir(),
-        max_bytes: config.journal.history_bytes.0,
-        gateway_name: local_journal_name(config),
-    }
-}
-
-/// Returns the name of the gateway's own stored journal, by which other gateways also know it as a holder.
-pub(super) fn own_journal_name(config: &Config) -> String {
-    let name = config.store.journal.clone();
-    name.unwrap_or_else(|| pod_name(config))
-}
-
-/// Returns the name of the local journal. With a store, the Pod's name is that of its stored journal.
-fn local_journal_name(config: &Config) -> String {
-    match config.store.url {
-        Some(_) => format!("{}-local", own_journal_name(config)),
-        None => pod_name(config),
     }
 }
 
@@ -195,7 +145,7 @@ impl Ingress {
     /// Starts the gateway, which stores accepted events in the open journal.
     pub(super) async fn start(
         prepared: gateway::PreparedGateway,
-        journal: Arc<Wal>,
+        journals: Arc<lifecycle::Journals>,
         client: Client,
         config: &Config,
         base: &ProcessContext,
@@ -213,26 +163,20 @@ impl Ingress {
         );
         let surroundings = Surroundings {
             client: client.clone(),
-            journal: Arc::<Wal>::clone(&journal),
+            journal: Arc::<Wal>::clone(&journals.local),
             clock: Arc::clone(&base.clock),
             registry: &base.registry,
             readiness: &base.readiness,
             tasks: &tasks,
         };
         let gateway = Gateway::serve(prepared, surroundings).await?;
-        spawn_until_stopped(&tasks, "page health", reading);
-        let purger = Purger::new(
-            config.purge.within,
-            config.store_cache_dir(),
-            Arc::clone(&base.clock),
-        );
-        let purge = purger.start(&journal, None, &base.registry, &tasks)?;
-        let (name, handle) = (local_journal_name(config), gateway.local_journal().clone());
-        let local = ServedJournal::start(name, (journal, purge), handle, &base.clock, &tasks, None);
+        tasks.spawn_until_stopped("page health", reading);
+        let local = journals.serve_local(&gateway, &tasks)?;
         Ok(Self {
             gateway,
+            journals,
+            local_routes: JournalRoutes::start(&local, &base.clock, None),
             local,
-            purger,
             final_marks,
             fleet_view: Arc::default(),
             health,
@@ -259,9 +203,9 @@ impl Ingress {
         let shard_map = map::start_watch(self.client.clone(), fleet, &base.registry, &self.tasks)?;
         self.update_fleet_view(shard_map.clone());
         let owners = Arc::new(BucketOwners::new(shard_map.clone(), &self.tasks));
-        let served = self
-            .local
-            .for_cores(self.local_source(), self, &owners, &base.registry)?;
+        let served =
+            self.local_routes
+                .for_cores(self.local_source(), self, &owners, &base.registry)?;
         let journals = self.list_for_cores(served, choice);
         peer::serve(
             listener,
@@ -297,13 +241,13 @@ impl Ingress {
     /// holder that could go on answering them, so it leaves final marks.
     pub(super) fn local_source(&self) -> Local {
         let paced = self.gateway.paced().map(|it| self.final_marks.wrap(it));
-        self.local.source(self).pacing(paced)
+        self.local_routes.source(self).pacing(paced)
     }
 
     /// Shows each new version of the `ShardMap` on the web page.
     fn update_fleet_view(&self, mut shard_map: MapWatch) {
         let (fleet, clock) = (Arc::clone(&self.fleet_view), Arc::clone(&self.clock));
-        spawn_until_stopped(&self.tasks, "page fleet", async move {
+        self.tasks.spawn_until_stopped("page fleet", async move {
             while shard_map.changed().await.is_ok() {
                 if let Some(map) = shard_map.borrow_and_update().clone() {
                     fleet.update_shard_map(map, clock.now());
@@ -332,19 +276,6 @@ impl Ingress {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn journal_defaults_match_config() {
-        let options = journal_options(&Config::default());
-        let defaults = wal::Options::default();
-        assert!(options.record_bytes <= defaults.record_bytes);
-        assert_eq!(options.validate(), Ok(()));
-        let options = wal::Options {
-            record_bytes: defaults.record_bytes,
-            ..options
-        };
-        assert_eq!(options, defaults);
-    }
 
     #[test]
     fn small_volume_is_refused_with_needed_size() {

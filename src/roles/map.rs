@@ -15,7 +15,6 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use self::follower::{Follower, MapRejection, MapUpdate};
-use super::spawn_until_stopped;
 use api::ShardMap;
 use base::{
     Bucket,
@@ -41,7 +40,7 @@ impl BucketOwners {
     pub(super) fn new(shard_map: MapWatch, tasks: &Tasks) -> Self {
         let (sender, version) = watch::channel(0);
         let mut maps = shard_map.clone();
-        spawn_until_stopped(tasks, "shard map versions", async move {
+        tasks.spawn_until_stopped("shard map versions", async move {
             while maps.changed().await.is_ok() {
                 let version = maps.borrow_and_update().as_ref().map(|map| map.version);
                 sender.send_replace(version.unwrap_or_default());
@@ -85,7 +84,7 @@ pub(super) fn start_watch(
     let kind = ApiResource::erase::<ShardMap>(&());
     let api: Api<DynamicObject> = Api::namespaced_with(client, &fleet.namespace, &kind);
     let config = client::watch_config().fields(&format!("metadata.name={}", fleet.name));
-    spawn_until_stopped(tasks, "shard map", async move {
+    tasks.spawn_until_stopped("shard map", async move {
         let events = watcher(api, config).backoff(WatchBackoff::default());
         let mut maps = std::pin::pin!(events.applied_objects());
         let mut follower = Follower::default();

@@ -13,7 +13,7 @@ use super::{
     base::ProcessContext,
     error::{Error, peer_failed},
     ingress::Ingress,
-    listen, spawn_until_stopped,
+    listen,
 };
 use config::Config;
 use journal::Journal as _;
@@ -113,13 +113,14 @@ async fn report_region_state(
     // The first read is awaited, so that a restarted gateway of a drained region accepts no events.
     let initial = read_drain_state(&config_maps, &marker_name, DrainState::default()).await;
     let (sender, drain_state) = watch::channel(initial);
-    spawn_until_stopped(&base.tasks, "region: drained", async move {
-        loop {
-            tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
-            let previous = *sender.borrow();
-            sender.send_replace(read_drain_state(&config_maps, &marker_name, previous).await);
-        }
-    });
+    base.tasks
+        .spawn_until_stopped("region: drained", async move {
+            loop {
+                tokio::time::sleep(DRAIN_POLL_INTERVAL).await;
+                let previous = *sender.borrow();
+                sender.send_replace(read_drain_state(&config_maps, &marker_name, previous).await);
+            }
+        });
     let clock = Arc::clone(&base.clock);
     let (readiness, journal) = (base.readiness.clone(), Arc::clone(&ingress.local.wal));
     let mut outages = OutageTracker::default();
@@ -137,12 +138,13 @@ async fn report_region_state(
         regions.set_availability(outages.standing(clock.instant(), state));
     };
     report();
-    spawn_until_stopped(&base.tasks, "region: standing", async move {
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            report();
-        }
-    });
+    base.tasks
+        .spawn_until_stopped("region: standing", async move {
+            loop {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                report();
+            }
+        });
 }
 
 /// Asks the API server whether this region is drained. Without a clear answer, the state `previous` stays.

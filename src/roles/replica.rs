@@ -23,7 +23,7 @@ use super::{
     base::ProcessContext,
     error::{Error, peer_failed},
     ingress::{self, Ingress},
-    listen, peer_files, spawn_until_stopped,
+    listen, peer_files,
 };
 use ::{
     engine::start::{self as engine, Engine, Notice, Ports},
@@ -130,7 +130,9 @@ impl Replica {
             Self::start(config, base, clients, Some(threads), pod, tls_files).await?;
         let is_in_cluster = config.api.kubeconfig.is_none();
         if is_in_cluster {
-            spawn_until_stopped(&replica.fleet_tasks, "admission policy", policy_check);
+            replica
+                .fleet_tasks
+                .spawn_until_stopped("admission policy", policy_check);
         }
         let gateways = fleet.gateways.iter().flat_map(|text| text.split(','));
         let gateways = gateways.map(|entry| entry.trim().to_owned()).collect();
@@ -228,7 +230,7 @@ impl Replica {
             region: config.fleet.region.clone(),
         });
         let joining = joining::run(admin_view.fleet.clone(), engine.clone(), gate);
-        spawn_until_stopped(&fleet_tasks, "replica: joining", joining);
+        fleet_tasks.spawn_until_stopped("replica: joining", joining);
         let replica = Self {
             engine,
             admin_view,

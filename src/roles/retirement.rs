@@ -17,8 +17,8 @@ use tracing::{error, info, warn};
 use super::{
     base::ProcessContext,
     ingress::Ingress,
-    remove_if_exists, spawn_until_stopped,
-    stored::{self, StoredJournals},
+    remove_if_exists,
+    stored::{self, MountedStore},
 };
 use base::{disk::write_private, tasks::Tasks};
 use config::Config;
@@ -53,7 +53,7 @@ pub(super) struct GatewayRetirement {
     gateway: gateway::Handle,
     journal: Arc<Wal>,
     /// `None`: the gateway has no store.
-    stored: Option<Arc<StoredJournals>>,
+    stored: Option<Arc<MountedStore>>,
     readiness: Readiness,
     tasks: Tasks,
     /// Time for which a retiring gateway still accepts requests.
@@ -98,7 +98,7 @@ impl GatewayRetirement {
     pub(super) fn new(
         config: &Config,
         ingress: &Ingress,
-        stored: Option<Arc<StoredJournals>>,
+        stored: Option<Arc<MountedStore>>,
         base: &ProcessContext,
     ) -> Self {
         let shutdown_delay = config.gateway.effective_shutdown_delay();
@@ -184,14 +184,16 @@ impl Retiring for GatewayRetirement {
         }
         let (journal, is_drained) = (Arc::clone(&self.journal), Arc::clone(&self.is_drained));
         let gateway = self.gateway.clone();
-        spawn_until_stopped(&self.tasks, "retirement: end", async move {
-            while !is_drained.load(Ordering::Relaxed) || waiting_events(&journal, &gateway) > 0 {
-                tokio::time::sleep(POLL_INTERVAL).await;
-            }
-            tokio::time::sleep(EXIT_DELAY).await;
-            info!("nothing waits in the journal any more: ending");
-            Self::terminate_process();
-        });
+        self.tasks
+            .spawn_until_stopped("retirement: end", async move {
+                while !is_drained.load(Ordering::Relaxed) || waiting_events(&journal, &gateway) > 0
+                {
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                }
+                tokio::time::sleep(EXIT_DELAY).await;
+                info!("nothing waits in the journal any more: ending");
+                Self::terminate_process();
+            });
         Ok(())
     }
 
@@ -219,11 +221,15 @@ impl Gateway for GatewayRetirement {
             retired: self.is_retiring.load(Ordering::Relaxed),
             waits: unready_reasons.collect(),
             limit_bytes: self.journal.stats().limit_bytes,
-            store: self.stored.as_ref().map(|stored| stored.status()),
+            store: self.stored.as_ref().map(|stored| stored.journals.status()),
             ..Status::default()
         };
         add_journal(&mut status, &self.journal, self.gateway.local_journal());
-        for journal in self.stored.iter().flat_map(|stored| stored.open_journals()) {
+        for journal in self
+            .stored
+            .iter()
+            .flat_map(|stored| stored.journals.open_journals())
+        {
             add_journal(&mut status, &journal.wal, &journal.handle);
         }
         if self.hides_names {

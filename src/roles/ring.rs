@@ -4,12 +4,7 @@ use std::{net::SocketAddr, sync::Arc};
 
 use axum::{Json, Router, extract::State, middleware, routing::get};
 
-use super::{
-    base::ProcessContext,
-    error::Error,
-    ingress::{self, Ingress},
-    listen,
-};
+use super::{base::ProcessContext, error::Error, ingress::Ingress, listen};
 use config::Config;
 use ops::admin::token;
 use peer::Credentials;
@@ -37,7 +32,7 @@ pub(super) async fn join(
     };
     let ring = gateway::ring::join(
         &ingress.gateway,
-        ingress::own_journal_name(config),
+        lifecycle::own_journal_name(config),
         entries.split(',').map(|it| it.trim().to_owned()).collect(),
         listener,
         dependencies,

@@ -4,10 +4,7 @@ use std::{io, net::SocketAddr, sync::Arc};
 
 use kube::Client;
 
-use super::{
-    base::ProcessContext, error::Error, ingress::Ingress, listen, spawn_until_stopped,
-    stored::StoredJournals,
-};
+use super::{base::ProcessContext, error::Error, ingress::Ingress, listen, stored::MountedStore};
 use config::Config;
 use ops::{admin::teams, kube::sessions::Sessions};
 
@@ -23,11 +20,9 @@ pub(super) fn watch_sessions(
     config.fleet.teams_port?;
     let sessions = Arc::new(Sessions::new(client, Arc::clone(&base.clock)));
     let watched = Arc::clone(&sessions);
-    spawn_until_stopped(
-        &ingress.tasks,
-        "sessions",
-        async move { watched.watch().await },
-    );
+    ingress
+        .tasks
+        .spawn_until_stopped("sessions", async move { watched.watch().await });
     Some(sessions)
 }
 
@@ -37,7 +32,7 @@ pub(super) async fn serve(
     credentials: Arc<peer::Credentials>,
     sessions: Option<Arc<Sessions>>,
     ingress: &Ingress,
-    stored: Option<&Arc<StoredJournals>>,
+    stored: Option<&Arc<MountedStore>>,
 ) -> Result<Option<String>, Error> {
     let (Some(port), Some(sessions)) = (config.fleet.teams_port, sessions) else {
         return Ok(None);
@@ -45,7 +40,7 @@ pub(super) async fn serve(
     let address = SocketAddr::new(config.fleet.teams_bind, port);
     let (listener, bound_address) = listen(address, "teams", "teams-port").await?;
     let routes = ingress
-        .local
+        .local_routes
         .team_server
         .teams_routes(Arc::clone(&sessions));
     let of_stored = stored.map(|stored| stored.teams_routes(sessions));

@@ -21,6 +21,7 @@ mod survey;
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, Opts, Registry};
 use tokio_util::sync::CancellationToken;
@@ -33,7 +34,7 @@ use journal::{
     wal::{self, Wal},
 };
 use ops::admin::journals::ExternalStoreStatus;
-use store::{Bucket, CacheFolders};
+use store::{Bucket, CacheFolders, JournalFiles};
 
 pub use routes::Announcements;
 
@@ -51,6 +52,13 @@ pub trait Gateway: Send + Sync + 'static {
     fn own_journal(&self) -> Option<GatewayJournal>;
     /// Returns the live bytes of all journals that it serves.
     fn used_bytes(&self) -> u64;
+
+    /// Opens a journal from which events are to move. Nothing serves it.
+    fn open_source(
+        &self,
+        files: JournalFiles,
+        options: wal::Options,
+    ) -> BoxFuture<'_, Result<Arc<Wal>, String>>;
 }
 
 #[derive(Debug)]

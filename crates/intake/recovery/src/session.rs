@@ -37,7 +37,7 @@ pub(crate) struct Session {
 
 impl Recovery {
     /// Begins or continues the recovery of one command.
-    pub(crate) fn answer(self: &Arc<Self>, request: Request) -> Progress {
+    pub fn answer(self: &Arc<Self>, request: Request) -> Progress {
         let (now, mut current) = (self.settings.clock.instant(), self.session.lock());
         if let Some(session) = current.as_ref().filter(|it| it.request.id == request.id) {
             return session.note_call(request.step, now);

@@ -8,12 +8,9 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::{Recovery, batch::SourceJournal};
-use base::{condition::Condition, disk::Disk, disk::RealDisk, text::error_chain};
-use journal::{
-    Journal as _,
-    wal::{self, Wal},
-};
-use store::{HeldJournal, Host, RunningJournal, Takeover, Usage};
+use base::condition::Condition;
+use journal::{Journal as _, wal};
+use store::{HeldJournal, Host, JournalFiles, RunningJournal, Takeover, Usage};
 
 /// Time for which the end of a recovery waits for the open batch, which would otherwise be repeated.
 pub(crate) const BATCH_GRACE: Duration = Duration::from_secs(2);
@@ -69,11 +66,10 @@ impl Sources {
             .map_err(|it| it.to_string())?;
         let folder =
             folder.ok_or("it has no such cache: `zen-fabric check` names those of each gateway")?;
-        let disk = RealDisk::open(&folder);
-        let disk = Arc::new(disk.map_err(|error| error_chain(&error))?);
+        let files = JournalFiles::Folder(folder);
         let opening = self
             .opened
-            .open(name.to_owned(), disk, Condition::default());
+            .open(name.to_owned(), files, Condition::default());
         opening.await.map(drop)
     }
 
@@ -128,7 +124,7 @@ impl Opened {
     async fn open(
         &self,
         name: String,
-        disk: Arc<dyn Disk>,
+        files: JournalFiles,
         is_held: Condition,
     ) -> Result<Arc<SourceJournal>, String> {
         let settings = &self.recovery.settings;
@@ -143,11 +139,7 @@ impl Opened {
             cache_bytes: 0,
             ..settings.journal.clone()
         };
-        let clock = Arc::clone(&settings.clock);
-        let opening = tokio::task::spawn_blocking(move || Wal::open_disk(disk, options, clock));
-        let opened = opening.await.map_err(|panicked| panicked.to_string())?;
-        let wal = opened.map_err(|error| error_chain(&error))?;
-        wal.share_reads(&settings.local.wal);
+        let wal = self.recovery.gateway.open_source(files, options).await?;
         let journal = SourceJournal::new(name, wal, is_held).ok_or("it has no queues")?;
         self.journals.lock().push(Arc::clone(&journal));
         Ok(journal)
@@ -166,10 +158,13 @@ impl Host for ExternalHost {
     fn open(&self, held: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn RunningJournal>, String>> {
         async move {
             let closing = CancellationToken::new();
-            let (lease, is_closing) = (held.lease, closing.clone());
+            let (lease, is_closing) = (held.lease.clone(), closing.clone());
             let is_held = Condition::new(move || lease.is_valid() && !is_closing.is_cancelled());
             let running = ExternalJournal {
-                journal: self.0.open(held.name, held.journal_disk, is_held).await?,
+                journal: self
+                    .0
+                    .open(held.name.clone(), JournalFiles::Stored(held), is_held)
+                    .await?,
                 opened: Arc::clone(&self.0),
                 closing,
             };

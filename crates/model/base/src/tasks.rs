@@ -66,6 +66,19 @@ impl Tasks {
         });
     }
 
+    /// Like [`Tasks::spawn`], but drops `work` when the group is asked to stop.
+    #[doc(hidden)]
+    pub fn spawn_until_stopped(
+        &self,
+        name: &'static str,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let stop = self.token();
+        self.spawn(name, async move {
+            stop.run_until_cancelled(work).await;
+        });
+    }
+
     /// Runs one of many similar tasks, such as a connection's. A panic is only logged, since the others can go on.
     pub fn spawn_contained<F>(&self, name: &'static str, task: F)
     where

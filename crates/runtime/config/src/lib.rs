@@ -100,6 +100,16 @@ impl Config {
         parent.join("history")
     }
 
+    /// Returns the name of this process's Pod, or of the machine if no Pod is configured: in a Pod they are the same.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pod_name(&self) -> String {
+        self.fleet.pod_name.clone().unwrap_or_else(|| {
+            let host = std::fs::read_to_string("/proc/sys/kernel/hostname");
+            host.map_or_else(|_| "unnamed".to_owned(), |host| host.trim().to_owned())
+        })
+    }
+
     /// Returns the folder of the stored journals' caches. It is on the journal's volume, as the history is.
     #[must_use]
     pub fn store_cache_dir(&self) -> PathBuf {

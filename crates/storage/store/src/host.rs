@@ -1,6 +1,6 @@
 //! Defines what the keeper needs from the gateway around it.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use base::disk::Disk;
 use futures::future::BoxFuture;
@@ -69,7 +69,7 @@ pub struct Usage {
 }
 
 /// A journal that this gateway has taken and restored. Calls of its disks block, also for requests to the store.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct HeldJournal {
     pub name: String,
     /// Rises with each takeover.
@@ -83,4 +83,12 @@ pub struct HeldJournal {
     /// Lets the simulation wait for commits without a thread.
     #[cfg(any(test, feature = "testing"))]
     pub(crate) volume: Arc<crate::volume::Volume>,
+}
+
+/// Where the files of a journal are.
+#[derive(Debug)]
+pub enum JournalFiles {
+    /// On the gateway's volume alone: the local journal, or a cache that was set aside.
+    Folder(PathBuf),
+    Stored(HeldJournal),
 }

@@ -67,7 +67,7 @@ mod volume;
 pub use bucket::{Bucket, Location};
 pub use external::{ExternalState, ExternalStatus, ExternalStore, StoppedJournals, Takeover};
 pub use folders::{CacheFolders, Leftover};
-pub use host::{HeldJournal, Host, RunningJournal, Settings, Usage};
+pub use host::{HeldJournal, Host, JournalFiles, RunningJournal, Settings, Usage};
 pub use keeper::Keeper;
 pub use lease::Lease;
 pub use status::{JournalState, JournalStatus, SetAsideCache, StartError, Status};

@@ -1,6 +1,8 @@
 //! Purges each journal of a gateway in time or on request, and slowly enough that senders don't notice (ADR 0060).
 
-use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
+mod progress;
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use prometheus::{PullingGauge, Registry};
@@ -11,7 +13,8 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use super::spawn_until_stopped;
+use self::progress::{Progress, Stage};
+use crate::Environment;
 use base::{Millis, tasks::Tasks, time::Clock};
 use journal::wal::{PurgeLimit, Wal};
 use ops::erasure::{PurgeAnswer, PurgeRequest, Purging};
@@ -42,31 +45,18 @@ pub(super) struct Purger {
 pub(super) struct JournalPurge {
     purger: Arc<Purger>,
     wal: Arc<Wal>,
-    /// `None`: the journal is the local one.
-    stored_name: Option<String>,
-    progress: Mutex<Progress>,
+    is_stored: bool,
+    pub(super) progress: Mutex<Progress>,
     requested: Notify,
 }
 
-/// How far the purges on request have come. Each number is that of the first segment that stays.
-#[derive(Clone, Copy, Debug, Default)]
-struct Progress {
-    wanted: u32,
-    on_disk: u32,
-    in_store: u32,
-    /// As `in_store`, if the store has failed to delete what the checkpoint replaces.
-    in_checkpoint: u32,
-    needs_checkpoint: bool,
-}
-
 impl Purger {
-    /// `cache_dir` has the caches of stored journals.
-    pub(super) fn new(limit: Duration, cache_dir: PathBuf, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(super) fn new(environment: &Environment) -> Arc<Self> {
         Arc::new(Self {
-            limit,
-            clock,
+            limit: environment.config.purge.within,
+            clock: Arc::clone(&environment.clock),
             pause: tokio::sync::Mutex::default(),
-            caches: CacheFolders::at(&cache_dir),
+            caches: environment.caches.clone(),
             served: Mutex::default(),
         })
     }
@@ -82,7 +72,7 @@ impl Purger {
         let purge = Arc::new(JournalPurge {
             purger: Arc::clone(self),
             wal: Arc::clone(wal),
-            stored_name: stored_name.map(str::to_owned),
+            is_stored: stored_name.is_some(),
             progress: Mutex::default(),
             requested: Notify::new(),
         });
@@ -90,7 +80,7 @@ impl Purger {
             self.served.lock().insert(name.to_owned(), tasks.token());
         }
         let running = Arc::clone(&purge);
-        spawn_until_stopped(tasks, "journal-purge", async move {
+        tasks.spawn_until_stopped("journal-purge", async move {
             loop {
                 running.wait_and_purge().await;
             }
@@ -139,9 +129,8 @@ impl Purger {
 
 impl JournalPurge {
     fn due(&self) -> Option<PurgeLimit> {
-        let progress = *self.progress.lock();
-        if progress.wanted > progress.on_disk {
-            return Some(PurgeLimit::Segment(progress.wanted - 1));
+        if let Some(last) = self.progress.lock().requested_segment() {
+            return Some(PurgeLimit::Segment(last));
         }
         let begun_by = self.purger.due_if_begun_by();
         let is_old = self.wal.oldest_segment_begun_at()? <= begun_by;
@@ -168,27 +157,7 @@ impl JournalPurge {
                 sleep(Duration::from_micros(micros)).await;
             }
         }
-        let mut progress = self.progress.lock();
-        progress.needs_checkpoint = true;
-        if let PurgeLimit::Segment(last) = limit {
-            progress.on_disk = last + 1;
-        }
-    }
-
-    pub(super) fn take_checkpoint_request(&self) -> bool {
-        std::mem::take(&mut self.progress.lock().needs_checkpoint)
-    }
-
-    pub(super) fn mark(&self) -> u32 {
-        self.progress.lock().on_disk
-    }
-
-    pub(super) fn note_cleanup(&self, mark: u32, is_complete: bool) {
-        let mut progress = self.progress.lock();
-        progress.in_checkpoint = mark;
-        if is_complete {
-            progress.in_store = mark;
-        }
+        self.progress.lock().note_purge(limit);
     }
 }
 
@@ -201,21 +170,14 @@ impl Purging for JournalPurge {
     fn poll(&self, request: PurgeRequest) -> PurgeAnswer {
         let newest = self.wal.newest_segment();
         let up_to = request.up_to.map_or(newest, |it| it.min(newest));
-        let progress = {
-            let mut progress = self.progress.lock();
-            progress.wanted = progress.wanted.max(up_to.saturating_add(1));
-            *progress
-        };
+        let stage = self.progress.lock().request(up_to);
         self.requested.notify_one();
-        let (has_ended, remains) = if self.stored_name.is_some() {
-            let has_ended = progress.in_checkpoint > up_to;
-            let has_failed = has_ended && progress.in_store <= up_to;
-            (
-                has_ended,
-                Vec::from_iter(has_failed.then(|| UNDELETED.to_owned())),
-            )
-        } else {
-            (progress.on_disk > up_to, self.purger.leftovers())
+        let (has_ended, remains) = match stage {
+            // Each gateway has one local journal, so that answers for the rest of its volume.
+            _ if !self.is_stored => (stage != Stage::OnDisk, self.purger.leftovers()),
+            Stage::OnDisk | Stage::InCheckpoint => (false, Vec::new()),
+            Stage::Undeleted => (true, vec![UNDELETED.to_owned()]),
+            Stage::Gone => (true, Vec::new()),
         };
         PurgeAnswer {
             up_to,

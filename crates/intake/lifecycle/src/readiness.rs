@@ -5,8 +5,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use super::{base::ProcessContext, spawn_until_stopped};
-use config::{Bytes, Config};
+use crate::Environment;
+use config::Bytes;
 use journal::{Journal as _, Stats, wal::Wal};
 
 /// Interval at which the process checks whether the journal has room: shorter than that of readiness probes.
@@ -23,13 +23,10 @@ const ROOM_DIVISOR: u64 = 32;
 pub(super) fn fail_while_refusing(
     journal: Arc<Wal>,
     other_reason: impl Fn() -> Option<String> + Send + 'static,
-    config: &Config,
-    base: &ProcessContext,
+    environment: &Environment,
 ) {
-    let (gate, largest_record) = (
-        base.readiness.gate(gateway::JOURNAL),
-        config.largest_record(),
-    );
+    let gate = environment.readiness.gate(gateway::JOURNAL);
+    let largest_record = environment.config.largest_record();
     let mut was_full = false;
     let mut update = move || {
         let why_full = refusal_reason(&journal.stats(), largest_record, was_full);
@@ -40,12 +37,14 @@ pub(super) fn fail_while_refusing(
         }
     };
     update();
-    spawn_until_stopped(&base.tasks, "journal room", async move {
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            update();
-        }
-    });
+    environment
+        .tasks
+        .spawn_until_stopped("journal room", async move {
+            loop {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                update();
+            }
+        });
 }
 
 /// Returns why the journal may refuse events, for example because it is almost full; `None` if it has room for

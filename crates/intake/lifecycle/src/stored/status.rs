@@ -5,7 +5,7 @@ use std::sync::Arc;
 use prometheus::{PullingGauge, Registry};
 
 use super::StoredJournals;
-use crate::roles::ingress::own_journal_name;
+use crate::own_journal_name;
 use journal::{Journal as _, wal::Wal};
 use ops::{
     admin::journals::{JournalState, JournalStatus, SetAsideCache, StoreStatus},
@@ -13,7 +13,7 @@ use ops::{
 };
 
 impl StoredJournals {
-    pub(in crate::roles) fn status(&self) -> StoreStatus {
+    pub fn status(&self) -> StoreStatus {
         let kept = self.keeper.get().map_or_else(
             || store::Status {
                 problem: self.start_problem.lock().clone(),
@@ -32,7 +32,7 @@ impl StoredJournals {
         status.set_aside = set_aside
             .map(|it| SetAsideCache::new(it.name, it.bytes, it.reason))
             .collect();
-        status.local_waiting = local_waiting(&self.neighbours.ingress.local.wal);
+        status.local_waiting = local_waiting(&self.neighbours.local.wal);
         status.external = self.recovery.external_statuses();
         status
     }
@@ -43,7 +43,7 @@ impl StoredJournals {
         if self.choice.accepts_into_store() || self.choice.accepts_locally() {
             return None;
         }
-        let (status, name) = (self.status(), own_journal_name(&self.config));
+        let (status, name) = (self.status(), own_journal_name(&self.environment().config));
         let own = status.journals.into_iter().find(|it| it.name == name);
         let elsewhere = own
             .as_ref()
@@ -61,7 +61,7 @@ impl StoredJournals {
             "Whether the gateway's own journal in the store can take events: 1 or 0",
             Box::new(move || f64::from(choice.is_store_available())),
         )?))?;
-        let local = Arc::clone(&self.neighbours.ingress.local.wal);
+        let local = Arc::clone(&self.neighbours.local.wal);
         registry.register(Box::new(PullingGauge::new(
             "store_local_waiting",
             "Waiting events and unreplayed dead letters in the local journal, which would be lost with the gateway's disk",
