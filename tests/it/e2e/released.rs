@@ -239,6 +239,10 @@ async fn a_history_with_attempts_opens_whole() {
 struct Restorer(mpsc::Sender<HeldJournal>);
 
 impl Network for Restorer {
+    fn may_delete(&self) -> bool {
+        true
+    }
+
     fn carry<'a>(&'a self, _: Transfer<'a>) -> BoxFuture<'a, ()> {
         async {}.boxed()
     }

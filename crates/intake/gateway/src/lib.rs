@@ -49,11 +49,11 @@ pub mod ring;
 pub mod secrets;
 mod sender_score;
 mod sharing;
-#[cfg(test)]
-mod simulation;
 mod slots;
 mod slow_lane;
 mod sources;
+#[cfg(feature = "testing")]
+pub mod testing;
 pub mod tls;
 mod watch;
 mod watched_socket;

@@ -15,7 +15,12 @@ use tracing::warn;
 
 use self::progress::{Progress, Stage};
 use crate::Environment;
-use base::{Millis, tasks::Tasks, time::Clock};
+use base::{
+    Millis,
+    mistakes::{Mistake, is_planted},
+    tasks::Tasks,
+    time::Clock,
+};
 use journal::wal::{PurgeLimit, Wal};
 use ops::erasure::{PurgeAnswer, PurgeRequest, Purging};
 use store::{CacheFolders, Leftover};
@@ -134,7 +139,7 @@ impl JournalPurge {
         }
         let begun_by = self.purger.due_if_begun_by();
         let is_old = self.wal.oldest_segment_begun_at()? <= begun_by;
-        is_old.then_some(PurgeLimit::BegunBy(begun_by))
+        (is_old && !is_planted(Mistake::PurgeIgnoresAge)).then_some(PurgeLimit::BegunBy(begun_by))
     }
 
     async fn wait_and_purge(&self) {
@@ -175,6 +180,12 @@ impl Purging for JournalPurge {
         let (has_ended, remains) = match stage {
             // Each gateway has one local journal, so that answers for the rest of its volume.
             _ if !self.is_stored => (stage != Stage::OnDisk, self.purger.leftovers()),
+            Stage::InCheckpoint if is_planted(Mistake::PurgeEndsBeforeCheckpoint) => {
+                (true, Vec::new())
+            }
+            Stage::Undeleted if is_planted(Mistake::FailedDeletionCountsAsDone) => {
+                (true, Vec::new())
+            }
             Stage::OnDisk | Stage::InCheckpoint => (false, Vec::new()),
             Stage::Undeleted => (true, vec![UNDELETED.to_owned()]),
             Stage::Gone => (true, Vec::new()),

@@ -166,6 +166,9 @@ impl<'a> Batch<'a> {
                 }
             }
         }
+        if is_planted(Mistake::MoveAppendsOnlyLastEvent) {
+            copies = Vec::from_iter(copies.pop());
+        }
         let Some((last, others)) = copies.split_last() else {
             return Ok(0);
         };

@@ -17,7 +17,10 @@ use crate::{
     GatewayJournal, Recovery,
     batch::{self, Batch, SourceJournal, SourceQueue},
 };
-use base::condition::Condition;
+use base::{
+    condition::Condition,
+    mistakes::{Mistake, is_planted},
+};
 use journal::Journal as _;
 
 /// Time for which the store must have worked, so that events don't move into one that is about to fail again.
@@ -83,6 +86,9 @@ impl Recovery {
     }
 
     async fn move_local_events(&self) -> Result<(), batch::Error> {
+        if self.settings.leaving.is_cancelled() && is_planted(Mistake::StopLeavesLocalEvents) {
+            return Ok(());
+        }
         let _round = self.local_moves.round.lock().await;
         let local = &self.settings.local.wal;
         let own = self.gateway.own_journal();
@@ -99,7 +105,9 @@ impl Recovery {
         let may_move = |id: &_| {
             let both = journal.queue(id).zip(own.target(id));
             both.is_some_and(|(from, to)| {
-                from.is_same(&to) && !from.is_ordered() && !to.is_ordered() && !is_shared(id)
+                let is_ordered = (from.is_ordered() || to.is_ordered())
+                    && !is_planted(Mistake::MovesOrderedQueues);
+                from.is_same(&to) && !is_ordered && !is_shared(id)
             })
         };
         let waiting = journal.backlogs().filter(|(_, count)| *count > 0);

@@ -19,6 +19,18 @@ pub enum Mistake {
     NoEarlyRepeat,
     // Moves between journals
     MarksBeforeAppend,
+    MoveAppendsOnlyLastEvent,
+    StopLeavesLocalEvents,
+    // Order
+    AcceptsBeforeCoresKnow,
+    InvalidEntryLosesKey,
+    MovesOrderedQueues,
+    // Purges and erasure
+    ErasureSkipsDeadLetters,
+    ErasureSkipsHistory,
+    FailedDeletionCountsAsDone,
+    PurgeEndsBeforeCheckpoint,
+    PurgeIgnoresAge,
     // The fan-out of shared events
     BatchBeforeListing,
     CursorSavedBeforeAppends,

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use crate::{
     Bucket, CacheFolders, HeldJournal, SetAsideCache,
     cache::{Area, Caches},
+    failure::Failure,
     head::DiskSpace,
     keys::Keys,
     objects::{Listed, Object, Objects, Prefixed, Request},
@@ -31,6 +32,9 @@ pub struct Transfer<'a> {
 /// One gateway's way to the store.
 pub trait Network: Send + Sync + 'static {
     fn carry<'a>(&'a self, transfer: Transfer<'a>) -> BoxFuture<'a, ()>;
+
+    /// Returns whether the gateway has the permission to delete objects.
+    fn may_delete(&self) -> bool;
 }
 
 /// A bucket in memory. Clones share it.
@@ -51,6 +55,24 @@ impl MemoryStore {
     pub async fn insert(&self, name: &str, bytes: Bytes) -> Result<(), String> {
         let written = self.objects().put(name, bytes, PutMode::Overwrite).await;
         written.map(drop).map_err(|failure| failure.to_string())
+    }
+
+    /// Returns the name and the decrypted content of each object with a journal's data.
+    pub async fn decrypted(&self, keys: &str) -> Result<Vec<(String, Bytes)>, String> {
+        let keys = Keys::parse(keys)?;
+        let objects = self.objects();
+        let mut all = Vec::new();
+        for Listed { name, .. } in objects.list("data").await.map_err(|it| it.to_string())? {
+            let object = objects.get(&name).await.map_err(|it| it.to_string())?;
+            // A seal is empty, and a probe has no data.
+            if let Some(object) =
+                object.filter(|it| !it.bytes.is_empty() && !name.contains("/probe-"))
+            {
+                let plain = keys.decrypt(&name, object.bytes)?;
+                all.push((name, plain));
+            }
+        }
+        Ok(all)
     }
 
     /// Returns the bucket as a gateway behind `network` sees it, whose key file has `keys`.
@@ -108,6 +130,9 @@ impl Objects for Connection {
     }
 
     fn delete(&self, names: &[String]) -> Request<'_, ()> {
+        if !self.network.may_delete() {
+            return async { Err(Failure::Lasting("status 403".to_owned())) }.boxed();
+        }
         self.exchange(("", None), self.objects.delete(names), |()| 0)
     }
 }
@@ -128,6 +153,14 @@ impl MemoryCaches {
         let disks = self.0.lock();
         let forked = disks.iter().map(|(key, disk)| (key.clone(), disk.fork()));
         Self(Mutex::new(forked.collect()))
+    }
+
+    /// Returns each folder as `JOURNAL/AREA`, with its files.
+    pub fn disks(&self) -> Vec<(String, SimDisk)> {
+        let disks = self.0.lock().clone().into_iter();
+        disks
+            .map(|((journal, area), disk)| (format!("{journal}/{area}"), disk))
+            .collect()
     }
 
     /// Returns what a power cut leaves of the caches.

@@ -4,6 +4,7 @@ use api::{
     decision::{Identity, QueueEntry},
     ingestor::Forward,
 };
+use base::mistakes::{Mistake, is_planted};
 use decide::{forward::CompiledQueue, pipeline::CompileError};
 use journal::facts::Refusal;
 
@@ -94,5 +95,8 @@ fn valid_part(ingestor: &Identity, entry: QueueEntry) -> Option<CompiledQueue> {
     };
     let when = when.filter(|it| compile(Some(it.clone()), None).is_some());
     let key = key.filter(|it| compile(None, Some(it.clone())).is_some());
-    compile(when, key)
+    compile(
+        when,
+        key.filter(|_| !is_planted(Mistake::InvalidEntryLosesKey)),
+    )
 }

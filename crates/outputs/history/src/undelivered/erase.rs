@@ -17,7 +17,10 @@ use tokio::time::timeout;
 use super::{TIME_SLICE, Undelivered, read::destination_of};
 use crate::{Refusal, erasure::Erasure, event::to_timestamp, store::FilePlace};
 use api::names::is_subdomain;
-use base::{IngestorUid, Millis, Position, QueueId};
+use base::{
+    IngestorUid, Millis, Position, QueueId,
+    mistakes::{Mistake, is_planted},
+};
 use journal::erasure::ErasableLog;
 use ops::{
     audit::Access,
@@ -144,7 +147,9 @@ impl Undelivered<'_> {
             recent.forget(uid);
         }
         answer.ids_expire_at = (log.ids_expire_at(&ingestors, &erasure.times())).map(to_timestamp);
-        answer.next = self.erase_in_history(request, Arc::new(erasure)).await?;
+        if !is_planted(Mistake::ErasureSkipsHistory) {
+            answer.next = self.erase_in_history(request, Arc::new(erasure)).await?;
+        }
         log.sync().await.map_err(failed)?;
         Ok(answer)
     }
@@ -204,7 +209,7 @@ impl Undelivered<'_> {
         let letters = self.find_letters(chosen).await;
         let unretried = letters.iter().filter(|it| !it.is_retried);
         open.extend(unretried.map(|it| it.open_delivery(false)));
-        if !request.dry_run {
+        if !request.dry_run && !is_planted(Mistake::ErasureSkipsDeadLetters) {
             let stays = staying(&open, request);
             let erased = letters.iter().filter(|it| !stays.contains(&it.event));
             let positions: BTreeSet<_> = erased.map(|it| it.position).collect();

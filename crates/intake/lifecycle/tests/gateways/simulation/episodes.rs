@@ -10,11 +10,13 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     Verdict,
-    cluster::{Access, BANK, HOOK, SHOP},
-    fleet::{Fleet, SMALL, Sent, event_id, path, until},
+    cluster::{Access, BANK, BOT, HOOK, ORDERS, SHOP},
+    fleet::{Fleet, until},
+    ledger::Sent,
     network::upload_time,
     pod::{PODS, Pod, journal_name},
     require,
+    traffic::{SMALL, ServiceState, event_id, path},
 };
 use journal::wal::COMMIT_SHARE_BYTES;
 use ops::{
@@ -41,6 +43,8 @@ const STALL_WAIT: Duration = Duration::from_millis(3_300);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Episode {
     SlowPuts,
+    /// Every write takes most of a second, while senders wait for a reply.
+    SlowStore,
     Burst,
     LargeBodies,
     /// The store hangs, for all gateways or for one.
@@ -59,15 +63,16 @@ pub(super) enum Episode {
 /// The rules of an episode. In every one, an acknowledged event arrives.
 struct Rules {
     /// `None`: a process fails, which repeats the requests that it had open.
-    max_arrivals: Option<u32>,
+    max_arrivals: Option<usize>,
     /// Holds for the bank's senders, none of whom may be refused then.
     max_wait: Option<Duration>,
     may_store_locally: bool,
 }
 
 impl Episode {
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 11] = [
         Self::SlowPuts,
+        Self::SlowStore,
         Self::Burst,
         Self::LargeBodies,
         Self::Outage,
@@ -89,7 +94,7 @@ impl Episode {
             }
             Self::LargeBodies => (Some(1), Some(upload_time(COPIES * LARGE_BODY) + CALM_WAIT)),
             Self::Outage => (Some(2), Some(STALL_WAIT)),
-            Self::Restart => (Some(1), None),
+            Self::SlowStore | Self::Restart => (Some(1), None),
             Self::Freeze | Self::Loss | Self::StaleCatalog => (None, None),
         };
         Rules {
@@ -100,13 +105,12 @@ impl Episode {
     }
 
     pub(super) async fn play(self, fleet: &Arc<Fleet>) -> Verdict {
-        let (rules, first, local_before) = (
-            self.rules(),
-            fleet.ledger.lock().len(),
-            fleet.local_events(),
-        );
+        let (rules, first, local_before) =
+            (self.rules(), fleet.next_number(), fleet.local_events());
         // The ring recognises a repeat only while its members stay the same.
         let repeats = rules.max_arrivals == Some(1) && self != Self::Restart;
+        // Without them, a journal can be idle when a fault begins.
+        let sends_orders = fleet.random.below(2) == 0;
         let acting = async {
             sleep(fleet.random.millis(500, 2_500)).await;
             self.act(fleet, fleet.random.index(PODS)).await
@@ -114,22 +118,18 @@ impl Episode {
         tokio::select! {
             biased;
             verdict = Box::pin(acting) => verdict?,
-            never = fleet.send_steadily(repeats) => never,
+            never = fleet.send_steadily(&[HOOK], repeats) => never,
+            // The ring leaves ordered events where they arrive, so it recognises no repeat.
+            never = fleet.send_steadily(&[ORDERS], false), if sends_orders => never,
         }
         fleet.settle().await?;
         // A replaced gateway takes its count with it.
         let has_stored_locally = fleet.local_events() > local_before;
         let ledger = fleet.ledger.lock();
-        let broken = |rule: &str, holds: &dyn Fn(&Sent) -> bool| {
-            let found = ledger[first..].iter().find(|it| !holds(it));
-            found.map_or(Ok(()), |it| Err(format!("{rule}: {it:?}")))
-        };
-        broken("an acknowledged event is lost", &|it| {
-            !it.is_acknowledged || it.arrivals > 0
-        })?;
+        ledger.verdict()?;
         if let Some(max) = rules.max_arrivals {
-            broken("an event arrives more often than it may", &|it| {
-                it.arrivals <= max
+            ledger.require(first, "an event arrives more often than it may", |it| {
+                it.arrivals.len() <= max
             })?;
         }
         require(
@@ -137,10 +137,10 @@ impl Episode {
             "an event goes to a local journal while the store works",
         )?;
         if let Some(max) = rules.max_wait {
-            broken("an event is refused", &|it| {
-                it.is_acknowledged && it.refusal.is_none()
+            ledger.require(first, "an event is refused", |it| {
+                it.acknowledged_at.is_some() && it.refusal.is_none()
             })?;
-            broken("a sender waits too long", &|it| {
+            ledger.require(first, "a sender waits too long", |it| {
                 it.team != BANK || it.waited <= max
             })?;
         }
@@ -150,6 +150,7 @@ impl Episode {
     async fn act(self, fleet: &Arc<Fleet>, index: usize) -> Verdict {
         match self {
             Self::SlowPuts => slow_puts(fleet).await,
+            Self::SlowStore => slow_store(fleet).await,
             Self::Burst => send_at_once(fleet, index, 40, BURST_BODY).await,
             Self::LargeBodies => send_at_once(fleet, index, 4, LARGE_BODY).await,
             Self::Outage => outage(fleet, index).await,
@@ -182,8 +183,31 @@ async fn slow_puts(fleet: &Arc<Fleet>) -> Verdict {
     Ok(())
 }
 
+async fn slow_store(fleet: &Arc<Fleet>) -> Verdict {
+    let pods = fleet.pods();
+    let set_delay = |delay| {
+        pods.iter()
+            .for_each(|it| *it.store.put_delay.lock() = delay)
+    };
+    fleet.world().cluster.create_ingestor(BANK, BOT);
+    sleep(Duration::from_secs(1)).await;
+    set_delay(fleet.random.millis(500, 900));
+    for pod in &pods {
+        join_all((0..3).map(|_| fleet.send(Arc::clone(pod), (BANK, BOT), SMALL))).await;
+    }
+    set_delay(Duration::ZERO);
+    // The gateways repeat a slow commit early only once most of their last ones were quick.
+    sleep(Duration::from_secs(8)).await;
+    fleet.world().cluster.delete_ingestor(BANK, BOT);
+    let is_answered = |it: &Sent| it.ingestor != BOT || it.acknowledged_at.is_some();
+    fleet
+        .ledger
+        .lock()
+        .require(0, "a slow store refuses a command", is_answered)
+}
+
 async fn send_at_once(fleet: &Arc<Fleet>, index: usize, count: usize, bytes: usize) -> Verdict {
-    let first = fleet.ledger.lock().len();
+    let first = fleet.next_number();
     let senders = (0..count).map(|_| fleet.send(fleet.pod(index), (SHOP, HOOK), bytes));
     let (_, earliest, others) = select_all(senders).await;
     let (found, unsearched) = search(fleet, SHOP, first + earliest).await;
@@ -222,13 +246,11 @@ async fn freeze(fleet: &Arc<Fleet>, index: usize) -> Verdict {
     let pod = fleet.pod(index);
     let before = fleet.send(Arc::clone(&pod), (SHOP, HOOK), 2 << 20);
     sleep(fleet.random.millis(0, 300)).await;
-    pod.process.freeze();
-    *fleet.silent_pod.lock() = Some(index);
+    pod.freeze();
     sleep(fleet.random.millis(2_000, 20_000)).await;
-    pod.process.thaw();
-    *fleet.silent_pod.lock() = None;
+    pod.thaw();
     // Senders that have kept their connection don't ask the load balancer. The ring takes no such body.
-    let first = fleet.ledger.lock().len();
+    let first = fleet.next_number();
     let mut senders = vec![
         before,
         fleet.send(Arc::clone(&pod), (SHOP, HOOK), (1 << 20) + 1),
@@ -236,15 +258,14 @@ async fn freeze(fleet: &Arc<Fleet>, index: usize) -> Verdict {
     for _ in 0..10 {
         senders.push(fleet.send(Arc::clone(&pod), (SHOP, HOOK), SMALL));
         sleep(Duration::from_millis(100)).await;
-        let is_ready = pod.is_ready();
         require(
-            pod.choice.accepts_into_store() || !is_ready,
+            !pod.choice.accepts_locally(),
             "a gateway offers its local journal while the store works",
         )?;
     }
     join_all(senders).await;
     let ledger = fleet.ledger.lock();
-    let refused = ledger[first..].iter().find_map(|it| it.refusal.as_ref());
+    let refused = ledger.0[first..].iter().find_map(|it| it.refusal.as_ref());
     refused.map_or(Ok(()), |why| {
         Err(format!("a woken gateway refuses an event: {why}"))
     })
@@ -252,13 +273,12 @@ async fn freeze(fleet: &Arc<Fleet>, index: usize) -> Verdict {
 
 /// Stops a gateway for good, when its receivers have refused some events.
 async fn lose(fleet: &Arc<Fleet>, index: usize, ingestors: &[&str]) {
-    fleet.refuses_events.store(true, Relaxed);
+    fleet.set_services(ServiceState::Down);
     // The ring takes no such body, so these are in this gateway's journal.
     let send = |it| fleet.send(fleet.pod(index), (SHOP, it), (1 << 20) + 1);
     join_all(ingestors.iter().copied().map(send)).await;
-    fleet.pod(index).process.freeze();
-    *fleet.silent_pod.lock() = Some(index);
-    fleet.refuses_events.store(false, Relaxed);
+    fleet.pod(index).freeze();
+    fleet.set_services(ServiceState::Up);
 }
 
 async fn loss(fleet: &Arc<Fleet>, index: usize) -> Verdict {
@@ -291,12 +311,12 @@ async fn stale_catalog(fleet: &Arc<Fleet>, index: usize) -> Verdict {
             .sum::<usize>()
     };
     set_access([Access::Down, Access::WatchesLag][fleet.random.index(2)]);
-    fleet.world.cluster.create_ingestor(SHOP, "new");
-    let is_served = || fleet.pod(index).serves(&path(SHOP, "new"));
+    fleet.world().cluster.create_ingestor(SHOP, "new");
+    let is_served = || fleet.pod(index).gateway.serves(&path(SHOP, "new"));
     until(5, "a new Ingestor isn't served", is_served).await?;
-    let (known, lists_before) = (fleet.ledger.lock().len(), lists());
+    let (known, lists_before) = (fleet.next_number(), lists());
     lose(fleet, index, &[HOOK, "new"]).await;
-    let arrivals = |number: usize| fleet.ledger.lock()[number].arrivals;
+    let arrivals = |number: usize| fleet.ledger.lock().0[number].arrivals.len();
     until(25, "an adopted journal sends nothing", || {
         arrivals(known) > 0
     })
@@ -308,8 +328,10 @@ async fn stale_catalog(fleet: &Arc<Fleet>, index: usize) -> Verdict {
         "the events of an unseen Ingestor don't wait",
     )?;
     let problem = || {
-        let mut open = others.iter().map(|it| it.host.open.lock());
-        open.find_map(|it| it.get(&journal_name(index))?.1.problem())
+        let mut open = others.iter().flat_map(|it| it.stored.open_journals());
+        open.find(|it| it.name == journal_name(index))?
+            .handle
+            .problem()
     };
     require(
         problem().is_some(),
@@ -321,18 +343,18 @@ async fn stale_catalog(fleet: &Arc<Fleet>, index: usize) -> Verdict {
     })
     .await?;
     // Deleted while the gateway is away, so that its successor finds it only in the journal.
-    fleet.world.cluster.delete_ingestor(SHOP, "new");
+    fleet.world().cluster.delete_ingestor(SHOP, "new");
     fleet.replace(index).await;
     Ok(())
 }
 
 async fn many_histories(fleet: &Arc<Fleet>) -> Verdict {
     let names: Vec<_> = (0..40).map(|number| format!("hook-{number}")).collect();
-    let cluster = &fleet.world.cluster;
+    let cluster = &fleet.world().cluster;
     names
         .iter()
         .for_each(|it| cluster.create_ingestor(SHOP, it));
-    let serves_all = |pod: &Arc<Pod>| names.iter().all(|it| pod.serves(&path(SHOP, it)));
+    let serves_all = |pod: &Arc<Pod>| names.iter().all(|it| pod.gateway.serves(&path(SHOP, it)));
     until(5, "new Ingestors aren't served", || {
         fleet.pods().iter().all(serves_all)
     })
@@ -340,8 +362,8 @@ async fn many_histories(fleet: &Arc<Fleet>) -> Verdict {
     for _ in 0..2 {
         let senders = names.iter().flat_map(|it| [it; PODS]);
         join_all(senders.map(|it| fleet.send(fleet.pod(0), (SHOP, it), SMALL))).await;
-        let number = fleet.new_event(BANK);
-        fleet.post(&fleet.pod(0), number, HOOK, SMALL).await;
+        let number = fleet.new_event(BANK, HOOK);
+        fleet.post(&fleet.pod(0), number, SMALL).await;
         let began_at = Instant::now();
         let is_found = search(fleet, BANK, number).await == (1, 0);
         let is_current = began_at.elapsed() < CALM_WAIT;
@@ -366,7 +388,7 @@ async fn search(fleet: &Fleet, team: &str, number: usize) -> (usize, u64) {
     let histories: Vec<_> = fleet
         .pods()
         .iter()
-        .map(|it| it.own_journal().1.history().unwrap())
+        .map(|it| it.own_journal().handle.history().unwrap())
         .collect();
     let answers = join_all(histories.iter().map(|it| it.search(&selection, None, None))).await;
     let answers = answers.into_iter().map(Result::unwrap);
@@ -376,13 +398,13 @@ async fn search(fleet: &Fleet, team: &str, number: usize) -> (usize, u64) {
 }
 
 async fn commands(fleet: &Arc<Fleet>, index: usize) -> Verdict {
-    fleet.refuses_events.store(true, Relaxed);
+    fleet.set_services(ServiceState::Down);
     join_all((0..150).map(|_| fleet.send(fleet.pod(index), (SHOP, HOOK), SMALL))).await;
-    let (journal, handle) = fleet.pod(index).own_journal();
-    let (history, facts) = (handle.history().unwrap(), handle.facts());
-    let letters = ops::admin::events::Events { journal, facts };
+    let journal = fleet.pod(index).own_journal();
+    let history = journal.handle.history().unwrap();
+    let letters = journal.dead_letters();
     let (client, level) = (
-        fleet.world.cluster.client(&Arc::default()),
+        fleet.world().cluster.client(&Arc::default()),
         api::session::Level::Resend,
     );
     let scope = Scope::read(&client, SHOP, "developer", level)
@@ -412,6 +434,6 @@ async fn commands(fleet: &Arc<Fleet>, index: usize) -> Verdict {
         let is_quick = done.count() == request.ids.len() && began_at.elapsed() < CALM_WAIT;
         require(is_quick, "a command waits for one commit after another")?;
     }
-    fleet.refuses_events.store(false, Relaxed);
+    fleet.set_services(ServiceState::Up);
     Ok(())
 }

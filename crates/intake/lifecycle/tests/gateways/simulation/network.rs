@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     net::SocketAddr,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -41,6 +42,9 @@ type SeenRequest = (String, Option<usize>);
 pub(super) struct StoreLink {
     /// Requests hang meanwhile.
     pub(super) is_down: watch::Sender<bool>,
+    pub(super) refuses_deletions: AtomicBool,
+    /// Time that every write takes in addition.
+    pub(super) put_delay: Mutex<Duration>,
     /// The next slow writes, each with a part of its object's name, and whether only its response is slow.
     pub(super) slow_puts: Mutex<VecDeque<(&'static str, bool)>>,
     /// While this is set, it gets each request.
@@ -96,6 +100,10 @@ impl StoreLink {
 }
 
 impl Network for StoreLink {
+    fn may_delete(&self) -> bool {
+        !self.refuses_deletions.load(Relaxed)
+    }
+
     fn carry<'a>(&'a self, transfer: Transfer<'a>) -> BoxFuture<'a, ()> {
         async move {
             if let (Some(requests), false) = (&mut *self.requests.lock(), transfer.is_response) {
@@ -106,7 +114,9 @@ impl Network for StoreLink {
             if transfer.is_put && self.is_slow(transfer) {
                 sleep(SLOW_PUT).await;
             }
-            sleep(upload_time(transfer.bytes)).await;
+            let delay =
+                *self.put_delay.lock() * u32::from(transfer.is_put && !transfer.is_response);
+            sleep(upload_time(transfer.bytes) + delay).await;
             drop(self.is_down.subscribe().wait_for(|is_down| !is_down).await);
         }
         .boxed()

@@ -7,7 +7,8 @@ use tokio::time::sleep;
 
 use super::{
     cluster::{BANK, HOOK},
-    fleet::{Fleet, SMALL},
+    fleet::Fleet,
+    traffic::SMALL,
 };
 
 /// Longer than the longest wait for a checkpoint.
@@ -39,7 +40,7 @@ fn with_fleet(test: impl AsyncFnOnce(&Arc<Fleet>)) {
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     with_mistakes(&[], || {
         runtime.block_on(async {
-            let fleet = Fleet::start(1).await.unwrap();
+            let fleet = Fleet::start(1, config::Config::default()).await.unwrap();
             sleep(Duration::from_secs(20)).await;
             test(&fleet).await;
         });
@@ -79,7 +80,7 @@ fn marks_and_the_history_share_the_commits_of_events() {
         let commits = Requests::during(fleet, sending).await.writes("/commit-");
         assert!(commits.len() <= EVENTS * 5 / 4, "{} commits", commits.len());
         for pod in fleet.pods() {
-            assert_eq!(journal::Journal::stats(&*pod.own_journal().0).backlog, 0);
+            assert_eq!(journal::Journal::stats(&*pod.own_journal().wal).backlog, 0);
         }
     });
 }

@@ -15,12 +15,26 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use base::IngestorUid;
+
 /// The team that causes the load, and the one that must not notice.
 pub(super) const SHOP: &str = "shop";
 pub(super) const BANK: &str = "bank";
 
 /// The Ingestor that each team has.
 pub(super) const HOOK: &str = "hook";
+
+/// The bank's other Ingestors: one that is ordered by the customer, one without a history, and one with `reply`.
+pub(super) const ORDERS: &str = "orders";
+pub(super) const UNKEPT: &str = "unkept";
+pub(super) const BOT: &str = "bot";
+
+/// The `when` of [`ORDERS`], which every event passes.
+pub(super) const VALID_WHEN: &str = "headers['content-type'] == 'text/plain'";
+
+/// The Destination that each team has, and the status for which it gives an event up.
+pub(super) const SERVICE: &str = "service";
+pub(super) const REJECTED: u16 = 422;
 
 pub(super) const API_KEY: &str = "0123456789abcdef0123456789abcdef";
 const API_KEY_BASE64: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
@@ -30,6 +44,7 @@ type Key = (String, String, String);
 
 #[derive(Default)]
 pub(super) struct Cluster {
+    pub(super) number: u32,
     objects: Mutex<BTreeMap<Key, Value>>,
     /// The lines of all watches. Their number is the `resourceVersion`.
     changes: watch::Sender<Vec<(Key, String)>>,
@@ -55,34 +70,69 @@ fn key(resource: &str, namespace: &str, name: &str) -> Key {
 }
 
 impl Cluster {
-    pub(super) fn with_teams() -> Arc<Self> {
-        let cluster = Arc::<Self>::default();
+    /// Clusters with different numbers have the same names, and no UID in common.
+    pub(super) fn with_teams(number: u32) -> Arc<Self> {
+        let cluster = Arc::new(Self {
+            number,
+            ..Self::default()
+        });
+        for name in ["kube-system", SHOP, BANK] {
+            let metadata = json!({ "annotations": { "zen.io/reply-from": "service.test" } });
+            let namespace =
+                json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
+            cluster.create(key("namespaces", "", name), namespace);
+        }
         for team in [SHOP, BANK] {
-            cluster.create(
-                key("namespaces", "", team),
-                json!({ "apiVersion": "v1", "kind": "Namespace" }),
-            );
             let secret =
                 json!({ "apiVersion": "v1", "kind": "Secret", "data": { "key": API_KEY_BASE64 } });
             cluster.create(key("secrets", team, "key"), secret);
-            let spec = json!({ "http": { "url": "https://service.test/" } });
+            let url = format!("https://service.test/{team}");
+            let spec = json!({ "http": { "url": url, "giveUpOn": [REJECTED] } });
             let destination =
                 json!({ "apiVersion": "zen.watcher.io/v1", "kind": "Destination", "spec": spec });
-            cluster.create(key("destinations", team, "service"), destination);
+            cluster.create(key("destinations", team, SERVICE), destination);
             cluster.create_ingestor(team, HOOK);
         }
+        cluster.create_ingestor(BANK, ORDERS);
+        cluster.create_ingestor(BANK, UNKEPT);
         cluster
     }
 
     pub(super) fn create_ingestor(&self, namespace: &str, name: &str) {
         let auth = json!({ "apiKey": { "header": "X-Api-Key", "secretRef": { "name": "key", "key": "key" } } });
-        let spec = json!({
-            "source": { "webhook": { "auth": [auth], "maxBodyBytes": 8 << 20 } },
-            "output": { "destinations": [{ "name": "service" }], "keepFor": "1h" },
-        });
+        let mut webhook = json!({ "auth": [auth], "maxBodyBytes": 8 << 20 });
+        let mut entry = json!({ "name": SERVICE });
+        if name == ORDERS {
+            entry["ordered"] = true.into();
+            entry["key"] = "headers['customer']".into();
+            entry["when"] = VALID_WHEN.into();
+        } else if name == BOT {
+            webhook["response"] = json!({ "after": SERVICE, "timeout": "1s" });
+            webhook["reply"] =
+                json!({ "fallback": { "contentType": "text/plain", "body": "later" } });
+        }
+        let output =
+            json!({ "destinations": [entry], "keepFor": (name != UNKEPT).then_some("1h") });
+        let spec = json!({ "source": { "webhook": webhook }, "output": output });
         let ingestor =
             json!({ "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "spec": spec });
         self.create(key("ingestors", namespace, name), ingestor);
+    }
+
+    pub(super) fn set_when_of_orders(&self, when: &str) {
+        let key = key("ingestors", BANK, ORDERS);
+        let mut objects = self.objects.lock();
+        let object = objects.get_mut(&key).unwrap();
+        object["spec"]["output"]["destinations"][0]["when"] = when.into();
+        let generation = &mut object["metadata"]["generation"];
+        *generation = (generation.as_u64().unwrap() + 1).into();
+        self.announce("MODIFIED", key, object);
+    }
+
+    pub(super) fn uid(&self, resource: &str, namespace: &str, name: &str) -> Option<IngestorUid> {
+        let objects = self.objects.lock();
+        let uid = &objects.get(&key(resource, namespace, name))?["metadata"]["uid"];
+        Some(IngestorUid(uid.as_str()?.into()))
     }
 
     pub(super) fn delete_ingestor(&self, namespace: &str, name: &str) {
@@ -93,12 +143,15 @@ impl Cluster {
 
     fn create(&self, key: Key, mut object: Value) {
         let uid = format!(
-            "00000000-0000-4000-8000-{:012}",
+            "{:08}-0000-4000-8000-{:012}",
+            self.number,
             self.changes.borrow().len()
         );
         let namespace = Some(&key.1).filter(|it| !it.is_empty());
+        let annotations = object["metadata"]["annotations"].take();
         object["metadata"] =
             json!({ "namespace": namespace, "name": key.2, "uid": uid, "generation": 1 });
+        object["metadata"]["annotations"] = annotations;
         object["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z".into();
         self.announce("ADDED", key.clone(), &mut object);
         self.objects.lock().insert(key, object);

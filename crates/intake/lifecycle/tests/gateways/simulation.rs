@@ -1,0 +1,241 @@
+//! Runs real gateways with ring and store on a paused clock, through seeded histories.
+//!
+//! The catalog, the intake, the ring, the keeper, the life cycle of journals, their moves and purges, the history and
+//! forwarding are the product's. Requests enter behind the socket.
+//!
+//! | module | stands for |
+//! |---|---|
+//! | `cluster` | the API server and the teams' manifests |
+//! | `core` | the core that orders events across journals |
+//! | `network` | the way to the store, with its latency and bandwidth, and the way between gateways |
+//! | `fleet`, `pod`, `volume` | the StatefulSet, and the process and the disk of each gateway |
+//! | `traffic` | senders and receivers |
+//! | `episodes` | faults and load, each with the rules that must hold meanwhile |
+//! | `steps`, `commands` | what people do, between further faults |
+//! | `ledger`, `payloads` | the rules for every event, and for its bytes |
+//! | `cost` | calm times, and the requests and bytes that they may cost |
+//!
+//! `ZEN_GATEWAY_SEEDS=N` runs N histories, and `ZEN_GATEWAY_SEED=S` begins with that one. A seed always gives the same
+//! history: see `repeatable`. With `ZEN_GATEWAY_LOG=info`, a failing test prints the gateways' log in simulated time.
+#![expect(
+    clippy::disallowed_methods,
+    reason = "variables choose the seeds, and tasks end with their runtime"
+)]
+
+mod cluster;
+mod commands;
+mod core;
+mod cost;
+mod episodes;
+mod fleet;
+mod ledger;
+mod network;
+mod payloads;
+mod pod;
+mod repeatable;
+mod steps;
+mod traffic;
+mod volume;
+
+use std::{
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    time::Duration,
+};
+
+use base::{
+    mistakes::Mistake,
+    testing::{seeded::Seeded, simulation::with_mistakes},
+};
+use config::{Bytes, Config};
+
+use self::{
+    episodes::Episode,
+    fleet::Fleet,
+    repeatable::{Histories, Outcome, variable},
+    steps::Step,
+};
+
+const STEPS_PER_HISTORY: usize = 7;
+
+/// `Err` names the rule that is broken.
+type Verdict = Result<(), String>;
+
+fn require(holds: bool, rule: &str) -> Verdict {
+    if holds { Ok(()) } else { Err(rule.to_owned()) }
+}
+
+/// Returns flags with which journals begin, compact and purge their files within a history.
+fn flags(episodes: &[Episode]) -> Config {
+    let mut config = Config::default();
+    config.purge.within = Duration::from_mins(1);
+    // A body that is larger than its segment would be copied by one compaction after another.
+    if !episodes.contains(&Episode::LargeBodies) {
+        config.journal.segment_bytes = Bytes(1 << 20);
+    }
+    config
+}
+
+/// The outcome ends with a digest of the ledger, which has the time of each response and arrival, and of the names of
+/// the store's objects, which are random.
+fn simulate(
+    seed: u64,
+    episodes: &[Episode],
+    steps: &[Step],
+    mistakes: &'static [Mistake],
+) -> Outcome {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
+    let history = async {
+        repeatable::start_log();
+        let fleet = Fleet::start(seed, flags(episodes)).await?;
+        for episode in episodes {
+            let verdict = Box::pin(episode.play(&fleet)).await;
+            verdict.map_err(|rule| format!("{rule}, in {episode:?}"))?;
+        }
+        steps::play(&fleet, steps).await?;
+        let objects = fleet.world().store.decrypted(pod::STORE_KEY).await?;
+        let names: Vec<_> = objects.into_iter().map(|(name, _)| name).collect();
+        let ledger = fleet.ledger.lock();
+        let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one((&*ledger, names));
+        Ok(format!(
+            "{} in {:.0?}; {digest:016x}",
+            ledger.summary(),
+            fleet.elapsed()
+        ))
+    };
+    with_mistakes(mistakes, || {
+        let outcome: Outcome = runtime.block_on(history);
+        drop(runtime);
+        outcome.map_err(|rule| format!("{rule}. It has played {episodes:?}, {steps:?}"))
+    })
+}
+
+/// Plays the episode that the seed's remainder chooses, and then random steps.
+fn random_history(seed: u64) -> Outcome {
+    let mut random = Seeded::new(!seed);
+    let episodes = [Episode::ALL[seed as usize % Episode::ALL.len()]];
+    let mut steps = [(); STEPS_PER_HISTORY].map(|()| Step::ALL[random.index(Step::ALL.len())]);
+    // Most steps can only harm events that wait or have failed, and some only those in a local journal.
+    steps[0] = [Step::ServicesFail, Step::ServicesReject, steps[0]][random.index(3)];
+    steps[1] = [Step::Outage, steps[1]][random.index(2)];
+    simulate(seed, &episodes, &steps, &[])
+}
+
+#[test]
+fn the_rules_hold_in_every_history() {
+    let histories = Histories::of(|seed, _| random_history(seed));
+    let first = variable("ZEN_GATEWAY_SEED").unwrap_or(0);
+    let count = variable("ZEN_GATEWAY_SEEDS").unwrap_or(Episode::ALL.len() as u64);
+    let mut broken = Vec::new();
+    for seed in first..first + count {
+        match histories.play(seed, 0) {
+            Ok(summary) => eprintln!("seed {seed}: {summary}"),
+            Err(rule) => broken.push(format!(
+                "ZEN_GATEWAY_SEED={seed} ZEN_GATEWAY_SEEDS=1: {rule}"
+            )),
+        }
+    }
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn a_seed_repeats_its_history() {
+    let episodes = [Episode::Freeze, Episode::StaleCatalog];
+    let histories = Histories::of(|seed, _| simulate(seed, &episodes, &Step::ALL, &[]));
+    assert_eq!(histories.play(1, 0).unwrap(), histories.play(1, 0).unwrap());
+}
+
+/// Each case has its mistakes, what is played, and words of a rule. One of 60 seeds must break that rule with the
+/// mistakes, and none without them.
+fn assert_all_are_found<Plot: Copy>(
+    cases: &[(&'static [Mistake], Plot, &str)],
+    play: fn(u64, Plot, &'static [Mistake]) -> Outcome,
+) {
+    // The numbers behind the last case stand for the same plots without mistakes.
+    let histories = Histories::of(|seed, case| {
+        let (mistakes, plot, _) = cases[case % cases.len()];
+        play(seed, plot, if case < cases.len() { mistakes } else { &[] })
+    });
+    let mut missed = Vec::new();
+    for (case, (mistakes, _, rule)) in cases.iter().enumerate() {
+        let mut findings =
+            (0..60).filter_map(|seed| Some((seed, histories.play(seed, case).err()?)));
+        let Some((seed, broken)) = findings.find(|(_, broken)| broken.contains(rule)) else {
+            missed.push(mistakes);
+            continue;
+        };
+        eprintln!("{mistakes:?}: seed {seed}: {broken}");
+        histories.play(seed, cases.len() + case).unwrap();
+    }
+    assert!(missed.is_empty(), "{missed:?}");
+}
+
+#[test]
+fn episodes_find_the_mistakes_in_ring_and_store() {
+    use {Episode::*, Mistake::*};
+    let cases: [(&[Mistake], Episode, &str); 12] = [
+        (&[NoEarlyRepeat, RingWaitsOneSecond], SlowPuts, "more often"),
+        (&[NoEarlyRepeat], SlowPuts, "waits too long"),
+        (&[RingWaitsOneSecond], Burst, "more often"),
+        (&[BurstsFillCommits], Burst, "waits too long"),
+        (&[WaitingCountsAsStall], LargeBodies, "more often"),
+        (&[LargeWritesTakeNoTurns], LargeBodies, "waits too long"),
+        (&[StalledOwnerMeansOwnJournal], Outage, "more often"),
+        (&[ReturningCountsAsOutage], Freeze, "local journal"),
+        (&[FreezeCountsAsStall], Freeze, "local journal"),
+        (&[AnswerBeforeCommit], Loss, "is lost"),
+        (&[UnseenMeansDeleted], StaleCatalog, "unseen"),
+        (&[HistoryCommitsOneByOne], ManyHistories, "history"),
+    ];
+    assert_all_are_found(&cases, |seed, episode, mistakes| {
+        simulate(seed, &[episode], &[], mistakes)
+    });
+}
+
+#[test]
+fn steps_find_the_mistakes_in_order_moves_purges_and_erasure() {
+    use {Mistake::*, Step::*};
+    let cases: [(&[Mistake], &[Step], &str); 10] = [
+        (&[AcceptsBeforeCoresKnow], &[ScaleUp, Calm], "overtaken"),
+        (
+            &[InvalidEntryLosesKey],
+            &[ServicesFail, Typo, ScaleUp, Calm],
+            "overtaken",
+        ),
+        (
+            &[MovesOrderedQueues],
+            &[ServicesFail, Outage, Calm, Calm],
+            "overtaken",
+        ),
+        (
+            &[MoveAppendsOnlyLastEvent],
+            &[ServicesFail, Recover],
+            "is lost",
+        ),
+        (
+            &[StopLeavesLocalEvents],
+            &[ServicesFail, Outage, ScaleDown],
+            "strands",
+        ),
+        (
+            &[PurgeEndsBeforeCheckpoint],
+            &[Calm, Erase],
+            "erased payload",
+        ),
+        (
+            &[FailedDeletionCountsAsDone],
+            &[DeletionsFail, Erase],
+            "erased payload",
+        ),
+        (&[PurgeIgnoresAge], &[Calm, Age], "isn't purged"),
+        (
+            &[ErasureSkipsDeadLetters],
+            &[ServicesReject, Erase],
+            "erased payload",
+        ),
+        (&[ErasureSkipsHistory], &[Calm, Erase], "erased payload"),
+    ];
+    assert_all_are_found(&cases, |seed, steps, mistakes| {
+        simulate(seed, &[], steps, mistakes)
+    });
+}

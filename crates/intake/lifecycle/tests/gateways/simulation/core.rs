@@ -1,0 +1,87 @@
+//! Passes the marks of ordered queues between all journals with the real `Arbiter`, as the core that owns their
+//! Destination does. It waits for a silent journal without limit.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::cluster::{BANK, Cluster, ORDERS, SERVICE};
+use base::{Epoch, IngestorUid, LogId, QueueId};
+use delivery::lanes::Arbiter;
+use journal::{
+    Journal as _,
+    pace::{Ask, Subject},
+};
+use zen_fabric_lifecycle::ServedJournal;
+
+pub(super) const PASS_EVERY: Duration = Duration::from_millis(100);
+
+/// Time that the core takes to find a new journal.
+const DISCOVERY: Duration = Duration::from_secs(3);
+
+#[derive(Default)]
+pub(super) struct Core {
+    /// The journals that it waits for, each from this time on.
+    found_at: Mutex<BTreeMap<LogId, Instant>>,
+    arbiters: Mutex<BTreeMap<QueueId, Arbiter>>,
+}
+
+impl Core {
+    pub(super) fn knows(&self, log: LogId) -> bool {
+        self.found_at
+            .lock()
+            .get(&log)
+            .is_some_and(|at| *at <= Instant::now())
+    }
+
+    /// Stops waiting for a local journal whose volume is gone.
+    pub(super) fn forget(&self, log: LogId) {
+        self.found_at.lock().remove(&log);
+    }
+
+    /// Calls each of the journals that answer once.
+    pub(super) fn pass(&self, cluster: &Cluster, mut journals: Vec<Arc<ServedJournal>>) {
+        let now = Instant::now();
+        let mut found_at = self.found_at.lock();
+        journals.retain(|it| *found_at.entry(it.wal.log()).or_insert(now + DISCOVERY) <= now);
+        let awaited: Vec<_> = found_at
+            .iter()
+            .filter(|(_, at)| **at <= now)
+            .map(|(log, _)| *log)
+            .collect();
+
+        let destination = cluster.uid("destinations", BANK, SERVICE).unwrap();
+        // Gateways report the ordered queues of deleted Ingestors under the Destination's UID.
+        let reports = journals
+            .iter()
+            .filter_map(|it| it.handle.facts().facts(&destination));
+        let orphans = reports
+            .flat_map(|it| it.destinations)
+            .map(|it| IngestorUid(it.name.into()));
+        let current = cluster
+            .uid("ingestors", BANK, ORDERS)
+            .map(|it| it.forward_queue(SERVICE));
+        let queues: BTreeSet<_> = orphans.chain(current).collect();
+        let mut arbiters = self.arbiters.lock();
+        arbiters.retain(|queue, _| queues.contains(queue));
+        for queue in queues {
+            let arbiter = arbiters.entry(queue.clone()).or_default();
+            for journal in &journals {
+                let log = journal.wal.log();
+                let ask = Ask {
+                    destination: destination.clone(),
+                    epoch: Epoch(1),
+                    subject: Subject::Order(queue.clone(), arbiter.bounds(log, &awaited)),
+                };
+                for (_, marks) in journal.handle.paced().unwrap().pace(vec![ask]).marks {
+                    arbiter.record(log, marks);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! Starts, replaces and removes the gateways of a cluster, and waits until they are at rest.
+
+use std::{
+    sync::{Arc, atomic::AtomicUsize},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::{
+    Verdict,
+    cluster::Cluster,
+    core::PASS_EVERY,
+    ledger::Ledger,
+    pod::{PODS, Pod, World},
+    require,
+    traffic::ServiceState,
+    volume::Volume,
+};
+use base::{
+    Millis,
+    testing::{clock::RuntimeClock, seeded::Seeded},
+};
+use config::Config;
+use journal::Journal as _;
+use ops::admin::journals::JournalState;
+use outbound::testing::set_receivers;
+use zen_fabric_lifecycle::ServedJournal;
+
+const POLL: Duration = Duration::from_millis(100);
+
+pub(super) struct Random(Mutex<Seeded>);
+
+impl Random {
+    pub(super) fn below(&self, bound: u64) -> u64 {
+        self.0.lock().below(bound)
+    }
+
+    pub(super) fn index(&self, len: usize) -> usize {
+        self.0.lock().index(len)
+    }
+
+    pub(super) fn millis(&self, from: u64, to: u64) -> Duration {
+        Duration::from_millis(from + self.below(to - from))
+    }
+}
+
+pub(super) struct Fleet {
+    pub(super) random: Random,
+    pub(super) ledger: Mutex<Ledger>,
+    pub(super) services: Mutex<ServiceState>,
+    /// No more events come for the customers before this one.
+    pub(super) oldest_customer: AtomicUsize,
+    world: Mutex<Arc<World>>,
+    pods: Mutex<Vec<Arc<Pod>>>,
+    started_at: Instant,
+}
+
+/// Waits up to `seconds` until `holds`. The error is `rule`.
+pub(super) async fn until(seconds: u64, rule: &str, holds: impl Fn() -> bool) -> Verdict {
+    let deadline = Instant::now() + Duration::from_secs(seconds);
+    while !holds() && Instant::now() < deadline {
+        sleep(POLL).await;
+    }
+    require(holds(), rule)
+}
+
+impl Fleet {
+    pub(super) async fn start(seed: u64, config: Config) -> Result<Arc<Self>, String> {
+        let fleet = Arc::new(Self {
+            random: Random(Mutex::new(Seeded::new(seed))),
+            ledger: Mutex::default(),
+            services: Mutex::new(ServiceState::Up),
+            oldest_customer: AtomicUsize::default(),
+            world: Mutex::new(Arc::new(World {
+                clock: Arc::new(RuntimeClock::at(Millis(1_800_000_000_000))),
+                cluster: Cluster::with_teams(0),
+                core: Arc::default(),
+                store: Default::default(),
+                store_of_lost_cluster: None,
+                ring: Arc::default(),
+                config,
+            })),
+            pods: Mutex::default(),
+            started_at: Instant::now(),
+        });
+        set_receivers(Arc::<Self>::downgrade(&fleet));
+        tokio::spawn(Arc::clone(&fleet).run_core());
+        fleet.start_pods().await.map(|()| fleet)
+    }
+
+    async fn run_core(self: Arc<Self>) {
+        loop {
+            sleep(PASS_EVERY).await;
+            let world = self.world();
+            let journals = self
+                .pods()
+                .into_iter()
+                .flat_map(|it| it.journals_for_cores());
+            world.core.pass(&world.cluster, journals.collect());
+        }
+    }
+
+    async fn start_pods(&self) -> Verdict {
+        for _ in 0..PODS {
+            self.add_pod().await;
+            // Their rounds and probes don't run in step.
+            sleep(self.random.millis(0, 700)).await;
+        }
+        self.settle().await
+    }
+
+    /// Destroys all gateways and their volumes, and starts a cluster with the same manifests and a bucket of its own.
+    pub(super) async fn replace_cluster(&self) -> Verdict {
+        self.pods.lock().drain(..).for_each(|it| it.freeze());
+        let lost = self.world();
+        *self.world.lock() = Arc::new(World {
+            clock: Arc::clone(&lost.clock),
+            cluster: Cluster::with_teams(lost.cluster.number + 1),
+            core: Arc::default(),
+            store: Default::default(),
+            store_of_lost_cluster: Some(lost.store.clone()),
+            ring: Arc::default(),
+            config: lost.config.clone(),
+        });
+        self.start_pods().await
+    }
+
+    fn empty_volume(&self) -> Volume {
+        Volume::empty(self.random.below(u64::MAX))
+    }
+
+    pub(super) async fn add_pod(&self) {
+        let pod = Pod::start(self.pods().len(), self.empty_volume(), &self.world()).await;
+        self.pods.lock().push(pod);
+    }
+
+    /// Deletes the last gateway, which has stopped, and its volume.
+    pub(super) fn remove_pod(&self) {
+        let pod = self.pods.lock().pop().unwrap();
+        self.world().core.forget(pod.local.wal.log());
+    }
+
+    /// Replaces a gateway that has stopped by one with an empty volume.
+    pub(super) async fn replace(&self, index: usize) {
+        self.world().core.forget(self.pod(index).local.wal.log());
+        self.start_again(index, self.empty_volume()).await;
+    }
+
+    pub(super) async fn start_again(&self, index: usize, volume: Volume) {
+        let pod = Pod::start(index, volume, &self.world()).await;
+        self.pods.lock()[index] = pod;
+    }
+
+    pub(super) fn elapsed(&self) -> Duration {
+        self.started_at.elapsed()
+    }
+
+    pub(super) fn world(&self) -> Arc<World> {
+        Arc::clone(&self.world.lock())
+    }
+
+    pub(super) fn pod(&self, index: usize) -> Arc<Pod> {
+        Arc::clone(&self.pods.lock()[index])
+    }
+
+    pub(super) fn pods(&self) -> Vec<Arc<Pod>> {
+        self.pods.lock().clone()
+    }
+
+    /// Returns a gateway that a load balancer would choose.
+    pub(super) fn ready_pod(&self) -> Option<Arc<Pod>> {
+        let mut pods = self.pods();
+        let first = self.random.index(pods.len());
+        pods.rotate_left(first);
+        pods.into_iter().find(|pod| pod.is_ready())
+    }
+
+    /// Returns the journals that a command reaches now, each gateway's local one before its stored ones.
+    pub(super) fn journals(&self) -> Vec<Arc<ServedJournal>> {
+        self.pods()
+            .iter()
+            .flat_map(|it| it.journals_for_commands())
+            .collect()
+    }
+
+    /// Returns whether each gateway has its own journal, and some gateway serves each of the others.
+    pub(super) fn serves_all_journals(&self) -> bool {
+        let served = self.journals();
+        let is_complete = |pod: &Arc<Pod>| {
+            let mut known = pod.stored.status().journals.into_iter();
+            known.all(|it| {
+                it.state != JournalState::Restoring
+                    && served.iter().filter(|open| open.name == it.name).count() == 1
+            })
+        };
+        let pods = self.pods();
+        pods.iter()
+            .all(|it| it.is_ready() && it.choice.accepts_into_store())
+            && pods.iter().all(is_complete)
+    }
+
+    /// Waits until no event waits, all journals are served, and each gateway sees the whole ring.
+    pub(super) async fn settle(&self) -> Verdict {
+        let pods = self.pods();
+        let backlogs = || {
+            let all = self
+                .journals()
+                .into_iter()
+                .map(|it| (it.name.clone(), it.wal.stats().backlog));
+            all.filter(|(_, backlog)| *backlog > 0).collect::<Vec<_>>()
+        };
+        let sees_ring = |pod: &Arc<Pod>| pod.ring_members() == pods.len();
+        let is_settled =
+            || backlogs().is_empty() && self.serves_all_journals() && pods.iter().all(sees_ring);
+        // Twice, since a journal that has just become available may be about to commit more.
+        for _ in 0..2 {
+            sleep(Duration::from_secs(1)).await;
+            let verdict = until(90, "the fleet doesn't come to rest", is_settled).await;
+            verdict.map_err(|rule| format!("{rule}, with the backlogs {:?}", backlogs()))?;
+        }
+        let is_freed = pods.iter().all(|it| it.has_freed_closed_journals());
+        require(is_freed, "a closed journal stays in memory")?;
+        pods.iter().try_for_each(|pod| pod.store.verdict())
+    }
+
+    /// Returns the number of events that the local journals have ever taken.
+    pub(super) fn local_events(&self) -> u64 {
+        let tallies = self
+            .pods()
+            .into_iter()
+            .flat_map(|pod| pod.local.wal.tallies());
+        tallies.map(|(_, tally)| tally.requests).sum()
+    }
+}

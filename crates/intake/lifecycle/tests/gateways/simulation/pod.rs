@@ -1,0 +1,309 @@
+//! Puts a gateway together as the role `gateway` does, without sockets.
+
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use prometheus::Registry;
+
+use super::{
+    cluster::{ApiLink, Cluster},
+    core::Core,
+    network::{RingNetwork, StoreLink},
+    volume::Volume,
+};
+use base::{tasks::Tasks, testing::simulation::Process, time::Clock};
+use config::Config;
+use gateway::{
+    Options, PreparedGateway, Surroundings, journals::JournalChoice, testing::SocketlessGateway,
+};
+use journal::{Journal as _, wal::Wal};
+use ops::ready::Readiness;
+use region::ring::Ring;
+use store::{HeldJournal, Lease, testing::MemoryStore};
+use zen_fabric_lifecycle::{
+    Environment, Journals, Mounts, Neighbours, Ports, PreparedStore, ServedJournal, StoredJournals,
+};
+
+/// Number of gateways at the start, and after a scale-up.
+pub(super) const PODS: usize = 3;
+pub(super) const MAX_PODS: usize = 4;
+
+pub(super) const STORE_KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+
+/// The name under which gateways know the store of the cluster before theirs.
+pub(super) const LOST_CLUSTER: &str = "lost";
+
+const SHUTDOWN_DELAY: Duration = Duration::from_secs(2);
+const GRACE: Duration = Duration::from_secs(20);
+
+/// The parts that all gateways of a cluster share.
+pub(super) struct World {
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) core: Arc<Core>,
+    pub(super) store: MemoryStore,
+    pub(super) store_of_lost_cluster: Option<MemoryStore>,
+    pub(super) ring: Arc<RingNetwork>,
+    /// The flags that all gateways have.
+    pub(super) config: Config,
+}
+
+pub(super) struct Pod {
+    pub(super) name: String,
+    pub(super) volume: Volume,
+    pub(super) process: Process,
+    /// True while it is frozen, and after its end. The load balancer and the core notice that at once.
+    is_silent: AtomicBool,
+    pub(super) api: Arc<ApiLink>,
+    pub(super) store: Arc<StoreLink>,
+    pub(super) gateway: SocketlessGateway,
+    pub(super) local: Arc<ServedJournal>,
+    pub(super) stored: Arc<StoredJournals>,
+    pub(super) choice: Arc<JournalChoice>,
+    ports: Arc<MemoryPorts>,
+    readiness: Readiness,
+    /// Has only the metrics of the ring, so that they are quick to read.
+    ring_registry: Registry,
+}
+
+struct MemoryPorts {
+    core: Arc<Core>,
+    /// All stored journals that the gateway has ever opened.
+    mounted: Mutex<Vec<MountedJournal>>,
+}
+
+struct MountedJournal {
+    wal: Weak<Wal>,
+    lease: Lease,
+    for_commands: Weak<Arc<ServedJournal>>,
+    for_cores: Weak<Arc<ServedJournal>>,
+}
+
+impl Ports for MemoryPorts {
+    fn mount(
+        &self,
+        journal: &Arc<ServedJournal>,
+        held: &HeldJournal,
+        _: &Registry,
+    ) -> prometheus::Result<Mounts> {
+        let for_commands = Arc::new(Arc::clone(journal));
+        let for_cores = Arc::new(Arc::clone(journal));
+        self.mounted.lock().push(MountedJournal {
+            wal: Arc::downgrade(&journal.wal),
+            lease: held.lease.clone(),
+            for_commands: Arc::downgrade(&for_commands),
+            for_cores: Arc::downgrade(&for_cores),
+        });
+        Ok(Mounts {
+            for_commands: Box::new(for_commands),
+            for_cores: Box::new(for_cores),
+        })
+    }
+
+    fn have_cores_found(&self, journal: &Wal) -> bool {
+        self.core.knows(journal.log())
+    }
+}
+
+pub(super) fn journal_name(index: usize) -> String {
+    format!("gateway-{index}")
+}
+
+fn ring_address(index: usize) -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], 1 + index as u16))
+}
+
+impl World {
+    fn config(&self, index: usize) -> Config {
+        let mut config = Config {
+            data_dir: "unused".into(),
+            ..self.config.clone()
+        };
+        config.fleet.pod_name = Some(journal_name(index));
+        config.journal.history_bytes = config::Bytes(1 << 30);
+        config.store.url = Some("s3://memory/fleet".to_owned());
+        config
+    }
+
+    fn stores(&self, link: &Arc<StoreLink>, choice: &Arc<JournalChoice>) -> PreparedStore {
+        let external = self.store_of_lost_cluster.iter().map(|store| {
+            let bucket = store.connect(Arc::<StoreLink>::default(), STORE_KEY);
+            (LOST_CLUSTER.to_owned(), bucket.unwrap())
+        });
+        PreparedStore {
+            bucket: self.store.connect(link.clone(), STORE_KEY).unwrap(),
+            external: external.collect(),
+            choice: Arc::clone(choice),
+        }
+    }
+}
+
+impl Pod {
+    pub(super) async fn start(index: usize, volume: Volume, world: &World) -> Arc<Self> {
+        let process = Process::default();
+        let starting = Self::start_in(process.clone(), index, volume, world);
+        Arc::new(process.run(starting).await)
+    }
+
+    async fn start_in(process: Process, index: usize, volume: Volume, world: &World) -> Self {
+        let config = world.config(index);
+        let tasks = Tasks::new();
+        let registry = Registry::new();
+        let readiness = Readiness::new();
+        let api = Arc::default();
+        let client = world.cluster.client(&api);
+        let choice = Arc::new(JournalChoice::new(config.store.mode));
+        let prepared = PreparedGateway::of(Options::loopback()).await.unwrap();
+        let prepared = prepared
+            .choosing(Arc::clone(&choice))
+            .with_history(zen_fabric_lifecycle::history_options(&config));
+        let opening = Journals::open(Environment {
+            config,
+            opener: Box::new(volume.clone()),
+            caches: volume.cache_folders(),
+            clock: Arc::clone(&world.clock),
+            registry: registry.clone(),
+            readiness: readiness.clone(),
+            tasks: tasks.clone(),
+        });
+        let journals = opening.await.unwrap();
+        let surroundings = Surroundings {
+            client: client.clone(),
+            journal: journals.local.clone(),
+            clock: Arc::clone(&world.clock),
+            registry: &registry,
+            readiness: &readiness,
+            tasks: &tasks,
+        };
+        let address = ring_address(index);
+        let history_disk = Arc::new(volume.history.clone());
+        let gateway =
+            SocketlessGateway::start(prepared, address, history_disk, &surroundings).unwrap();
+        let local = journals.serve_local(&gateway.handle, &tasks).unwrap();
+        let name = journal_name(index);
+        let ring_registry = Registry::new();
+        let joined = gateway.join_ring(&ring_registry, |host| {
+            let dialer = world.ring.clone();
+            let clock = Arc::clone(&world.clock);
+            let (ring, routes) =
+                Ring::without_peers(name.clone(), host, dialer, clock, &tasks, &ring_registry)?;
+            let server = (routes, process.clone());
+            world.ring.0.lock().insert(address, server);
+            (0..MAX_PODS).for_each(|other| ring.add_peer(ring_address(other)));
+            Ok(ring)
+        });
+        joined.unwrap();
+        let ports = Arc::new(MemoryPorts {
+            core: Arc::clone(&world.core),
+            mounted: Mutex::default(),
+        });
+        let neighbours = Neighbours {
+            journals,
+            local: Arc::clone(&local),
+            gateway: gateway.handle.clone(),
+            client,
+            ports: ports.clone(),
+        };
+        let store = Arc::default();
+        let is_retired = false;
+        let stored = StoredJournals::start(world.stores(&store, &choice), neighbours, is_retired);
+        Self {
+            name,
+            volume,
+            process,
+            is_silent: false.into(),
+            api,
+            store,
+            gateway,
+            local,
+            stored: stored.unwrap(),
+            choice,
+            ports,
+            readiness,
+            ring_registry,
+        }
+    }
+
+    pub(super) fn is_silent(&self) -> bool {
+        self.is_silent.load(Relaxed)
+    }
+
+    pub(super) fn is_ready(&self) -> bool {
+        !self.is_silent() && self.readiness.failing_checks().is_empty()
+    }
+
+    pub(super) fn ring_members(&self) -> usize {
+        let mut families = self.ring_registry.gather().into_iter();
+        let members = families.find(|it| it.name() == "gateway_ring_members");
+        members.unwrap().get_metric()[0].get_gauge().get_value() as usize
+    }
+
+    /// Returns the gateway's own stored journal.
+    pub(super) fn own_journal(&self) -> Arc<ServedJournal> {
+        let mut open = self.stored.open_journals().into_iter();
+        open.find(|it| it.name == self.name).unwrap()
+    }
+
+    pub(super) fn journals_for_commands(&self) -> Vec<Arc<ServedJournal>> {
+        self.reachable(|it| it.for_commands.upgrade())
+    }
+
+    pub(super) fn journals_for_cores(&self) -> Vec<Arc<ServedJournal>> {
+        self.reachable(|it| it.for_cores.upgrade().filter(|_| it.lease.is_valid()))
+    }
+
+    fn reachable(
+        &self,
+        by_port: fn(&MountedJournal) -> Option<Arc<Arc<ServedJournal>>>,
+    ) -> Vec<Arc<ServedJournal>> {
+        if self.is_silent() {
+            return Vec::new();
+        }
+        let mounted = self.ports.mounted.lock();
+        let stored = mounted.iter().filter_map(by_port).map(Arc::unwrap_or_clone);
+        [Arc::clone(&self.local)]
+            .into_iter()
+            .chain(stored)
+            .collect()
+    }
+
+    pub(super) fn has_freed_closed_journals(&self) -> bool {
+        let mounted = self.ports.mounted.lock();
+        let mut closed = mounted.iter().filter(|it| it.for_cores.strong_count() == 0);
+        closed.all(|it| it.wal.strong_count() == 0)
+    }
+
+    /// Stops the process as SIGSTOP does. One that is never thawed was killed.
+    pub(super) fn freeze(&self) {
+        self.process.freeze();
+        self.is_silent.store(true, Relaxed);
+    }
+
+    pub(super) fn thaw(&self) {
+        self.process.thaw();
+        self.is_silent.store(false, Relaxed);
+    }
+
+    /// Stops the gateway as SIGTERM does.
+    pub(super) async fn terminate(&self) {
+        let draining = async {
+            self.gateway.handle.leave(SHUTDOWN_DELAY).await;
+            self.gateway.drain(GRACE).await;
+        };
+        let stopping = async {
+            self.stored.hand_over(SHUTDOWN_DELAY, draining).await;
+            self.stored.stop(GRACE).await;
+            self.local.tasks.stop(GRACE).await.ok();
+            self.local.close(GRACE).await;
+        };
+        self.process.run(stopping).await;
+        self.freeze();
+    }
+}
