@@ -110,7 +110,16 @@ impl Recovery {
                 from.is_same(&to) && !is_ordered && !is_shared(id)
             })
         };
-        let waiting = journal.backlogs().filter(|(_, count)| *count > 0);
+        // A new event here shows that the store stalls for its owner in the ring, perhaps before this gateway notices.
+        // A move would then be given up after its append, and leave a third copy.
+        let is_settled = |id: &_| {
+            let newest = local.tally(id).last_accepted_at;
+            self.settings.leaving.is_cancelled()
+                || newest.is_none_or(|at| self.settings.clock.now().since(at) >= SETTLED_AFTER)
+        };
+        let waiting = journal
+            .backlogs()
+            .filter(|(id, count)| *count > 0 && is_settled(id));
         let moves = waiting.filter(|(id, _)| may_move(id)).map(|(id, _)| {
             let journal = Arc::clone(&journal);
             self.move_local_queue(SourceQueue { journal, id }, &own)
