@@ -4,6 +4,7 @@
 //! looked like after a day of use: events that became Observations, and events that still wait.
 //! `b26f93dd.tar.xz` also has format 1 of the history, with 30 events that wait for a Destination.
 //! `033c0f6d.tar.xz` adds format 1 of their attempts. `033c0f6d-store.tar.xz` has a bucket in format 1 and its key.
+//! The two archives of `c22b3db2` have the same events, as 0.4.0 has stored them.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -190,8 +191,9 @@ async fn a_history_without_attempts_opens_whole_and_no_outcome_is_guessed() {
     );
 }
 
-/// An hour after 033c0f6d has written its archives.
+/// An hour after each release has written its archives.
 const AFTER_033C0F6D: Millis = Millis(1_798_614_000_000);
+const AFTER_C22B3DB2: Millis = Millis(1_798_744_800_000);
 
 /// Returns the deliveries of all events that a history has of an Ingestor.
 async fn deliveries(history: &History, ingestor: &str) -> Vec<Delivery> {
@@ -211,11 +213,14 @@ async fn deliveries(history: &History, ingestor: &str) -> Vec<Delivery> {
 
 #[tokio::test]
 async fn a_history_with_attempts_opens_whole() {
-    let (dir, clock) = (
-        tempfile::tempdir().unwrap(),
-        Arc::new(ManualClock::at(AFTER_033C0F6D)),
-    );
-    unpack("033c0f6d.tar.xz", dir.path());
+    open_history_with_attempts("033c0f6d.tar.xz", AFTER_033C0F6D).await;
+    open_history_with_attempts("c22b3db2.tar.xz", AFTER_C22B3DB2).await;
+}
+
+async fn open_history_with_attempts(archive: &str, now: Millis) {
+    let dir = tempfile::tempdir().unwrap();
+    let clock = Arc::new(ManualClock::at(now));
+    unpack(archive, dir.path());
     let journal = Wal::open(
         &dir.path().join("journal"),
         Options::default(),
@@ -260,11 +265,16 @@ impl store::Host for Restorer {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bucket_of_format_1_opens_whole() {
-    let (dir, clock) = (
-        tempfile::tempdir().unwrap(),
-        Arc::new(ManualClock::at(AFTER_033C0F6D)),
+    tokio::join!(
+        open_bucket("033c0f6d-store.tar.xz", AFTER_033C0F6D),
+        open_bucket("c22b3db2-store.tar.xz", AFTER_C22B3DB2)
     );
-    unpack("033c0f6d-store.tar.xz", dir.path());
+}
+
+async fn open_bucket(archive: &str, now: Millis) {
+    let dir = tempfile::tempdir().unwrap();
+    let clock = Arc::new(ManualClock::at(now));
+    unpack(archive, dir.path());
     let (bucket, prefix) = (MemoryStore::default(), dir.path().join("bucket/fleet"));
     let files = stdout_of(
         Command::new("find")
@@ -281,11 +291,13 @@ async fn a_bucket_of_format_1_opens_whole() {
     let (sender, mut restored) = mpsc::channel(1);
     let restorer = Arc::new(Restorer(sender));
     let keys = std::fs::read_to_string(dir.path().join("keys")).unwrap();
+    let head = std::fs::read(prefix.join("heads/dev")).unwrap();
+    let head: serde_json::Value = serde_json::from_slice(&head).unwrap();
     let settings = store::Settings {
         bucket: bucket.connect(restorer.clone(), &keys).unwrap(),
         own_journal: "dev".to_owned(),
         holder: "dev".to_owned(),
-        cluster: "6b4336bd-27e1-4bac-8497-d5e475a9451e".to_owned(),
+        cluster: head["cluster"].as_str().unwrap().to_owned(),
         caches: store::CacheFolders::in_memory(Arc::default(), Arc::default()),
         interval: Duration::from_millis(1),
         total_bytes: 1 << 30,
