@@ -1,6 +1,9 @@
 //! Keeps a connection to one other region, probes whether the region takes events, and hands events over to it.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use arc_swap::ArcSwap;
 use futures::stream;
@@ -38,6 +41,10 @@ const RECONNECT_WAIT: Duration = Duration::from_millis(500);
 /// Number of times that an event is sent to another region. The second attempt uses another connection, since the
 /// first one was lost. If both attempts have stored the event, its id makes sure that only one Observation results.
 const ATTEMPTS: usize = 2;
+
+/// Least time that must be left for a second attempt: more than a round trip between continents and a commit. With less,
+/// the region would store the event while this gateway gives up, and stores it too.
+const MIN_TIME_FOR_REPEAT: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct RegionLink {
@@ -220,7 +227,8 @@ impl RegionLink {
             None => HandOverResult::NoAnswer,
             Some(_) if time_left.is_zero() => HandOverResult::NoAnswer,
             Some(_permits) => {
-                let sent = tokio::time::timeout(*time_left, self.send(event, terms)).await;
+                let sending = self.send(event, terms, started_at + *time_left);
+                let sent = tokio::time::timeout(*time_left, sending).await;
                 sent.unwrap_or(HandOverResult::NoAnswer)
             }
         };
@@ -247,13 +255,23 @@ impl RegionLink {
     }
 
     /// Sends an event to the region. If the connection breaks, the event is sent once more over a new connection.
-    async fn send(&self, event: &ForwardedEvent, terms: Terms) -> HandOverResult {
+    async fn send(
+        &self,
+        event: &ForwardedEvent,
+        terms: Terms,
+        deadline: Instant,
+    ) -> HandOverResult {
         let mut broken_connection_id = None;
         let mut why = "it can't be reached".to_owned();
         for _ in 0..ATTEMPTS {
             let Some(connection) = self.wait_for_connection(broken_connection_id).await else {
                 break;
             };
+            if broken_connection_id.is_some()
+                && self.clock.instant() + MIN_TIME_FOR_REPEAT > deadline
+            {
+                break;
+            }
             // The receiver's last reported uptime is echoed back, so that it can detect an event that was held up.
             let chunks = codec::split_event(event, terms, connection.uptime_millis);
             let mut client = connection.client;
