@@ -33,12 +33,14 @@ pub(super) async fn lose_home(options: &Options) -> Result<Figures> {
     regions.add_answers(USUAL_ANSWERS, 0);
 
     let mut faults = Vec::new();
+    let mut first = first_unanswered(&regions);
     for (what, most, mode) in FAULTS.repeat(options.pick(10, 1)) {
-        let first = regions.ledger.lock().sent();
         regions.figures.note(what);
         lose_and_recover(&mut regions, mode).await?;
         regions.add_answers(ANSWERS_IN_A_FAULT, first);
-        faults.push((what, most, first..regions.ledger.lock().sent()));
+        let next = first_unanswered(&regions);
+        faults.push((what, most, first..next));
+        first = next;
     }
     load.stop().await;
     regions.check_none_refused();
@@ -55,6 +57,13 @@ pub(super) async fn lose_home(options: &Options) -> Result<Figures> {
     figures.goal(USUAL_ANSWERS, "ms", Bar::NONE);
     figures.goal(ANSWERS_IN_A_FAULT, "ms", Bar::max(2_500.0));
     Ok(figures.clone())
+}
+
+/// Returns the number of the first event that a fault can hit if it begins now. Some are already on their way.
+fn first_unanswered(regions: &Regions) -> u64 {
+    let ledger = regions.ledger.lock();
+    let open = ledger.since(0).find(|(_, it)| it.acknowledged.is_none());
+    open.map_or_else(|| ledger.sent(), |(number, _)| number)
 }
 
 async fn lose_and_recover(regions: &mut Regions, mode: Mode) -> Result<()> {
