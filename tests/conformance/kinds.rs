@@ -45,14 +45,16 @@ fn object(base: &Value, patch: &Value) -> Value {
     if !patch.is_null() {
         json_patch::merge(&mut object, patch);
     }
-    expand_repeats(&mut object);
+    expand_placeholders(&mut object);
     object
 }
 
-/// Replaces every `{x*N}` in the strings of a JSON value by N times `x`, for test cases with long texts.
-fn expand_repeats(value: &mut Value) {
+/// Replaces every `{x*N}` in the strings of a JSON value by N times `x`, for test cases with long texts. The text
+/// `{null}` becomes a null, which a merge patch can't carry.
+fn expand_placeholders(value: &mut Value) {
     static TIMES: LazyLock<Regex> = LazyLock::new(|| Regex::new(r"\{(.)\*(\d+)\}").unwrap());
     match value {
+        Value::String(text) if text == "{null}" => *value = Value::Null,
         Value::String(text) => {
             *text = TIMES
                 .replace_all(text, |found: &regex::Captures<'_>| {
@@ -60,14 +62,14 @@ fn expand_repeats(value: &mut Value) {
                 })
                 .into_owned();
         }
-        Value::Array(items) => items.iter_mut().for_each(expand_repeats),
+        Value::Array(items) => items.iter_mut().for_each(expand_placeholders),
         Value::Object(fields) => {
             *fields = std::mem::take(fields)
                 .into_iter()
                 .map(|(name, mut field)| {
                     let mut name = Value::String(name);
-                    expand_repeats(&mut name);
-                    expand_repeats(&mut field);
+                    expand_placeholders(&mut name);
+                    expand_placeholders(&mut field);
                     (text(&name), field)
                 })
                 .collect();

@@ -94,7 +94,9 @@ fn every_field_is_explained_and_bounded() {
             complaints.push(format!("{path} has a rule without a message"));
         }
         for keyword in ["nullable", "$ref", "anyOf", "oneOf", "allOf", "not"] {
-            if has(keyword) {
+            // Its rules must see a null to refuse it.
+            let keeps_null = keyword == "nullable" && path.contains(".namespaceSelector.");
+            if has(keyword) && !keeps_null {
                 complaints.push(format!("{path} has {keyword}"));
             }
         }

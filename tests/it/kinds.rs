@@ -140,7 +140,10 @@ fn good_value(schema: &Value) -> BoxedStrategy<Value> {
                 .prop_map(|map| json!(map))
                 .boxed()
         }
-        Some("object") if schema["x-kubernetes-preserve-unknown-fields"] == true => {
+        Some("object")
+            if schema["x-kubernetes-preserve-unknown-fields"] == true
+                && schema["properties"].is_null() =>
+        {
             prop::collection::btree_map("[a-z.]{1,8}", any::<i32>(), 0..3)
                 .prop_map(|map| json!(map))
                 .boxed()

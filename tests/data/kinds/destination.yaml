@@ -34,6 +34,18 @@ creates:
     set: { spec: { when: "true", kafka: null, subscribers: { namespaces: [hr] } } }
     refused: spec
     says: use subscribers.when
+  - name: a selector with empty matchLabels
+    set: { spec: { kafka: null, subscribers: { namespaceSelector: { matchLabels: {} } } } }
+    refused: spec.subscribers.namespaceSelector
+    says: has no terms
+  - name: a label without a value
+    set: { spec: { kafka: null, subscribers: { namespaceSelector: { matchLabels: { a: b, team: "{null}" } } } } }
+    refused: spec.subscribers.namespaceSelector
+    says: has no value
+  - name: a label beside matchLabels
+    set: { spec: { kafka: null, subscribers: { namespaceSelector: { matchLabels: { a: b }, team: shop } } } }
+    refused: spec.subscribers.namespaceSelector
+    says: can have only matchLabels
   - name: a requirement for labels without values
     set: { spec: { kafka: null, subscribers: { namespaceSelector: { matchExpressions: [{ key: tier, operator: In }] } } } }
     refused: spec.subscribers.namespaceSelector.matchExpressions[0]

@@ -284,6 +284,14 @@ fn check_destination(object: Value, as_written: &Value) -> Result<(), Complaint>
         ReceiverSpec::Forward(ForwardSpec::Subscribers(teams)) => {
             let when = teams.when.as_deref().map(SharingCondition::new).transpose();
             when.map_err(|why| error("spec.subscribers.when", why))?;
+            if teams
+                .namespace_selector
+                .as_ref()
+                .is_some_and(api::destination::NamespaceSelector::admits_all)
+            {
+                let why = "is empty, so it admits all namespaces";
+                return Err(warning("spec.subscribers.namespaceSelector", why));
+            }
             None
         }
         ReceiverSpec::Slack(_)

@@ -3,6 +3,7 @@
 mod brokers;
 mod forward;
 mod reason;
+mod selector;
 mod subscribers;
 
 pub use brokers::{
@@ -11,10 +12,8 @@ pub use brokers::{
 };
 pub use forward::{Http, MAX_HEADER_VALUE, OAuth2, RateLimit, RequestHeader, RetryOn};
 pub use reason::DestinationReason;
-pub use subscribers::{
-    LabelOperator, LabelRequirement, MAX_LISTED_SUBSCRIBERS, NamespaceSelector,
-    SUBSCRIBERS_PER_NAMESPACE, Subscribers,
-};
+pub use selector::{LabelOperator, LabelRequirement, NamespaceSelector};
+pub use subscribers::{MAX_LISTED_SUBSCRIBERS, SUBSCRIBERS_PER_NAMESPACE, Subscribers};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResource;

@@ -174,7 +174,10 @@ pub(super) fn remove_unsupported(schema: &mut Value) {
             if format.is_some_and(|format| format != "date-time") {
                 object.remove("format");
             }
-            object.values_mut().for_each(remove_unsupported);
+            // An object that preserves unknown fields preserves nulls too.
+            if !object.contains_key("x-kubernetes-preserve-unknown-fields") {
+                object.values_mut().for_each(remove_unsupported);
+            }
         }
         Value::Array(items) => items.iter_mut().for_each(remove_unsupported),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}

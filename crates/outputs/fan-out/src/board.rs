@@ -96,6 +96,11 @@ impl Rules {
         Self { spec, when }
     }
 
+    #[must_use]
+    pub fn selector_fault(&self) -> Option<String> {
+        self.spec.selector_fault()
+    }
+
     /// Returns why `when` doesn't compile.
     #[must_use]
     pub fn fault(&self) -> Option<&str> {

@@ -168,6 +168,8 @@ impl<'a> Worker<'a> {
         let (mut feeds, are_all_read) = fan_out.board.feeds(&self.name, &listed.publishers);
         let rules = feeds.last().map(|(_, feed)| Arc::clone(&feed.rules));
         let sharing = match &rules {
+            // Nobody knows whom it was meant to admit, so no team loses its place.
+            Some(rules) if rules.selector_fault().is_some() => Sharing::Unread,
             Some(rules) => Sharing::On(rules),
             None if are_all_read => Sharing::Off,
             None => Sharing::Unread,
@@ -205,8 +207,8 @@ impl<'a> Worker<'a> {
             self.reporter.report(&mut self.teams, listed, sharing, now);
         }
         self.publish();
-        let compiles = rules.as_ref().is_some_and(|it| it.when.is_ok());
-        feeds.retain(|(_, feed)| compiles && feed.is_open && feed.publisher.may_share());
+        let are_valid = matches!(sharing, Sharing::On(rules) if rules.when.is_ok());
+        feeds.retain(|(_, feed)| are_valid && feed.is_open && feed.publisher.may_share());
         Feeds { open: feeds, rules }
     }
 

@@ -33,7 +33,7 @@ use parking_lot::Mutex;
 pub use self::metrics::Metrics;
 use self::pacing::Pacer;
 use crate::{Context, loops::ControlLoops};
-use api::Destination;
+use api::{Destination, destination::Subscribers};
 use base::{Bucket, DestinationUid, IngestorUid};
 use informer::SharedWatches;
 use ops::kube::{client, trouble::LogThrottle, waits::WatchBackoff};
@@ -81,13 +81,16 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
         let all = store.state();
         let owned_by_uid = owned_destinations_by_uid(&context, &all);
         let owned = owned_by_uid.iter();
-        let generations = owned.map(|(uid, it)| (uid.clone(), it.metadata.generation));
+        let versions = owned.map(|(uid, it)| {
+            let has_slip = Subscribers::was_applied_with_slip(&it.metadata);
+            (uid.clone(), (it.metadata.generation, has_slip))
+        });
         let now = context.clock.instant();
-        for (uid, generation) in loops.reconcile(generations.collect(), now) {
+        for (uid, version) in loops.reconcile(versions.collect(), now) {
             let Some(&destination) = owned_by_uid.get(&uid) else {
                 continue;
             };
-            loops.start(uid.clone(), generation, now, |stop, _| {
+            loops.start(uid.clone(), version, now, |stop, _| {
                 let (context, shared) = (Arc::clone(&context), shared.clone());
                 if destination.spec.gets_forwarded_events() {
                     forwarded::run(context, shared, uid, destination.clone(), stop).boxed()

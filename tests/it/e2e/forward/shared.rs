@@ -478,3 +478,41 @@ async fn the_history_knows_all_destinations_of_an_event_that_takes_several_write
     shop.zen("cancel -n shop --destination a --yes").await.ok();
     assert_eq!(outcomes().await.unwrap(), ["failed", "waiting", "waiting"]);
 }
+
+#[tokio::test]
+async fn a_selector_that_kubectl_has_emptied_holds_all_events() {
+    let shop = Shop::start(1).await;
+    let destinations = shop.api::<Destination>().await;
+    let apply_as = async |written: Value| {
+        let spec = |selector| json!({ "subscribers": { "namespaceSelector": selector } });
+        let applied = json!({ "spec": spec(written) }).to_string();
+        let annotations = json!({ "kubectl.kubernetes.io/last-applied-configuration": applied });
+        let patch = json!({ "metadata": { "annotations": annotations }, "spec": spec(json!({})) });
+        destinations.merge_patch("teams", patch).await;
+    };
+    let until_accepted_says = async |words: &str| {
+        eventually(words, async || {
+            let status = destinations.get("teams").await.unwrap().status;
+            let mut conditions = status.into_iter().flat_map(|it| it.conditions);
+            conditions.any(|it| it.type_ == "Accepted" && it.message.contains(words))
+        })
+        .await;
+    };
+    shop.share(json!({ "namespaces": ["hr"] })).await;
+    shop.publish(json!({ "name": "teams" })).await;
+    let [hr] = shop.ready_teams(["hr"]).await;
+    let stranger = shop.team("stranger").await;
+
+    apply_as(json!({ "matchLabels": null })).await;
+    until_accepted_says("neither may be null").await;
+    shop.until_reason("teams", "InvalidConfiguration").await;
+    shop.post("", &[], "{}").await;
+    shop.until_entry("teams", |it| (it.sent, it.backlog) == (0, 1))
+        .await;
+    assert_eq!(stranger.service.accepted().len(), 0);
+
+    // Only the annotation changes.
+    apply_as(json!({})).await;
+    until_accepted_says("admits all").await;
+    hr.service.until_it_has(1).await;
+}

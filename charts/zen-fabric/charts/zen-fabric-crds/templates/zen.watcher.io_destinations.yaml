@@ -2013,16 +2013,30 @@ spec:
                               (self.operator == 'In' || self.operator == 'NotIn') == (has(self.values) &&
                               self.values.size() > 0)
                         maxItems: 64
+                        nullable: true
                         type: array
                         x-kubernetes-list-type: atomic
                       matchLabels:
                         additionalProperties:
                           maxLength: 63
+                          nullable: true
                           type: string
                         description: Labels that the Namespace must have, with these values.
                         maxProperties: 64
+                        nullable: true
                         type: object
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                    x-kubernetes-validations:
+                    - message: can have only matchLabels and matchExpressions, and neither may be null
+                      rule: "dyn(self).size() == (has(self.matchLabels) && dyn(self.matchLabels) != null ? 1 : 0) + (has(self.matchExpressions) && dyn(self.matchExpressions) != null ? 1 : 0)"
+                    - message: "a label in matchLabels has no value: give it one, or write '' for an empty one"
+                      rule: "!has(self.matchLabels) || dyn(self.matchLabels) == null || self.matchLabels.all(key, dyn(self.matchLabels[key]) != null)"
+                    - message: "has no terms, which would admit every namespace: add one, or write `namespaceSelector: {}` to admit all"
+                      rule: >-
+                        dyn(self).size() == 0 || has(self.matchLabels) && dyn(self.matchLabels) != null
+                        && self.matchLabels.size() > 0 || has(self.matchExpressions) &&
+                        dyn(self.matchExpressions) != null && self.matchExpressions.size() > 0
                   namespaces:
                     description: Names of namespaces that are admitted.
                     items:

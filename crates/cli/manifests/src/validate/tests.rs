@@ -627,3 +627,30 @@ spec: {{ http: {{ url: 'https://bot.test/'{http} }} }}
     assert_finds(&files("2s", "", once), Level::Warning, "turns replies off");
     assert_finds(&files("2s", "{}", ""), Level::Warning, "retryOn");
 }
+
+fn shared_with(subscribers: &str) -> String {
+    format!(
+        "apiVersion: zen.watcher.io/v1\nkind: Destination\nmetadata: {{ name: teams }}\nspec:\n  subscribers: {subscribers}\n"
+    )
+}
+
+#[test]
+fn a_selector_that_loses_a_term_is_refused_and_an_empty_one_is_named() {
+    for (selector, level, words) in [
+        (
+            "{ matchLabels: { team: null } }",
+            Level::Error,
+            "has no value",
+        ),
+        (
+            "{ matchLabels: { a: b }, matchExpressions: null }",
+            Level::Error,
+            "may be null",
+        ),
+        ("{ matchExpressions: [] }", Level::Error, "has no terms"),
+        ("{}", Level::Warning, "admits all"),
+    ] {
+        let text = shared_with(&format!("{{ namespaceSelector: {selector} }}"));
+        assert_finds(&text, level, words);
+    }
+}

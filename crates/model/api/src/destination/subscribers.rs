@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use kube::core::ObjectMeta;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::NamespaceSelector;
 use crate::{
-    IngestorSpec,
+    Destination, IngestorSpec,
     ingestor::Forward,
-    limits::{EXPRESSION, LABEL, SUBDOMAIN},
+    limits::{EXPRESSION, LABEL},
     schema::{DNS_LABEL, rule},
 };
 
@@ -18,11 +20,7 @@ pub const MAX_LISTED_SUBSCRIBERS: usize = 1_000;
 /// Number of one namespace's subscribers that a Destination admits, the oldest first.
 pub const SUBSCRIBERS_PER_NAMESPACE: usize = 4;
 
-/// Maximum number of a selector's labels, of its expressions, and of one expression's values.
-const MAX_TERMS: usize = 64;
-
-/// Maximum length of a label's key: a prefix, `/` and a name.
-const LABEL_KEY: usize = SUBDOMAIN + 1 + LABEL;
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// The namespaces whose Ingestors may subscribe to a Destination, and the events that each gets.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
@@ -50,59 +48,37 @@ pub struct Subscribers {
     pub when: Option<String>,
 }
 
-/// A label selector of Kubernetes. A Namespace must meet all of its terms.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct NamespaceSelector {
-    /// Labels that the Namespace must have, with these values.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = MAX_TERMS, "additionalProperties" = { "type": "string", "maxLength": LABEL }))]
-    pub match_labels: BTreeMap<String, String>,
-    /// Further requirements for the Namespace's labels.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = MAX_TERMS), extend("x-kubernetes-list-type" = "atomic"))]
-    pub match_expressions: Vec<LabelRequirement>,
-}
-
-/// A requirement for one label.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
-#[schemars(extend("x-kubernetes-validations" = [rule(
-    "(self.operator == 'In' || self.operator == 'NotIn') == (has(self.values) && self.values.size() > 0)",
-    "In and NotIn need values, and Exists and DoesNotExist take none",
-)]))]
-#[non_exhaustive]
-pub struct LabelRequirement {
-    /// Key of the label.
-    #[schemars(length(min = 1, max = LABEL_KEY))]
-    pub key: String,
-    /// Relation of the label to `values`.
-    pub operator: LabelOperator,
-    /// Values for `In` and `NotIn`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(
-        length(max = MAX_TERMS),
-        inner(length(max = LABEL)),
-        extend("x-kubernetes-list-type" = "atomic")
-    )]
-    pub values: Vec<String>,
-}
-
-/// Relation of a label to the values of a requirement.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum LabelOperator {
-    /// The label has one of the values.
-    In,
-    /// The label is missing, or has none of the values.
-    NotIn,
-    /// The label has any value.
-    Exists,
-    /// The label is missing.
-    DoesNotExist,
-}
-
 impl Subscribers {
+    /// Returns a Destination's `subscribers` as their owner has written them. A client-side `kubectl apply` removes
+    /// nulls before the API server can refuse them, and so turns `matchLabels:` into a selector that admits all.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn of(destination: &Destination) -> Option<Self> {
+        let mut subscribers = destination.spec.subscribers.clone()?;
+        if let Some(stored) = &mut subscribers.namespace_selector
+            && stored.admits_all()
+            && let Some(applied) = invalid_applied_selector(&destination.metadata)
+        {
+            *stored = applied.with_advice(&format!("That is how it was last applied. If `{{}}` is meant, remove the annotation {LAST_APPLIED}"));
+        }
+        Some(subscribers)
+    }
+
+    /// Returns whether `kubectl apply` last had an invalid selector. That can change without a new generation.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn was_applied_with_slip(metadata: &ObjectMeta) -> bool {
+        invalid_applied_selector(metadata).is_some()
+    }
+
+    /// Returns why the selector can't be used, with the field's path. All events wait then.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn selector_fault(&self) -> Option<String> {
+        let why = self.namespace_selector.as_ref()?.fault()?;
+        Some(format!("spec.subscribers.namespaceSelector: {why}"))
+    }
+
     /// Returns whether the list or the selector has a namespace.
     #[must_use]
     pub fn admits(&self, namespace: &str, labels: &BTreeMap<String, String>) -> bool {
@@ -134,22 +110,13 @@ impl Subscribers {
     }
 }
 
-impl NamespaceSelector {
-    fn matches(&self, labels: &BTreeMap<String, String>) -> bool {
-        let is_met = |term: &LabelRequirement| {
-            let value = labels.get(&term.key);
-            let is_listed = value.is_some_and(|it| term.values.contains(it));
-            match term.operator {
-                LabelOperator::In => is_listed,
-                LabelOperator::NotIn => !is_listed,
-                LabelOperator::Exists => value.is_some(),
-                LabelOperator::DoesNotExist => value.is_none(),
-            }
-        };
-        let mut wanted = self.match_labels.iter();
-        wanted.all(|(key, value)| labels.get(key) == Some(value))
-            && self.match_expressions.iter().all(is_met)
-    }
+fn invalid_applied_selector(metadata: &ObjectMeta) -> Option<NamespaceSelector> {
+    let text = metadata.annotations.as_ref()?.get(LAST_APPLIED)?;
+    let manifest: serde_json::Value = serde_json::from_str(text).ok()?;
+    let fields = manifest.pointer("/spec/subscribers/namespaceSelector")?;
+    NamespaceSelector::deserialize(fields)
+        .ok()
+        .filter(|it| it.fault().is_some())
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ pub(super) async fn look_up(
     let subscribers = destination
         .as_ref()
         .ok()
-        .and_then(|it| it.spec.subscribers.clone());
+        .and_then(|it| api::destination::Subscribers::of(it));
     let sharing = subscribers.map(|it| Arc::new(Rules::new(it)));
     let unchecked = async {
         let receiver = read_receiver(shared, &mut objects, &*destination?).await?;
@@ -129,6 +129,9 @@ fn check_sharing(
     rules: Option<&Rules>,
 ) -> Result<(), NoReceiver> {
     let Some(rules) = rules else { return Ok(()) };
+    if let Some(message) = rules.selector_fault() {
+        return Err(problem(DestinationReason::InvalidConfiguration, &message).into());
+    }
     if let Some(why) = rules.fault() {
         let message = format!("spec.subscribers.when: {why}");
         return Err(problem(DestinationReason::InvalidExpression, &message).into());

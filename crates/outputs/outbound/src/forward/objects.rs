@@ -26,7 +26,7 @@ use tokio::sync::watch;
 pub(super) use self::destinations::watch_destinations;
 pub use self::probe::{DestinationProbe, NamespaceProbe};
 use crate::target::RELOAD_EVERY;
-use api::Destination;
+use api::{Destination, destination::Subscribers};
 use base::{QueueId, time::Clock};
 use ops::kube::{call, failure::Failure};
 
@@ -368,7 +368,9 @@ impl<'a> ObjectReader<'a> {
 fn settings_version(metadata: &ObjectMeta) -> String {
     let generation = metadata.generation.map(|it| it.to_string());
     let version = generation.as_ref().or(metadata.resource_version.as_ref());
-    format!("{:?} {version:?}", metadata.uid)
+    // Only Destinations have a generation here, so no Secret's annotation is parsed.
+    let has_slip = generation.is_some() && Subscribers::was_applied_with_slip(metadata);
+    format!("{:?} {version:?} {has_slip}", metadata.uid)
 }
 
 /// They are often larger than the rest of the object.

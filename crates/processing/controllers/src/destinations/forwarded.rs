@@ -17,7 +17,7 @@ use crate::{
 };
 use api::{
     Destination, DestinationStatus, Ingestor,
-    destination::DestinationReason,
+    destination::{DestinationReason, Subscribers},
     ingestor::{Followed, ForwardStatus},
     receiver::ReceiverSpec,
 };
@@ -204,6 +204,22 @@ fn rollout<'a>(
     }
 }
 
+fn accepted_condition(destination: &Destination) -> ConditionState {
+    let subscribers = Subscribers::of(destination).unwrap_or_default();
+    if let Some(message) = subscribers.selector_fault() {
+        return ConditionState::not_ok(DestinationReason::InvalidConfiguration, message);
+    }
+    let message = if subscribers
+        .namespace_selector
+        .is_some_and(|it| it.admits_all())
+    {
+        "the spec is applied; its empty namespaceSelector admits all namespaces"
+    } else {
+        "the spec is applied"
+    };
+    ConditionState::ok(DestinationReason::AsExpected, message)
+}
+
 fn compute_status(
     destination: &Destination,
     ingestors: &[Arc<Ingestor>],
@@ -263,7 +279,7 @@ fn compute_status(
         })
         .filter_map(|queue| queue.behind_since.clone())
         .min();
-    let accepted = ConditionState::ok(DestinationReason::AsExpected, "the spec is applied");
+    let accepted = accepted_condition(destination);
     let generation = destination.metadata.generation;
     DestinationStatus {
         observed_generation: generation,

@@ -5,7 +5,6 @@ use std::{collections::HashMap, pin::pin, sync::atomic::Ordering::Relaxed, time:
 use futures::StreamExt as _;
 use kube::{
     Api, ResourceExt as _,
-    api::ObjectMeta,
     core::PartialObjectMeta,
     runtime::{
         WatchStreamExt as _,
@@ -13,7 +12,7 @@ use kube::{
     },
 };
 
-use super::{ObjectCache, ObjectName, Slot};
+use super::{ObjectCache, ObjectName, Slot, settings_version};
 use crate::forward::Forwarder;
 use api::Destination;
 use ops::kube::{
@@ -25,12 +24,8 @@ use ops::kube::{
 /// Wait after a refused watch. Roles of earlier releases allow only `get` and `list`, and queues then read every 10 s.
 const REFUSED_RETRY: Duration = Duration::from_secs(30);
 
-/// UID and generation of a Destination. A new status changes neither.
-type Version = (Option<String>, Option<i64>);
-
-fn version_of(metadata: &ObjectMeta) -> Version {
-    (metadata.uid.clone(), metadata.generation)
-}
+/// A Destination's [`settings_version`].
+type Version = String;
 
 fn name_of(destination: &PartialObjectMeta<Destination>) -> ObjectName {
     (
@@ -44,7 +39,12 @@ impl Slot<Destination> {
     fn compare(&self, version: Option<&Version>) {
         let last = self.last.lock();
         let answer = last.as_ref().filter(|last| last.is_answer());
-        let known = answer.map(|it| it.result.as_ref().ok().map(|it| version_of(&it.metadata)));
+        let known = answer.map(|it| {
+            it.result
+                .as_ref()
+                .ok()
+                .map(|it| settings_version(&it.metadata))
+        });
         if known.as_ref().map(Option::as_ref) != Some(version) {
             self.changes.fetch_add(1, Relaxed);
         }
@@ -91,13 +91,13 @@ pub(in crate::forward) async fn watch_destinations(
             match event {
                 Ok(Event::Init) => listed.clear(),
                 Ok(Event::InitApply(it)) => {
-                    listed.insert(name_of(&it), version_of(&it.metadata));
+                    listed.insert(name_of(&it), settings_version(&it.metadata));
                 }
                 Ok(Event::InitDone) => {
                     cache.note_destinations_listed(scope.as_ref(), &std::mem::take(&mut listed));
                 }
                 Ok(Event::Apply(it)) => {
-                    cache.note_destination(&name_of(&it), Some(&version_of(&it.metadata)));
+                    cache.note_destination(&name_of(&it), Some(&settings_version(&it.metadata)));
                 }
                 Ok(Event::Delete(it)) => cache.note_destination(&name_of(&it), None),
                 Err(error) => {
