@@ -193,6 +193,14 @@ fn signing_entry(sender: &Sender, secret_name: &str) -> Value {
 }
 
 impl Choices<'_> {
+    /// Returns the Destination for a team's service, with the settings that the sender's recipe needs.
+    fn service(&self, url: String, sender: Option<&Sender>, sign: Value) -> Value {
+        let mut http = sender.map(|it| it.http.clone()).unwrap_or_default();
+        http.insert("url".to_owned(), url.into());
+        http.insert("sign".to_owned(), sign);
+        self.object("Destination", &json!({ "http": http }))
+    }
+
     fn object(&self, kind: &str, spec: &Value) -> Value {
         let mut metadata = Map::from_iter([("name".to_owned(), self.name.into())]);
         metadata.extend(
@@ -303,13 +311,8 @@ impl Setup<'_> {
     }
 
     fn destination(&self) -> Option<Value> {
-        let mut http = self.sender.http.clone();
-        http.insert(
-            "url".to_owned(),
-            self.choices.to.as_ref()?.to_string().into(),
-        );
-        http.insert("sign".to_owned(), self.sign());
-        Some(self.choices.object("Destination", &json!({ "http": http })))
+        let url = self.choices.to.as_ref()?.to_string();
+        Some(self.choices.service(url, Some(self.sender), self.sign()))
     }
 
     fn comments(&self) -> Vec<String> {

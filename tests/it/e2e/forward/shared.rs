@@ -516,3 +516,10 @@ async fn a_selector_that_kubectl_has_emptied_holds_all_events() {
     until_accepted_says("admits all").await;
     hr.service.until_it_has(1).await;
 }
+
+#[tokio::test]
+async fn a_subscriber_gets_the_settings_of_its_senders_recipe() {
+    let line = "init --subscribe shop/twilio --sender twilio -n hr --to http://localhost:3000";
+    let printed = crate::command::zen_fabric_with(line, &[], "").await;
+    printed.prints(0, "query: queryValues");
+}

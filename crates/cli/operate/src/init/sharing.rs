@@ -110,10 +110,7 @@ impl Choices<'_> {
         ];
         if let Some(url) = &self.to {
             let (sign, step) = self.own_signature(sender, streams)?;
-            objects.push(self.object(
-                "Destination",
-                &json!({ "http": { "url": url.to_string(), "sign": sign } }),
-            ));
+            objects.push(self.service(url.to_string(), sender, sign));
             steps.push(step);
         }
         let heading = "Apply this file. The Ingestor gets all events from when it is ready:";
