@@ -15,7 +15,7 @@ use super::{
     journals::OpenJournal,
 };
 use api::condition::Reason;
-use base::{IngestorUid, Millis, time::Clock};
+use base::{IngestorUid, Millis, locks::FairLock, time::Clock};
 use fan_out::{FanOut, Host, Inlet, Listing, Name, NamespaceReader};
 use journal::{facts::SubscriptionReport, fan_out::FanOutLog, forward::ForwardQueues};
 use outbound::forward::{NamespaceProbe, ObjectCache};
@@ -110,6 +110,10 @@ impl Host for FanOutHost {
             settings,
             spec,
         }))
+    }
+
+    fn large_body_lock(&self) -> &FairLock {
+        self.journal.pools.forwarding.large_body_lock()
     }
 
     fn namespace_reader(&self, name: &str) -> Box<dyn NamespaceReader> {

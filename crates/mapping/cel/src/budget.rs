@@ -42,6 +42,8 @@ const JSON_CACHE_ENTRIES: usize = 2;
 /// Units of work left for the CEL expressions of one event, and a cache of the JSON texts that they have decoded.
 #[derive(Clone, Debug)]
 pub struct Budget {
+    /// The units with which it began, for the message.
+    event_units: u64,
     event_units_left: u64,
     expr_units_left: u64,
     /// Bytes that count against [`MAX_CREATED_BYTES`].
@@ -76,6 +78,7 @@ impl Budget {
     #[must_use]
     pub const fn new(event: u64) -> Self {
         Self {
+            event_units: event,
             event_units_left: event,
             expr_units_left: 0,
             created_bytes: 0,
@@ -90,6 +93,7 @@ impl Budget {
     #[must_use]
     pub const fn for_output() -> Self {
         Self {
+            event_units: PER_EVENT,
             event_units_left: PER_EVENT,
             expr_units_left: PER_EXPRESSION,
             created_bytes: 0,
@@ -189,7 +193,7 @@ impl Budget {
         }
         if units > self.event_units_left {
             self.event_units_left = 0;
-            return Err(Fault::Budget(PER_EVENT));
+            return Err(Fault::Budget(self.event_units));
         }
         self.expr_units_left -= units;
         self.event_units_left -= units;

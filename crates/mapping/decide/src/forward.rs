@@ -36,8 +36,12 @@ use super::{
     pipeline::CompileError,
 };
 
-/// Operations for all expressions of one event, some 3 ms: the sender waits for them.
+/// Operations for all expressions of one event, some 3 ms: the sender waits for them. With a shared event, each team
+/// gets as many for the owner's `when`, and again for its own expressions.
 const OPERATIONS_PER_EVENT: u64 = 100_000;
+
+/// Size of a body, in bytes, above which parsing it takes a millisecond and much memory, and so needs a turn.
+pub const LARGE_BODY: usize = 64 * 1_024;
 
 /// Maximum length of an event's key, in bytes.
 const MAX_KEY_BYTES: usize = 1_024;
@@ -213,7 +217,7 @@ pub fn entry_reads_body(entry: &Forward) -> bool {
 pub fn copies(queues: &[CompiledQueue], event: &EventWith<impl Headers>) -> Copies {
     let inputs =
         |source: &str, used| request_inputs(event, source, used).map_err(|it| it.to_string());
-    copies_with(queues, event, inputs, OPERATIONS_PER_EVENT)
+    copies_with(queues, event, inputs)
 }
 
 /// Makes the copies. `inputs` returns the used variables for an Ingestor's name.
@@ -221,14 +225,13 @@ fn copies_with(
     queues: &[CompiledQueue],
     event: &EventWith<impl Headers>,
     inputs: impl FnOnce(&str, Scope) -> Result<Inputs, String>,
-    operations: u64,
 ) -> Copies {
     let mut copies = Copies::default();
     let Some(first) = queues.first() else {
         return copies;
     };
     let inputs = inputs(&first.spec.ingestor.name, used_variables(queues));
-    let mut budget = Budget::new(operations);
+    let mut budget = Budget::new(OPERATIONS_PER_EVENT);
     // A key may be an id with more digits than a double has. Only keys see those, or they would change a `when`.
     let mut key_literals = Literals::default();
     let mut keys = queues.iter().filter_map(|queue| queue.key.as_ref());

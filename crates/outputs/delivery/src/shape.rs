@@ -9,7 +9,7 @@ mod tests;
 mod url;
 
 use bytes::Bytes;
-use cel::{Budget, Fault, Inputs, Literals, Program, Scope, Value, Variable};
+use cel::{Budget, Inputs, Literals, Program, Scope, Value, Variable};
 use http::{HeaderValue, Method, Request, header::CONTENT_TYPE};
 
 use self::{changes::Place, headers::HeaderRules, url::BaseUrl};
@@ -155,11 +155,7 @@ impl<'a> Evaluator<'a> {
         convert: impl FnOnce(&Value, &mut Literals) -> Result<T, String>,
     ) -> Result<T, String> {
         let value = program.evaluate(&self.inputs, &mut self.budget);
-        let value = value.map_err(|fault| match fault {
-            // The fault names the budget of a mapping.
-            Fault::Budget(_) => Fault::Budget(OPERATIONS).to_string(),
-            Fault::Error(why) => why.into_owned(),
-        });
+        let value = value.map_err(|fault| fault.to_string());
         let converted = value.and_then(|value| {
             let literals = self.budget.literals();
             // The conversion comes first, because it limits the size of the value.

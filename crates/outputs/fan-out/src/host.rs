@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, sync::Arc, time::Instant};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use base::{IngestorUid, Millis, PackedEvent, QueueId, RecordId};
+use base::{IngestorUid, Millis, PackedEvent, QueueId, RecordId, locks::FairLock};
 use decide::forward::{SharedEvent, TeamVariable};
 use journal::{facts::SubscriptionReport, fan_out::Group};
 
@@ -61,6 +61,9 @@ pub trait Host: Send + Sync + 'static {
     fn inlet(&self, subscriber: &IngestorUid) -> Option<Arc<dyn Inlet>>;
 
     fn namespace_reader(&self, name: &str) -> Box<dyn NamespaceReader>;
+
+    /// Returns the lock under which the whole gateway parses one stored large body at a time.
+    fn large_body_lock(&self) -> &FairLock;
 
     /// Takes the states of all subscribers of a Destination.
     fn report(&self, destination: &Name, reports: Vec<(IngestorUid, SubscriptionReport)>);

@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, task::JoinError};
 
 use crate::{FanOut, Inlet, Name, Namespace, batch::Read};
 use base::{
     Millis,
+    locks::FairLock,
     mistakes::{Mistake, is_planted},
 };
-use decide::forward::{SharedEvent, SharingCondition, SharingFilter};
+use decide::forward::{LARGE_BODY, SharedEvent, SharingCondition, SharingFilter};
 use journal::{
     AppendError,
     fan_out::{Cursors, Group},
@@ -152,10 +153,47 @@ impl Recipient {
 }
 
 impl Offer {
-    /// Makes the recipients' writes, and returns each event's fate if all of those succeed. It may compute for long.
-    pub(crate) fn decide(&mut self, when: Option<&SharingCondition>, now: Millis) -> Vec<Fate> {
+    /// Makes the recipients' writes, and returns each event's fate if all of those succeed. A large event waits for a
+    /// turn of its own, in which the publisher's `namespace` competes with other Destinations.
+    pub(crate) async fn decide(
+        mut self,
+        when: Option<SharingCondition>,
+        now: Millis,
+        turns: &FairLock,
+        namespace: &str,
+    ) -> Result<(Vec<Fate>, Self), JoinError> {
+        let is_large = |read: &Option<Read>| {
+            read.as_ref()
+                .is_some_and(|it| it.copy.body.len() > LARGE_BODY)
+        };
         let mut fates = Vec::new();
-        for (index, read) in self.events.iter().enumerate() {
+        while fates.len() < self.events.len() {
+            let first = fates.len();
+            let rest = self.events.iter().skip(first);
+            let (count, turn) = match rest.take_while(|it| !is_large(it)).count() {
+                0 => (1, Some(turns.lock(namespace).await)),
+                small => (small, None),
+            };
+            let when = when.clone();
+            let deciding = base::blocking::run(move || {
+                let _turn = turn;
+                fates.extend(self.decide_some(first, count, when.as_ref(), now));
+                (fates, self)
+            });
+            (fates, self) = deciding.await?;
+        }
+        Ok((fates, self))
+    }
+
+    fn decide_some(
+        &mut self,
+        first: usize,
+        count: usize,
+        when: Option<&SharingCondition>,
+        now: Millis,
+    ) -> Vec<Fate> {
+        let mut fates = Vec::new();
+        for (index, read) in self.events.iter().enumerate().skip(first).take(count) {
             let Some(read) = read else {
                 fates.push(Fate::Stays);
                 continue;

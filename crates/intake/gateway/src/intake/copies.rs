@@ -19,9 +19,6 @@ use endpoint::routes::{Route, Spec};
 use journal::{AppendError, Appended, facts::ForwardProblem};
 use outbound::forward::IngestorTable as _;
 
-/// Size of a body, in bytes, above which parsing it would hold up the thread's other requests for a millisecond.
-const LARGE_BODY: usize = 64 * 1_024;
-
 type Storing = BoxFuture<'static, Result<Appended, AppendError>>;
 
 impl OpenJournal {
@@ -44,7 +41,7 @@ impl OpenJournal {
         request_id: Option<&str>,
     ) -> (Storing, Vec<QueueId>, Option<Box<AwaitedCopy>>) {
         let queues = &spec.forward_queues;
-        let is_slow = event.body.len() > LARGE_BODY && forward::reads_body(queues);
+        let is_slow = event.body.len() > forward::LARGE_BODY && forward::reads_body(queues);
         let lock = if is_slow {
             // This future is boxed, so that it doesn't enlarge that of every append.
             Some(Box::pin(self.pools.large_body_lock.lock(&route.endpoint.namespace)).await)

@@ -3,7 +3,7 @@
 use std::{cell::OnceCell, collections::BTreeMap, time::Duration};
 
 use super::{
-    CompiledQueue, Copies, copies_with,
+    CompiledQueue, Copies, OPERATIONS_PER_EVENT, copies_with,
     headers::{
         INGESTOR_HEADER, METHOD_HEADER, RECEIVED_AT_HEADER, RESEND_HEADER, WEBHOOK_ID_HEADER,
         header, hops, is_removed, mark_resent, received_at,
@@ -21,9 +21,6 @@ use base::{
     RecordId, packed, unpacked, with_headers,
 };
 use cel::{Budget, Inputs, Program, Scope, Value};
-
-/// Operations that each team gets for an event: for the owner's `when`, and again for its own expressions.
-const OPERATIONS_PER_TEAM: u64 = 10_000;
 
 /// Time from the fan-out for which a subscriber recognises an event that is offered again.
 const KEY_WINDOW: Duration = Duration::from_hours(24);
@@ -73,7 +70,7 @@ impl SharingFilter<'_> {
     /// Returns whether a team gets the event. The error may quote the payload, so only the owner may see it.
     pub fn passes(&self, team: &TeamVariable) -> Result<bool, String> {
         let inputs = self.inputs.as_ref().map_err(Clone::clone)?;
-        let mut budget = Budget::new(OPERATIONS_PER_TEAM);
+        let mut budget = Budget::new(OPERATIONS_PER_EVENT);
         let value = (self.program).evaluate_with(inputs, vec![team.0.clone()], &mut budget);
         to_bool(value.map_err(|fault| fault.to_string())?)
     }
@@ -163,7 +160,7 @@ impl<'a> SharedEvent<'a> {
         event: &EventWith<impl Headers>,
     ) -> Copies {
         let inputs = |source: &str, used| self.inputs(event, source, used);
-        let mut copies = copies_with(queues, event, inputs, OPERATIONS_PER_TEAM);
+        let mut copies = copies_with(queues, event, inputs);
         let run = header(self.copy, RESEND_HEADER);
         let has_other_time = received_at(self.copy) != event.accepted_at;
         for copy in &mut copies.events {

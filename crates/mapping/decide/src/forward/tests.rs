@@ -204,3 +204,22 @@ fn events_that_an_earlier_release_has_stored_keep_their_webhook_id() {
         assert_eq!(webhook_id(&stored, "shop", "stripe", "billing"), expected);
     }
 }
+
+#[test]
+fn a_shared_event_gets_the_operations_of_a_webhook_and_its_message_names_them() {
+    let when = SharingCondition::new("body.files.all(it, it != subscriber.namespace)").unwrap();
+    let passes = |files| {
+        let body = serde_json::json!({ "files": vec!["file"; files] }).to_string();
+        let copy = packed(&event("header/1", &body, &[]));
+        let record = base::RecordId {
+            log: base::LogId(1),
+            position: base::Position(1),
+        };
+        let team = TeamVariable::new("shop", &[].into());
+        when.for_event(&SharedEvent::new(&copy, record))
+            .passes(&team)
+    };
+    assert_eq!(passes(10_000), Ok(true));
+    let why = passes(100_000).unwrap_err();
+    assert!(why.contains("more than 100000 operations"), "{why}");
+}

@@ -15,7 +15,7 @@ use crate::*;
 use api::decision::{Identity, QueueEntry};
 use base::{
     Event, IngestorUid, Letter, Millis, PackedEvent, Position, RecordId, SpecDigest,
-    testing::disk::SimDisk,
+    locks::FairLock, testing::disk::SimDisk,
 };
 use decide::forward::{
     CompiledQueue, SharedEvent,
@@ -79,6 +79,7 @@ impl Drop for Gateway {
 }
 
 struct Surroundings {
+    large_body_lock: FairLock,
     wal: Arc<Wal>,
     queues: Arc<dyn ForwardQueues>,
     listing: SharedListing,
@@ -106,6 +107,7 @@ impl Gateway {
             Wal::open_manual(Arc::new(disk.clone()), options, Arc::clone(clock), seed).unwrap();
         let (queues, board) = (wal.forward_queues().unwrap(), Arc::<Board>::default());
         let host = Arc::new(Surroundings {
+            large_body_lock: FairLock::default(),
             wal: Arc::clone(&wal),
             queues: Arc::clone(&queues),
             listing: Arc::clone(listing),
@@ -169,6 +171,10 @@ impl Host for Surroundings {
             spec,
             queue_of(uid, "service"),
         )))
+    }
+
+    fn large_body_lock(&self) -> &FairLock {
+        &self.large_body_lock
     }
 
     fn namespace_reader(&self, name: &str) -> Box<dyn NamespaceReader> {

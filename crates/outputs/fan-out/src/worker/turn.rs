@@ -96,13 +96,14 @@ impl Worker<'_> {
             .read(fan_out, next_time.unwrap_or(now))
             .await
             .map_err(|it| it.to_string())?;
-        let mut offer = Offer {
+        let offer = Offer {
             events,
             recipients,
             bystanders,
         };
         let when = feeds.rules.as_ref().and_then(|it| it.when.clone().ok()?);
-        let deciding = base::blocking::run(move || (offer.decide(when.as_ref(), now), offer));
+        let large_bodies = fan_out.host.large_body_lock();
+        let deciding = offer.decide(when, now, large_bodies, &self.name.namespace);
         let (mut fates, offer) = deciding.await.map_err(|it| it.to_string())?;
         if is_planted(Mistake::CursorSavedBeforeAppends) && matches!(turn, Turn::New) {
             self.offered.clone_from(&after);

@@ -6,7 +6,7 @@ use base::locks::FairLock;
 
 /// Intake has its own lock, so that retries delay no sender.
 #[derive(Clone, Default)]
-pub(super) struct LargeBodyLock(Arc<FairLock>);
+pub(super) struct LargeBodyLock(pub(super) Arc<FairLock>);
 
 impl LargeBodyLock {
     /// Runs `shape` in a turn of its namespace. The turn lasts to its end, also if the caller stops waiting.

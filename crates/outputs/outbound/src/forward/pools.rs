@@ -4,6 +4,7 @@ use std::sync::{Arc, atomic::AtomicUsize};
 
 use super::{Reply, WaitingSenders, broker, budget, http, large_bodies::LargeBodyLock, replies};
 use crate::pool::FairPool;
+use base::locks::FairLock;
 
 /// A clone draws from the same pools, so that an adopted journal needs no second set of memory.
 #[derive(Clone)]
@@ -25,6 +26,13 @@ impl Pools {
             .bytes
             .try_take_in(namespace, reply.body.len().try_into().ok()?)?;
         Some(replies::holding(reply, permit))
+    }
+
+    /// Returns the lock under which one stored event's large body is parsed at a time. Intakes have their own.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn large_body_lock(&self) -> &FairLock {
+        &self.large_body_lock.0
     }
 
     pub(super) fn with_bytes(bytes: u32) -> Self {
