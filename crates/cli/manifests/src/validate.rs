@@ -284,6 +284,13 @@ fn check_destination(object: Value, as_written: &Value) -> Result<(), Complaint>
         ReceiverSpec::Forward(ForwardSpec::Subscribers(teams)) => {
             let when = teams.when.as_deref().map(SharingCondition::new).transpose();
             when.map_err(|why| error("spec.subscribers.when", why))?;
+            if let Some(why) = teams
+                .when
+                .as_deref()
+                .and_then(mapping_lints::sharing::why_never_true)
+            {
+                return Err(error("spec.subscribers.when", why));
+            }
             if teams
                 .namespace_selector
                 .as_ref()

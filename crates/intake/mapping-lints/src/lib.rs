@@ -4,6 +4,8 @@
 
 mod constants;
 mod senders;
+#[doc(hidden)]
+pub mod sharing;
 
 use cel::{Budget, Inputs, Lookup, Program, Scope, Value, Variable};
 use decide::{forward::lower_case_advice, media, vocabulary};

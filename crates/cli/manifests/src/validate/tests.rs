@@ -654,3 +654,77 @@ fn a_selector_that_loses_a_term_is_refused_and_an_empty_one_is_named() {
         assert_finds(&text, level, words);
     }
 }
+
+#[test]
+fn an_owners_when_that_can_work_for_no_event_is_refused() {
+    let with_when = |when: &str| shared_with(&format!("{{ namespaces: [hr], when: \"{when}\" }}"));
+    for (when, words) in [
+        ("body.repo == subscriber.name", "subscriber has no name"),
+        ("'body.repo' == 'subscriber.namespace'", "never true"),
+        ("'body.public'", "never true"),
+        (
+            "body.items.exists(item, item == subscriber.subscriberId)",
+            "has no subscriberId",
+        ),
+    ] {
+        assert_finds(&with_when(when), Level::Error, words);
+    }
+    for when in [
+        "false",
+        "false && body.public",
+        "subscriber.namespace == 'hr' || has(subscriber.team)",
+        "body.subscriber.name in subscriber.labels",
+        "body.items.exists(item, item.team == subscriber.namespace)",
+    ] {
+        assert_clean(&with_when(when));
+    }
+    for header in ["authorization", "x-forwarded-for"] {
+        let destination = with_when(&format!("headers['{header}'] != ''"));
+        let report = check(&format!("{destination}---\n{PUBLISHER}")).to_string();
+        assert!(
+            report.contains("fails for every event of the Ingestor hook"),
+            "{report}"
+        );
+    }
+}
+
+const PUBLISHER: &str = "\
+apiVersion: zen.watcher.io/v1
+kind: Ingestor
+metadata: { name: hook }
+spec:
+  source: { webhook: { auth: [{ basic: { secretRef: { name: hook } } }] } }
+  output: { destinations: [{ name: teams }] }
+";
+
+#[test]
+fn a_trial_says_which_subscribers_get_an_event() {
+    let subscriber = |namespace| {
+        format!(
+            "---
+apiVersion: zen.watcher.io/v1
+kind: Ingestor
+metadata: {{ name: ci, namespace: {namespace} }}
+spec:
+  source: {{ subscription: {{ namespace: default, destination: teams }} }}
+  output: {{ keepFor: 1h }}
+"
+        )
+    };
+    let destination =
+        shared_with("{ namespaces: [hr, lab, web], when: 'body[subscriber.namespace]' }");
+    let subscribers = ["hr", "lab", "web", "stranger"].map(subscriber).concat();
+    let text = format!("{destination}---\n{PUBLISHER}{subscribers}");
+    let documents = documents::read(&input("f.yaml", &text)).unwrap();
+    let trial = trial::run(&documents, br#"{"hr":true,"lab":false}"#)
+        .unwrap()
+        .to_string();
+    for words in [
+        "hr/ci gets it",
+        "lab/ci is skipped",
+        "web/ci doesn't get it: subscribers.when fails",
+        "stranger/ci isn't admitted",
+    ] {
+        assert!(trial.contains(words), "{words}: {trial}");
+    }
+}

@@ -4,13 +4,17 @@ mod ingestor;
 mod reactions;
 mod request;
 mod sample;
+mod sharing;
 
 use std::fmt;
 
 use serde::Serialize;
 
 pub(super) use self::ingestor::trial_event;
-use self::{ingestor::IngestorRun, reactions::Reaction, request::Service, sample::Sample};
+use self::{
+    ingestor::IngestorRun, reactions::Reaction, request::Service, sample::Sample,
+    sharing::SharedDestination,
+};
 use super::{Document, kind};
 use crate::migrate::one_line;
 use api::Ingestor;
@@ -50,9 +54,10 @@ pub(super) fn run(documents: &[Document], file: &[u8]) -> Result<Trial, String> 
         );
     }
     let services = Service::all_in(documents);
+    let shared = SharedDestination::all_in(documents);
     let runs = ingestors
         .iter()
-        .filter_map(|(document, it)| IngestorRun::new(document, it, &sample, &services));
+        .filter_map(|(document, it)| IngestorRun::new(document, it, &sample, &services, &shared));
     let ingestors: Vec<_> = runs.collect();
     if let Sample::History(events) = &sample
         && let Some(event) = events.first().filter(|_| ingestors.is_empty())

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::{
     request::{Service, ShownRequest},
     sample::Sample,
+    sharing::SharedDestination,
     title,
 };
 use crate::{
@@ -75,6 +76,7 @@ impl IngestorRun {
         ingestor: &Ingestor,
         sample: &Sample,
         services: &[Service],
+        shared: &[SharedDestination],
     ) -> Option<Self> {
         let mut run = Self {
             object: document.title(),
@@ -100,9 +102,9 @@ impl IngestorRun {
             if event.event_id.is_empty() {
                 event.event_id = format!("event-{number}").into();
             }
-            run.forward(&queues, &event, &mut forwarded, |name| {
-                services.iter().find(|it| it.is_named(ingestor, name))
-            });
+            let service = |name: &str| services.iter().find(|it| it.is_named(ingestor, name));
+            let sharing = |name: &str| shared.iter().find(|it| it.is_named(ingestor, name));
+            run.forward(&queues, &event, &mut forwarded, service, sharing);
             if compiled.spec().makes_observations() {
                 run.map(&compiled, event);
             }
@@ -172,6 +174,7 @@ impl IngestorRun {
         event: &Event,
         counts: &mut [Forwarded],
         service: impl Fn(&str) -> Option<&'a Service>,
+        sharing: impl Fn(&str) -> Option<&'a SharedDestination>,
     ) {
         let copies = forward::copies(queues, event);
         let errors = copies.errors.iter().map(|(_, message)| message.clone());
@@ -194,6 +197,8 @@ impl IngestorRun {
                     let note = format!("the request is forwarded to the Destination {name}");
                     self.results.push(Outcome::Note(note));
                     self.results.extend(request.map(Outcome::Request));
+                    let of_teams = sharing(name).into_iter().flat_map(|it| it.describe(copy));
+                    self.results.extend(of_teams.map(Outcome::Note));
                 }
                 Err(why) => self.results.push(Outcome::Note(why)),
             }
