@@ -58,9 +58,9 @@ enum Error {
     )]
     StillAccepting { waited: Duration },
     #[error(
-        "no event waits, but keep the gateway's volume: it has the cache set-aside/{cache}, which may be the only copy of accepted events. Follow the runbook ZenFabricCacheSetAside, and repeat this command"
+        "no event waits, but keep the gateway's volume: it has set the cache {cache} aside, which may be the only copy of accepted events: {reason}. Follow the runbook ZenFabricCacheSetAside, and repeat this command"
     )]
-    HasSetAsideCache { cache: String },
+    HasSetAsideCache { cache: String, reason: String },
     #[error("only a `zen-fabric gateway` can be retired")]
     NoGateway,
 }
@@ -171,10 +171,20 @@ pub(super) async fn run(
             .into());
         }
     }
-    let status = client.gateway_status().await.unwrap_or_default();
+    let status = match client.gateway_status().await {
+        Err(_) if args.end => {
+            writeln!(
+                streams.err,
+                "the gateway no longer responds, so its caches weren't checked: keep its volume if the folder set-aside has any"
+            )?;
+            Status::default()
+        }
+        answer => answer?,
+    };
     if let Some(cache) = status.store.iter().flat_map(|it| &it.set_aside).next() {
+        let reason = cache.reason.clone();
         let cache = cache.name.clone();
-        return Err(Error::HasSetAsideCache { cache }.into());
+        return Err(Error::HasSetAsideCache { cache, reason }.into());
     }
     for line in closing_lines(retirement.letters, &status) {
         writeln!(streams.out, "{line}")?;

@@ -161,14 +161,15 @@ impl Caches for CacheDir {
         let describe = |folder: PathBuf| {
             let reason = fs::read_to_string(folder.join(REASON_FILE));
             let sizes = Area::ALL.iter().map(|it| bytes_in(&folder.join(it.name())));
-            Ok(SetAsideCache {
+            SetAsideCache {
                 name: name_of(&folder),
-                bytes: sizes.sum::<io::Result<_>>()?,
+                // One unreadable cache must not hide the others. `set_aside_bytes` has its error.
+                bytes: sizes.flatten().sum(),
                 reason: reason.unwrap_or_else(|_| "the gateway's log had the reason".to_owned()),
-            })
+            }
         };
         let all = entries(&self.set_aside_dir())?.into_iter();
-        all.filter(|it| may_be_folder(it)).map(describe).collect()
+        Ok(all.filter(|it| may_be_folder(it)).map(describe).collect())
     }
 
     fn set_aside_bytes(&self) -> io::Result<u64> {

@@ -6,7 +6,10 @@ use std::{
     sync::Arc,
 };
 
-use crate::cache::{CacheDir, Caches};
+use crate::{
+    SetAsideCache,
+    cache::{CacheDir, Caches},
+};
 
 /// The caches on one gateway's volume. Clones share them, and all calls block.
 #[derive(Clone)]
@@ -76,6 +79,19 @@ impl CacheFolders {
         found
     }
 
+    /// Describes the first folder that can't be read, as a cache that must be kept.
+    pub(crate) fn unreadable(&self, served: &[String]) -> Option<SetAsideCache> {
+        let leftovers = self.leftovers(|name| served.iter().any(|it| it == name));
+        leftovers.into_iter().find_map(|leftover| match leftover {
+            Leftover::Unreadable(error) => Some(SetAsideCache {
+                name: "(unknown)".to_owned(),
+                bytes: 0,
+                reason: error.to_string(),
+            }),
+            Leftover::SetAside | Leftover::OfRecovery | Leftover::Unserved(_) => None,
+        })
+    }
+
     fn external_bytes(&self) -> io::Result<u64> {
         let names = self.external.folders()?;
         names.iter().map(|it| self.external.bytes(it)).sum()
@@ -130,6 +146,21 @@ mod tests {
         ] {
             let found = leftovers_with(path, |it| fs::write(it, content));
             assert_eq!(format!("{found:?}"), expected, "{path}");
+        }
+    }
+
+    #[test]
+    fn an_unreadable_cache_is_reported_and_hides_no_other() {
+        for path in ["store/g1", "external", "set-aside/g1.5"] {
+            let volume = tempfile::tempdir().unwrap();
+            for folder in ["store", "set-aside/g0.17"] {
+                fs::create_dir_all(volume.path().join(folder)).unwrap();
+            }
+            let link = volume.path().join(path);
+            symlink(&link, &link).unwrap();
+            let folders = CacheFolders::at(&volume.path().join("store"));
+            assert!(folders.unreadable(&[]).unwrap().reason.contains(path));
+            assert!(folders.set_aside_journal("g0.17").unwrap().is_some());
         }
     }
 

@@ -106,21 +106,23 @@ impl Context {
             journal = name,
             cache, reason, "has set a cache aside, because the store's copy is damaged or older"
         );
-        self.list_set_aside().await;
+        self.list_set_aside(Vec::new()).await;
         Ok(Verdict::Replaceable)
     }
 
-    pub(crate) async fn list_set_aside(&self) {
+    /// A folder that can't be read may have the only copy of events too, and is listed. So `check` fails, and `retire`
+    /// refuses. The caches of the `served` journals aren't searched for one.
+    pub(crate) async fn list_set_aside(&self, served: Vec<String>) {
         let caches = Arc::clone(&self.caches);
-        let listed = blocking(move || caches.folders().and_then(|_| caches.list_set_aside())).await;
-        // A folder that can't be read may have the only copy of events too. So `check` fails, and `retire` refuses.
-        *self.set_aside.lock() = listed.unwrap_or_else(|error| {
-            vec![crate::SetAsideCache {
-                name: "(unknown)".to_owned(),
-                bytes: 0,
-                reason: error.to_string(),
-            }]
-        });
+        let folders = self.settings.caches.clone();
+        let list = move || {
+            // The leftovers have its error.
+            let mut listed = caches.list_set_aside().unwrap_or_default();
+            listed.extend(folders.unreadable(&served));
+            listed
+        };
+        let listed = blocking(list).await;
+        *self.set_aside.lock() = listed;
     }
 
     async fn inspect(&self, name: &str, cache: &Arc<Cache>) -> Result<Verdict, Fault> {

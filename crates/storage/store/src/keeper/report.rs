@@ -12,7 +12,11 @@ impl Shared {
     /// Runs apart from the rounds, which wait while the store is down at the start.
     pub(super) async fn run_reports(&self) -> ! {
         loop {
-            self.context.list_set_aside().await;
+            let journals = self.status().journals.into_iter();
+            let served =
+                journals.filter(|it| matches!(it.state, JournalState::Own | JournalState::Adopted));
+            let names = served.map(|it| it.name).collect();
+            self.context.list_set_aside(names).await;
             self.context.metrics.show(&self.status());
             tokio::time::sleep(REPORT_EVERY).await;
         }
