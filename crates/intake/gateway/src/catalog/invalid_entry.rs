@@ -68,11 +68,24 @@ pub(super) fn form_in_force(
     }
     match CompiledQueue::new(ingestor.clone(), wanted.clone()) {
         Ok(queue) => (Some(queue), None),
-        Err(error) => (
-            stored.cloned().or_else(|| valid_part(ingestor, wanted)),
-            Some(error),
-        ),
+        Err(error) => {
+            let last_valid = stored.map(|it| with_valid_key(it, &wanted));
+            (
+                last_valid.or_else(|| valid_part(ingestor, wanted)),
+                Some(error),
+            )
+        }
     }
+}
+
+/// Gives a form without a key the written one, if that compiles. An earlier typo may have cost the form its key.
+pub(crate) fn with_valid_key(form: &CompiledQueue, written: &QueueEntry) -> CompiledQueue {
+    let mut entry = form.spec().forward.clone();
+    if entry.key.is_some() || is_planted(Mistake::InvalidEntryLosesKey) {
+        return form.clone();
+    }
+    entry.key.clone_from(&written.key);
+    CompiledQueue::new(form.spec().ingestor.clone(), entry).unwrap_or_else(|_| form.clone())
 }
 
 fn valid_part(ingestor: &Identity, entry: QueueEntry) -> Option<CompiledQueue> {
@@ -99,4 +112,31 @@ fn valid_part(ingestor: &Identity, entry: QueueEntry) -> Option<CompiledQueue> {
         when,
         key.filter(|_| !is_planted(Mistake::InvalidEntryLosesKey)),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_mended_key_applies_although_when_has_a_typo_by_then() {
+        let ingestor = Identity {
+            uid: "1".into(),
+            namespace: "shop".into(),
+            namespace_uid: "2".into(),
+            name: "orders".into(),
+        };
+        let edit = |stored, when: &str, key: &str| {
+            let entry = json!({ "name": "billing", "when": when, "key": key });
+            let entry = serde_json::from_value(entry).unwrap();
+            form_in_force(&ingestor, &entry, stored).0.unwrap()
+        };
+        let first = edit(None, "body.paid", "body.(");
+        assert_eq!(first.spec().forward.key, None);
+        let second = edit(Some(&first), "body.(", "body.id");
+        assert_eq!(second.spec().forward.key.as_deref(), Some("body.id"));
+        assert_eq!(second.spec().forward.when.as_deref(), Some("body.paid"));
+    }
 }

@@ -6,7 +6,7 @@ use futures::future::{join, join_all};
 use tokio::sync::watch;
 use tracing::warn;
 
-use crate::catalog::invalid_entry::{InvalidEntry, refusal_of};
+use crate::catalog::invalid_entry::{InvalidEntry, refusal_of, with_valid_key};
 use base::{IngestorUid, SpecDigest};
 use decide::forward::{CompiledQueue, StoredPolicy};
 use endpoint::routes::Spec;
@@ -198,6 +198,7 @@ async fn record(
 /// The catalog knows an entry's last good form only from the local journal, which may have lost its disk since.
 fn last_good_form(journal: &dyn Log, wanted: &CompiledQueue) -> Option<CompiledQueue> {
     let own = CompiledQueue::from_stored(&journal.spec_in_force(&wanted.id)?.text)?;
+    let own = with_valid_key(&own, &wanted.spec().forward);
     own.with_policy(StoredPolicy::in_spec(&wanted.text)).ok()
 }
 
