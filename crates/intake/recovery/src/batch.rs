@@ -177,6 +177,10 @@ impl<'a> Batch<'a> {
             mark_moved(&taken).await?;
         }
         Arc::clone(own).append_group(others, last).await?;
+        if is_planted(Mistake::MoveLeavesSourceUnmarked) {
+            // What the next round would do. If no round marked it, the move would never end.
+            Arc::clone(own).append_group(others, last).await?;
+        }
         mark_moved(&taken).await?;
         drop(no_erasures);
         Ok(taken.len() as u64)

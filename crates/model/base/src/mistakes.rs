@@ -20,6 +20,7 @@ pub enum Mistake {
     // Moves between journals
     MarksBeforeAppend,
     MoveAppendsOnlyLastEvent,
+    MoveLeavesSourceUnmarked,
     StopLeavesLocalEvents,
     // Order
     AcceptsBeforeCoresKnow,

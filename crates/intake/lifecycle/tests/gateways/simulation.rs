@@ -12,7 +12,7 @@
 //! | `traffic` | senders and receivers |
 //! | `episodes` | faults and load, each with the rules that must hold meanwhile |
 //! | `steps`, `commands` | what people do, between further faults |
-//! | `ledger`, `payloads` | the rules for every event, and for its bytes |
+//! | `ledger`, `repeats`, `payloads` | the rules for every event, and for its bytes |
 //! | `cost` | calm times, and the requests and bytes that they may cost |
 //!
 //! `ZEN_GATEWAY_SEEDS=N` runs N histories, and `ZEN_GATEWAY_SEED=S` begins with that one. A seed always gives the same
@@ -33,6 +33,7 @@ mod network;
 mod payloads;
 mod pod;
 mod repeatable;
+mod repeats;
 mod steps;
 mod traffic;
 mod volume;
@@ -195,7 +196,7 @@ fn episodes_find_the_mistakes_in_ring_and_store() {
 #[test]
 fn steps_find_the_mistakes_in_order_moves_purges_and_erasure() {
     use {Mistake::*, Step::*};
-    let cases: [(&[Mistake], &[Step], &str); 10] = [
+    let cases: [(&[Mistake], &[Step], &str); 11] = [
         (&[AcceptsBeforeCoresKnow], &[ScaleUp, Calm], "overtaken"),
         (
             &[InvalidEntryLosesKey],
@@ -211,6 +212,11 @@ fn steps_find_the_mistakes_in_order_moves_purges_and_erasure() {
             &[MoveAppendsOnlyLastEvent],
             &[ServicesFail, Recover],
             "is lost",
+        ),
+        (
+            &[MoveLeavesSourceUnmarked],
+            &[ServicesFail, Outage, Calm, Calm],
+            "more often",
         ),
         (
             &[StopLeavesLocalEvents],

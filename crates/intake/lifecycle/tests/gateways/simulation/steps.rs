@@ -16,6 +16,7 @@ use super::{
     ledger::Sent,
     payloads::require_gone,
     pod::{MAX_PODS, Pod},
+    repeats::Repeats,
     require,
     traffic::{ServiceState, address_of, payloads_in},
 };
@@ -61,22 +62,25 @@ base::with_names! {
 
 /// Plays the steps, mends what they have broken, and checks the ledger.
 pub(super) async fn play(fleet: &Arc<Fleet>, steps: &[Step]) -> Verdict {
-    let first = fleet.next_number();
+    let mut repeats = Repeats::after(&fleet.ledger.lock());
     for (index, step) in steps.iter().enumerate() {
         tracing::info!(?step, "a step begins");
+        let began_at = fleet.elapsed();
         let verdict = Box::pin(step.play(fleet)).await;
         verdict.map_err(|rule| format!("{rule}, at step {index} ({})", step.name()))?;
+        match step {
+            Step::Outage => repeats.note_outage(began_at..fleet.elapsed()),
+            Step::PowerCut => repeats.note_crash(began_at..fleet.elapsed()),
+            // Only the loss of the cluster is a fault, and the recovery is none.
+            Step::Recover => repeats.note_crash(began_at..began_at),
+            _ => {}
+        }
     }
     mend(fleet).await?;
     require_erased_gone(fleet).await?;
     let ledger = fleet.ledger.lock();
-    // Each of these can leave an event in two journals, or lose the mark that it was sent.
-    let may_repeat = |it: &&Step| matches!(it, Step::Outage | Step::PowerCut | Step::Recover);
-    let max_arrivals = 1 + steps.iter().filter(may_repeat).count();
     ledger.verdict()?;
-    ledger.require(first, "an event arrives more often than it may", |it| {
-        it.arrivals.len() <= max_arrivals
-    })
+    repeats.verdict(&ledger)
 }
 
 impl Step {

@@ -1,0 +1,83 @@
+//! Decides how often an event may arrive. A fault excuses one repeat, and only of the events that it has met.
+
+use std::{ops::Range, time::Duration};
+
+use super::{
+    Verdict,
+    ledger::{Ledger, Sent},
+};
+
+/// Time for which a request may be under way, or a delivery unrecorded, and in which gateways notice a fault.
+const MARGIN: Duration = Duration::from_secs(6);
+
+struct Fault {
+    /// An event that is sent in this time can get into two journals.
+    doubles_writes: Range<Duration>,
+    /// An event that arrives in this time can lose the mark that it was delivered.
+    span: Range<Duration>,
+}
+
+pub(super) struct Repeats {
+    /// Number of arrivals of each event that the episode has sent and judged.
+    earlier: Vec<usize>,
+    faults: Vec<Fault>,
+}
+
+impl Repeats {
+    pub(super) fn after(ledger: &Ledger) -> Self {
+        Self {
+            earlier: ledger.0.iter().map(|it| it.arrivals.len()).collect(),
+            faults: Vec::new(),
+        }
+    }
+
+    /// Once gateways have noticed an outage, they write each event to one local journal.
+    pub(super) fn note_outage(&mut self, time: Range<Duration>) {
+        self.faults.push(Fault {
+            doubles_writes: with_margins(time.start..time.start),
+            span: with_margins(time),
+        });
+    }
+
+    pub(super) fn note_crash(&mut self, time: Range<Duration>) {
+        self.faults.push(Fault {
+            doubles_writes: with_margins(time.clone()),
+            span: with_margins(time),
+        });
+    }
+
+    pub(super) fn verdict(&self, ledger: &Ledger) -> Verdict {
+        for (number, event) in ledger.0.iter().enumerate() {
+            let earlier = self.earlier.get(number).copied().unwrap_or(0);
+            if event.arrivals.len() > earlier.max(1) + self.excused(event) {
+                return Err(format!(
+                    "an event arrives more often than it may: {number}, {event:?}"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn excused(&self, event: &Sent) -> usize {
+        let mut count = 0;
+        // A later fault can interrupt the move of an event that waits in a local journal.
+        let mut may_be_local = false;
+        for Fault {
+            doubles_writes,
+            span,
+        } in &self.faults
+        {
+            let waits = event.arrivals.iter().any(|at| *at >= span.start);
+            let is_met = doubles_writes.contains(&event.sent_at)
+                || event.arrivals.iter().any(|at| span.contains(at))
+                || may_be_local && waits;
+            count += usize::from(is_met);
+            may_be_local |= span.contains(&event.sent_at);
+        }
+        count
+    }
+}
+
+fn with_margins(time: Range<Duration>) -> Range<Duration> {
+    time.start.saturating_sub(MARGIN)..time.end + MARGIN
+}
