@@ -122,13 +122,13 @@ fn random_history(seed: u64) -> Outcome {
     simulate(seed, &episodes, &steps, &[])
 }
 
-#[test]
-fn the_rules_hold_in_every_history() {
+/// Two tests share the seeds, so that they use two CPUs.
+fn assert_rules_hold(remainder: u64) {
     let histories = Histories::of(|seed, _| random_history(seed));
     let first = variable("ZEN_GATEWAY_SEED").unwrap_or(0);
     let count = variable("ZEN_GATEWAY_SEEDS").unwrap_or(Episode::ALL.len() as u64);
     let mut broken = Vec::new();
-    for seed in first..first + count {
+    for seed in (first..first + count).filter(|it| it % 2 == remainder) {
         match histories.play(seed, 0) {
             Ok(summary) => eprintln!("seed {seed}: {summary}"),
             Err(rule) => broken.push(format!(
@@ -137,6 +137,16 @@ fn the_rules_hold_in_every_history() {
         }
     }
     assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn the_rules_hold_for_even_seeds() {
+    assert_rules_hold(0);
+}
+
+#[test]
+fn the_rules_hold_for_odd_seeds() {
+    assert_rules_hold(1);
 }
 
 #[test]
