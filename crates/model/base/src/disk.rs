@@ -34,6 +34,12 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     fn has_costly_syncs(&self) -> bool {
         false
     }
+
+    /// Returns the free space of the volume. `None`: it is unknown.
+    #[doc(hidden)]
+    fn free_bytes(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// An open file.

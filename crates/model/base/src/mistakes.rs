@@ -35,10 +35,27 @@ pub enum Mistake {
     // The fan-out of shared events
     BatchBeforeListing,
     CursorSavedBeforeAppends,
+    CursorsGoBeforeConversion,
+    DropsWhatNobodyGot,
     FailingWhenPasses,
+    FullTeamGivesWay,
+    GivenUpStaysQueued,
+    HandoverSkipsConsent,
+    HandoverSkipsUid,
+    HourRunsForDeniedRoster,
     MarksIgnoreCursor,
+    MarksPassUnreadEvent,
+    NameGoesBeforeCopy,
+    NamedEventIsJudgedAgain,
     OutrunsKeys,
     SentDespiteTeamBehind,
+    UnreadableNamesMeanAll,
+
+    // Amendments of waiting events
+    AmendmentIgnoresOutcomes,
+    AmendmentNeedsOldLocation,
+    AmendmentNeedsShare,
+    LetterKeepsStaleNames,
 }
 
 /// Returns whether this thread's simulation has planted this mistake. A release build has no simulation.

@@ -38,6 +38,14 @@ pub trait FanOutLog: Send + Sync + fmt::Debug + 'static {
     /// conflict.
     fn append_groups<'a>(&'a self, groups: &'a [Group]) -> BoxFuture<'a, StoredGroups>;
 
+    /// Replaces the event that waits at a position durably by one that differs only in its headers. It does nothing if
+    /// the event has left. The caller holds off erasures from its read until this ends.
+    fn amend(
+        &self,
+        position: Position,
+        event: PackedEvent,
+    ) -> BoxFuture<'_, Result<(), AppendError>>;
+
     /// Returns whether an Ingestor's last spec was that of a subscriber.
     fn is_subscriber(&self, ingestor: &IngestorUid) -> bool;
 

@@ -64,6 +64,10 @@ impl Disk for StoredDisk {
         self.volume.wait_for_turn();
     }
 
+    fn free_bytes(&self) -> Option<u64> {
+        self.volume.journal_cache.free_bytes()
+    }
+
     fn has_costly_syncs(&self) -> bool {
         true
     }

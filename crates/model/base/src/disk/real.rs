@@ -117,6 +117,12 @@ impl Disk for RealDisk {
         self.dir_handle.sync_all()
     }
 
+    fn free_bytes(&self) -> Option<u64> {
+        let volume = rustix::fs::fstatvfs(&self.dir_handle).ok()?;
+        // Some network file systems report no size at all.
+        (volume.f_blocks > 0).then(|| volume.f_bavail.saturating_mul(volume.f_frsize))
+    }
+
     fn release(&self) {
         drop(self.lock.lock().take());
     }

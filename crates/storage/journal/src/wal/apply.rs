@@ -17,6 +17,9 @@ impl State {
     /// Adds newly durable events to their Ingestors' queues, and enforces the limits on idempotency keys.
     pub(super) fn apply_events(&mut self, entries: &[(EntryLocation, StagedEntry)]) {
         for (location, entry) in entries {
+            if let Effect::Amended(amendment) = entry.effect {
+                self.apply_amendment(amendment, *location);
+            }
             let Effect::Event(record) = &entry.effect else {
                 continue;
             };
@@ -141,7 +144,7 @@ impl State {
                 } => self.apply_claim(subscriber, &holder, epoch, &buckets, reply),
                 Effect::Deletion { ingestor } => self.index.mark_deleted(ingestor, now),
                 Effect::Moved { from, kind } => self.apply_move(kind, from, location),
-                Effect::Event(_) => {}
+                Effect::Event(_) | Effect::Amended(_) => {}
             }
         }
         self.index.evict_excess_letters(now);

@@ -16,7 +16,7 @@ use crate::{
     AppendError,
     fan_out::{Cursors, FanOutLog, Group, StoredGroups},
 };
-use base::{IngestorUid, Millis, Position, QueueId, RecordId, locks::FairGuard};
+use base::{IngestorUid, Millis, PackedEvent, Position, QueueId, RecordId, locks::FairGuard};
 
 const CURSORS_FILE: &str = "fan-out.json";
 
@@ -126,6 +126,14 @@ impl FanOutLog for WalFanOut {
             let refusal = self.append_in_order(groups, &mut records).await.err();
             StoredGroups { records, refusal }
         })
+    }
+
+    fn amend(
+        &self,
+        position: Position,
+        event: PackedEvent,
+    ) -> BoxFuture<'_, Result<(), AppendError>> {
+        Box::pin(async move { self.0.amend(position, &event).await })
     }
 
     fn is_subscriber(&self, ingestor: &IngestorUid) -> bool {

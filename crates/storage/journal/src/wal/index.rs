@@ -314,7 +314,7 @@ impl Index {
         }
     }
 
-    /// Records that compaction has copied the `queued` event to `location`. Its idempotency key moves with it.
+    /// Records that the `queued` event was copied to `location`. Its idempotency key moves with it.
     fn relocate_record(
         &mut self,
         ingestor_id: u32,
@@ -326,6 +326,9 @@ impl Index {
         self.add_live_bytes(location.segment, location.len);
         if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             ingestor.queue.relocate(position, location);
+            // An amendment has another size.
+            let with_copy = ingestor.tally.backlog_bytes + u64::from(location.len);
+            ingestor.tally.backlog_bytes = with_copy.saturating_sub(queued.location.len.into());
         }
         if self.keys.is_unfinished(position) {
             self.keys.relocate(position, location);

@@ -3,6 +3,7 @@
 //! The index knows only what is durable. Pending entries are counted here, and taken back if their commit fails.
 
 mod admit;
+mod amend;
 pub(super) mod deferral;
 pub(super) mod shares;
 mod subscriber_room;
@@ -42,6 +43,7 @@ pub(super) type ClaimReply = oneshot::Sender<Result<Vec<Fenced>, SubscriptionErr
 #[derive(Debug)]
 pub(super) enum Effect {
     Event(NewRecord),
+    Amended(amend::Amendment),
     Spec {
         ingestor: u32,
         digest: SpecDigest,
@@ -238,6 +240,7 @@ pub(super) struct State {
     pending_bytes: FastMap<u32, u64>,
     pending_total_bytes: u64,
     pending_replays: HashSet<LetterId>,
+    /// Positions whose outcome or amendment is being written.
     pending_outcomes: HashMap<u64, Arc<CommitResult>>,
     /// Bytes of the dead letters that are being written, by Ingestor or queue.
     pub(super) pending_letter_bytes: FastMap<u32, u64>,
@@ -397,6 +400,7 @@ impl State {
                 }
                 Effect::Claim { reply, .. } => send_reply(reply, Err(failure.clone().into())),
                 Effect::Event(_)
+                | Effect::Amended(_)
                 | Effect::Spec { .. }
                 | Effect::Deletion { .. }
                 | Effect::Moved { .. } => {}
@@ -410,6 +414,8 @@ impl State {
         for (location, entry) in std::mem::take(&mut staged.events).take_entries() {
             if let Effect::Event(record) = &entry.effect {
                 self.release_reserved_space(record, location.len);
+            } else if let Effect::Amended(amendment) = &entry.effect {
+                self.pending_outcomes.remove(&amendment.position);
             }
         }
         staged.events_result.complete(Err(failure.clone()));

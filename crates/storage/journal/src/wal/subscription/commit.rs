@@ -11,13 +11,17 @@ use crate::{
     wal::{
         commit_result::CommitResult,
         entry::{self, DeadLetterEntry},
-        format::{ENTRY_HEADER_LEN, EntryKind},
+        format::{ENTRY_HEADER_LEN, EntryKind, EntryLocation},
         index::to_u64,
         read::{ReadResult, read_entries},
         stage::{Effect, State, deferral::Urgency, shares::is_large},
     },
 };
-use base::{Bucket, IngestorUid, Letter, Position, locks::FairGuard};
+use base::{
+    Bucket, IngestorUid, Letter, Position,
+    locks::FairGuard,
+    mistakes::{Mistake, is_planted},
+};
 
 /// Upper bound for the bytes that the entry of a dead letter has beside its event, its reason and its message.
 const LETTER_OVERHEAD_BYTES: usize = 128;
@@ -32,6 +36,8 @@ enum Staging {
     Staged(oneshot::Receiver<Result<(), SubscriptionError>>),
     /// This group commit is writing another outcome of one of the events.
     RetryAfter(Arc<CommitResult>),
+    /// The event was written again while it was read, perhaps with other headers.
+    ReadAgain,
 }
 
 impl State {
@@ -83,6 +89,7 @@ impl WalSubscription {
         loop {
             match try_stage().await? {
                 Staging::NothingToStore => return Ok(false),
+                Staging::ReadAgain => {}
                 Staging::Staged(answer) => match answer.await.map_err(dropped_error)? {
                     // The epoch was stale, but this core has since claimed the bucket under a higher one: retry.
                     Err(SubscriptionError::Fenced(_))
@@ -179,7 +186,7 @@ impl WalSubscription {
     ) -> Result<Staging, SubscriptionError> {
         let _in_order = self.letter_order.lock().await;
         let position = outcome.position.0;
-        let (ingestor_id, source, bytes) = {
+        let (ingestor_id, source, location) = {
             let state = self.engine.state();
             let Some(ingestor_id) = self.claimed_queue(&state, ingestor)?.ingestor_id else {
                 return Ok(Staging::NothingToStore);
@@ -190,11 +197,11 @@ impl WalSubscription {
             (
                 ingestor_id,
                 state.entry_source(queued.location),
-                queued.location.len,
+                queued.location,
             )
         };
         let budget = self.engine.sharing.reads().dead_letters;
-        let _memory = budget.reserve(bytes).await;
+        let _memory = budget.reserve(location.len).await;
         let event = match read_entries(vec![source], self.engine.crc_seed).await.pop() {
             Some(ReadResult::Payload(_, payload)) => payload,
             Some(ReadResult::Failed(error)) => {
@@ -207,7 +214,7 @@ impl WalSubscription {
                 return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
         };
-        self.stage_dead_letters(ingestor, ingestor_id, outcome, &event)
+        self.stage_dead_letters(ingestor, ingestor_id, outcome, &event, location)
     }
 
     /// Adds an event's outcome, its dead letters and the encoded `event` to the next group commit (batched disk write),
@@ -218,6 +225,7 @@ impl WalSubscription {
         ingestor_id: u32,
         outcome: &EventOutcome,
         event: &[u8],
+        read_at: EntryLocation,
     ) -> Result<Staging, SubscriptionError> {
         let position = outcome.position.0;
         let mut state = self.engine.state();
@@ -228,8 +236,12 @@ impl WalSubscription {
         let has_room = |it| state.has_room_for_letter(ingestor, outcome.position, it) == Some(true);
         // The dead letters of a core must be stored, and evict others.
         let lacks_room = self.is_forwarder && !outcome.letters.iter().all(has_room);
-        if lacks_room || state.index.queued_event(ingestor_id, position).is_none() {
+        let queued = state.index.queued_event(ingestor_id, position);
+        let Some(queued) = queued.filter(|_| !lacks_room) else {
             return Ok(Staging::NothingToStore);
+        };
+        if queued.location != read_at && !is_planted(Mistake::LetterKeepsStaleNames) {
+            return Ok(Staging::ReadAgain);
         }
         state.reserve_outcomes(slice::from_ref(outcome));
         let failed_at = self.engine.clock.now();
