@@ -1,6 +1,6 @@
 //! Defines what the fan-out of shared events needs of a journal, beyond its forward queues (ADR 0059).
 
-use std::{collections::BTreeMap, fmt, io};
+use std::{collections::BTreeMap, fmt, io, sync::Weak, time::Duration};
 
 use futures::future::BoxFuture;
 
@@ -33,6 +33,12 @@ pub struct StoredGroups {
     pub refusal: Option<AppendError>,
 }
 
+/// While it lives, senders don't get the last segments that the volume has room for.
+#[derive(Debug)]
+pub struct VolumeReservation {
+    pub(crate) _counted: Weak<()>,
+}
+
 pub trait FanOutLog: Send + Sync + fmt::Debug + 'static {
     /// Stores one subscriber's events durably and in order, up to the first that is refused. A known key is never a
     /// conflict.
@@ -51,6 +57,14 @@ pub trait FanOutLog: Send + Sync + fmt::Debug + 'static {
 
     /// Returns whether a write of this size would find room now.
     fn has_room(&self, ingestor: &IngestorUid, bytes: u64) -> bool;
+
+    fn reserve_volume(&self) -> VolumeReservation;
+
+    /// Returns the bytes that a queue's Ingestor holds beyond three quarters of its share.
+    fn excess_bytes(&self, queue: &QueueId) -> u64;
+
+    /// Returns the time for which a dead letter is kept.
+    fn letter_age(&self) -> Duration;
 
     /// Returns the queues that a namespace's Ingestors have for a Destination, each with its number of dropped events.
     fn queues_for(&self, namespace: &str, destination: &str) -> Vec<(QueueId, u64)>;

@@ -301,6 +301,11 @@ impl Disk for SimDisk {
         self.sim.lock().has_costly_syncs
     }
 
+    fn free_bytes(&self) -> Option<u64> {
+        let sim = self.sim.lock();
+        Some(sim.faults.capacity?.saturating_sub(sim.used_bytes()))
+    }
+
     fn list(&self) -> io::Result<Vec<String>> {
         let mut sim = self.sim.lock();
         sim.begin_operation()?;

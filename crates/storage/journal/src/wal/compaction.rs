@@ -19,7 +19,7 @@ pub(super) struct Compaction {
     /// The segment that was opened for it. `None`: it hasn't begun.
     first_kept: Option<SegmentId>,
     /// Wakes the caller when it is dropped.
-    _done: oneshot::Sender<()>,
+    _done: Option<oneshot::Sender<()>>,
 }
 
 impl Wal {
@@ -35,7 +35,7 @@ impl Wal {
             }
             state.compaction = Some(Compaction {
                 first_kept: None,
-                _done: done,
+                _done: Some(done),
             });
             self.engine.wake_committer(state);
         }
@@ -53,6 +53,15 @@ impl State {
 }
 
 impl Engine {
+    /// Asks for a compaction for which nobody waits, unless one is under way.
+    pub(super) fn request_compaction(&self, state: &mut State) {
+        state.compaction.get_or_insert(Compaction {
+            first_kept: None,
+            _done: None,
+        });
+        self.wake_committer(state);
+    }
+
     pub(super) fn begin_compaction(&self, writer: &mut WriterState, now: Millis) {
         let is_requested = |it: &mut Compaction| it.first_kept.is_none();
         let Some(mut compaction) = self.state().compaction.take_if(is_requested) else {

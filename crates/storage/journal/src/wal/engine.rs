@@ -190,6 +190,7 @@ impl Engine {
         if has_elapsed(writer.last_expiry_sweep_at, EXPIRY_INTERVAL_MS) {
             writer.last_expiry_sweep_at = now;
             self.state().index.expire(now);
+            self.measure_volume();
         }
         let is_refusing = writer.active.is_none() || self.state().write_failure.is_some();
         if is_refusing

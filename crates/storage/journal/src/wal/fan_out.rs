@@ -1,6 +1,6 @@
 //! Stores the events of subscribers, and the file with the cursors of the fan-out.
 
-use std::{io, sync::Arc};
+use std::{io, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
 
@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     AppendError,
-    fan_out::{Cursors, FanOutLog, Group, StoredGroups},
+    fan_out::{Cursors, FanOutLog, Group, StoredGroups, VolumeReservation},
 };
 use base::{IngestorUid, Millis, PackedEvent, Position, QueueId, RecordId, locks::FairGuard};
 
@@ -147,6 +147,23 @@ impl FanOutLog for WalFanOut {
         let state = self.0.state();
         let id = state.index.ingestor_id(ingestor);
         id.is_none_or(|id| self.0.check_room(&state, id, bytes).is_ok())
+    }
+
+    fn reserve_volume(&self) -> VolumeReservation {
+        VolumeReservation {
+            _counted: self.0.sharing.reserve_volume(),
+        }
+    }
+
+    fn excess_bytes(&self, queue: &QueueId) -> u64 {
+        let state = self.0.state();
+        let id = state.index.ingestor_id(queue);
+        let used = id.map_or(0, |id| state.share_bytes(id));
+        used.saturating_sub(self.0.options.share_bytes / 4 * 3)
+    }
+
+    fn letter_age(&self) -> Duration {
+        self.0.options.letter_age
     }
 
     fn queues_for(&self, namespace: &str, destination: &str) -> Vec<(QueueId, u64)> {

@@ -99,6 +99,7 @@ impl Engine {
             };
             state.index.segments.insert(id, segment);
         }
+        self.measure_volume();
         writer.previous_end = None;
         writer.active = Some(ActiveSegment {
             id,
@@ -214,6 +215,8 @@ impl Engine {
         state.files.remove(&id);
         state.index.segments.remove(&id);
         state.cache.drop_segment(id);
+        drop(state);
+        self.measure_volume();
         true
     }
 

@@ -3,7 +3,7 @@
 use std::{
     fmt,
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, Weak,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -27,6 +27,8 @@ pub(super) struct Sharing {
     live_bytes: AtomicU64,
     used_by_others: Mutex<Option<UsedByOthers>>,
     reads: Mutex<ReadBudgets>,
+    /// Has a weak reference for each reservation, by any journal on the volume.
+    reservations: Mutex<Arc<()>>,
 }
 
 impl fmt::Debug for Sharing {
@@ -40,6 +42,7 @@ impl Sharing {
         Self {
             live_bytes: AtomicU64::new(live_bytes),
             used_by_others: Mutex::new(None),
+            reservations: Mutex::default(),
             reads: Mutex::new(ReadBudgets {
                 large_fetches: ReadBudget::new(LARGE_FETCHES_BYTES),
                 dead_letters: ReadBudget::new(DEAD_LETTERS_BYTES),
@@ -53,6 +56,14 @@ impl Sharing {
 
     pub(super) fn used_by_others(&self) -> u64 {
         lock(&self.used_by_others).as_ref().map_or(0, |used| used())
+    }
+
+    pub(super) fn reserve_volume(&self) -> Weak<()> {
+        Arc::downgrade(&lock(&self.reservations))
+    }
+
+    pub(super) fn is_volume_reserved(&self) -> bool {
+        Arc::weak_count(&lock(&self.reservations)) > 0
     }
 
     pub(super) fn reads(&self) -> ReadBudgets {
@@ -74,9 +85,12 @@ impl Wal {
         *lock(&self.engine.sharing.used_by_others) = Some(used_by_others);
     }
 
-    /// Makes later reads of large events and dead letters take their memory from the budgets of `other`.
+    /// Makes later reads of large events and dead letters take their memory from the budgets of `other`. Both journals
+    /// also leave room on the volume for each other's shared events.
     pub fn share_reads(&self, other: &Self) {
         let budgets = other.engine.sharing.reads();
         *lock(&self.engine.sharing.reads) = budgets;
+        let reservations = Arc::clone(&lock(&other.engine.sharing.reservations));
+        *lock(&self.engine.sharing.reservations) = reservations;
     }
 }

@@ -7,6 +7,7 @@ mod amend;
 pub(super) mod deferral;
 pub(super) mod shares;
 mod subscriber_room;
+mod volume_room;
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -265,6 +266,7 @@ pub(super) struct State {
     pub(super) appended_events: u64,
     pub(super) claim_stats: ClaimStats,
     pub(super) compaction: Option<Compaction>,
+    volume: volume_room::VolumeRoom,
 }
 
 impl State {
@@ -297,6 +299,7 @@ impl State {
             appended_events: 0,
             claim_stats: ClaimStats::default(),
             compaction: None,
+            volume: volume_room::VolumeRoom::default(),
         }
     }
 

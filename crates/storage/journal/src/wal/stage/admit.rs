@@ -186,6 +186,7 @@ impl Engine {
             return Err(AppendError::AlreadyReplayed);
         }
         self.check_room(state, ingestor, to_u64(len))?;
+        self.take_volume_room(state, ingestor, to_u64(len))?;
         if !is_large(len) {
             if let Err(renewal) = self.take_share(state, ingestor, len) {
                 return Ok(StageResult::RetryAfter(renewal));

@@ -51,11 +51,19 @@ impl Engine {
         }
         let held = state.held_by_subscribers_beside(ingestor);
         let holds_nothing = state.share_bytes(ingestor) == 0;
-        // Parts shrink when namespaces join, and adopted journals have their own. The last eighth stays for senders.
-        if free_bytes < self.options.max_live_bytes() / 8 && !holds_nothing {
+        let is_within_part = held + bytes <= self.quarter_and_part(state).1;
+        // Parts shrink when namespaces join, and adopted journals have their own. So the last eighth is lent to nobody,
+        // and half of it stays for senders.
+        let last_eighth = self.options.max_live_bytes() / 8;
+        let kept_free = if is_within_part {
+            last_eighth / 2
+        } else {
+            last_eighth
+        };
+        if free_bytes < kept_free && !holds_nothing {
             return true;
         }
-        if held + bytes <= self.quarter_and_part(state).1 {
+        if is_within_part {
             return false;
         }
         let (part, lendable) = self.part_and_lendable(state, held);
