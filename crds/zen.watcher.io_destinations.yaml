@@ -2045,7 +2045,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: set
                   when:
-                    description: "CEL expression over `body`, `headers`, `query`, `subscriber.namespace` and `subscriber.labels`. A team gets an event only where it is true. If it fails, that team doesn't get the event, which becomes a dead letter. Default: every event."
+                    description: "CEL expression over `body`, `headers`, `query`, `subscriber.namespace` and `subscriber.labels`. A team gets an event only where it is true. If it fails, that team doesn't get the event, which becomes a dead letter for it alone. Default: every event."
                     maxLength: 4096
                     minLength: 1
                     type: string
@@ -3323,6 +3323,31 @@ spec:
               observedGeneration: -1
             description: State of the Destination, as Zen Fabric reports it.
             properties:
+              awaySubscribers:
+                description: >-
+                  Former `subscribers` that are deleted, disabled or no longer admitted. Events
+                  wait for each for an hour.
+                items:
+                  description: A subscriber that was `Ready`, and isn't now.
+                  properties:
+                    name:
+                      description: "`namespace/name` of the Ingestor."
+                      maxLength: 317
+                      type: string
+                    since:
+                      description: When it stopped being `Ready`.
+                      format: date-time
+                      maxLength: 35
+                      pattern: >-
+                        ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                  required:
+                  - name
+                  - since
+                  type: object
+                maxItems: 1000
+                type: array
+                x-kubernetes-list-type: atomic
               conditions:
                 description: >-
                   Conditions of the types Accepted and Ready, and Reconciling or Stalled while

@@ -13,7 +13,9 @@ pub use brokers::{
 pub use forward::{Http, MAX_HEADER_VALUE, OAuth2, RateLimit, RequestHeader, RetryOn};
 pub use reason::DestinationReason;
 pub use selector::{LabelOperator, LabelRequirement, NamespaceSelector};
-pub use subscribers::{MAX_LISTED_SUBSCRIBERS, SUBSCRIBERS_PER_NAMESPACE, Subscribers};
+pub use subscribers::{
+    AWAY_FOR, AwaySubscriber, MAX_LISTED_SUBSCRIBERS, SUBSCRIBERS_PER_NAMESPACE, Subscribers,
+};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResource;
@@ -321,6 +323,10 @@ pub struct DestinationStatus {
         extend("x-kubernetes-list-type" = "atomic")
     )]
     pub subscribers: Vec<String>,
+    /// Former `subscribers` that are deleted, disabled or no longer admitted. Events wait for each for an hour.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_LISTED_SUBSCRIBERS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub away_subscribers: Vec<AwaySubscriber>,
     /// Observations that the receiver has refused. They are skipped, and not sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<Refusals>,

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use self::index::IngestorIndex;
-use api::{Ingestor, condition::ConditionType, destination::MAX_LISTED_SUBSCRIBERS, paths::Owner};
+use api::{Ingestor, condition::ConditionType, paths::Owner};
 use base::{Bucket, IngestorUid};
 use journal::changes::{ChangeSet, Cursor};
 
@@ -94,8 +94,8 @@ impl Ingestors {
             .collect()
     }
 
-    /// Returns `namespace/name` of the first subscribers of a Destination that are ready.
-    pub(crate) fn ready_subscribers(&self, namespace: &str, name: &str) -> Vec<String> {
+    /// Returns whether each subscriber of a Destination is `Ready`, by `namespace/name`.
+    pub(crate) fn subscribers(&self, namespace: &str, name: &str) -> BTreeMap<String, bool> {
         let describe = |ingestor: &Arc<Ingestor>| {
             let (source, meta) = (
                 ingestor.spec.source.subscription.as_ref()?,
@@ -106,16 +106,13 @@ impl Ingestors {
             let is_current = ready.observed_generation == meta.generation;
             let is_own = source.namespace == namespace && source.destination == name;
             let title = format!("{}/{}", meta.namespace.as_ref()?, meta.name.as_ref()?);
-            (is_own && is_current && ready.status == "True").then_some(title)
+            is_own.then_some((title, is_current && ready.status == "True"))
         };
         let index = &self.cache.read().index;
-        let mut names: Vec<_> = index
+        index
             .of_destination(namespace, name)
             .filter_map(describe)
-            .collect();
-        names.sort();
-        names.truncate(MAX_LISTED_SUBSCRIBERS);
-        names
+            .collect()
     }
 
     /// Returns the Ingestors that belong to some buckets, bucket by bucket.

@@ -1,6 +1,6 @@
 //! The receiver by which a team shares the events of its webhook with other namespaces.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use kube::core::ObjectMeta;
 use schemars::JsonSchema;
@@ -10,7 +10,7 @@ use super::NamespaceSelector;
 use crate::{
     Destination, IngestorSpec,
     ingestor::Forward,
-    limits::{EXPRESSION, LABEL},
+    limits::{EXPRESSION, LABEL, SUBDOMAIN},
     schema::{DNS_LABEL, rule},
 };
 
@@ -19,6 +19,10 @@ pub const MAX_LISTED_SUBSCRIBERS: usize = 1_000;
 
 /// Number of one namespace's subscribers that a Destination admits, the oldest first.
 pub const SUBSCRIBERS_PER_NAMESPACE: usize = 4;
+
+/// Time for which events wait for a subscriber that is away, so that neither a prune nor a typo loses any.
+#[doc(hidden)]
+pub const AWAY_FOR: Duration = Duration::from_hours(1);
 
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
@@ -42,10 +46,22 @@ pub struct Subscribers {
     /// Admits further namespaces by their labels; `{}` admits all. Use labels that teams can't set themselves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace_selector: Option<NamespaceSelector>,
-    /// CEL expression over `body`, `headers`, `query`, `subscriber.namespace` and `subscriber.labels`. A team gets an event only where it is true. If it fails, that team doesn't get the event, which becomes a dead letter. Default: every event.
+    /// CEL expression over `body`, `headers`, `query`, `subscriber.namespace` and `subscriber.labels`. A team gets an event only where it is true. If it fails, that team doesn't get the event, which becomes a dead letter for it alone. Default: every event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub when: Option<String>,
+}
+
+/// A subscriber that was `Ready`, and isn't now.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AwaySubscriber {
+    /// `namespace/name` of the Ingestor.
+    #[schemars(length(max = LABEL + 1 + SUBDOMAIN))]
+    pub name: String,
+    /// When it stopped being `Ready`.
+    #[schemars(schema_with = "crate::schema::timestamp")]
+    pub since: String,
 }
 
 impl Subscribers {
@@ -102,7 +118,7 @@ impl Subscribers {
             )
         } else if entry.when.is_some() || entry.key.is_some() {
             Some(
-                "can have only name and whenFull: move `when` to the Destination's subscribers.when, and leave `key` and `ordered` to each team. Events for which its `when` is false aren't kept",
+                "can have only name and whenFull: move `when` to the Destination's subscribers.when, and leave `key` and `ordered` to each team. All events wait until then, also those for which this `when` is false",
             )
         } else {
             None

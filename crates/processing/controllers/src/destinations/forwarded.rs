@@ -8,7 +8,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
-    SharedState, outage::OutageReporter, pace_status::Pacing, status::suspended_condition,
+    SharedState, away::away_subscribers, outage::OutageReporter, pace_status::Pacing,
+    status::suspended_condition,
 };
 use crate::{
     Context,
@@ -17,7 +18,7 @@ use crate::{
 };
 use api::{
     Destination, DestinationStatus, Ingestor,
-    destination::{DestinationReason, Subscribers},
+    destination::{DestinationReason, MAX_LISTED_SUBSCRIBERS, Subscribers},
     ingestor::{Followed, ForwardStatus},
     receiver::ReceiverSpec,
 };
@@ -73,7 +74,7 @@ pub(super) async fn run(
                 &mut sent,
                 context.clock.now(),
             );
-            status.subscribers = context.ingestors.ready_subscribers(&name[0], &name[1]);
+            add_subscribers(&mut status, &destination, &context);
             let behind_since = status
                 .source
                 .as_ref()
@@ -104,6 +105,29 @@ pub(super) async fn run(
     };
     stop.run_until_cancelled(Box::pin(reporting)).await;
     shared.metrics.set_behind(&name, None);
+}
+
+fn add_subscribers(status: &mut DestinationStatus, destination: &Destination, context: &Context) {
+    let namespace = destination.namespace().unwrap_or_default();
+    let all = context
+        .ingestors
+        .subscribers(&namespace, &destination.name_any());
+    let ready = all.iter().filter(|(_, is_ready)| **is_ready);
+    status.subscribers = ready.map(|(name, _)| name.clone()).collect();
+    if let Some(stored) = destination
+        .status
+        .as_ref()
+        .filter(|_| destination.spec.subscribers.is_some())
+    {
+        let still_subscribes = |name: &str| all.contains_key(name);
+        status.away_subscribers = away_subscribers(
+            stored,
+            &status.subscribers,
+            still_subscribes,
+            context.clock.now(),
+        );
+    }
+    status.subscribers.truncate(MAX_LISTED_SUBSCRIBERS);
 }
 
 /// Returns the queues in which events of deleted Ingestors wait for a Destination.

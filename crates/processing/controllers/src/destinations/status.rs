@@ -150,6 +150,7 @@ impl SendingState {
         let generation = destination.metadata.generation;
         DestinationStatus {
             subscribers: Vec::new(),
+            away_subscribers: Vec::new(),
             orphaned_backlog: None,
             observed_generation: generation,
             to: self.host.clone(),
