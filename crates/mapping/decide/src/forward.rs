@@ -2,6 +2,7 @@
 
 mod header_bytes;
 mod headers;
+pub mod owed;
 pub mod records;
 mod shared;
 mod stored_policy;
@@ -131,6 +132,15 @@ impl CompiledQueue {
     #[must_use]
     pub fn destination(&self) -> &str {
         &self.spec.forward.destination
+    }
+
+    /// Returns the same queue, which takes every event whatever its `when` says.
+    #[must_use]
+    pub fn unfiltered(&self) -> Self {
+        Self {
+            when: None,
+            ..self.clone()
+        }
     }
 
     fn programs(&self) -> impl Iterator<Item = &Program> {

@@ -1,13 +1,16 @@
 //! Defines the stored form of an attempt to send an event, and holds attempts until the history has written them.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use api::ingestor::ReplyResult;
 use base::{EventWith, Headers, IngestorUid, Millis, Origin};
-use decide::forward::{WEBHOOK_ID_HEADER, header};
+use decide::forward::{WEBHOOK_ID_HEADER, header, owed::TeamState};
 
 /// Size of all lines that wait for the history. One namespace may use half.
 const BUFFER_BYTES: usize = 8 * 1_024 * 1_024;
@@ -48,6 +51,13 @@ pub struct AttemptLine {
     /// True if that `reply` had a fallback.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub fallback: bool,
+    /// For a Destination with `subscribers`, the teams whose state has changed. Such a line has the number 0 if the
+    /// event stays queued.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub teams: Option<BTreeMap<TeamState, Vec<String>>>,
+    /// True if `teams` has all for whom the event is meant.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub judged: bool,
 }
 
 /// Returns the id by which lines name an event. Replays and resends keep it, and the time of acceptance.

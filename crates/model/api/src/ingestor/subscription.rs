@@ -19,6 +19,10 @@ pub mod subscription_reasons {
     /// A subscriber has no room for more events, so they wait in the publisher's queue. Both are `Degraded`.
     pub const SUBSCRIBER_BEHIND: &str =
         crate::destination::DestinationReason::SubscriberBehind.as_str();
+    /// A subscriber is `Degraded`: its publisher has given up events for it, which only the owner can send.
+    pub const EVENTS_WITHHELD: &str = "EventsWithheld";
+    /// A subscriber is `Degraded`: its publisher accepts no events, or passes none on.
+    pub const PUBLISHER_STOPPED: &str = "PublisherStopped";
 }
 
 /// A Destination with `subscribers`, from which the Ingestor gets its events.

@@ -1,9 +1,12 @@
 //! The JSON that says what became of an event at each of its Destinations.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use api::ingestor::ReplyResult;
+use decide::forward::owed::TeamState;
 
 base::with_names! {
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,7 +17,7 @@ base::with_names! {
         Waiting = "waiting",
         /// It became a dead letter, or its latest replay or resend did.
         Failed = "failed",
-        /// It was never queued for this Destination.
+        /// It was never queued for this Destination, or was meant for none of its subscribers.
         Skipped = "skipped",
         #[default]
         #[serde(other)]
@@ -54,6 +57,11 @@ pub struct Delivery {
     /// Earliest time of the next attempt. Absent: one is under way, or the event waits for its turn.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_attempt_at: Option<Timestamp>,
+    /// What became of a shared event for each team, by `namespace/name`. A search by id has all, and the route
+    /// `undelivered` those that lack it.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub subscribers: BTreeMap<String, TeamState>,
 }
 
 /// One try to send an event.
@@ -91,6 +99,10 @@ pub struct Attempt {
     /// True if that `reply` had a fallback.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fallback: bool,
+    /// What the attempt has done for the teams of a shared event, in a few words.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sharing: Option<String>,
 }
 
 impl Attempt {
@@ -127,6 +139,9 @@ impl Attempt {
         let text = self.answer.as_ref().or(self.error.as_ref());
         let text = text.filter(|text| !text.is_empty());
         let text = text.map(|text| format!(": {text}")).unwrap_or_default();
-        format!("{result} in {} ms{text}", self.millis)
+        match &self.sharing {
+            Some(sharing) => format!("{sharing}{text}"),
+            None => format!("{result} in {} ms{text}", self.millis),
+        }
     }
 }
