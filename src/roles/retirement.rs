@@ -77,8 +77,9 @@ pub(super) fn is_retired(journal_dir: &Path) -> bool {
 /// Returns the number of events that keep the gateway from leaving: those in its journal, and after them those that
 /// statuses still list, for which it would count as missing.
 fn waiting_events(journal: &Wal, gateway: &gateway::Handle) -> u64 {
-    match journal.stats().backlog {
-        0 => gateway.listed_backlog(),
+    let given_up = gateway.given_up_events();
+    match journal.stats().backlog.saturating_sub(given_up) {
+        0 => gateway.listed_backlog().saturating_sub(given_up),
         backlog => backlog,
     }
 }
@@ -159,7 +160,7 @@ impl Retiring for GatewayRetirement {
         Retirement {
             retired: self.is_drained.load(Ordering::Relaxed),
             waiting: waiting_events(&self.journal, &self.gateway),
-            letters: stats.letters,
+            letters: stats.letters + self.gateway.given_up_events(),
         }
     }
 

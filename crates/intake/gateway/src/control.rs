@@ -167,7 +167,8 @@ impl ControlLoop {
             .take_subscriber_table(self.shared.clock.instant());
         let have_subscribers_changed = subscribers.is_some();
         if let Some(table) = subscribers {
-            self.shared.subscribers.store(Some(Arc::new(table)));
+            let pools = &self.shared.intake.local.pools;
+            pools.subscribers.store(Some(Arc::new(table)));
         }
         // Before the routes, so that a request by a new route waits until its journal has the new specs.
         self.update_stored_journals(&changes);

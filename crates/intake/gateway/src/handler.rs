@@ -72,7 +72,6 @@ pub(super) struct Shared {
     pub(super) watch_health: Arc<WatchHealth>,
     /// The objects that forward queues use. The control loop reports their changes.
     pub(super) forward_objects: Arc<outbound::forward::ObjectCache>,
-    pub(crate) subscribers: crate::sharing::SubscriberSlot,
     pub(super) sources: Arc<SourceLimiter>,
     pub(super) key_fetcher: Arc<KeyFetcher>,
     /// Limits each address's connections without an accepted event. Beyond it, new ones start in the slow lane.

@@ -46,6 +46,7 @@ pub(crate) struct Pools {
     pub(crate) large_body_lock: Arc<FairLock>,
     pub(crate) forwarding: outbound::forward::Pools,
     pub(crate) history: history::SharedLimit,
+    pub(crate) subscribers: crate::sharing::SubscriberSlot,
 }
 
 /// A journal that the gateway serves, with what the gateway knows about its events.
@@ -178,6 +179,11 @@ impl JournalHandle {
         self.history.clone()
     }
 
+    #[must_use]
+    pub fn fan_out(&self) -> Arc<fan_out::Board> {
+        Arc::clone(&self.journal.fan_out)
+    }
+
     /// Returns a token that is cancelled when the journal takes no more events.
     #[must_use]
     pub fn closing(&self) -> CancellationToken {
@@ -244,6 +250,13 @@ impl PreparedGateway {
 }
 
 impl Handle {
+    /// Returns the number of shared events in the local journal that would be dead letters, if those had room.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn given_up_events(&self) -> u64 {
+        self.local.journal.fan_out.given_up_events()
+    }
+
     /// Starts to serve a stored journal, with the manifests that the gateway has. It asks the API server for no list.
     ///
     /// # Errors

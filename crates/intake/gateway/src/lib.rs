@@ -236,6 +236,7 @@ impl PreparedGateway {
             large_body_lock: Arc::default(),
             forwarding: outbound::forward::Pools::default(),
             history: history::SharedLimit::default(),
+            subscribers: Arc::default(),
         };
         let local = OpenJournal::new(process, pools, self.options.recent_bytes);
         let draining = local.closing.clone();
@@ -283,7 +284,6 @@ impl PreparedGateway {
             metrics,
             watch_health: Arc::<WatchHealth>::default(),
             forward_objects: Arc::default(),
-            subscribers: Arc::default(),
             listed_backlog: listed_backlog::ListedBacklog::new(process.journal.log()),
             tasks: tasks.clone(),
             readiness: process.readiness.clone(),

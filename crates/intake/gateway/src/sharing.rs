@@ -1,11 +1,15 @@
 //! Starts the fan-out of one journal, and gives it the catalog's subscribers and their Namespaces.
 
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use arc_swap::ArcSwapOption;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Client, ResourceExt as _};
+use tokio::time::timeout;
 
 use super::{
     Error, Surroundings,
@@ -15,10 +19,17 @@ use super::{
     journals::OpenJournal,
 };
 use api::condition::Reason;
-use base::{IngestorUid, Millis, locks::FairLock, time::Clock};
+use base::{IngestorUid, Millis, QueueId, locks::FairLock, time::Clock};
 use fan_out::{FanOut, Host, Inlet, Listing, Name, NamespaceReader};
-use journal::{facts::SubscriptionReport, fan_out::FanOutLog, forward::ForwardQueues};
+use journal::{
+    facts::{FactSource as _, SubscriptionReport},
+    fan_out::FanOutLog,
+    forward::ForwardQueues,
+};
 use outbound::forward::{NamespaceProbe, ObjectCache};
+
+/// A store that hangs must not hold up a stop for what only a rollback needs.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// `None` until the gateway has listed Ingestors and Namespaces.
 pub(crate) type SubscriberSlot = Arc<ArcSwapOption<SubscriberTable>>;
@@ -58,7 +69,7 @@ pub(super) fn start(
     let host = Arc::new(FanOutHost {
         journal: Arc::clone(journal),
         log,
-        subscribers: Arc::clone(&shared.subscribers),
+        subscribers: Arc::clone(&journal.pools.subscribers),
         intake: Arc::clone(&shared.intake),
         api: Api {
             cache: Arc::clone(&shared.forward_objects),
@@ -72,6 +83,7 @@ pub(super) fn start(
         let stop = process.tasks.token();
         process.tasks.spawn("gateway-fan-out", async move {
             stop.run_until_cancelled(Box::pin(fan_out.run())).await;
+            timeout(CLOSE_TIMEOUT, fan_out.close()).await.ok();
         });
     }
     Ok(())
@@ -110,6 +122,12 @@ impl Host for FanOutHost {
             settings,
             spec,
         }))
+    }
+
+    fn is_accepting(&self, queue: &QueueId) -> bool {
+        let owner = queue.split_forward_queue();
+        let state = owner.and_then(|(uid, _)| self.journal.statuses.facts(&uid));
+        state.is_some_and(|it| it.serving && !it.share_full)
     }
 
     fn large_body_lock(&self) -> &FairLock {

@@ -34,7 +34,6 @@ pub enum Mistake {
     PurgeIgnoresAge,
     // The fan-out of shared events
     BatchBeforeListing,
-    CursorSavedBeforeAppends,
     CursorsGoBeforeConversion,
     DropsWhatNobodyGot,
     FailingWhenPasses,

@@ -1,14 +1,17 @@
 //! Chooses and reads the next events of the queues that feed one Destination.
 
-use crate::{FanOut, Feed};
+use crate::{
+    FanOut,
+    lanes::{Span, Spans},
+};
 use base::{
-    Millis, PackedEvent, Position, QueueId, RecordId,
+    Headers as _, Millis, PackedEvent, Position, QueueId, RecordId,
     mistakes::{Mistake, is_planted},
 };
 use journal::{
     SubscriptionError,
     fan_out::{Cursors, KEYS_PER_SUBSCRIBER},
-    forward::ForwardQueues,
+    forward::{ForwardQueues, QueuedCopy},
     wal::COMMIT_SHARE_BYTES,
 };
 
@@ -24,6 +27,10 @@ const MAX_OFFERED_BYTES: usize = 32 << 20;
 
 /// Memory of one team's copies of an event, in bytes, without the body.
 const BYTES_PER_OFFER: usize = 2_048;
+
+/// Limit for the names of a batch's events, and the memory of one, in bytes.
+const MAX_NAMES: usize = 32_768;
+const BYTES_PER_NAME: usize = 192;
 
 /// An event in a publisher's queue.
 #[derive(Clone, Debug)]
@@ -43,54 +50,65 @@ pub(crate) struct Batch {
 pub(crate) struct Read {
     pub(crate) record: RecordId,
     pub(crate) copy: PackedEvent,
-    /// For a resent or retried event: the time of the next new one, or else the present.
+    /// For a resent, retried or late event: the time of the next new one, or else the present.
     pub(crate) replay_time: Option<Millis>,
 }
 
-/// Returns whether a queue has events behind `from`, and up to `end` if that is set.
-pub(crate) fn has_events(
-    journal: &dyn ForwardQueues,
-    queue: &QueueId,
-    from: &Cursors,
-    end: Option<&Cursors>,
-) -> bool {
-    let next = journal.oldest_after(queue, from.get(queue).copied());
-    next.is_some_and(|it| is_within(queue, it.position, end))
+impl Read {
+    /// Returns about its size in the journal.
+    pub(crate) fn bytes(&self) -> u64 {
+        (self.copy.headers.packed_len() + self.copy.body.len()) as u64
+    }
 }
 
-fn is_within(queue: &QueueId, position: Position, end: Option<&Cursors>) -> bool {
-    end.is_none_or(|end| Some(&position) <= end.get(queue))
+/// Returns the first event of a span that still waits, with its time of acceptance.
+pub(crate) fn first_in(
+    journal: &dyn ForwardQueues,
+    queue: &QueueId,
+    span: &Span,
+) -> Option<(Millis, QueuedCopy)> {
+    let copy = journal
+        .oldest_after(queue, span.after)
+        .filter(|it| it.position <= span.last)?;
+    Some((journal.accepted_at_after(queue, span.after)?, copy))
+}
+
+/// The most that a batch takes. A larger event comes alone.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Limits {
+    pub(crate) events: usize,
+    pub(crate) bytes: usize,
+}
+
+impl Limits {
+    pub(crate) fn new(max_events: usize, recipients: usize, roster: usize) -> Self {
+        let events = (MAX_OFFERS / recipients.max(1)).min(MAX_NAMES / roster.max(1));
+        Self {
+            events: max_events.min(events).max(1),
+            bytes: COMMIT_SHARE_BYTES.min(MAX_OFFERED_BYTES / recipients.max(1)),
+        }
+    }
 }
 
 impl Batch {
-    /// Takes up to `max_events` behind `from` for a number of teams. A larger event comes alone.
-    pub(crate) fn choose(
-        journal: &dyn ForwardQueues,
-        feeds: &[(QueueId, Feed)],
-        (from, end): (&Cursors, Option<&Cursors>),
-        (max_events, teams): (usize, usize),
-    ) -> Self {
-        let max_events = max_events.min(MAX_OFFERS / teams.max(1)).max(1);
-        let max_bytes = COMMIT_SHARE_BYTES.min(MAX_OFFERED_BYTES / teams.max(1));
-        let (mut batch, mut cursors) = (Self::default(), from.clone());
-        while batch.events.len() < max_events {
-            let heads = feeds.iter().filter_map(|(queue, _)| {
-                let after = cursors.get(queue).copied();
-                let (at, copy) = (
-                    journal.accepted_at_after(queue, after)?,
-                    journal.oldest_after(queue, after)?,
-                );
-                is_within(queue, copy.position, end).then_some((at, queue, copy))
-            });
-            let Some((_, queue, copy)) = heads.min_by_key(|(at, _, copy)| (*at, copy.position))
+    /// Takes the first events of `spans`.
+    pub(crate) fn choose(journal: &dyn ForwardQueues, mut spans: Spans, limits: Limits) -> Self {
+        let mut batch = Self::default();
+        while batch.events.len() < limits.events {
+            let heads = spans
+                .0
+                .iter_mut()
+                .filter_map(|(queue, span)| Some((first_in(journal, queue, span)?, queue, span)));
+            let Some(((_, copy), queue, span)) =
+                heads.min_by_key(|((at, copy), ..)| (*at, copy.position))
             else {
                 break;
             };
-            if batch.bytes + copy.bytes as usize > max_bytes && !batch.events.is_empty() {
+            if batch.bytes + copy.bytes as usize > limits.bytes && !batch.events.is_empty() {
                 break;
             }
             batch.bytes += copy.bytes as usize;
-            cursors.insert(queue.clone(), copy.position);
+            span.after = Some(copy.position);
             batch.events.push(Waiting {
                 queue: queue.clone(),
                 position: copy.position,
@@ -99,16 +117,16 @@ impl Batch {
         batch
     }
 
-    /// Returns `from` after the first `count` events.
-    pub(crate) fn cursors_after(&self, from: &Cursors, count: usize) -> Cursors {
-        let passed = self.events.iter().take(count);
-        let mut cursors = from.clone();
-        cursors.extend(passed.map(|it| (it.queue.clone(), it.position)));
-        cursors
+    /// Returns its last position in each queue.
+    pub(crate) fn ends(&self) -> Cursors {
+        let events = self.events.iter();
+        events.map(|it| (it.queue.clone(), it.position)).collect()
     }
 
-    pub(crate) fn memory_bytes(&self, teams: usize) -> u32 {
-        let bytes = self.bytes + self.events.len() * teams * BYTES_PER_OFFER;
+    pub(crate) fn memory_bytes(&self, recipients: usize, roster: usize) -> u32 {
+        let per_event = recipients * BYTES_PER_OFFER + roster * BYTES_PER_NAME;
+        // An amendment encodes its event again.
+        let bytes = 2 * self.bytes + self.events.len() * per_event;
         u32::try_from(bytes)
             .unwrap_or(u32::MAX)
             .min(MEMORY_BYTES / 3 * 2)

@@ -1,56 +1,22 @@
 //! Connects the fan-out with the tasks of the forward queues, which read the Destinations and report their health.
 
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{BTreeMap, HashMap},
     fmt,
     sync::Arc,
 };
 
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::{Name, progress::Progress};
-use api::{decision::Identity, destination::Subscribers};
+use crate::{Feed, Name, lanes::Lane, snapshot::Snapshot};
+use api::decision::Identity;
 use base::{
-    IngestorUid, Millis, PackedEvent, Position, QueueId,
+    IngestorUid, Millis, Position, QueueId,
     mistakes::{Mistake, is_planted},
 };
-use decide::forward::SharingCondition;
+use decide::forward::owed::NamespaceHash;
 use journal::{facts::ForwardProblem, fan_out::FanOutLog};
-
-/// A Destination's `subscribers`.
-#[derive(Debug)]
-pub struct Rules {
-    pub(crate) spec: Subscribers,
-    /// The error says why it doesn't compile.
-    pub(crate) when: Result<Option<SharingCondition>, String>,
-}
-
-/// A forward queue whose Destination has `subscribers`.
-#[derive(Clone)]
-pub struct Feed {
-    pub rules: Arc<Rules>,
-    /// False while its events must wait, as when the Destination is suspended.
-    pub is_open: bool,
-    pub publisher: Arc<dyn Publisher>,
-}
-
-/// Records what becomes of a publisher's events.
-pub trait Publisher: Send + Sync {
-    /// Returns whether its entry may feed subscribers at this moment.
-    fn may_share(&self) -> bool;
-
-    fn note_sent(&self, copy: &PackedEvent);
-
-    /// Turns an event into a dead letter. Returns false if it stays in the queue.
-    fn store_dead_letter<'a>(
-        &'a self,
-        position: Position,
-        copy: &'a PackedEvent,
-        why: &'a str,
-    ) -> BoxFuture<'a, bool>;
-}
 
 /// The state that one journal's fan-out shares with its queues.
 #[derive(Default)]
@@ -63,8 +29,8 @@ pub struct Board {
 struct State {
     /// By Destination, in the order in which they have read it.
     feeds: BTreeMap<Name, Vec<(QueueId, Feed)>>,
-    /// The queues that have read their Destination, whatever it is.
-    read_queues: HashSet<QueueId>,
+    /// The queues that have read their Destination, and whether it has `subscribers`.
+    read_queues: HashMap<QueueId, bool>,
     workers: BTreeMap<Name, WorkerState>,
     /// True once `workers` has all subscribers.
     has_started: bool,
@@ -73,38 +39,13 @@ struct State {
 #[derive(Default)]
 struct WorkerState {
     wakeup: Arc<Notify>,
-    progress: Arc<Progress>,
+    snapshot: Arc<Snapshot>,
     problem: Option<ForwardProblem>,
 }
 
 impl fmt::Debug for Board {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Board").finish_non_exhaustive()
-    }
-}
-
-impl fmt::Debug for Feed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Feed").finish_non_exhaustive()
-    }
-}
-
-impl Rules {
-    #[must_use]
-    pub fn new(spec: Subscribers) -> Self {
-        let when = spec.when.as_deref().map(SharingCondition::new).transpose();
-        Self { spec, when }
-    }
-
-    #[must_use]
-    pub fn selector_fault(&self) -> Option<String> {
-        self.spec.selector_fault()
-    }
-
-    /// Returns why `when` doesn't compile.
-    #[must_use]
-    pub fn fault(&self) -> Option<&str> {
-        self.when.as_ref().err().map(String::as_str)
     }
 }
 
@@ -123,7 +64,7 @@ impl Board {
     /// Notes what a queue has read. `None`: its Destination is missing, or has no `subscribers`.
     pub fn set_feed(&self, destination: &Name, queue: &QueueId, feed: Option<Feed>) {
         let mut state = self.state.lock();
-        state.read_queues.insert(queue.clone());
+        state.read_queues.insert(queue.clone(), feed.is_some());
         state.remove_feed(destination, queue);
         if let Some(feed) = feed {
             let feeds = state.feeds.entry(destination.clone()).or_default();
@@ -134,11 +75,20 @@ impl Board {
         self.wake(destination);
     }
 
-    /// Forgets a queue whose task has ended.
+    /// Takes back the feed of a queue whose task pauses or ends.
     pub fn remove_feed(&self, destination: &Name, queue: &QueueId) {
-        let mut state = self.state.lock();
-        state.read_queues.remove(queue);
-        state.remove_feed(destination, queue);
+        self.state.lock().remove_feed(destination, queue);
+    }
+
+    /// Forgets a queue whose task has ended.
+    pub fn forget_queue(&self, queue: &QueueId) {
+        self.state.lock().read_queues.remove(queue);
+    }
+
+    /// Returns whether a queue's Destination has `subscribers`. `None`: the queue hasn't read it yet.
+    #[must_use]
+    pub fn is_shared(&self, queue: &QueueId) -> Option<bool> {
+        self.state.lock().read_queues.get(queue).copied()
     }
 
     /// Says that a Destination may have new events.
@@ -162,15 +112,15 @@ impl Board {
         self.state.lock().workers.get(destination)?.problem.clone()
     }
 
-    /// Returns the position up to which a queue has offered its events.
+    /// Returns the position up to which a queue has judged its events.
     #[must_use]
-    pub fn offered_up_to(&self, destination: &Name, queue: &QueueId) -> Option<Position> {
+    pub fn judged_up_to(&self, destination: &Name, queue: &QueueId) -> Option<Position> {
         let state = self.state.lock();
         state
             .workers
             .get(destination)?
-            .progress
-            .offered
+            .snapshot
+            .read_up_to
             .get(queue)
             .copied()
     }
@@ -191,11 +141,37 @@ impl Board {
             return Some(Millis(0));
         }
         let limits = state.workers.iter().filter_map(|(destination, worker)| {
-            let own = worker.progress.teams.get(&team)?.cursors.as_ref();
-            let cursors = own.unwrap_or(&worker.progress.offered);
-            log.first_new_after(&destination.namespace, &destination.name, cursors)
+            let Snapshot {
+                roster,
+                read_up_to,
+                lanes,
+                ..
+            } = &*worker.snapshot;
+            roster.teams.get(&team)?;
+            let cursors = lanes.cursors_before(&[Lane::Owed(team.title())], read_up_to);
+            if cursors == *read_up_to && is_planted(Mistake::MarksPassUnreadEvent) {
+                return None;
+            }
+            log.first_new_after(&destination.namespace, &destination.name, &cursors)
         });
         limits.min()
+    }
+
+    /// Returns the subscribers that take a Destination's events now, each with its Namespace.
+    #[must_use]
+    pub fn present_teams(&self, destination: &Name) -> BTreeMap<Name, NamespaceHash> {
+        let snapshot = self.snapshots().remove(destination).unwrap_or_default();
+        let all = snapshot.roster.namespace_uids();
+        let present = all.filter(|(name, _)| snapshot.absent.binary_search(name).is_err());
+        present
+            .map(|(name, uid)| (name.clone(), NamespaceHash::of(uid)))
+            .collect()
+    }
+
+    /// Returns the number of events that only lack room among the dead letters, in queues that have no others.
+    #[must_use]
+    pub fn given_up_events(&self) -> u64 {
+        self.snapshots().values().map(|it| it.given_up_events).sum()
     }
 
     pub(crate) async fn changed(&self) {
@@ -210,18 +186,9 @@ impl Board {
         self.state.lock().feeds.keys().cloned().collect()
     }
 
-    /// Returns a Destination's feeds, and whether all of `publishers` have read it.
-    pub(crate) fn feeds(
-        &self,
-        destination: &Name,
-        publishers: &[QueueId],
-    ) -> (Vec<(QueueId, Feed)>, bool) {
+    pub(crate) fn feeds(&self, destination: &Name) -> Vec<(QueueId, Feed)> {
         let state = self.state.lock();
-        let feeds = state.feeds.get(destination).cloned().unwrap_or_default();
-        (
-            feeds,
-            publishers.iter().all(|it| state.read_queues.contains(it)),
-        )
+        state.feeds.get(destination).cloned().unwrap_or_default()
     }
 
     /// Returns what wakes the new worker.
@@ -234,9 +201,9 @@ impl Board {
         self.state.lock().workers.remove(destination);
     }
 
-    pub(crate) fn set_progress(&self, destination: &Name, progress: Arc<Progress>) {
+    pub(crate) fn set_snapshot(&self, destination: &Name, snapshot: Arc<Snapshot>) {
         if let Some(worker) = self.state.lock().workers.get_mut(destination) {
-            worker.progress = progress;
+            worker.snapshot = snapshot;
         }
     }
 
@@ -246,11 +213,11 @@ impl Board {
         }
     }
 
-    pub(crate) fn all_progress(&self) -> BTreeMap<Name, Progress> {
+    pub(crate) fn snapshots(&self) -> BTreeMap<Name, Arc<Snapshot>> {
         let state = self.state.lock();
         let workers = state.workers.iter();
         workers
-            .map(|(name, it)| (name.clone(), Progress::clone(&it.progress)))
+            .map(|(name, it)| (name.clone(), Arc::clone(&it.snapshot)))
             .collect()
     }
 }

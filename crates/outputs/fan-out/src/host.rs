@@ -60,6 +60,9 @@ pub trait Host: Send + Sync + 'static {
     /// `None`: the journal doesn't have the subscriber's specs yet.
     fn inlet(&self, subscriber: &IngestorUid) -> Option<Arc<dyn Inlet>>;
 
+    /// Returns whether the Ingestor of a publisher's queue takes requests.
+    fn is_accepting(&self, queue: &QueueId) -> bool;
+
     fn namespace_reader(&self, name: &str) -> Box<dyn NamespaceReader>;
 
     /// Returns the lock under which the whole gateway parses one stored large body at a time.
@@ -74,6 +77,9 @@ pub trait Inlet: Send + Sync {
     /// Returns the writes that store an event, in their order. It may compute for long.
     fn groups(&self, event: &SharedEvent<'_>, now: Millis) -> Vec<Group>;
 
+    /// Returns whether one of its entries has `ordered`.
+    fn is_ordered(&self) -> bool;
+
     /// Shows an event to listeners, after the last of its `writes` has stored it as `record`.
     fn note_stored(&self, publishers_copy: &PackedEvent, writes: &[Group], record: RecordId);
 }
@@ -87,6 +93,17 @@ pub trait NamespaceReader: Send {
 }
 
 impl Name {
+    /// Reads `namespace/name`.
+    #[must_use]
+    pub fn parse(title: &str) -> Self {
+        let (namespace, name) = title.split_once('/').unwrap_or_default();
+        Self::new(namespace, name)
+    }
+
+    pub(crate) fn title(&self) -> Arc<str> {
+        self.to_string().into()
+    }
+
     #[must_use]
     pub fn new(namespace: &str, name: &str) -> Self {
         Self {
@@ -104,8 +121,7 @@ impl fmt::Display for Name {
 
 impl From<String> for Name {
     fn from(text: String) -> Self {
-        let (namespace, name) = text.split_once('/').unwrap_or_default();
-        Self::new(namespace, name)
+        Self::parse(&text)
     }
 }
 

@@ -2,24 +2,27 @@
 //!
 //! ```text
 //!  publisher's queue ──batch──▶ subscribers.when ──▶ each team's own queues
-//!        ▲ an event leaves only when every team that should get it has it on disk
+//!        ▲ an event that some team lacks stays, with the names of those teams
 //! ```
 //!
-//! The queue has a *cursor*: the position up to which it has offered its events. A team whose append is refused gets a
-//! cursor of its own, and is *behind* until that reaches the queue's.
+//! An event is judged once, for the *roster* of its Destination. Later turns serve only its names (ADR 0064).
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 mod batch;
 mod board;
+mod feed;
 mod host;
+mod lanes;
 mod namespaces;
 mod offer;
-mod progress;
 mod report;
+mod roster;
 #[cfg(test)]
 mod simulation;
+mod snapshot;
 mod teams;
+mod verdict;
 mod worker;
 mod writes;
 
@@ -30,24 +33,29 @@ use prometheus::{GaugeVec, Registry};
 use tokio::sync::{Mutex, Semaphore};
 
 pub use self::{
-    board::{Board, Feed, Publisher, Rules},
+    board::Board,
+    feed::{End, Feed, Note, Publisher, Rules},
     host::{
         Host, Inlet, Listing, Name, Namespace, NamespaceReader, Subscriber, SubscriberState,
         Subscriptions,
     },
+    roster::Roster,
     writes::writes_of,
 };
-use self::{progress::CursorFile, worker::Worker};
+pub use decide::forward::owed::RECEIVER_NAME;
+
+use self::{roster::RosterFile, snapshot::Snapshot, worker::Worker};
 use base::{
-    LogId,
+    LogId, Millis, QueueId,
     mistakes::{Mistake, is_planted},
     pool::FairPool,
     time::Clock,
 };
-use journal::{fan_out::FanOutLog, forward::ForwardQueues, wal::COMMIT_SHARE_BYTES};
-
-/// Stands in statuses where other Destinations have their receiver's host. No host has such a name.
-pub const RECEIVER_NAME: &str = "subscribers";
+use journal::{
+    fan_out::{Cursors, FanOutLog, VolumeReservation},
+    forward::ForwardQueues,
+    wal::COMMIT_SHARE_BYTES,
+};
 
 /// Longest time until a change is noticed that nobody announces.
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
@@ -64,7 +72,7 @@ pub struct FanOut {
     memory: FairPool,
     /// Bytes that are staged for a commit, so that senders don't queue behind 100 teams.
     staged: Semaphore,
-    /// Held from the snapshot of the cursors until their file is written.
+    /// Held from the snapshot of the rosters until their file is written.
     saving: Mutex<()>,
     behind_seconds: GaugeVec,
 }
@@ -104,9 +112,11 @@ impl FanOut {
 
     /// Keeps a worker for each Destination that is shared or subscribed to.
     pub async fn run(&self) -> ! {
-        let mut saved = CursorFile::load(&*self.log, self.log_id).await;
+        let mut saved = Roster::load_all(&*self.log, self.log_id).await;
         let (mut workers, mut running) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut reservation = None;
         loop {
+            self.reserve_volume(&mut reservation);
             // Without the listing, a restart would give the backlog to nobody.
             if let Some(listing) = self.listing() {
                 let names = listing.keys().chain(saved.keys()).cloned();
@@ -115,8 +125,8 @@ impl FanOut {
                     .collect::<Vec<_>>()
                 {
                     if running.insert(name.clone()) {
-                        let progress = saved.remove(&name).unwrap_or_default();
-                        workers.push(Worker::new(self, name, progress, &listing).run());
+                        let roster = saved.remove(&name).unwrap_or_default();
+                        workers.push(Worker::new(self, name, roster, &listing).run());
                     }
                 }
                 self.board.note_start();
@@ -137,10 +147,43 @@ impl FanOut {
         self.host.listing().or_else(planted)
     }
 
-    /// Writes the cursors of all Destinations, as their workers have last published them.
-    async fn save_cursors(&self) -> std::io::Result<()> {
+    /// Leaves cursors for release 0.4.0, in case of a rollback. It is to be called once [`FanOut::run`] is dropped.
+    pub async fn close(&self) {
+        let holds_events = self
+            .board
+            .snapshots()
+            .values()
+            .any(|it| !it.lanes.0.is_empty());
+        if holds_events && let Err(error) = self.save_rosters(Snapshot::roster_with_cursors).await {
+            tracing::debug!(%error, "the cursors of subscribers aren't saved, which only a rollback needs");
+        }
+    }
+
+    fn reserve_volume(&self, reservation: &mut Option<VolumeReservation>) {
+        let destinations = self.board.shared_destinations();
+        let mut queues = destinations.iter().flat_map(|it| self.queues_for(it));
+        let has_events = queues.any(|it| self.queues.oldest_after(&it, None).is_some());
+        *reservation = has_events.then(|| self.log.reserve_volume());
+    }
+
+    fn queues_for(&self, destination: &Name) -> Vec<QueueId> {
+        let queues = self
+            .log
+            .queues_for(&destination.namespace, &destination.name);
+        queues.into_iter().map(|(queue, _)| queue).collect()
+    }
+
+    fn first_new_after(&self, destination: &Name, cursors: &Cursors) -> Option<Millis> {
+        self.log
+            .first_new_after(&destination.namespace, &destination.name, cursors)
+    }
+
+    /// Writes the rosters of all Destinations, as their workers have last published them.
+    async fn save_rosters(&self, roster_of: fn(&Snapshot) -> Roster) -> std::io::Result<()> {
         let _alone = self.saving.lock().await;
-        let json = CursorFile::encode(self.log_id, self.board.all_progress())?;
+        let snapshots = self.board.snapshots().into_iter();
+        let rosters = snapshots.map(|(name, it)| (name, roster_of(&it)));
+        let json = RosterFile::encode(self.log_id, rosters.collect())?;
         self.log.save_cursors(json).await
     }
 }

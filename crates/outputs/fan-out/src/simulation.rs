@@ -7,6 +7,8 @@
 )]
 
 mod gateway;
+mod site;
+mod slips;
 mod world;
 
 use std::{sync::Arc, time::Duration};
@@ -26,17 +28,17 @@ const LARGE_BURST: usize = 1_500;
 
 type Verdict = Result<(), String>;
 
-/// The fault that a history has beside kills. Together they would lose events, as the manual says.
+/// The fault that a history has beside kills. Together they would need cores, which name pruned teams.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Plot {
     KillsOnly,
     Prunes,
-    LostCursors,
+    LostRoster,
 }
 
 async fn play(seed: u64) -> Result<usize, String> {
     let (world, mut random) = (World::start(seed).await, Seeded::new(seed));
-    let plot = [Plot::KillsOnly, Plot::Prunes, Plot::LostCursors][seed as usize % 3];
+    let plot = [Plot::KillsOnly, Plot::Prunes, Plot::LostRoster][seed as usize % 3];
     let receiving = tokio::spawn(Arc::clone(&world).receive());
     for step in 0..STEPS {
         // Large bursts reach one journal, so that the later ones find a team behind.
@@ -55,21 +57,25 @@ async fn play(seed: u64) -> Result<usize, String> {
         world.send(index, count).await;
         sleep(Duration::from_millis(random.below(900))).await;
         if random.chance(50) {
-            world.kill(index, plot == Plot::LostCursors, &mut random);
+            world.kill(index, plot == Plot::LostRoster, &mut random);
         }
     }
     world.check_that_healthy_teams_have_all().await?;
     world.mend().await;
-    let verdict = world.check_end(plot == Plot::LostCursors).await;
+    let verdict = world.check_end().await;
     receiving.abort();
     verdict.map(|()| world.acknowledged())
 }
 
 fn simulate(seed: u64, mistakes: &'static [Mistake]) -> Result<usize, String> {
+    run(mistakes, play(seed))
+}
+
+fn run<T>(mistakes: &'static [Mistake], history: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     with_mistakes(mistakes, || {
-        let result = runtime.block_on(play(seed));
+        let result = runtime.block_on(history);
         drop(runtime);
         result
     })
@@ -96,7 +102,7 @@ fn every_planted_mistake_is_found() {
     // The seed at which each search begins only saves time, and its remainder chooses the plot.
     let cases: [(&[Mistake], u64, &str); 6] = [
         (&[Mistake::SentDespiteTeamBehind], 0, "is lost"),
-        (&[Mistake::CursorSavedBeforeAppends], 3, "is lost"),
+        (&[Mistake::MarksPassUnreadEvent], 0, "overtakes"),
         (&[Mistake::BatchBeforeListing], 2, "is lost"),
         (&[Mistake::FailingWhenPasses], 0, "isn't meant"),
         (&[Mistake::MarksIgnoreCursor], 0, "overtakes"),

@@ -1,23 +1,21 @@
-//! Decides which subscribers of a Destination are admitted, awaited or gone. It does no I/O.
+//! Decides which subscribers of a Destination are present, awaited or gone. It does no I/O.
 
-use std::{
-    cmp::Reverse,
-    collections::BTreeMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Instant};
 
 use crate::{
     Name, Namespace, Rules, Subscriber, SubscriberState,
     namespaces::{Reading, Wanted},
-    progress::TeamProgress,
+    roster::SavedTeam,
 };
-use api::destination::SUBSCRIBERS_PER_NAMESPACE;
-use base::{IngestorUid, Millis};
-use journal::{AppendError, fan_out::Cursors};
+use api::destination::{AWAY_FOR, SUBSCRIBERS_PER_NAMESPACE};
+use base::{
+    IngestorUid, Millis,
+    mistakes::{Mistake, is_planted},
+};
+use decide::forward::owed::{Cause, Debt};
 
-/// Time for which events wait for a subscriber that is deleted or disabled, so that a prune by Flux or Argo CD loses none.
-const AWAITED_FOR: Duration = Duration::from_hours(1);
+/// Number of one namespace's absentees that stay on the roster, so that creating and deleting subscribers can't grow it.
+const REMEMBERED_ABSENTEES: usize = 2 * SUBSCRIBERS_PER_NAMESPACE;
 
 /// What the publishers' queues have read of the Destination.
 #[derive(Clone, Copy)]
@@ -27,89 +25,177 @@ pub(crate) enum Sharing<'a> {
     On(&'a Rules),
 }
 
-/// A subscriber that is admitted, or may be.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Standing {
+    /// The rules or its Namespace can't be read, so its events wait.
+    #[default]
+    Unknown,
+    Present,
+    /// It is deleted, disabled or no longer admitted, and its events wait.
+    Away,
+    /// It is no longer awaited.
+    Lapsed,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Admission {
+    #[default]
+    Unknown,
+    Admitted,
+    Denied,
+}
+
 #[derive(Default)]
 pub(crate) struct Team {
-    pub(crate) progress: TeamProgress,
+    pub(crate) saved: SavedTeam,
     /// `None`: it is deleted or disabled.
     pub(crate) uid: Option<IngestorUid>,
-    /// `None`: nobody knows yet whether it is admitted, so all events wait for it.
+    /// As it was when it was last admitted, since the slip may be in a label that `when` reads too.
     pub(crate) namespace: Option<Arc<Namespace>>,
-    /// The last refusal while it is behind, and the size of the refused write.
-    pub(crate) refusal: Option<(AppendError, u64)>,
-    /// Earliest time of its next batch while it is behind.
-    pub(crate) due_at: Option<Instant>,
-    /// Number of events for that batch. It follows the number that found room in the last one.
-    pub(crate) batch_events: usize,
-    /// When the publisher has last dropped events while this team was behind.
+    pub(crate) admission: Admission,
+    pub(crate) standing: Standing,
+    /// True if its standing or its labels have changed since the worker last took this.
+    pub(crate) has_changed: bool,
+    /// When the publisher has last dropped events that it may have lacked.
     pub(crate) dropped_at: Option<Instant>,
+    /// When its ordered queue last got an event that had been given up.
+    pub(crate) order_broken_at: Option<Instant>,
 }
 
 #[derive(Default)]
 pub(crate) struct Teams(pub(crate) BTreeMap<Name, Team>);
 
 impl Teams {
-    pub(crate) fn from_saved(saved: BTreeMap<Name, TeamProgress>) -> Self {
-        let team = |progress| Team {
-            progress,
+    pub(crate) fn from_saved(saved: &BTreeMap<Name, SavedTeam>) -> Self {
+        let team = |saved: &SavedTeam| Team {
+            saved: SavedTeam {
+                cursors: None,
+                ..saved.clone()
+            },
             ..Team::default()
         };
         Self(
             saved
-                .into_iter()
-                .map(|(name, it)| (name, team(it)))
+                .iter()
+                .map(|(name, it)| (name.clone(), team(it)))
                 .collect(),
         )
     }
 
-    /// Returns the cursors of the teams that have left while they were behind.
     pub(crate) fn update(
         &mut self,
         subscribers: &BTreeMap<Name, Subscriber>,
         sharing: Sharing<'_>,
         readings: &BTreeMap<String, Reading>,
         now: Millis,
-    ) -> Vec<Cursors> {
+    ) {
+        self.add_newcomers(subscribers, sharing);
+        self.0.retain(|name, team| {
+            let listed = subscribers.get(name);
+            let active = listed.filter(|it| it.state == SubscriberState::Active);
+            team.uid = active.map(|it| it.uid.clone());
+            let is_current =
+                |it: &&Reading| listed.is_none_or(|listed| it.covers >= Some(listed.seen_at));
+            team.admission = match (sharing, readings.get(&name.namespace).filter(is_current)) {
+                (Sharing::On(rules), Some(reading)) => team.check_admission(name, rules, reading),
+                // The Destination may come back, as after a prune.
+                _ => Admission::Unknown,
+            };
+            let is_refused = team.admission == Admission::Denied || matches!(sharing, Sharing::Off);
+            team.saved.was_admitted() || !is_refused
+        });
+        self.update_standings(now);
+    }
+
+    fn add_newcomers(&mut self, subscribers: &BTreeMap<Name, Subscriber>, sharing: Sharing<'_>) {
+        if let Sharing::On(rules) = sharing {
+            for (name, away_since) in &rules.named_in_status {
+                if !self.0.get(name).is_some_and(|it| it.saved.was_admitted()) {
+                    let saved = &mut self.0.entry(name.clone()).or_default().saved;
+                    saved.was_ready = true;
+                    saved.away_since = *away_since;
+                }
+            }
+        }
         for (name, subscriber) in subscribers {
-            let may_join =
-                subscriber.state == SubscriberState::Active && !matches!(sharing, Sharing::Off);
-            if may_join && !self.0.contains_key(name) {
+            if subscriber.state == SubscriberState::Active && !self.0.contains_key(name) {
                 self.0.insert(name.clone(), Team::default());
             }
         }
-        let mut abandoned = Vec::new();
-        self.0.retain(|name, team| {
-            let listed = subscribers.get(name);
-            let is_current =
-                |it: &&Reading| listed.is_none_or(|listed| it.covers >= Some(listed.seen_at));
-            let reading = readings.get(&name.namespace).filter(is_current);
-            let stays =
-                team.is_awaited(listed, now) && team.may_be_admitted(name, sharing, reading);
-            if !stays {
-                abandoned.extend(team.progress.cursors.take());
-            }
-            stays
-        });
-        abandoned.extend(self.forget_surplus_absentees());
-        abandoned
     }
 
-    /// A namespace can't make a Destination await ever more names by creating and deleting subscribers.
-    fn forget_surplus_absentees(&mut self) -> Vec<Cursors> {
+    fn update_standings(&mut self, now: Millis) {
+        let has_any = |admission| {
+            let mut members = self.0.values().filter(|it| it.saved.was_admitted());
+            members.any(|it| it.admission == admission)
+        };
+        // Rules that deny everybody are the owner's slip, and no team's.
+        let does_hour_run =
+            has_any(Admission::Admitted) || is_planted(Mistake::HourRunsForDeniedRoster);
+        let are_all_denied = !does_hour_run && !has_any(Admission::Unknown);
+        for team in self.0.values_mut() {
+            let since = team.saved.away_since;
+            team.saved.away_since = match team.admission {
+                _ if !team.exists() => since.or(Some(now)),
+                Admission::Admitted => None,
+                Admission::Denied if are_all_denied => None,
+                Admission::Denied if does_hour_run => since.or(Some(now)),
+                Admission::Denied | Admission::Unknown => since,
+            };
+        }
+        let surplus = self.absentees_beyond(SUBSCRIBERS_PER_NAMESPACE);
+        for (name, team) in &mut self.0 {
+            let is_over =
+                team.saved.leaves_at().is_some_and(|at| at <= now) || surplus.contains(name);
+            let standing = match team.admission {
+                Admission::Admitted if team.exists() => Standing::Present,
+                Admission::Unknown if team.exists() => Standing::Unknown,
+                _ if is_over && (does_hour_run || !team.exists()) => Standing::Lapsed,
+                Admission::Admitted | Admission::Unknown | Admission::Denied => Standing::Away,
+            };
+            team.has_changed |= team.standing != standing;
+            team.standing = standing;
+        }
+    }
+
+    /// Returns the absentees of each namespace, without the `count` that have left last.
+    fn absentees_beyond(&self, count: usize) -> Vec<Name> {
         let absent = self.0.iter().filter_map(|(name, team)| {
             Some((
                 name.namespace.as_str(),
-                Reverse(team.progress.away_since?),
+                Reverse(team.saved.away_since?),
                 name,
             ))
         });
         let mut absent: Vec<_> = absent.collect();
         absent.sort_unstable();
         let by_namespace = absent.chunk_by(|one, other| one.0 == other.0);
-        let surplus = by_namespace.flat_map(|it| it.iter().skip(SUBSCRIBERS_PER_NAMESPACE));
-        let surplus: Vec<_> = surplus.map(|(.., name)| (*name).clone()).collect();
-        let removed = surplus.iter().filter_map(|name| self.0.remove(name));
-        removed.filter_map(|team| team.progress.cursors).collect()
+        let surplus = by_namespace.flat_map(|it| it.iter().skip(count));
+        surplus.map(|(.., name)| (*name).clone()).collect()
+    }
+
+    /// Forgets the teams whose hour is over, unless an event from their time may still need their name.
+    pub(crate) fn forget_lapsed(
+        &mut self,
+        sharing: Sharing<'_>,
+        oldest_unjudged: Option<Millis>,
+        now: Millis,
+    ) {
+        let surplus = self.absentees_beyond(REMEMBERED_ABSENTEES);
+        self.0.retain(|name, team| {
+            let Some(since) = team
+                .saved
+                .away_since
+                .filter(|_| team.standing == Standing::Lapsed)
+            else {
+                return true;
+            };
+            // It would come back from a status that no core updates, with a new hour.
+            let is_in_status =
+                matches!(sharing, Sharing::On(it) if it.named_in_status.contains_key(name));
+            let is_needed = oldest_unjudged.unwrap_or(now) < since.plus(AWAY_FOR);
+            is_in_status || is_needed && !surplus.contains(name)
+        });
     }
 
     pub(crate) fn wanted_namespaces(&self, subscribers: &BTreeMap<Name, Subscriber>) -> Wanted {
@@ -124,45 +210,59 @@ impl Teams {
         wanted
     }
 
-    pub(crate) fn progress(&self) -> BTreeMap<Name, TeamProgress> {
+    pub(crate) fn saved(&self) -> BTreeMap<Name, SavedTeam> {
         let teams = self.0.iter();
         teams
-            .map(|(name, team)| (name.clone(), team.progress.clone()))
+            .map(|(name, team)| (name.clone(), team.saved.clone()))
             .collect()
+    }
+
+    /// Returns the team that a name means. A later one of the same name must learn nothing of its events.
+    pub(crate) fn owed_by(&mut self, debt: &Debt) -> Option<&mut Team> {
+        let team = self.0.get_mut(&Name::parse(&debt.team));
+        team.filter(|_| debt.given_up != Some(Cause::NamespaceGone))
     }
 }
 
 impl Team {
-    /// Notes whether its Ingestor is there, and returns whether it hasn't been away for too long.
-    fn is_awaited(&mut self, listed: Option<&Subscriber>, now: Millis) -> bool {
-        let active = listed.filter(|it| it.state == SubscriberState::Active);
-        self.uid = active.map(|it| it.uid.clone());
-        let away_since = &mut self.progress.away_since;
-        *away_since = active.is_none().then(|| away_since.unwrap_or(now));
-        listed.is_none_or(|it| it.state != SubscriberState::Surplus)
-            && away_since.is_none_or(|since| now.since(since) < AWAITED_FOR)
+    const fn exists(&self) -> bool {
+        self.uid.is_some() && !self.saved.is_gone
     }
 
-    /// Notes its Namespace if that is admitted. Returns false if it surely isn't.
-    fn may_be_admitted(
-        &mut self,
-        name: &Name,
-        sharing: Sharing<'_>,
-        reading: Option<&Reading>,
-    ) -> bool {
-        self.namespace = None;
-        let known_uid = &mut self.progress.namespace_uid;
-        let (rules, reading) = match (sharing, reading) {
-            // The Destination may come back, as after a prune.
-            (Sharing::Off, _) => return known_uid.is_some(),
-            (Sharing::Unread, _) | (Sharing::On(_), None) => return true,
-            (Sharing::On(rules), Some(reading)) => (rules, reading),
+    /// Also notes what has become of its Namespace.
+    fn check_admission(&mut self, name: &Name, rules: &Rules, reading: &Reading) -> Admission {
+        let Some(namespace) = &reading.namespace else {
+            // Until it was read once, the answer may be older than the Namespace.
+            self.saved.is_gone = self.saved.namespace_uid.is_some();
+            return Admission::Denied;
         };
-        self.namespace = reading.namespace.clone().filter(|it| {
-            // The team of a namespace that was created again joins anew, in the next review.
-            *known_uid.get_or_insert_with(|| it.uid.clone()) == it.uid
-                && rules.spec.admits(&name.namespace, &it.labels)
-        });
-        self.namespace.is_some()
+        let is_admitted = rules.spec.admits(&name.namespace, &namespace.labels);
+        self.saved.is_gone = self
+            .saved
+            .namespace_uid
+            .as_ref()
+            .is_some_and(|it| *it != namespace.uid);
+        if self.saved.is_gone {
+            if !is_admitted || self.uid.is_none() {
+                return Admission::Denied;
+            }
+            // Another team has the name now. Events tell the two apart by their Namespaces' UIDs.
+            *self = Self {
+                uid: self.uid.take(),
+                ..Self::default()
+            };
+        }
+        if is_admitted || self.saved.was_admitted() {
+            self.saved
+                .namespace_uid
+                .get_or_insert_with(|| namespace.uid.clone());
+            self.saved.namespace_created_at = Some(namespace.created_at);
+        }
+        if !is_admitted {
+            return Admission::Denied;
+        }
+        let earlier = self.namespace.replace(Arc::clone(namespace));
+        self.has_changed |= earlier.is_none_or(|it| it.labels != namespace.labels);
+        Admission::Admitted
     }
 }

@@ -5,7 +5,7 @@ use std::{borrow::Cow, sync::Arc};
 use crate::{catalog::subscriptions::SubscriberSettings, journals::OpenJournal};
 use base::{Event, Headers as _, IngestorUid, Key, Millis, PackedEvent, RecordId, with_headers};
 use decide::forward::{
-    SharedEvent,
+    SharedEvent, StoredPolicy,
     records::{Arrival, EventRecords},
 };
 use endpoint::{event_type, routes::Spec};
@@ -50,6 +50,11 @@ impl Inlet for SubscriberInlet {
         );
         self.journal.report_failed_expressions(&records.errors);
         fan_out::writes_of(records)
+    }
+
+    fn is_ordered(&self) -> bool {
+        let mut queues = self.spec.forward_queues.iter();
+        queues.any(|it| StoredPolicy::in_spec(&it.text).ordered)
     }
 
     fn note_stored(&self, publishers_copy: &PackedEvent, writes: &[Group], id: RecordId) {

@@ -89,6 +89,20 @@ impl TeamVariable {
     }
 }
 
+/// Returns the origin of a replay in the journal of `record` that settles no dead letter.
+const fn replay_in(record: RecordId) -> Origin {
+    let record = RecordId {
+        position: Position::NO_DEAD_LETTER,
+        ..record
+    };
+    Origin::Replay {
+        letter: LetterId {
+            record,
+            index: WHOLE,
+        },
+    }
+}
+
 impl<'a> SharedEvent<'a> {
     /// `record` is the copy's place in the journal.
     #[must_use]
@@ -105,15 +119,7 @@ impl<'a> SharedEvent<'a> {
         }
         let origin = match copy.origin {
             Origin::Request => Origin::Request,
-            Origin::Replay { .. } => Origin::Replay {
-                letter: LetterId {
-                    record: RecordId {
-                        position: Position::NO_DEAD_LETTER,
-                        ..record
-                    },
-                    index: WHOLE,
-                },
-            },
+            Origin::Replay { .. } => replay_in(record),
         };
         let request = Event {
             origin,
@@ -134,8 +140,9 @@ impl<'a> SharedEvent<'a> {
         &self.request
     }
 
-    /// Gives a resent or retried event a time that keeps a subscriber's history in order.
-    pub const fn set_time(&mut self, at: Millis) {
+    /// Makes it arrive as a replay, with a time that keeps a subscriber's history in order.
+    pub const fn replay_at(&mut self, at: Millis, record: RecordId) {
+        self.request.origin = replay_in(record);
         self.request.accepted_at = at;
     }
 

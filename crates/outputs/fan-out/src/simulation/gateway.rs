@@ -8,17 +8,21 @@ use std::{
 
 use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::{task::JoinHandle, time::sleep};
 
 use crate::*;
-use api::decision::{Identity, QueueEntry};
+use api::{
+    DestinationStatus,
+    decision::{Identity, QueueEntry},
+};
 use base::{
-    Event, IngestorUid, Letter, Millis, PackedEvent, Position, RecordId, SpecDigest,
+    Event, IngestorUid, Millis, Origin, PackedEvent, PayloadDigest, RecordId, SpecDigest,
     locks::FairLock, testing::disk::SimDisk,
 };
 use decide::forward::{
     CompiledQueue, SharedEvent,
+    owed::TeamState,
     records::{Arrival, EventRecords},
 };
 use journal::{
@@ -28,9 +32,60 @@ use journal::{
     wal::{Options, Wal, simulated::run_committer},
 };
 
-pub(super) type SharedListing = Arc<Mutex<Arc<Listing>>>;
+/// What the API server has.
+pub(super) struct Manifests {
+    pub(super) listing: Arc<Listing>,
+    pub(super) namespaces: BTreeMap<String, Arc<Namespace>>,
+    pub(super) when: &'static str,
+    pub(super) is_suspended: bool,
+    pub(super) status: DestinationStatus,
+}
 
-const WHEN: &str = "subscriber.namespace == 'even' ? body.even : subscriber.namespace == 'picky' ? body.picky : true";
+pub(super) type SharedManifests = Arc<Mutex<Manifests>>;
+
+impl Manifests {
+    pub(super) fn new(when: &'static str) -> SharedManifests {
+        Arc::new(Mutex::new(Self {
+            listing: Arc::default(),
+            namespaces: BTreeMap::new(),
+            when,
+            is_suspended: false,
+            status: DestinationStatus::default(),
+        }))
+    }
+
+    /// Creates or changes a Namespace, whose UID follows from its age. Only the label `admitted` admits it.
+    pub(super) fn put_namespace(&mut self, name: &str, created_at: Millis, labels: &[&str]) {
+        let labels = labels.iter().map(|it| (it.to_string(), "yes".to_owned()));
+        let namespace = Namespace::new(
+            name,
+            format!("{name}-{}", created_at.0),
+            created_at,
+            labels.collect(),
+        );
+        self.namespaces.insert(name.to_owned(), Arc::new(namespace));
+    }
+}
+
+/// Returns the publisher's copy of a new event.
+pub(super) fn shared_copy(number: usize, body: &Value, accepted_at: Millis) -> Event {
+    let publisher = [publisher()];
+    let request = Event {
+        ingestor: publisher[0].id.clone(),
+        spec: SpecDigest::of(""),
+        event_id: number.to_string().into(),
+        key: None,
+        payload: PayloadDigest([0; 32]),
+        accepted_at,
+        origin: Origin::Request,
+        traceparent: None,
+        headers: vec![("content-type".into(), "application/json".into())],
+        query: "".into(),
+        body: body.to_string().into(),
+    };
+    let records = EventRecords::new(request, Arrival::Request(None), &publisher, true);
+    base::unpacked(&records.copies[0])
+}
 
 pub(super) fn destination() -> Name {
     Name::new("platform", "teams")
@@ -69,6 +124,8 @@ pub(super) struct Gateway {
     pub(super) queues: Arc<dyn ForwardQueues>,
     pub(super) board: Arc<Board>,
     pub(super) disk: SimDisk,
+    pub(super) host: Arc<Surroundings>,
+    fan_out: Arc<FanOut>,
     tasks: [JoinHandle<()>; 2],
 }
 
@@ -78,11 +135,13 @@ impl Drop for Gateway {
     }
 }
 
-struct Surroundings {
+pub(super) struct Surroundings {
     large_body_lock: FairLock,
     wal: Arc<Wal>,
-    queues: Arc<dyn ForwardQueues>,
-    listing: SharedListing,
+    manifests: SharedManifests,
+    pub(super) reports: Mutex<Vec<(IngestorUid, SubscriptionReport)>>,
+    /// The losses that the publisher was told of, by namespace and event.
+    pub(super) dropped: Mutex<Vec<(String, usize)>>,
     listed_at: tokio::time::Instant,
 }
 
@@ -91,7 +150,7 @@ impl Gateway {
     pub(super) fn start(
         disk: SimDisk,
         seed: u64,
-        listing: &SharedListing,
+        manifests: &SharedManifests,
         listing_takes: Duration,
         clock: &Arc<dyn Clock>,
     ) -> Self {
@@ -109,41 +168,59 @@ impl Gateway {
         let host = Arc::new(Surroundings {
             large_body_lock: FairLock::default(),
             wal: Arc::clone(&wal),
-            queues: Arc::clone(&queues),
-            listing: Arc::clone(listing),
+            manifests: Arc::clone(manifests),
+            reports: Mutex::default(),
+            dropped: Mutex::default(),
             listed_at: tokio::time::Instant::now() + listing_takes,
         });
-        let spec =
-            json!({ "namespaceSelector": { "matchLabels": { "admitted": "yes" } }, "when": WHEN });
-        let feed = Feed {
-            rules: Arc::new(Rules::new(serde_json::from_value(spec).unwrap())),
-            is_open: true,
-            publisher: host.clone(),
-        };
-        board.set_feed(&destination(), &publisher().id, Some(feed));
         let journal = (wal.log(), Arc::clone(&queues));
         let fan_out = FanOut::new(
             journal,
             Arc::clone(&board),
-            host,
+            host.clone(),
             Arc::clone(clock),
             &Registry::new(),
         );
-        let (fan_out, committed) = (fan_out.unwrap().unwrap(), Arc::clone(&wal));
+        let (fan_out, committed) = (Arc::new(fan_out.unwrap().unwrap()), Arc::clone(&wal));
+        let running = Arc::clone(&fan_out);
         // A kill loses what is staged during a turn.
         let turn = || sleep(Duration::from_millis(15));
         let sync = || sleep(Duration::from_millis(5)).map(Ok);
         let tasks = [
-            tokio::spawn(async move { fan_out.run().await }),
+            tokio::spawn(async move { running.run().await }),
             tokio::spawn(async move { run_committer(&committed, turn, sync).await }),
         ];
-        Self {
+        let gateway = Self {
             wal,
             queues,
             board,
             disk,
+            host,
+            fan_out,
             tasks,
-        }
+        };
+        gateway.read_destination();
+        gateway
+    }
+
+    pub(super) fn read_destination(&self) {
+        let manifests = self.host.manifests.lock();
+        let spec = json!({ "namespaceSelector": { "matchLabels": { "admitted": "yes" } }, "when": manifests.when });
+        let feed = Feed {
+            rules: Arc::new(Rules::new(
+                serde_json::from_value(spec).unwrap(),
+                Some(&manifests.status),
+            )),
+            is_open: !manifests.is_suspended,
+            publisher: self.host.clone(),
+        };
+        self.board
+            .set_feed(&destination(), &publisher().id, Some(feed));
+    }
+
+    pub(super) async fn stop(&self) {
+        self.tasks[0].abort();
+        self.fan_out.close().await;
     }
 
     pub(super) async fn put_subscriber(&self, uid: &IngestorUid) {
@@ -161,7 +238,8 @@ impl Gateway {
 
 impl Host for Surroundings {
     fn listing(&self) -> Option<Arc<Listing>> {
-        (tokio::time::Instant::now() >= self.listed_at).then(|| Arc::clone(&self.listing.lock()))
+        (tokio::time::Instant::now() >= self.listed_at)
+            .then(|| Arc::clone(&self.manifests.lock().listing))
     }
 
     fn inlet(&self, uid: &IngestorUid) -> Option<Arc<dyn Inlet>> {
@@ -178,23 +256,27 @@ impl Host for Surroundings {
     }
 
     fn namespace_reader(&self, name: &str) -> Box<dyn NamespaceReader> {
-        let label = if name == "stranger" { "no" } else { "yes" };
-        let labels = BTreeMap::from([("admitted".to_owned(), label.to_owned())]);
-        Box::new(Arc::new(Namespace::new(
-            name,
-            name.to_owned(),
-            Millis(0),
-            labels,
-        )))
+        Box::new(NamedNamespace(Arc::clone(&self.manifests), name.to_owned()))
     }
 
-    fn report(&self, _: &Name, _: Vec<(IngestorUid, SubscriptionReport)>) {}
+    fn is_accepting(&self, _: &QueueId) -> bool {
+        true
+    }
+
+    fn report(&self, _: &Name, reports: Vec<(IngestorUid, SubscriptionReport)>) {
+        *self.reports.lock() = reports;
+    }
 }
 
-impl NamespaceReader for Arc<Namespace> {
-    fn read(&mut self, _: Option<Instant>) -> BoxFuture<'_, Result<Option<Self>, String>> {
+struct NamedNamespace(SharedManifests, String);
+
+impl NamespaceReader for NamedNamespace {
+    fn read(
+        &mut self,
+        _: Option<Instant>,
+    ) -> BoxFuture<'_, Result<Option<Arc<Namespace>>, String>> {
         sleep(Duration::from_millis(30))
-            .map(|()| Ok(Some(Self::clone(self))))
+            .map(|()| Ok(self.0.lock().namespaces.get(&self.1).cloned()))
             .boxed()
     }
 }
@@ -204,21 +286,16 @@ impl Publisher for Surroundings {
         true
     }
 
-    fn note_sent(&self, _: &PackedEvent) {}
-
-    fn store_dead_letter<'a>(
-        &'a self,
-        position: Position,
-        copy: &'a PackedEvent,
-        why: &'a str,
-    ) -> BoxFuture<'a, bool> {
-        let letter = Letter {
-            index: 0,
-            reason: "ExpressionErrors".into(),
-            message: why.to_owned(),
-        };
-        let storing = self.queues.give_up(&copy.ingestor, position, letter);
-        storing.map(|stored| stored == Ok(true)).boxed()
+    fn note(&self, note: &Note<'_>) {
+        if matches!(note.end, End::Dropped(_)) {
+            let number: usize = note.copy.event_id.parse().unwrap();
+            let teams = (note.changes)()
+                .remove(&TeamState::Dropped)
+                .unwrap_or_default();
+            self.dropped
+                .lock()
+                .extend(teams.iter().map(|it| (Name::parse(it).namespace, number)));
+        }
     }
 }
 
@@ -239,6 +316,10 @@ impl Inlet for OneQueue {
             queues,
             true,
         ))
+    }
+
+    fn is_ordered(&self) -> bool {
+        true
     }
 
     fn note_stored(&self, _: &PackedEvent, _: &[Group], _: RecordId) {}

@@ -13,17 +13,18 @@ use tokio::time::sleep;
 
 use super::{
     Verdict,
-    gateway::{Gateway, SharedListing, destination, identity, publisher},
+    gateway::{Gateway, Manifests, SharedManifests, destination, identity, publisher, shared_copy},
 };
 use crate::{Listing, Name, Subscriber, SubscriberState, Subscriptions};
 use base::{
-    Event, IngestorUid, Millis, Origin, PayloadDigest, Position, QueueId,
+    IngestorUid, Millis, Position, QueueId,
     disk::Disk as _,
     testing::{clock::RuntimeClock, disk::SimDisk, seeded::Seeded},
     time::Clock,
 };
-use decide::forward::records::{Arrival, EventRecords};
 use journal::Journal as _;
+
+const WHEN: &str = "subscriber.namespace == 'even' ? body.even : subscriber.namespace == 'picky' ? body.picky : true";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Team {
@@ -82,7 +83,7 @@ struct Ledger {
 
 pub(super) struct World {
     clock: Arc<dyn Clock>,
-    listing: SharedListing,
+    manifests: SharedManifests,
     gateways: Mutex<Vec<Arc<Gateway>>>,
     ledger: Mutex<Ledger>,
 }
@@ -99,16 +100,23 @@ impl World {
     pub(super) async fn start(seed: u64) -> Arc<Self> {
         let world = Arc::new(Self {
             clock: Arc::new(RuntimeClock::at(Millis(1_800_000_000_000))),
-            listing: Arc::default(),
+            manifests: Manifests::new(WHEN),
             gateways: Mutex::default(),
             ledger: Mutex::default(),
         });
+        for team in Team::ALL {
+            let labels = Vec::from_iter((team != Team::Stranger).then_some("admitted"));
+            world
+                .manifests
+                .lock()
+                .put_namespace(&team.namespace(), Millis(0), &labels);
+        }
         world.list(Some(0));
         for number in seed * 3..seed * 3 + 3 {
             let gateway = Gateway::start(
                 SimDisk::new(number),
                 number,
-                &world.listing,
+                &world.manifests,
                 Duration::ZERO,
                 &world.clock,
             );
@@ -149,7 +157,7 @@ impl World {
             publishers: vec![publisher().id],
             subscribers: subscribers.collect(),
         };
-        *self.listing.lock() = Arc::new(Listing::from([(destination(), subscriptions)]));
+        self.manifests.lock().listing = Arc::new(Listing::from([(destination(), subscriptions)]));
     }
 
     pub(super) fn toggle_stall(&self, team: Team) {
@@ -188,28 +196,15 @@ impl World {
     pub(super) async fn send(&self, index: usize, count: usize) {
         let (gateway, first) = (&self.gateways()[index], self.ledger.lock().bursts.len());
         self.ledger.lock().bursts.resize(first + count, None);
-        let publisher = [publisher()];
         let appends = (first..first + count).map(|number| {
             let mut body =
                 json!({ "even": number.is_multiple_of(2), "picky": Team::Picky.wants(number) });
             if number % 97 == 0 {
                 body.as_object_mut().unwrap().remove("picky");
             }
-            let request = Event {
-                ingestor: publisher[0].id.clone(),
-                spec: base::SpecDigest::of(""),
-                event_id: number.to_string().into(),
-                key: None,
-                payload: PayloadDigest([0; 32]),
-                accepted_at: self.clock.now(),
-                origin: Origin::Request,
-                traceparent: None,
-                headers: vec![("content-type".into(), "application/json".into())],
-                query: "".into(),
-                body: body.to_string().into(),
-            };
-            let records = EventRecords::new(request, Arrival::Request(None), &publisher, true);
-            gateway.wal.append(base::unpacked(&records.copies[0]))
+            gateway
+                .wal
+                .append(shared_copy(number, &body, self.clock.now()))
         });
         for (number, result) in (first..).zip(join_all(appends).await) {
             self.ledger.lock().bursts[number] = result.is_ok().then_some(first);
@@ -217,14 +212,14 @@ impl World {
         gateway.board.wake(&destination());
     }
 
-    pub(super) fn kill(&self, index: usize, loses_cursors: bool, random: &mut Seeded) {
+    pub(super) fn kill(&self, index: usize, loses_roster: bool, random: &mut Seeded) {
         let disk = self.gateways()[index].disk.fork();
         disk.crash();
-        if loses_cursors {
+        if loses_roster {
             disk.remove("fan-out.json").ok();
         }
         let listing_takes = Duration::from_millis(random.below(1_500));
-        let gateway = Gateway::start(disk, 0, &self.listing, listing_takes, &self.clock);
+        let gateway = Gateway::start(disk, 0, &self.manifests, listing_takes, &self.clock);
         self.gateways.lock()[index] = Arc::new(gateway);
     }
 
@@ -338,7 +333,7 @@ impl World {
         self.wait_for(&[Team::Healthy, Team::Picky]).await
     }
 
-    pub(super) async fn check_end(&self, may_repeat: bool) -> Verdict {
+    pub(super) async fn check_end(&self) -> Verdict {
         self.wait_for(&Team::ALL).await?;
         sleep(Duration::from_secs(5)).await;
         let (ledger, gateways) = (self.ledger.lock(), self.gateways());
@@ -363,7 +358,7 @@ impl World {
             ("an event overtakes an earlier one", !ledger.has_swapped),
             (
                 "an event is stored twice",
-                may_repeat || ledger.received.iter().all(is_stored_once),
+                ledger.received.iter().all(is_stored_once),
             ),
             (
                 "an event stays at the publisher",

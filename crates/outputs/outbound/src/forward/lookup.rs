@@ -59,11 +59,10 @@ pub(super) async fn look_up(
         .as_ref()
         .ok()
         .and_then(|it| it.metadata.generation);
-    let subscribers = destination
-        .as_ref()
-        .ok()
-        .and_then(|it| api::destination::Subscribers::of(it));
-    let sharing = subscribers.map(|it| Arc::new(Rules::new(it)));
+    let sharing = destination.as_ref().ok().and_then(|it| {
+        let subscribers = api::destination::Subscribers::of(it)?;
+        Some(Arc::new(Rules::new(subscribers, it.status.as_ref())))
+    });
     let unchecked = async {
         let receiver = read_receiver(shared, &mut objects, &*destination?).await?;
         check_sharing(shared, link, sharing.as_deref()).map(|()| receiver)

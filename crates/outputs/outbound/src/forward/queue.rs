@@ -121,6 +121,7 @@ pub(super) async fn run(shared: Arc<Shared>, link: Arc<QueueLink>, stop: Cancell
         drop(reply.send(QueueAnswer::default()));
         stop.run_until_cancelled(resume.cancelled()).await;
     }
+    queue.shared.gateway.fan_out.forget_queue(&queue.link.id);
 }
 
 fn new_task(queue: &Arc<Queue>) -> QueueTask {

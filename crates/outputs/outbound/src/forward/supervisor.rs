@@ -274,7 +274,7 @@ impl SupervisedQueue {
         let mut health = link.health.lock().clone();
         if health.host.as_deref() == Some(fan_out::RECEIVER_NAME) {
             let board = &shared.gateway.fan_out;
-            health.tried_up_to = board.offered_up_to(&link.destination, &link.id);
+            health.tried_up_to = board.judged_up_to(&link.destination, &link.id);
             let behind = board
                 .problem(&link.destination)
                 .filter(|_| tally.backlog > 0);

@@ -2,19 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
+use tracing::warn;
 
-use super::{
-    QueueTask,
-    route::Route,
-    steps::{Queue, to_letter},
-};
+use super::{QueueTask, route::Route, steps::Queue};
 use crate::forward::{
-    EntryOrder, health::problem, lookup::Lookup, no_receiver::NoReceiverCause, receiver::Receiver,
+    EntryOrder, lookup::Lookup, no_receiver::NoReceiverCause, receiver::Receiver,
 };
-use api::destination::DestinationReason;
-use base::{Origin, PackedEvent, Position};
-use fan_out::{Feed, Publisher, RECEIVER_NAME, Rules};
+use base::{Origin, PackedEvent};
+use delivery::attempts::AttemptLine;
+use fan_out::{End, Feed, Note, Publisher, RECEIVER_NAME, Rules};
 use journal::facts::ForwardProblem;
 
 /// What a queue has last read about its Destination.
@@ -78,51 +74,57 @@ impl Publisher for Queue {
             && gateway.sharing_fault(id).is_none()
     }
 
-    fn note_sent(&self, copy: &PackedEvent) {
-        let (metrics, now) = (&self.shared.metrics, self.shared.gateway.clock.now());
+    fn note(&self, note: &Note<'_>) {
+        let needs_line = self.keeps_attempts() || matches!(note.end, End::DeadLetter(_));
+        let line = needs_line.then(|| self.line_of(note)).flatten();
+        self.record(line.as_deref().filter(|_| self.keeps_attempts()));
+        match note.end {
+            End::Stays => {}
+            End::Sent => self.count_shared(note.copy),
+            End::DeadLetter(letter) => self.report_dead_letter(letter, line.as_deref()),
+            End::Dropped(loss) => self.report_loss(loss),
+        }
+    }
+}
+
+impl Queue {
+    /// `None`: nothing has changed.
+    fn line_of(&self, note: &Note<'_>) -> Option<Box<AttemptLine>> {
+        let changes = (note.changes)();
+        let mut line = self.begin_line(note.copy, 1);
+        match note.end {
+            End::Stays if changes.is_empty() => return None,
+            End::Stays => line.number = 0,
+            End::Sent => line.sent = true,
+            End::DeadLetter(problem) | End::Dropped(problem) => {
+                line.gave_up = true;
+                line.error = Some(problem.message.clone());
+            }
+        }
+        line.teams = Some(changes);
+        line.judged = note.is_judged_now;
+        Some(line)
+    }
+
+    fn count_shared(&self, copy: &PackedEvent) {
+        let metrics = &self.shared.metrics;
         let series = self.link.series(metrics);
         metrics.count_attempt(series, true, Duration::ZERO);
         if copy.origin == Origin::Request {
-            series
-                .delivery_seconds
-                .observe(now.since(copy.accepted_at).as_secs_f64());
-        }
-        if self.keeps_attempts() {
-            let mut line = self.begin_line(copy, 1);
-            line.sent = true;
-            self.record(Some(&line));
+            let waited = self.shared.gateway.clock.now().since(copy.accepted_at);
+            series.delivery_seconds.observe(waited.as_secs_f64());
         }
     }
 
-    fn store_dead_letter<'a>(
-        &'a self,
-        position: Position,
-        copy: &'a PackedEvent,
-        why: &'a str,
-    ) -> BoxFuture<'a, bool> {
-        Box::pin(async move {
-            let (gateway, id) = (&self.shared.gateway, &self.link.id);
-            let letter = problem(DestinationReason::ExpressionErrors, why);
-            if gateway
-                .queues
-                .give_up(id, position, to_letter(&letter))
-                .await
-                == Ok(true)
-            {
-                let mut line = self.begin_line(copy, 1);
-                (line.gave_up, line.error) = (true, Some(letter.message.clone()));
-                self.record(Some(&*line).filter(|_| self.keeps_attempts()));
-                self.report_dead_letter(&letter, Some(&line));
-                return true;
-            }
-            let stays = self.has(position);
-            if stays {
-                let message =
-                    format!("events stay queued, since their dead letters find no room: {why}");
-                let stuck = problem(DestinationReason::ExpressionErrors, &message);
-                gateway.ingestors.record_forward_problem(id, stuck);
-            }
-            !stays
-        })
+    fn report_loss(&self, loss: &ForwardProblem) {
+        let dropped = &self.link.series(&self.shared.metrics).dropped;
+        dropped.inc();
+        // While a slip lasts, each new event costs an old one.
+        let count = dropped.get();
+        if count <= 100 || count.is_multiple_of(1_000) {
+            warn!(destination = %self.link.destination, count, cause = loss.message, "a shared event was dropped");
+        }
+        let ingestors = &self.shared.gateway.ingestors;
+        ingestors.record_forward_problem(&self.link.id, loss.clone());
     }
 }
