@@ -1,8 +1,9 @@
 //! Stores an event of an Ingestor with queues: copies for Destinations and for the history, and its own record.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
+use tokio::time::{sleep, timeout};
 
 use super::{accept::run_blocking_if, confirm::AwaitedCopy};
 use crate::journals::OpenJournal;
@@ -10,7 +11,7 @@ use api::{condition::Reason, ingestor::FORWARD_MESSAGE};
 use base::{BorrowedEvent, QueueId};
 use decide::{
     forward::{
-        self,
+        self, CompiledQueue,
         records::{Arrival, EventRecords},
     },
     text::clip,
@@ -18,6 +19,11 @@ use decide::{
 use endpoint::routes::{Route, Spec};
 use journal::{AppendError, Appended, facts::ForwardProblem};
 use outbound::forward::IngestorTable as _;
+
+/// Time for which a sender waits until a new queue has read its Destination. Then the event is queued, as it is when
+/// `when` fails.
+const MAX_READ_WAIT: Duration = Duration::from_secs(3);
+const READ_POLL: Duration = Duration::from_millis(25);
 
 type Storing = BoxFuture<'static, Result<Appended, AppendError>>;
 
@@ -32,6 +38,45 @@ impl OpenJournal {
         }
     }
 
+    /// Returns whether a queue has `when` although its Destination has `subscribers`, or seems to and isn't read yet.
+    fn may_be_filtered_publisher(&self, queue: &CompiledQueue) -> bool {
+        let has_subscribers = || {
+            let destination =
+                fan_out::Name::new(&queue.spec().ingestor.namespace, queue.destination());
+            let table = self.pools.subscribers.load();
+            table
+                .as_ref()
+                .is_some_and(|it| it.listing.contains_key(&destination))
+        };
+        queue.spec().forward.when.is_some()
+            && self
+                .fan_out
+                .is_shared(&queue.id)
+                .unwrap_or_else(has_subscribers)
+    }
+
+    /// Such an entry is invalid, and holds all events until it is mended.
+    async fn without_publishers_filters(&self, queues: &[CompiledQueue]) -> Vec<CompiledQueue> {
+        // Anybody can subscribe to any Destination, so that alone must not turn a filter off.
+        let is_in_doubt = |it: &CompiledQueue| {
+            self.may_be_filtered_publisher(it) && self.fan_out.is_shared(&it.id).is_none()
+        };
+        let reading = async {
+            while queues.iter().any(is_in_doubt) {
+                sleep(READ_POLL).await;
+            }
+        };
+        timeout(MAX_READ_WAIT, reading).await.ok();
+        let in_force = |it: &CompiledQueue| {
+            if self.may_be_filtered_publisher(it) {
+                it.unfiltered()
+            } else {
+                it.clone()
+            }
+        };
+        queues.iter().map(in_force).collect()
+    }
+
     /// Returns the write of an event and its copies, the queues that get one, in the order of their positions, and
     /// the copy for which the sender waits.
     pub(super) async fn store_with_copies(
@@ -40,7 +85,13 @@ impl OpenJournal {
         (route, spec): (&Route, &Spec),
         request_id: Option<&str>,
     ) -> (Storing, Vec<QueueId>, Option<Box<AwaitedCopy>>) {
-        let queues = &spec.forward_queues;
+        let mut queues = Cow::Borrowed(&*spec.forward_queues);
+        if queues.iter().any(|it| self.may_be_filtered_publisher(it)) {
+            queues = Box::pin(self.without_publishers_filters(&spec.forward_queues))
+                .await
+                .into();
+        }
+        let queues = &*queues;
         let is_slow = event.body.len() > forward::LARGE_BODY && forward::reads_body(queues);
         let lock = if is_slow {
             // This future is boxed, so that it doesn't enlarge that of every append.
