@@ -5,14 +5,15 @@ mod tests;
 
 use std::sync::Arc;
 
-use futures::future::try_join_all;
+use futures::future::{try_join, try_join_all};
 
-use crate::GatewayJournal;
+use crate::{GatewayJournal, shared::SharedQueues};
 use base::{
-    Event, Millis, Origin, Position, QueueId, SpecDigest,
+    Event, Millis, Origin, PackedEvent, Position, QueueId, SpecDigest,
     condition::Condition,
     mistakes::{Mistake, is_planted},
 };
+use decide::forward::owed::with_debts;
 use journal::{
     AppendError, Journal as _, SubscriptionError,
     erasure::hold_off,
@@ -48,6 +49,18 @@ impl SourceJournal {
 pub(crate) struct SourceQueue {
     pub(crate) journal: Arc<SourceJournal>,
     pub(crate) id: QueueId,
+    /// The events up to here have moved, or stay for some of their teams.
+    pub(crate) after: Option<Position>,
+}
+
+impl SourceQueue {
+    pub(crate) const fn new(journal: Arc<SourceJournal>, id: QueueId) -> Self {
+        Self {
+            journal,
+            id,
+            after: None,
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -64,6 +77,42 @@ pub(crate) enum Error {
 pub(crate) struct Batch<'a> {
     events: Vec<(&'a SourceQueue, Position)>,
     bytes: u64,
+    /// Set for the events of a publisher.
+    pub(crate) shared: Option<&'a SharedQueues>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Moved {
+    pub(crate) events: u64,
+    /// Number of those that also stay in their source, for other teams.
+    pub(crate) in_part: u64,
+}
+
+/// What a move changes in its sources.
+#[derive(Default)]
+struct Settlement<'a> {
+    taken: Vec<(&'a SourceQueue, Position)>,
+    amended: Vec<(&'a SourceQueue, Position, PackedEvent)>,
+}
+
+impl Settlement<'_> {
+    async fn store(&self) -> Result<(), SubscriptionError> {
+        let mut amendments = Vec::new();
+        for (source, position, event) in &self.amended {
+            amendments.push(async move {
+                let log = source
+                    .journal
+                    .queues
+                    .fan_out()
+                    .ok_or(SubscriptionError::Closing)?;
+                let amended = log.amend(*position, event.clone()).await;
+                amended.map_err(|error| SubscriptionError::Disk(error.to_string()))
+            });
+        }
+        try_join(mark_moved(&self.taken), try_join_all(amendments))
+            .await
+            .map(drop)
+    }
 }
 
 /// Returns whether the Ingestor of a queue uses less than half of its share, which leaves the rest to its senders.
@@ -101,7 +150,7 @@ impl<'a> Batch<'a> {
 
     /// Merges the oldest events of `sources` by their time of acceptance. Those for which a sender waits stay.
     pub(crate) fn oldest(sources: &'a [SourceQueue], max_bytes: u64) -> Self {
-        let mut cursors: Vec<_> = sources.iter().map(|it| (it, None)).collect();
+        let mut cursors: Vec<_> = sources.iter().map(|it| (it, it.after)).collect();
         let (mut chosen, mut bytes) = (Vec::new(), 0);
         while chosen.len() < MAX_EVENTS {
             let heads = cursors.iter_mut().filter_map(|(source, after)| {
@@ -125,6 +174,7 @@ impl<'a> Batch<'a> {
         Self {
             events: chosen,
             bytes,
+            shared: None,
         }
     }
 
@@ -132,14 +182,64 @@ impl<'a> Batch<'a> {
         self.events.is_empty()
     }
 
-    /// Moves the events, and returns their number. They get `accepted_at`, or else keep their own.
+    pub(crate) fn positions(&self) -> Vec<Position> {
+        self.events.iter().map(|(_, position)| *position).collect()
+    }
+
+    pub(crate) fn last_position_in(&self, source: &SourceQueue) -> Option<Position> {
+        let last = self
+            .events
+            .iter()
+            .rfind(|(it, _)| std::ptr::eq(*it, source));
+        last.map(|(_, position)| *position)
+    }
+
+    /// Returns the events as the target gets them.
+    async fn read(&self) -> Result<(Vec<Event>, Settlement<'a>), SubscriptionError> {
+        let mut copies = Vec::new();
+        let mut settlement = Settlement::default();
+        for run in self
+            .events
+            .chunk_by(|one, other| std::ptr::eq(one.0, other.0))
+        {
+            let Some((source, _)) = run.first().copied() else {
+                continue;
+            };
+            let positions: Vec<_> = run.iter().map(|(_, position)| *position).collect();
+            let events = source.journal.queues.read(&source.id, &positions).await?;
+            for (position, event) in positions.into_iter().zip(events) {
+                let Some(event) = event else { continue };
+                let split = self
+                    .shared
+                    .and_then(|it| it.split(source.journal.wal.log(), &event, position));
+                let Some(split) = split else {
+                    copies.push(event);
+                    settlement.taken.push((source, position));
+                    continue;
+                };
+                if !split.moving.is_empty() {
+                    copies.push(base::unpacked(&with_debts(&event, &split.moving)));
+                }
+                if split.staying.is_empty() {
+                    settlement.taken.push((source, position));
+                } else if !split.leaves_source_unchanged() {
+                    settlement
+                        .amended
+                        .push((source, position, with_debts(&event, &split.staying)));
+                }
+            }
+        }
+        Ok((copies, settlement))
+    }
+
+    /// Moves the events. They get `accepted_at`, or else keep their own.
     pub(crate) async fn move_to(
         &self,
         own: &Arc<Wal>,
         target: &QueueId,
         accepted_at: Option<Millis>,
         before_append: impl FnOnce(&[Event]),
-    ) -> Result<u64, Error> {
+    ) -> Result<Moved, Error> {
         let spec = own.spec_in_force(target).ok_or(Error::TargetDeleted)?;
         // Only the gateway's local journal is both a source and erasable, and its batches have one queue.
         let mut no_erasures = Vec::new();
@@ -149,41 +249,29 @@ impl<'a> Batch<'a> {
         if let Some(queues) = own.forward_queues() {
             no_erasures.extend(hold_off(&*queues, target).await);
         }
-        let (mut copies, mut taken) = (Vec::new(), Vec::new());
-        for run in self
-            .events
-            .chunk_by(|one, other| std::ptr::eq(one.0, other.0))
-        {
-            let Some((source, _)) = run.first() else {
-                continue;
-            };
-            let positions: Vec<_> = run.iter().map(|(_, position)| *position).collect();
-            let events = source.journal.queues.read(&source.id, &positions).await?;
-            for (position, event) in positions.into_iter().zip(events) {
-                if let Some(event) = event {
-                    copies.push(moved_copy(event, target, spec.digest, accepted_at));
-                    taken.push((*source, position));
-                }
-            }
-        }
+        let (events, settlement) = self.read().await?;
+        let copy = |event| moved_copy(event, target, spec.digest, accepted_at);
+        let mut copies: Vec<_> = events.into_iter().map(copy).collect();
         if is_planted(Mistake::MoveAppendsOnlyLastEvent) {
             copies = Vec::from_iter(copies.pop());
         }
-        let Some((last, others)) = copies.split_last() else {
-            return Ok(0);
-        };
-        before_append(&copies);
-        if is_planted(Mistake::MarksBeforeAppend) {
-            mark_moved(&taken).await?;
-        }
-        Arc::clone(own).append_group(others, last).await?;
-        if is_planted(Mistake::MoveLeavesSourceUnmarked) {
-            // What the next round would do. If no round marked it, the move would never end.
+        if let Some((last, others)) = copies.split_last() {
+            before_append(&copies);
+            if is_planted(Mistake::MarksBeforeAppend) {
+                settlement.store().await?;
+            }
             Arc::clone(own).append_group(others, last).await?;
+            if is_planted(Mistake::MoveLeavesSourceUnmarked) {
+                // What the next round would do. If no round marked it, the move would never end.
+                Arc::clone(own).append_group(others, last).await?;
+            }
         }
-        mark_moved(&taken).await?;
+        settlement.store().await?;
         drop(no_erasures);
-        Ok(taken.len() as u64)
+        Ok(Moved {
+            events: copies.len() as u64,
+            in_part: settlement.amended.len() as u64,
+        })
     }
 }
 

@@ -16,6 +16,7 @@ mod moving;
 mod plan;
 mod routes;
 mod session;
+mod shared;
 mod sources;
 mod survey;
 
@@ -44,6 +45,7 @@ pub struct GatewayJournal {
     pub wal: Arc<Wal>,
     pub facts: Arc<dyn FactSource>,
     pub history: Option<Arc<History>>,
+    pub fan_out: Arc<fan_out::Board>,
 }
 
 /// The gateway into whose stored journal events move.

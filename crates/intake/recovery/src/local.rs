@@ -1,7 +1,7 @@
 //! Empties the local journal into the stored one, so that no scale-down strands the events of a store's outage.
 //!
 //! Ordered queues stay, since a move would put their events behind newer ones. So do those of publishers, whose
-//! subscribers may be ordered, and whose cursors don't move.
+//! subscribers may be ordered.
 
 use std::{sync::Arc, time::Duration};
 
@@ -122,7 +122,7 @@ impl Recovery {
             .filter(|(id, count)| *count > 0 && is_settled(id));
         let moves = waiting.filter(|(id, _)| may_move(id)).map(|(id, _)| {
             let journal = Arc::clone(&journal);
-            self.move_local_queue(SourceQueue { journal, id }, &own)
+            self.move_local_queue(SourceQueue::new(journal, id), &own)
         });
         // The queues are paused meanwhile, so they must not wait for a store that has failed.
         let store_fails = async {
@@ -165,7 +165,10 @@ impl Recovery {
                 return Ok(());
             };
             self.follow_local_moves(own);
-            let count = batch.move_to(&own.wal, &queue.id, None, |_| {}).await?;
+            let count = batch
+                .move_to(&own.wal, &queue.id, None, |_| {})
+                .await?
+                .events;
             self.moved.with_label_values(&["local"]).inc_by(count);
             moved += count;
         }

@@ -1,5 +1,7 @@
 //! Makes the plan of one recovery, and carries it out. Its targets take turns, one batch each.
 
+mod publishers;
+
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
@@ -14,6 +16,7 @@ use crate::{
     Recovery,
     batch::{self, Batch, SourceJournal, SourceQueue},
     plan::{self, Planner, Queue, Stay},
+    shared::SharedQueues,
     sources::Sources,
     survey::DeadLetters,
 };
@@ -42,6 +45,10 @@ struct Route {
     sources: Vec<SourceQueue>,
     dead_letters: VecDeque<(Arc<SourceJournal>, LetterId)>,
     moved: u64,
+    /// True if it was to move, and can't.
+    has_failed: bool,
+    /// Set if it is a publisher's.
+    shared: Option<SharedQueues>,
 }
 
 /// Why a route's turn has moved nothing.
@@ -110,13 +117,23 @@ impl<'a> Plan<'a> {
         let (targets, region) = (own.targets(), &recovery.settings.region);
         let owners = plan.journals.iter().flat_map(|it| it.owners_of_queues());
         let owners: Vec<_> = owners.collect();
+        let rosters = plan.rosters().await;
         let mut planner = Planner::new(request, region, &targets, &in_force, &owners);
+        for (team, uid) in rosters
+            .values()
+            .flat_map(BTreeMap::values)
+            .flat_map(fan_out::Roster::namespace_uids)
+        {
+            planner.note_subscriber(&team.namespace, uid);
+        }
         for (_, queue, letters) in &found {
             if letters.has_replaced_namespace {
                 planner.note_replaced_namespace(&queue.ingestor);
             }
         }
         plan.routes = routes(&found, request, &planner);
+        plan.survey_publishers(&found, &rosters, &own, &planner)
+            .await?;
         let awaiting = plan
             .journals
             .iter()
@@ -152,6 +169,9 @@ impl<'a> Plan<'a> {
     pub(crate) fn report(&self, progress: &mut Progress) {
         progress.journals = self.journals.len();
         progress.queues = self.routes.iter().map(Route::progress).collect();
+        progress
+            .queues
+            .extend(self.routes.iter().flat_map(Route::staying_teams));
         progress.awaiting_observation = self.awaiting_observation;
         progress.left_out = [self.sources.left_out(), self.unreadable.clone()].concat();
     }
@@ -173,6 +193,7 @@ impl<'a> Plan<'a> {
             if open.is_empty() {
                 return Ok(());
             }
+            self.hold_back_unmoved_teams();
             let (mut obstacle, mut has_moved) = (String::new(), false);
             for index in &self.next_in_line(&open) {
                 if stop.is_cancelled() {
@@ -192,6 +213,7 @@ impl<'a> Plan<'a> {
                     Err(Obstacle::GiveUp(why)) => {
                         moved_at = clock.instant();
                         route.target = Err(why);
+                        route.has_failed = true;
                     }
                 }
                 report(*index, route.progress());
@@ -213,18 +235,8 @@ impl<'a> Plan<'a> {
             open.iter()
                 .filter_map(|index| Some((*index, self.routes.get(*index)?)))
         };
-        let own = self.recovery.gateway.own_journal();
-        let own = own.filter(|_| routes().any(|(_, route)| route.is_subscribers()));
-        let must_wait = |route: &Route| {
-            let target = route
-                .target
-                .as_ref()
-                .ok()
-                .filter(|_| !route.is_subscribers());
-            own.as_ref()
-                .zip(target)
-                .is_some_and(|(own, target)| own.is_shared(target))
-        };
+        let subscribers_move = routes().any(|(_, route)| route.is_subscribers());
+        let must_wait = |route: &Route| subscribers_move && route.shared.is_some();
         routes()
             .filter(|(_, route)| !must_wait(route))
             .map(|(index, _)| index)
@@ -249,11 +261,12 @@ fn routes(found: &[Found], request: &Request, planner: &Planner<'_>) -> Vec<Rout
                 sources: Vec::new(),
                 dead_letters: VecDeque::new(),
                 moved: 0,
+                has_failed: false,
+                shared: None,
             });
-        route.sources.push(SourceQueue {
-            journal: Arc::clone(journal),
-            id: queue.id.clone(),
-        });
+        route
+            .sources
+            .push(SourceQueue::new(Arc::clone(journal), queue.id.clone()));
         let letters = letters.ids.iter().map(|id| (Arc::clone(journal), *id));
         route.dead_letters.extend(letters);
     }
@@ -263,7 +276,19 @@ fn routes(found: &[Found], request: &Request, planner: &Planner<'_>) -> Vec<Rout
 impl Route {
     fn waiting(&self) -> u64 {
         let backlog = |it: &SourceQueue| it.journal.wal.tally(&it.id).backlog;
-        self.sources.iter().map(backlog).sum()
+        let backlog: u64 = self.sources.iter().map(backlog).sum();
+        match &self.shared {
+            // What stays is listed for each team.
+            Some(_) if !self.has_events_left() => 0,
+            Some(shared) => backlog.saturating_sub(shared.staying),
+            None => backlog,
+        }
+    }
+
+    fn has_events_left(&self) -> bool {
+        self.sources
+            .iter()
+            .any(|it| it.journal.queues.oldest_after(&it.id, it.after).is_some())
     }
 
     fn is_subscribers(&self) -> bool {
@@ -278,7 +303,7 @@ impl Route {
 
     fn has_work(&self, wants_letters: bool) -> bool {
         self.target.is_ok()
-            && (self.waiting() > 0 || wants_letters && !self.dead_letters.is_empty())
+            && (self.has_events_left() || wants_letters && !self.dead_letters.is_empty())
     }
 
     fn progress(&self) -> QueueProgress {
@@ -331,7 +356,7 @@ impl Route {
             Source::External(_) => ("external", Some(settings.clock.now())),
             Source::Cache(_) => ("cache", None),
         };
-        let Some(batch) = Batch::next(&self.sources, &own, &target, &settings.journal) else {
+        let Some(mut batch) = Batch::next(&self.sources, &own, &target, &settings.journal) else {
             let destination = &self.destination;
             return Err(TryAgain(format!(
                 "{ingestor} has whenFull: DropOldest for {destination}, and would drop events. Repeat the command when that has taken more"
@@ -344,9 +369,24 @@ impl Route {
             let moved = copies.iter().map(|it| (ingestor, &it.event_id));
             Access::before_change(TOKEN_FILE, "recover").log(&moved.collect());
         };
-        let count = batch.move_to(&own.wal, &target, accepted_at, audit).await?;
-        self.moved += count;
-        recovery.moved.with_label_values(&[label]).inc_by(count);
+        batch.shared = self.shared.as_ref();
+        let moved = batch.move_to(&own.wal, &target, accepted_at, audit).await?;
+        let ends: Vec<_> = self
+            .sources
+            .iter()
+            .map(|it| batch.last_position_in(it))
+            .collect();
+        for (source, end) in self.sources.iter_mut().zip(ends) {
+            source.after = source.after.max(end);
+        }
+        if let Some(shared) = &mut self.shared {
+            shared.staying += moved.in_part;
+        }
+        self.moved += moved.events;
+        recovery
+            .moved
+            .with_label_values(&[label])
+            .inc_by(moved.events);
         Ok(())
     }
 

@@ -7,9 +7,10 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::shared::Team;
 use api::decision::Identity;
 use base::QueueId;
-use decide::forward::StoredPolicy;
+use decide::forward::{StoredPolicy, owed::NamespaceHash};
 use ops::recovery::{Request, Selector, Source};
 
 /// A forward queue, as the specs in its journal describe it.
@@ -62,6 +63,10 @@ pub(crate) enum Stay {
     PlacementThere(String),
     #[error("its placement in this cluster doesn't allow {0}")]
     PlacementHere(String),
+    #[error("this subscriber isn't Ready here")]
+    NotSubscribed,
+    #[error("this subscriber's own, older events must move first")]
+    OwnEventsFirst,
 }
 
 pub(crate) struct Planner<'a> {
@@ -140,7 +145,7 @@ impl<'a> Planner<'a> {
             let same = target.filter(|it| it.is_same(queue));
             return same.map(|it| it.id.clone()).ok_or(Stay::Deleted);
         }
-        self.check_namespace(&queue.ingestor)?;
+        self.check_namespace(&queue.ingestor.namespace, &queue.ingestor.namespace_uid)?;
         let target = target.ok_or(Stay::NoTarget)?;
         if !self.request.ignore_placement {
             if !queue.allows(self.region) {
@@ -153,8 +158,29 @@ impl<'a> Planner<'a> {
         Ok(target.id.clone())
     }
 
-    fn check_namespace(&self, ingestor: &Identity) -> Result<(), Stay> {
-        let (name, uid) = (&*ingestor.namespace, &*ingestor.namespace_uid);
+    /// Counts a Namespace of the source's roster as in force.
+    pub(crate) fn note_subscriber(&mut self, namespace: &'a str, uid: &'a str) {
+        self.in_force.entry(namespace).or_default().insert(uid);
+    }
+
+    /// Checks that a name on a shared event means the team that has it now.
+    pub(crate) fn check_subscriber(&self, team: &Team) -> Result<(), Stay> {
+        let name = &*team.name.namespace;
+        let mut known = [&self.in_force, &self.with_queues]
+            .into_iter()
+            .filter_map(|it| it.get(name))
+            .flatten();
+        let uid = known.find(|uid| {
+            team.namespace
+                .is_none_or(|hash| hash == NamespaceHash::of(uid))
+        });
+        if team.is_gone || uid.is_none() && self.with_queues.contains_key(name) {
+            return Err(Stay::EarlierNamespace);
+        }
+        self.check_namespace(name, uid.copied().unwrap_or_default())
+    }
+
+    fn check_namespace(&self, name: &str, uid: &str) -> Result<(), Stay> {
         if self.replaced.contains(uid) {
             return Err(Stay::EarlierNamespace);
         }
@@ -164,7 +190,7 @@ impl<'a> Planner<'a> {
             None if self.with_queues.get(name).is_some_and(|it| it.len() > 1) => {
                 Err(Stay::SeveralNamespaces)
             }
-            None if self.request.only.is_empty() => Err(Stay::NotNamed),
+            None if self.request.only.iter().all(|it| it.namespace != name) => Err(Stay::NotNamed),
             Some(_) | None => Ok(()),
         }
     }

@@ -55,15 +55,18 @@ impl GatewayJournal {
 
     /// Returns whether a queue's Destination has `subscribers`.
     pub(crate) fn is_shared(&self, queue: &QueueId) -> bool {
-        queue
-            .split_forward_queue()
-            .is_some_and(|(ingestor, destination)| {
-                let state = self.facts.facts(&ingestor).unwrap_or_default();
-                let mut entries = state.entries();
-                entries.any(|it| {
-                    it.name == destination && it.host.as_deref() == Some(fan_out::RECEIVER_NAME)
-                })
-            })
+        self.receiver_of(queue).as_deref() == Some(fan_out::RECEIVER_NAME)
+    }
+
+    /// `None`: the gateway hasn't read a usable Destination.
+    pub(crate) fn receiver_of(&self, queue: &QueueId) -> Option<String> {
+        let (ingestor, destination) = queue.split_forward_queue()?;
+        let state = self.facts.facts(&ingestor)?;
+        state
+            .entries()
+            .find(|it| it.name == destination)?
+            .host
+            .clone()
     }
 
     pub(crate) fn targets(&self) -> Vec<Queue> {

@@ -18,6 +18,7 @@ pub(super) fn parts_of(journal: &ServedJournal) -> GatewayJournal {
         wal: Arc::clone(&journal.wal),
         facts: journal.handle.facts(),
         history: journal.handle.history(),
+        fan_out: journal.handle.fan_out(),
     }
 }
 

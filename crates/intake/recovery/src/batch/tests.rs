@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, pin::pin};
 use futures::FutureExt as _;
 
 use super::*;
+use crate::{plan::Stay, shared::Team};
 use base::{
     IngestorUid, LetterId, LogId, PayloadDigest, RecordId,
     testing::{clock::ManualClock, disk::SimDisk, simulation::with_mistakes},
@@ -96,6 +97,7 @@ impl Journals {
             journal: SourceJournal::new(String::new(), Arc::clone(wal), Condition::default())
                 .unwrap(),
             id: queue(),
+            after: None,
         };
         self.wals[..2].iter().map(source).collect()
     }
@@ -115,7 +117,11 @@ impl Journals {
     }
 
     fn moved(&self) -> Vec<Event> {
-        let (queues, id) = (self.wals[2].forward_queues().unwrap(), queue());
+        self.waiting_in(2)
+    }
+
+    fn waiting_in(&self, journal: usize) -> Vec<Event> {
+        let (queues, id) = (self.wals[journal].forward_queues().unwrap(), queue());
         let next = |after| Some(queues.oldest_after(&id, after)?.position);
         let positions: Vec<_> = std::iter::successors(next(None), |it| next(Some(*it))).collect();
         let events = self.complete(queues.read(&id, &positions)).unwrap();
@@ -200,4 +206,54 @@ fn a_batch_has_a_limit_in_bytes_and_a_larger_event_moves_alone() {
         assert_eq!(Batch::oldest(&sources, 3_900).events.len(), 3);
         assert_eq!(Batch::oldest(&sources, 10).events.len(), 1);
     });
+}
+
+/// Moves the names of `a`, and cuts the power. Returns whether both teams still have the event's name somewhere.
+fn keeps_both_names(steps: usize) -> bool {
+    let mut named = event(1, 10);
+    named
+        .headers
+        .push(("zen-owed".into(), "a/hook:1:c,b/hook:2:c".into()));
+    let journals = Journals::with_events([named]);
+    let sources = journals.sources();
+    let mut shared = SharedQueues::default();
+    let target_of = |team: &Team| {
+        (team.name.namespace == "a")
+            .then_some(None)
+            .ok_or(Stay::NotSubscribed)
+    };
+    journals
+        .complete(shared.survey(&sources[0], &target_of))
+        .unwrap();
+    let mut batch = Batch::oldest(&sources, MAX_BYTES);
+    batch.shared = Some(&shared);
+    let has_ended = journals
+        .run(
+            steps,
+            batch.move_to(&journals.wals[2], &queue(), None, |_| {}),
+        )
+        .is_some();
+
+    let journals = journals.after_power_cut();
+    let names_in = |index| {
+        journals
+            .waiting_in(index)
+            .pop()
+            .map(|it| it.headers[1].1.to_string())
+    };
+    match (names_in(0).as_deref(), names_in(2).as_deref()) {
+        (Some("b/hook:2:c"), Some("a/hook::c")) => true,
+        (Some("a/hook:1:c,b/hook:2:c"), None | Some("a/hook::c")) => !has_ended,
+        _ => false,
+    }
+}
+
+#[test]
+fn a_name_leaves_its_source_only_after_it_has_moved() {
+    let holds_at_each_step = || (0..12).all(keeps_both_names);
+    assert!(with_mistakes(&[], holds_at_each_step));
+    assert!(!with_mistakes(
+        &[Mistake::MarksBeforeAppend],
+        holds_at_each_step
+    ));
 }
