@@ -17,6 +17,7 @@ use tokio::sync::{Notify, watch};
 
 use self::transfer::{Transfer, TransferLimits};
 use crate::{History, names::Lineage, shared_limit::Member, store::Owner};
+use api::decision::Identity;
 use base::{
     HISTORY_QUEUE, IngestorUid,
     mistakes::{Mistake, is_planted},
@@ -193,7 +194,15 @@ impl History {
         let owners: Vec<_> = owners.collect();
         let namespace_of = |owner: &Owner| (owner.uid.clone(), owner.namespace.clone());
         let mut kept: HashMap<_, _> = owners.iter().map(namespace_of).collect();
+        let is_leaving =
+            |(uid, tally): &(&IngestorUid, &Tally)| tally.backlog > 0 && !kept.contains_key(uid);
+        let leaving = tallies
+            .iter()
+            .filter(is_leaving)
+            .map(|(uid, tally)| self.former_owner(uid, *tally))
+            .collect();
         let reviewing = self.with_store(move |store| {
+            store.await_last_events(leaving, now);
             store.review(owners, now);
             store.removed()
         });
@@ -238,6 +247,20 @@ impl History {
         let allowance = member.allowance(self.bytes(), self.options.max_bytes, clock.instant());
         self.with_store(move |store| store.set_allowance(allowance))
             .await;
+    }
+
+    /// Returns what the journal still knows of an Ingestor that is deleted, or has lost its `keepFor`.
+    fn former_owner(&self, uid: &IngestorUid, tally: Tally) -> Owner {
+        let spec = self.gateway.queues.spec(&uid.forward_queue(HISTORY_QUEUE));
+        let identity = spec.and_then(|it| Identity::in_spec(&it));
+        Owner {
+            uid: uid.clone(),
+            lineage: identity.as_ref().and_then(Lineage::of),
+            namespace: identity.map(|it| it.namespace).unwrap_or_default(),
+            keep_for: None,
+            tally,
+            bypassed_at: None,
+        }
     }
 
     /// Returns an Ingestor whose events are kept, if it is one: it may be deleted, or have no `keepFor`.

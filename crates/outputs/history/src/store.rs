@@ -207,8 +207,10 @@ impl Store {
         }
         let Ok(folder) = &self.folder else { return };
         for (uid, mut files) in others {
+            let awaits_events = std::mem::take(&mut files.awaits_last_events);
             let erasing = match self.removal {
                 Removal::AtOnce => files.erase(folder),
+                Removal::WhenExpired if awaits_events => Ok(()),
                 Removal::WhenExpired => files.expire_removed(folder, now),
             };
             if let Err(error) = erasing {
@@ -217,7 +219,7 @@ impl Store {
                 }
                 files.fail(format!("files can't be deleted: {error}"), now);
                 self.ingestors.insert(uid, files);
-            } else if files.oldest_end().is_some() {
+            } else if awaits_events || files.oldest_end().is_some() {
                 self.ingestors.insert(uid, files);
             }
         }

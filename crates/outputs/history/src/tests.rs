@@ -65,6 +65,22 @@ fn store_on(disk: &SimDisk, log: LogId, max_bytes: u64) -> Store {
     Store::new(Box::new(open), log, max_bytes)
 }
 
+fn owner(name: &str, tally: Tally, keep_for: Option<Duration>) -> Owner {
+    Owner {
+        uid: uid(name),
+        namespace: name.split('-').next().unwrap().to_owned(),
+        keep_for,
+        bypassed_at: None,
+        lineage: Lineage::of(&api::decision::Identity {
+            uid: name.to_string(),
+            namespace: "shop".to_owned(),
+            namespace_uid: name.split('-').next().unwrap().to_owned(),
+            name: name.split('-').nth(1).unwrap_or_default().to_owned(),
+        }),
+        tally,
+    }
+}
+
 impl Bench {
     fn new(max_bytes: u64, ingestors: &[&'static str]) -> Self {
         let disk = SimDisk::new(1);
@@ -81,19 +97,7 @@ impl Bench {
     }
 
     fn review(&mut self) {
-        let owner = |(name, tally): (&&str, &Tally)| Owner {
-            uid: uid(name),
-            namespace: name.split('-').next().unwrap().to_owned(),
-            keep_for: Some(self.keep_for),
-            bypassed_at: None,
-            lineage: Lineage::of(&api::decision::Identity {
-                uid: name.to_string(),
-                namespace: "shop".to_owned(),
-                namespace_uid: name.split('-').next().unwrap().to_owned(),
-                name: name.split('-').nth(1).unwrap_or_default().to_owned(),
-            }),
-            tally: *tally,
-        };
+        let owner = |(name, tally): (&&str, &Tally)| owner(name, *tally, Some(self.keep_for));
         self.store.begin_round(self.now);
         self.store
             .review(self.tallies.iter().map(owner).collect(), self.now);
@@ -672,4 +676,22 @@ fn a_batch_can_wait_for_a_full_disk_and_leaves_no_gap() {
         (bench.all("a-x"), bench.reason("a-x")),
         ((vec![0, 1, 2, 3, 4], Vec::new()), None)
     );
+}
+
+#[test]
+fn a_prune_before_the_first_file_leaves_no_gap() {
+    let mut bench = Bench::new(MIB, &["a-hook-old"]);
+    bench.store = store_on(&bench.disk, LOG, MIB).with_removal(crate::Removal::WhenExpired);
+    bench.review();
+    let batch = bench.accept("a-hook-old", 1, 0);
+    let tally = bench.tallies.remove("a-hook-old").unwrap();
+    bench
+        .store
+        .await_last_events(vec![owner("a-hook-old", tally, None)], bench.now);
+    bench.review();
+    assert_eq!(bench.store.removed(), [uid("a-hook-old")]);
+    assert!(bench.store.append(&uid("a-hook-old"), &batch, bench.now));
+    bench.tallies.insert("a-hook-new", Tally::default());
+    bench.wait(2 * HOUR);
+    assert_eq!(bench.all("a-hook-new").0.len(), 1);
 }

@@ -33,6 +33,9 @@ const MAX_REWRITTEN_BYTES: u64 = 512 * 1_024;
 /// Longest time in one file while an Ingestor's `keepFor` is unknown.
 const SPAN_IF_UNKNOWN: Duration = Duration::from_secs(10);
 
+/// Stands for the `keepFor` of an Ingestor that was deleted before this history had read it. A prune may last as long.
+const KEEP_IF_NEVER_KNOWN: Duration = Duration::from_hours(1);
+
 /// A file of events, as a search needs it.
 #[derive(Clone, Debug)]
 pub(crate) struct FileView {
@@ -75,6 +78,7 @@ pub(super) struct IngestorFiles {
     pub(super) waits_for_disk: bool,
     /// True if the Ingestor or its `keepFor` is gone, and the files only wait until they expire.
     pub(super) is_removed: bool,
+    pub(super) awaits_last_events: bool,
     /// Value in the name of its file. `None`: it has no such file.
     pub(super) lineage: Option<Lineage>,
 }
@@ -94,6 +98,7 @@ impl IngestorFiles {
             last_failure: None,
             waits_for_disk: false,
             is_removed: false,
+            awaits_last_events: false,
             lineage: None,
         }
     }
@@ -133,6 +138,15 @@ impl IngestorFiles {
                 now,
             );
         }
+    }
+
+    pub(super) fn set_former_owner(&mut self, owner: Owner) {
+        let keep_for = self
+            .keep_for()
+            .or_else(|| self.files.is_empty().then_some(KEEP_IF_NEVER_KNOWN));
+        self.owner = Some(Owner { keep_for, ..owner });
+        self.is_removed = true;
+        self.awaits_last_events = true;
     }
 
     fn name(&self, extent: Extent) -> FileName {

@@ -4,11 +4,27 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use super::{FileView, IngestorFiles, Store};
+use super::{FileView, IngestorFiles, Owner, Removal, Store};
 use base::{IngestorUid, Millis};
 use delivery::attempts::accepted_at_of;
 
 impl Store {
+    /// Keeps these removed histories through the next review, since events for them still wait in the journal. At this
+    /// gateway, those may be their first.
+    pub(crate) fn await_last_events(&mut self, leaving: Vec<Owner>, now: Millis) {
+        let (Ok(folder), Removal::WhenExpired) = (&self.folder, self.removal) else {
+            return;
+        };
+        for owner in leaving {
+            let files = self.ingestors.entry(owner.uid.clone());
+            let files = files.or_insert_with_key(|uid| IngestorFiles::new(uid.clone(), now));
+            if let Err(error) = files.store_lineage(folder, owner.lineage.or(files.lineage)) {
+                files.fail(format!("the history's folder can't be used: {error}"), now);
+            }
+            files.set_former_owner(owner);
+        }
+    }
+
     /// Returns the Ingestor and its predecessors, as far as they have files, the oldest first.
     pub(super) fn lineage_of(&self, uid: &IngestorUid) -> Vec<(&IngestorUid, &IngestorFiles)> {
         let own = self.ingestors.get_key_value(uid);
