@@ -10,6 +10,7 @@ use tracing::warn;
 use crate::{
     event::to_timestamp,
     store::{FileView, Folder},
+    teams::{TeamSummary, describe_attempt},
 };
 use base::{Event, Millis};
 use delivery::attempts::{AttemptLine, accepted_at_of, stored_event_id};
@@ -32,7 +33,9 @@ pub(crate) struct AttemptSummary {
     pub(crate) was_sent: bool,
     last_run_ended_at: i64,
     pub(crate) was_given_up: bool,
+    pub(crate) was_resent: bool,
     pub(crate) failures: u32,
+    pub(crate) teams: TeamSummary,
     /// The time of the latest request, and the status of its response.
     pub(crate) last_request: (i64, Option<u16>),
     /// The newest attempts, by their time and number. A line that is read twice stands once.
@@ -98,6 +101,10 @@ impl AttemptCollector {
             return;
         };
         let summary = deliveries.entry(line.destination.clone()).or_default();
+        summary.teams.add(&line, self.max_attempts > 0);
+        if line.teams.is_some() && !line.is_final() {
+            return;
+        }
         let end = (line.at.saturating_add_unsigned(line.millis), line.sent);
         if line.is_final() && end > (summary.last_run_ended_at, summary.was_sent) {
             (summary.last_run_ended_at, summary.was_sent) = end;
@@ -107,6 +114,7 @@ impl AttemptCollector {
             summary.last_request = summary.last_request.max((line.at, line.status));
         }
         summary.was_given_up |= line.gave_up;
+        summary.was_resent |= line.resent;
         // The attempt before a success has failed, also if it was thinned out.
         let failures = line.number.saturating_sub(line.sent.into());
         summary.failures = summary.failures.max(failures);
@@ -132,6 +140,7 @@ impl AttemptCollector {
 
 fn to_wire(line: AttemptLine) -> Attempt {
     let mut attempt = Attempt::default();
+    attempt.sharing = describe_attempt(&line).map(str::to_owned);
     attempt.number = line.number;
     attempt.at = to_timestamp(Millis(line.at));
     attempt.status = line.status;

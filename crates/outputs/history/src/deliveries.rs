@@ -7,12 +7,14 @@ use std::{
 
 use crate::{
     History, KeptEvent,
-    attempts::{AttemptCollector, EventKey, for_each_line, key_of},
+    attempts::{AttemptCollector, AttemptSummary, EventKey, for_each_line, key_of},
     moves::waiting_in,
     outcome::{Evidence, has_sent_all},
     store::FileView,
 };
 use base::{IngestorUid, Millis, RecordId};
+use decide::forward::owed::RECEIVER_NAME;
+use journal::facts::IngestorState;
 use ops::admin::history::{Delivery, Outcome};
 
 /// Number of attempts to one Destination that an answer has, over all its events. The newest ones are kept.
@@ -24,6 +26,20 @@ const MAX_ATTEMPTS: usize = 512;
 pub enum Detail {
     Outcome,
     Attempts,
+}
+
+/// What the journal knows of the copy that a Destination got when the event came.
+#[derive(Clone, Copy)]
+struct FirstCopy {
+    is_queued: bool,
+    record: Option<RecordId>,
+    is_shared: bool,
+}
+
+/// Returns whether an entry's Destination has `subscribers`.
+pub(crate) fn is_shared(state: &IngestorState, destination: &str) -> bool {
+    let mut queues = state.destinations.iter();
+    queues.any(|it| it.name == destination && it.host.as_deref() == Some(RECEIVER_NAME))
 }
 
 impl History {
@@ -68,28 +84,20 @@ impl History {
             }
             let mut deliveries = Vec::new();
             for (name, summary) in summaries {
-                let had_copy = kept.destinations.contains(&name);
-                let copy = self.letter_record(kept, &name).await;
-                let tally = self.gateway.journal.tally(&uid.forward_queue(&name));
-                let has_attempts = summary.was_sent || summary.failures > 0;
-                let may_be_resent_unrecorded =
-                    tally.replays > 0 && kept.event.accepted_at < attempts_since;
-                let evidence = Evidence {
-                    has_succeeded: summary.was_sent,
-                    is_queued: queued.contains(&&*name)
-                        || moved.contains(&(name.clone(), key_of(&kept.event))),
-                    was_given_up: summary.was_given_up
-                        || copy.is_some_and(|copy| {
-                            !summary.was_sent && self.has_unreplayed_letter(copy)
-                        }),
-                    was_never_queued: !had_copy && !has_attempts && !may_be_resent_unrecorded,
-                    must_be_sent: (had_copy || has_attempts) && has_sent_all(&tally),
+                let is_queued = queued.contains(&&*name)
+                    || moved.contains(&(name.clone(), key_of(&kept.event)));
+                let copy = FirstCopy {
+                    is_queued,
+                    record: self.letter_record(kept, &name).await,
+                    is_shared: is_shared(&state, &name),
                 };
+                let evidence = self.evidence(kept, &name, copy, &summary, attempts_since);
                 let mut delivery = Delivery::default();
                 delivery.destination = name;
                 delivery.outcome = evidence.outcome();
                 delivery.failures = summary.failures;
                 delivery.last_status = summary.last_request.1;
+                delivery.subscribers = summary.teams.into_states();
                 delivery.attempts = summary.newest.into_values().collect();
                 deliveries.push((delivery, evidence));
             }
@@ -122,6 +130,36 @@ impl History {
             .zip(observations)
             .map(complete)
             .collect()
+    }
+
+    fn evidence(
+        &self,
+        kept: &KeptEvent,
+        destination: &String,
+        copy: FirstCopy,
+        summary: &AttemptSummary,
+        attempts_since: Millis,
+    ) -> Evidence {
+        let had_copy = kept.destinations.contains(destination);
+        let tally = self
+            .gateway
+            .journal
+            .tally(&kept.event.ingestor.forward_queue(destination));
+        let has_attempts = summary.was_sent || summary.failures > 0;
+        let may_be_resent_unrecorded = tally.replays > 0 && kept.event.accepted_at < attempts_since;
+        let has_letter = || copy.record.is_some_and(|it| self.has_unreplayed_letter(it));
+        // A resend for one team says nothing about the others.
+        let lacks_team = copy.is_shared && summary.was_resent && (copy.is_queued || has_letter());
+        let has_succeeded = summary.was_sent && !lacks_team;
+        Evidence {
+            has_succeeded,
+            is_for_nobody: summary.teams.is_for_nobody(),
+            is_queued: copy.is_queued,
+            was_given_up: summary.was_given_up || !has_succeeded && has_letter(),
+            was_never_queued: !had_copy && !has_attempts && !may_be_resent_unrecorded,
+            // The count of sent events includes those that were meant for nobody.
+            must_be_sent: (had_copy || has_attempts) && has_sent_all(&tally) && !copy.is_shared,
+        }
     }
 
     pub(crate) fn has_unreplayed_letter(&self, record: RecordId) -> bool {

@@ -30,6 +30,7 @@ pub mod rows;
 mod search;
 mod shared_limit;
 mod store;
+mod teams;
 #[cfg(test)]
 mod tests;
 mod undelivered;

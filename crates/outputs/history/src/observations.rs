@@ -119,6 +119,7 @@ impl OwnRecord {
         let was_filtered = has_ended_as(OutcomeKind::Filtered)
             || (is_all_filtered == Some(true) && !self.has_letter);
         Evidence {
+            is_for_nobody: false,
             has_succeeded: !self.has_letter
                 && (has_ended_as(OutcomeKind::Observed) || has_ended_as(OutcomeKind::Deduplicated)),
             is_queued: self.progress == Progress::Pending,

@@ -8,6 +8,8 @@ use ops::admin::history::Outcome;
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub(crate) struct Evidence {
     pub(crate) has_succeeded: bool,
+    /// True if it was meant for none of the Destination's subscribers.
+    pub(crate) is_for_nobody: bool,
     pub(crate) is_queued: bool,
     /// True if it has a dead letter that nobody has replayed, or an attempt that gave up.
     pub(crate) was_given_up: bool,
@@ -19,6 +21,7 @@ pub(crate) struct Evidence {
 impl Evidence {
     pub(crate) fn outcome(self) -> Outcome {
         let by_precedence = [
+            (self.has_succeeded && self.is_for_nobody, Outcome::Skipped),
             (self.has_succeeded, Outcome::Sent),
             (self.is_queued, Outcome::Waiting),
             (self.was_given_up, Outcome::Failed),

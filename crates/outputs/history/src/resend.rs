@@ -1,16 +1,19 @@
 //! Queues events of the history again, for one Destination or for the Ingestor's Observations.
 
+mod recipients;
+
 use std::sync::Arc;
 
+use self::recipients::Recipients;
 use crate::{
     Found, History, KeptEvent, Refusal,
     filter::count_failure,
     search::{MAX_EVENTS, Step},
 };
 use api::{DecisionSpec, ingestor::Strategy};
-use base::{Event, IngestorUid, LetterId, Origin, RecordId, SpecDigest};
+use base::{Event, IngestorUid, LetterId, Origin, SpecDigest};
 use decide::{
-    forward::{self, CompiledQueue},
+    forward::{self, CompiledQueue, owed::with_debts},
     pipeline::WHOLE,
 };
 use journal::AppendError;
@@ -87,7 +90,7 @@ impl History {
                 "nothing was resent, since the history of {name} still lacks its newest {unsearched} events: try again in a moment"
             )));
         }
-        let (answer, copies) = self.copies_of(found, &request.to, target, uid, run).await?;
+        let (answer, copies) = self.copies_of(found, request, target, uid, run).await?;
         let Some((last, others)) = copies.split_last().filter(|_| !request.dry_run) else {
             return Ok(answer);
         };
@@ -108,11 +111,11 @@ impl History {
         }
     }
 
-    /// Makes the copies for the Ingestor `uid` and its output `to`, and the answer that names their events.
+    /// Makes the copies for the Ingestor `uid`, and the answer that names their events.
     async fn copies_of(
         &self,
         found: Found,
-        to: &str,
+        request: &ResendRequest,
         target: Target,
         uid: IngestorUid,
         run: Option<String>,
@@ -121,17 +124,15 @@ impl History {
             progress: found.progress,
             ..ResendAnswer::default()
         };
-        let mut letters = Vec::new();
-        for kept in &found.events {
-            letters.push(self.letter_record(kept, to).await);
-        }
+        let recipients = self.recipients(&uid, &found.events, request).await?;
         // A `when` may parse megabytes.
         let copying = base::blocking::run(move || {
             let mut copies = Vec::new();
-            for (mut kept, letter) in found.events.into_iter().zip(letters) {
+            for (mut kept, recipients) in found.events.into_iter().zip(recipients) {
                 // A deleted predecessor may have accepted it.
                 kept.event.ingestor.clone_from(&uid);
-                let copy = target.copy(&kept, letter, run.as_deref(), &mut answer.progress);
+                let copy = recipients
+                    .and_then(|it| target.copy(&kept, &it, run.as_deref(), &mut answer.progress));
                 let ids = if copy.is_some() {
                     &mut answer.queued
                 } else {
@@ -203,7 +204,7 @@ impl Target {
     fn copy(
         &self,
         kept: &KeptEvent,
-        letter: Option<RecordId>,
+        recipients: &Recipients,
         run: Option<&str>,
         progress: &mut Progress,
     ) -> Option<Event> {
@@ -228,8 +229,8 @@ impl Target {
         for (_, message) in &copies.errors {
             count_failure(progress, kept, message);
         }
-        let mut copy = base::unpacked(copies.events.first()?);
-        copy.origin = replay_of(letter.unwrap_or(kept.id));
+        let mut copy = base::unpacked(&with_debts(copies.events.first()?, &recipients.teams));
+        copy.origin = replay_of(recipients.letter.unwrap_or(kept.id));
         if let Some(run) = run {
             forward::mark_resent(&mut copy, run);
         }

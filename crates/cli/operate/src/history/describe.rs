@@ -1,5 +1,7 @@
 //! Writes events of the history for people. It does no I/O.
 
+use std::collections::BTreeMap;
+
 use crate::events::one_line;
 use ops::admin::history::{Attempt, Delivery, KeptRequest, Outcome};
 
@@ -115,14 +117,25 @@ fn describe_delivery(delivery: &Delivery) -> String {
             attempt.at,
             attempt.summary()
         ));
-        if attempt.gave_up {
+        if attempt.gave_up && attempt.sharing.is_none() {
             lines.push("        given up: the event became a dead letter".to_owned());
         }
         lines.extend(attempt.reply_summary().map(|it| format!("        {it}")));
     }
+    lines.extend(describe_subscribers(delivery));
     lines.extend(describe_state(delivery));
     let lines = lines.iter().map(|line| one_line(line) + "\n");
     std::iter::once("\n".to_owned()).chain(lines).collect()
+}
+
+/// Returns a line for each state in which teams are, beginning with those that have got the event.
+fn describe_subscribers(delivery: &Delivery) -> impl Iterator<Item = String> {
+    let mut by_state = BTreeMap::<_, Vec<_>>::new();
+    for (team, state) in &delivery.subscribers {
+        by_state.entry(state).or_default().push(team.as_str());
+    }
+    let groups = by_state.into_iter().rev();
+    groups.map(|(state, teams)| format!("  {}: {}", state.label(), teams.join(", ")))
 }
 
 /// Returns the lines about a delivery that still waits in the journal, or has a dead letter there.

@@ -54,6 +54,7 @@ pub(super) async fn resend(
         to: to.to_owned(),
         run: has_new_ids.then(|| args.run.clone().unwrap_or_else(random_run_name)),
         dry_run: args.dry_run,
+        subscriber: None,
     };
     if !args.same_id && to != OBSERVATIONS && includes_waiting(clients, &request).await {
         writeln!(

@@ -1,6 +1,7 @@
 //! `zen-fabric retry`, `resend` and `cancel`. They change only the deliveries that they have counted before they ask.
 
 mod args;
+mod copies;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use super::{
 };
 use crate::{
     events::one_line,
-    history::resend::{queue_copies, random_run_name},
+    history::resend::random_run_name,
     process::Client,
     session::Levels,
     terminal::{confirms, count_events},
@@ -22,7 +23,7 @@ use crate::{
 use api::session::Level;
 use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::{
-    admin::history::{KeptRequest, OBSERVATIONS, Outcome, ResendRequest, Selection},
+    admin::history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
     admin::wire::LetterName,
     undelivered::{ChangeRequest, ChangeResult, MAX_IDS},
 };
@@ -82,9 +83,9 @@ pub async fn resend(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let run_name = args.run.clone().unwrap_or_else(random_run_name);
-    Change::new(Verb::Resend, &args.common, Some(run_name))
-        .run(environment, streams)
-        .await
+    let mut change = Change::new(Verb::Resend, &args.common, Some(run_name));
+    change.subscriber.clone_from(&args.subscriber);
+    change.run(environment, streams).await
 }
 
 struct Change<'a> {
@@ -93,6 +94,7 @@ struct Change<'a> {
     run_name: Option<String>,
     /// The only outcome that is retried.
     only: Option<Outcome>,
+    subscriber: Option<String>,
     plan: Plan,
     /// Number of changed deliveries, by the sender's id if the user has named the event, and by Destination.
     changed: BTreeMap<(Option<String>, String), usize>,
@@ -109,6 +111,7 @@ impl<'a> Change<'a> {
             args,
             run_name,
             only: None,
+            subscriber: None,
             plan: Plan::default(),
             changed: BTreeMap::new(),
             refused: BTreeMap::new(),
@@ -143,7 +146,14 @@ impl<'a> Change<'a> {
             Finder::connect(&args.cluster, &args.objects, levels, environment, streams).await?;
         finder.since = selection.since;
         selection.ingestor.clone_from(&finder.ingestor);
+        if let Some(team) = &self.subscriber {
+            self.plan.subscribed = Some(copies::destinations_of(team, &finder).await?);
+        }
         self.make_plan(&mut finder, selection, streams).await?;
+        if self.subscriber.is_some() {
+            self.leave_out_unwanted(LeftOut::NotLacking, &mut finder, streams)
+                .await?;
+        }
         if finder.report.notes.is_late {
             let why = "nothing was changed, since the choice of events depends on a history that hasn't caught up: run the command again";
             return Err(why.to_owned().into());
@@ -277,7 +287,7 @@ impl<'a> Change<'a> {
             return Ok(true);
         }
         let states: Vec<_> = plan
-            .states
+            .states()
             .iter()
             .map(|(state, count)| format!("{count} {state}"))
             .collect();
@@ -350,29 +360,6 @@ impl<'a> Change<'a> {
     fn count_refused(&mut self, batch: &Batch, why: String) {
         let destination = batch.destination.clone();
         self.refused.entry(destination).or_insert((0, why)).0 += 1;
-    }
-
-    async fn copy_from_history(
-        &mut self,
-        client: &Client,
-        ingestor: &str,
-        batch: &Batch,
-        newest_first: &[String],
-        streams: &mut Streams<'_>,
-    ) -> Result<(), Failure> {
-        let mut request = ResendRequest {
-            to: batch.destination.clone(),
-            run: self.run_name.clone(),
-            ..ResendRequest::default()
-        };
-        ingestor.clone_into(&mut request.selection.ingestor);
-        for ids in newest_first.rchunks(MAX_IDS) {
-            request.selection.ids = ids.to_vec();
-            let (queued, exit) = queue_copies(client, &request, streams).await?;
-            self.count_changed(batch, queued);
-            self.has_failed |= exit != Exit::Success;
-        }
-        Ok(())
     }
 
     async fn change_in_journal(

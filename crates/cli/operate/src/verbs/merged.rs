@@ -82,6 +82,8 @@ impl MergedEvents {
                         && delivery.outcome != Outcome::Waiting => {}
                 Some(of_history) => {
                     delivery.attempts = std::mem::take(&mut of_history.attempts);
+                    of_history.subscribers.append(&mut delivery.subscribers);
+                    delivery.subscribers = std::mem::take(&mut of_history.subscribers);
                     delivery.last_status = of_history.last_status;
                     delivery.failures = delivery.failures.max(of_history.failures);
                     *of_history = delivery;

@@ -1,6 +1,9 @@
 //! Decides which deliveries a `retry`, `resend` or `cancel` changes, and why it leaves the others. It does no I/O.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, HashMap, HashSet},
+};
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -36,6 +39,7 @@ pub(super) enum LeftOut {
     Duplicate,
     NoDeadLetter,
     Changed,
+    NotLacking,
 }
 
 impl LeftOut {
@@ -53,6 +57,9 @@ impl LeftOut {
             Self::NoDeadLetter => {
                 "failed, but the dead letter is gone, or lacks the request id or header that the filter names. `zen-fabric retry ID` sends such an event"
             }
+            Self::NotLacking => {
+                "the subscriber has it, it still waits, or `zen-fabric retry` sends its dead letter"
+            }
             Self::Changed => "delivered, given up or retried in the meantime",
         }
     }
@@ -61,8 +68,10 @@ impl LeftOut {
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     pub(super) batches: BTreeMap<Batch, Vec<String>>,
-    /// Number of chosen deliveries in each state.
-    pub(super) states: BTreeMap<&'static str, usize>,
+    /// The state of each chosen delivery, by its id and its Destination.
+    states: HashMap<(String, String), &'static str>,
+    /// With `--subscriber`, the Destinations to which that subscribes. Their gateways know which events it lacks.
+    pub(super) subscribed: Option<HashSet<String>>,
     pub(super) left_out: BTreeMap<LeftOut, usize>,
     /// The ids of chosen deliveries whose retry a gateway will refuse, each with the cause.
     pub(super) on_hold: HashMap<String, String>,
@@ -78,7 +87,25 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) fn count(&self) -> usize {
-        self.states.values().sum()
+        self.states.len()
+    }
+
+    /// Returns the number of chosen deliveries in each state.
+    pub(super) fn states(&self) -> BTreeMap<&'static str, usize> {
+        let mut counts = BTreeMap::new();
+        for state in self.states.values() {
+            *counts.entry(*state).or_default() += 1;
+        }
+        counts
+    }
+
+    pub(super) fn leave_out(&mut self, batch: &Batch, unwanted: &HashSet<String>, why: LeftOut) {
+        let ids = self.batches.get_mut(batch).into_iter();
+        for id in ids.flat_map(|ids| ids.extract_if(.., |id| unwanted.contains(id))) {
+            self.states.remove(&(id, batch.destination.clone()));
+            *self.left_out.entry(why).or_default() += 1;
+        }
+        self.batches.retain(|_, ids| !ids.is_empty());
     }
 
     /// Adds an event that the user has named by `id`, or else that a filter has found. Returns whether any of its
@@ -106,7 +133,14 @@ impl Plan {
             if !self.concerns(verb, event, delivery) {
                 continue;
             }
-            let refusal = refusal(verb, delivery, id.is_some());
+            let mut delivery = Cow::Borrowed(delivery);
+            if self.subscribed.is_some() {
+                // It is copied from the history, also while the journal has it for other teams.
+                delivery.to_mut().id = None;
+            }
+            let delivery = &*delivery;
+            let refusal =
+                refusal(verb, delivery, id.is_some()).filter(|_| self.subscribed.is_none());
             let refusal = refusal.or_else(|| self.claim_webhook_id(delivery));
             if let Some(why) = refusal.or_else(|| self.claim_copy(journal, event, delivery)) {
                 *self.left_out.entry(why).or_default() += 1;
@@ -130,7 +164,10 @@ impl Plan {
                     let cause = delivery.message.clone().unwrap_or_default();
                     self.on_hold.insert(own_id.clone(), cause);
                 }
-                *self.states.entry(state_of(delivery)).or_default() += 1;
+                self.states.insert(
+                    (own_id.clone(), delivery.destination.clone()),
+                    state_of(delivery),
+                );
             }
         }
         is_changed
@@ -146,6 +183,9 @@ impl Plan {
 
     /// Returns false for the deliveries that a user of the verb doesn't mean, and so needn't hear of.
     fn concerns(&self, verb: Verb, event: &KeptRequest, delivery: &Delivery) -> bool {
+        if let Some(names) = &self.subscribed {
+            return names.contains(&delivery.destination);
+        }
         let is_forwarded = delivery.destination != OBSERVATIONS;
         let is_meant = match verb {
             Verb::Retry => is_forwarded || delivery.id.is_some(),

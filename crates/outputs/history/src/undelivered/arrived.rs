@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::{
     History,
     attempts::{AttemptCollector, key_of},
+    deliveries::is_shared,
     store::FileView,
 };
 use api::destination::DestinationReason;
@@ -46,13 +47,12 @@ impl History {
             };
             let collector =
                 AttemptCollector::new(letters.iter().map(|(_, event, _)| key_of(event)), 0);
+            let state = self.gateway.ingestors.facts(&uid).unwrap_or_default();
             let (attempts, _) = self.read_attempts(&uid, collector, has_any).await;
             for (index, event, destination) in letters {
-                if attempts
-                    .of(event)
-                    .get(destination)
-                    .is_some_and(|it| it.was_sent)
-                {
+                if attempts.of(event).get(destination).is_some_and(|it| {
+                    it.was_sent && !(it.was_resent && is_shared(&state, destination))
+                }) {
                     arrived.insert(index);
                 }
             }

@@ -9,7 +9,11 @@ use crate::{
     search::{MAX_BYTES, MAX_EVENTS},
 };
 use base::{Event, IngestorUid, Millis, Position, QueueId, RecordId};
-use decide::forward::{WEBHOOK_ID_HEADER, header, query_of_copy};
+use decide::forward::{
+    WEBHOOK_ID_HEADER, header,
+    owed::{OWED_HEADER, debts_of},
+    query_of_copy,
+};
 use ops::{
     admin::{
         events::Events,
@@ -65,6 +69,9 @@ impl Candidate {
         if event.ingestor.split_forward_queue().is_some() {
             delivery.webhook_id = header(&event, WEBHOOK_ID_HEADER).map(str::to_owned);
             event.query = query_of_copy(&event).into();
+            let debts = debts_of(&event).into_iter().flatten().flatten();
+            delivery.subscribers = debts.map(|it| (it.team.to_string(), it.state())).collect();
+            event.headers.retain(|(name, _)| **name != *OWED_HEADER);
         }
         let kept = KeptEvent {
             id,

@@ -71,6 +71,10 @@ pub struct ResendRequest {
     /// Name of the run, from which the events get new ids. Absent: they keep their first ones.
     pub run: Option<String>,
     pub dry_run: bool,
+    /// `namespace/name` of the only subscriber that gets the events, as far as it lacks them. Older gateways refuse it.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subscriber: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,7 +84,7 @@ pub struct ResendAnswer {
     pub waits_for: Option<String>,
     /// Ids of the events that were queued, or would have been.
     pub queued: Vec<String>,
-    /// Ids of chosen events for which the entry's `when` is false.
+    /// Ids of chosen events for which the entry's `when` is false, or which the subscriber has or is still to get.
     pub unwanted: Vec<String>,
     pub progress: Progress,
 }

@@ -3,6 +3,7 @@
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::{history::EventFlags, namespace::NamespaceFlags, verbs::ObjectFlags};
+use api::names::is_subdomain;
 use command::output::Format;
 use ops::admin::history::parse_run_name;
 
@@ -52,6 +53,15 @@ pub struct ResendArgs {
     /// Name from which the new webhook-ids are derived. Reuse it to repeat an interrupted resend [default: random]
     #[arg(long, value_name = "NAME", value_parser = parse_run_name)]
     pub(super) run: Option<String>,
+    /// Send shared events to this subscriber alone, and only those that it hasn't got: dropped and skipped ones too
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = parse_subscriber)]
+    pub(super) subscriber: Option<String>,
     #[command(flatten)]
     pub(super) common: Args,
+}
+
+fn parse_subscriber(text: &str) -> Result<String, &'static str> {
+    let (namespace, name) = text.split_once('/').unwrap_or_default();
+    let is_valid = is_subdomain(namespace) && is_subdomain(name);
+    is_valid.then(|| text.to_owned()).ok_or("write the namespace and the name of the team's Ingestor, as in the Destination's status.subscribers")
 }

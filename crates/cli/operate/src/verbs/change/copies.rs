@@ -1,0 +1,126 @@
+//! Has gateways copy events from their histories, and asks them beforehand which ones they would leave out.
+
+use std::collections::HashSet;
+
+use kube::Api;
+
+use super::Change;
+use crate::{
+    history::resend::queue_copies,
+    process::{Client, Error},
+    verbs::{
+        find::Finder,
+        plan::{Batch, LeftOut},
+    },
+};
+use api::Destination;
+use command::{Exit, Failure, Streams};
+use decide::forward::owed::RECEIVER_NAME;
+use ops::{admin::history::ResendRequest, undelivered::MAX_IDS};
+
+/// Returns the ids for which a request would queue nothing.
+async fn unwanted(
+    client: &Client,
+    mut request: ResendRequest,
+    ids: &[String],
+) -> Result<HashSet<String>, Error> {
+    let mut unwanted = HashSet::new();
+    request.dry_run = true;
+    for ids in ids.chunks(MAX_IDS) {
+        request.selection.ids = ids.to_vec();
+        loop {
+            let answer = client.resend_history(&request).await?;
+            unwanted.extend(answer.unwanted);
+            request.cursor = answer.progress.next;
+            if request.cursor.is_none() {
+                break;
+            }
+        }
+    }
+    Ok(unwanted)
+}
+
+/// Returns the namespace's Destinations of which `team` is a ready subscriber. A mistyped name would otherwise turn
+/// every event into a dead letter.
+pub(super) async fn destinations_of(
+    team: &str,
+    finder: &Finder,
+) -> Result<HashSet<String>, Failure> {
+    let namespace = &finder.namespace.name;
+    let api = Api::<Destination>::namespaced(finder.namespace.api.clone(), namespace);
+    let hosts = finder.ingestors.iter().flat_map(|it| &it.hosts);
+    let mut names = HashSet::new();
+    for (name, _) in hosts.filter(|(_, host)| *host == RECEIVER_NAME) {
+        let found = api.get_opt(name).await;
+        let found = found.map_err(|error| {
+            format!("cannot read the subscribers of the Destination {name}: {error}")
+        })?;
+        let status = found.and_then(|it| it.status).unwrap_or_default();
+        names.extend(
+            status
+                .subscribers
+                .iter()
+                .any(|it| it == team)
+                .then(|| name.clone()),
+        );
+    }
+    if names.is_empty() {
+        return Err(format!("nothing was resent, since no Destination in the namespace {namespace} has {team} in status.subscribers: check the name and -n, and that the subscriber is Ready").into());
+    }
+    Ok(names)
+}
+
+impl Change<'_> {
+    fn request_for(&self, ingestor: &str, batch: &Batch) -> ResendRequest {
+        let mut request = ResendRequest {
+            to: batch.destination.clone(),
+            run: self.run_name.clone(),
+            subscriber: self.subscriber.clone(),
+            ..ResendRequest::default()
+        };
+        ingestor.clone_into(&mut request.selection.ingestor);
+        request
+    }
+
+    /// Takes out of the plan what only the gateways can tell, so that the question has the true number.
+    pub(super) async fn leave_out_unwanted(
+        &mut self,
+        why: LeftOut,
+        finder: &mut Finder,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        for (batch, ids) in self.plan.batches.clone() {
+            let client = finder.journals.clients.get(batch.journal);
+            let Some((client, ingestor)) = client.zip(batch.history_of.as_ref()) else {
+                continue;
+            };
+            let result = unwanted(client, self.request_for(ingestor, &batch), &ids).await;
+            if let Some(unwanted) =
+                finder
+                    .report
+                    .answer((batch.journal, client), result, streams)?
+            {
+                self.plan.leave_out(&batch, &unwanted, why);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn copy_from_history(
+        &mut self,
+        client: &Client,
+        ingestor: &str,
+        batch: &Batch,
+        newest_first: &[String],
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        let mut request = self.request_for(ingestor, batch);
+        for ids in newest_first.rchunks(MAX_IDS) {
+            request.selection.ids = ids.to_vec();
+            let (queued, exit) = queue_copies(client, &request, streams).await?;
+            self.count_changed(batch, queued);
+            self.has_failed |= exit != Exit::Success;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,97 @@
+//! Decides which teams get a shared event that is sent again.
+
+use crate::{Detail, History, KeptEvent, Refusal, deliveries::is_shared};
+use api::names::is_subdomain;
+use base::{IngestorUid, RecordId};
+use decide::forward::owed::{Debt, TeamState};
+use ops::admin::history::{Delivery, Outcome, ResendRequest};
+
+/// For whom one event is copied.
+pub(super) struct Recipients {
+    /// Empty: all who get a new event.
+    pub(super) teams: Vec<Debt>,
+    /// The record whose dead letter the copy settles.
+    pub(super) letter: Option<RecordId>,
+}
+
+impl History {
+    /// Returns the recipients of each event. `None`: it is left out.
+    pub(super) async fn recipients(
+        &self,
+        uid: &IngestorUid,
+        events: &[KeptEvent],
+        request: &ResendRequest,
+    ) -> Result<Vec<Option<Recipients>>, Refusal> {
+        let to = &request.to;
+        let is_shared = is_shared(&self.gateway.ingestors.facts(uid).unwrap_or_default(), to);
+        if let Some(team) = &request.subscriber {
+            check_subscriber(team, to, is_shared)?;
+        }
+        let shared = if is_shared { events } else { &[] };
+        let mut deliveries = self.deliveries(shared, Detail::Attempts).await.into_iter();
+        let mut all = Vec::new();
+        for kept in events {
+            let delivery = deliveries
+                .next()
+                .into_iter()
+                .flatten()
+                .find(|it| it.destination == *to);
+            let delivery = delivery.unwrap_or_default();
+            let letter = self.letter_record(kept, to).await;
+            all.push(match &request.subscriber {
+                Some(team) => only(
+                    team,
+                    &delivery,
+                    letter.is_some_and(|it| self.has_unreplayed_letter(it)),
+                ),
+                None => Some(Recipients {
+                    teams: failed_teams(&delivery),
+                    letter,
+                }),
+            });
+        }
+        Ok(all)
+    }
+}
+
+fn check_subscriber(team: &str, to: &str, is_shared: bool) -> Result<(), Refusal> {
+    let (namespace, name) = team.split_once('/').unwrap_or_default();
+    if !is_subdomain(namespace) || !is_subdomain(name) {
+        return Err(Refusal::Invalid(
+            "write the subscriber as NAMESPACE/NAME".to_owned(),
+        ));
+    }
+    if !is_shared {
+        return Err(Refusal::Invalid(format!(
+            "the Destination {to} has no subscribers: remove --subscriber"
+        )));
+    }
+    Ok(())
+}
+
+/// A dead letter stays, since it may name other teams too.
+fn only(team: &str, delivery: &Delivery, has_letter: bool) -> Option<Recipients> {
+    let is_in_journal = has_letter || delivery.outcome == Outcome::Waiting;
+    let needs_copy = match delivery.subscribers.get(team) {
+        Some(TeamState::Stored) => false,
+        Some(TeamState::NotMeant | TeamState::Dropped) => true,
+        Some(_) => !is_in_journal,
+        None => !is_in_journal || !delivery.subscribers.is_empty(),
+    };
+    needs_copy.then(|| Recipients {
+        teams: vec![Debt::unsure(team.into())],
+        letter: None,
+    })
+}
+
+/// Returns the teams that lack a failed event. The others have it, or have erased it.
+fn failed_teams(delivery: &Delivery) -> Vec<Debt> {
+    let has_failed = matches!(delivery.outcome, Outcome::Failed | Outcome::Unknown);
+    let lacking = delivery
+        .subscribers
+        .iter()
+        .filter(|(_, state)| has_failed && state.is_lacking());
+    lacking
+        .map(|(team, _)| Debt::unsure(team.as_str().into()))
+        .collect()
+}
