@@ -54,6 +54,19 @@ const STATUS_TEXTS = {
   504: 'Gateway Timeout',
 };
 
+/** The states of a shared event's teams, each with the outcome that it looks like. @type {[string, Outcome, string][]} */
+const TEAM_STATES = [
+  ['stored', 'sent', 'Got it'],
+  ['owed', 'waiting', 'Still owed'],
+  ['unsure', 'waiting', 'Owed, if “when” allows it'],
+  ['away', 'failed', 'Given up: deleted, disabled or not admitted'],
+  ['whenFailed', 'failed', 'Given up: “when” failed'],
+  ['whenDenies', 'failed', 'Given up: “when” no longer allows it'],
+  ['namespaceGone', 'failed', 'Given up: the namespace was deleted'],
+  ['dropped', 'failed', 'Dropped: no room for a dead letter'],
+  ['notMeant', 'skipped', 'Not meant'],
+];
+
 /** Time after a retry or a resend for which the event is refreshed, in milliseconds. */
 const WATCH_RESEND_FOR = 60_000;
 
@@ -105,6 +118,16 @@ export const drawDetailHead = (title, below) => {
 /** @param {string} name */
 export const drawDestination = name => make('h3', {}, `${name} `, styled('span', 'soft', hostOf(name)));
 
+/** @param {Delivery['subscribers']} states */
+export const drawTeams = (states = {}) => {
+  const teams = Map.groupBy(Object.keys(states), team => states[team]);
+  const items = TEAM_STATES.filter(([state]) => teams.has(state)).map(([state, outcome, label]) => {
+    const { symbol, colour } = OUTCOMES[outcome];
+    return make('li', {}, icon(symbol, colour), make('b', {}, label), make('p', {}, teams.get(state)?.join(', ')));
+  });
+  return items.length > 0 && styled('ol', 'attempts', ...items);
+};
+
 /**
  * Says what the sender of an Ingestor with `reply` got.
  * @param {Attempt} attempt
@@ -134,7 +157,8 @@ const drawAttempt = (attempt, previous, acceptedAt) => {
   const { number, at, status, millis, answer, error, resent, gaveUp, sent } = attempt;
   const isCancellation = number === 0 && gaveUp;
   const failure = error ?? (isCancellation ? 'Cancelled' : 'No answer');
-  const result = status ? `${status} ${STATUS_TEXTS[status] ?? ''}` : sent ? 'Stored' : failure;
+  const success = attempt.sharing ? `Done: ${attempt.sharing}` : 'Stored';
+  const result = status ? `${status} ${STATUS_TEXTS[status] ?? ''}` : sent ? success : failure;
   // Of a long failure only some attempts are stored.
   const followsGap = number > (previous?.number ?? 0) + 1;
   const marks = [followsGap && `Attempt ${number}`, resent && 'Resent', gaveUp && 'Given up'];
@@ -144,7 +168,7 @@ const drawAttempt = (attempt, previous, acceptedAt) => {
     make('b', {}, result),
     ...marks.map(mark => mark && styled('span', 'badge', mark)),
     styled('time', 'soft end', day(at) === day(acceptedAt) ? clock(at) : `${day(at)}, ${clock(at)}`),
-    styled('span', 'number soft', !isCancellation && duration(millis)),
+    styled('span', 'number soft', !isCancellation && !attempt.sharing && duration(millis)),
   );
   const [symbol, reply] = [sent ? icon('ok', 'green') : icon('bad', 'red'), describeReply(attempt)];
   return make('li', {}, symbol, line, answer && make('pre', {}, answer), reply && make('p', {}, reply));
@@ -208,7 +232,7 @@ const confirmResend = (own, to) => {
  * @param {Delivery} delivery
  * @param {string | false} mappingLink
  */
-const drawDelivery = (own, { destination, outcome, attempts = [], result }, mappingLink) => {
+const drawDelivery = (own, { destination, outcome, attempts = [], result, subscribers }, mappingLink) => {
   const { word, colour, symbol } = OUTCOMES[outcome];
   const isMapping = destination === 'observations';
   const label = [icon('again'), 'Resend', styled('span', 'unseen', ` to ${destination}`)];
@@ -233,11 +257,14 @@ const drawDelivery = (own, { destination, outcome, attempts = [], result }, mapp
   const items = attempts.map((attempt, index) => drawAttempt(attempt, attempts[index - 1], own.event.acceptedAt));
   const webhookIds = [...new Set(attempts.map(attempt => attempt.webhookId))];
   const whyNone = outcome === 'skipped' ? 'Its “when” was false, or it was added later.' : 'No attempt is on record.';
+  const teams = drawTeams({ ...subscribers, ...copy?.subscribers });
+  const withoutAttempts = isMapping ? result && remark(result) : !teams && remark(whyNone);
   return make(
     'section',
     {},
     styled('div', 'row wrap', drawDestination(destination), badge(colour, symbol, word), actions),
-    items.length ? styled('ol', 'attempts', ...items) : isMapping ? result && remark(result) : remark(whyNone),
+    teams,
+    items.length ? styled('ol', 'attempts', ...items) : withoutAttempts,
     copy && make('p', {}, outcome === 'waiting' ? describeNextAttempt(copy) : `It is a dead letter: ${copy.reason}.`),
     ...webhookIds.map(id => remark('webhook-id ', code(id))),
     own.resends[destination] && make('p', { role: 'status' }, own.resends[destination]),

@@ -194,11 +194,25 @@ const drawTarget = (ingestor, name, rows) => {
   );
 };
 
+/** @param {Objects['destinations'][number] | undefined} destination */
+const drawSubscribers = destination => {
+  if (destination?.status.to !== 'subscribers') return false;
+  const { subscribers = [], awaySubscribers = [] } = destination.status;
+  const away = awaySubscribers.map(({ name, since }) => `${name} (since ${shortTime(since)})`);
+  return styled(
+    'div',
+    'subscribers',
+    make('p', {}, make('b', {}, 'Subscribers: '), subscribers.join(', ') || 'none is ready'),
+    away.length > 0 && make('p', {}, styled('b', 'amber', 'Away: '), away.join(', ')),
+  );
+};
+
 /**
  * @param {Ingestor} ingestor
  * @param {Merged} merged
+ * @param {Objects['destinations']} destinations
  */
-const drawFlow = (ingestor, merged) => {
+const drawFlow = (ingestor, merged, destinations) => {
   const { name, status, keepFor } = ingestor;
   const { accepted, refused } = totalRequests(merged.requests.filter(row => row.name === name));
   const attempts = merged.attempts.filter(row => row.ingestor === name);
@@ -229,7 +243,14 @@ const drawFlow = (ingestor, merged) => {
     'div',
     'flow',
     source,
-    make('div', {}, ...[...targets].map(it => drawTarget(ingestor, it, rowsOf(it)))),
+    make(
+      'div',
+      {},
+      ...[...targets].flatMap(it => [
+        drawTarget(ingestor, it, rowsOf(it)),
+        drawSubscribers(destinations.find(({ name }) => name === it)),
+      ]),
+    ),
   );
 };
 
@@ -237,7 +258,7 @@ const drawFlow = (ingestor, merged) => {
  * @param {Objects} objects
  * @param {Merged} merged
  */
-const drawFlows = ({ ingestors, incomplete }, merged) => {
+const drawFlows = ({ ingestors, destinations, incomplete }, merged) => {
   const { short } = chosenRange();
   const numbers = [`Sent, ${short}`, `Failures, ${short}`, 'Waiting', 'Dead letters'].map(it =>
     styled('span', 'number', it),
@@ -249,7 +270,7 @@ const drawFlows = ({ ingestors, incomplete }, merged) => {
     'card',
     styled('h2', 'unseen', 'Ingestors'),
     make('div', { class: 'flow head', 'aria-hidden': 'true' }, make('span', {}, 'Ingestor'), columns),
-    ...troubledFirst.map(ingestor => drawFlow(ingestor, merged)),
+    ...troubledFirst.map(ingestor => drawFlow(ingestor, merged, destinations)),
     incomplete && styled('p', 'foot', 'The namespace has more objects than this page shows.'),
   );
 };

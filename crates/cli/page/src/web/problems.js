@@ -8,7 +8,7 @@ import { withHost } from './server.js';
 /** @import { Entry, Health, HealthState, Ingestor, Objects } from './types.js' */
 
 /** Reasons of an entry with which it may recover by itself. It is failing once it has `behindSince`. */
-const PASSING = ['EventsFailing', 'GatewayMissing', 'ReceiverFails', 'Unreachable'];
+const PASSING = ['EventsFailing', 'GatewayMissing', 'ReceiverFails', 'SubscriberBehind', 'Unreachable'];
 
 /** Reasons of an entry whose events wait as its spec says, each with the end of a sentence about the Destination. */
 const PACED = new Map([
@@ -69,9 +69,10 @@ const drawDestinationProblem = (name, queues) => {
   const since = queues.flatMap(queue => queue.entry.behindSince ?? []).sort()[0];
   const failing = since ? `has been failing since ${shortTime(since)}` : 'gets no events';
   const isStranded = entry.reason === 'GatewayMissing';
+  const hindrance = entry.reason === 'SubscriberBehind' ? 'holds events for some teams' : 'fails on some events';
   const title = {
     failing,
-    warning: isStranded ? 'has events in a missing gateway' : 'fails on some events',
+    warning: isStranded ? 'has events in a missing gateway' : hindrance,
     disabled: 'is disabled',
     working: PACED.get(entry.reason ?? ''),
   }[state];

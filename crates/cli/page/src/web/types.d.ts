@@ -70,7 +70,7 @@ export interface Ingestor extends Health {
 export interface Destination extends Health {
   name: string;
   enabled: boolean;
-  status: OtherFields & { to?: string };
+  status: OtherFields & { to?: string; subscribers?: string[]; awaySubscribers?: { name: string; since: string }[] };
 }
 
 export interface Objects {
@@ -121,6 +121,7 @@ export interface Attempt {
   sent?: boolean;
   reply?: 'passed' | 'missed' | 'withheld';
   fallback?: boolean;
+  sharing?: string;
 }
 
 export interface Delivery {
@@ -130,6 +131,8 @@ export interface Delivery {
   lastStatus?: number;
   attempts?: Attempt[];
   result?: string;
+  /** The state of each team of a shared event. */
+  subscribers?: Record<string, string>;
 }
 
 export interface Payload {

@@ -3,7 +3,7 @@
 import { cancelButton } from './actions.js';
 import { changed, link, parameters, viewName } from './address.js';
 import { badge, button, code, facts, fill, listHead, make, quietBadge, refresh, remark, styled, the } from './dom.js';
-import { closeDetail, drawDestination, drawDetailHead, fillDetail } from './event.js';
+import { closeDetail, drawDestination, drawDetailHead, drawTeams, fillDetail } from './event.js';
 import { drawTime } from './events.js';
 import { fillForm, hasWantedType, isFiltered, searchKey, undeliveredRequest } from './filters.js';
 import { count, fullTime, sum, withoutNamespace } from './format.js';
@@ -173,7 +173,11 @@ const drawDetail = (row, { payload, givenUpAt }) => {
       make('a', { class: 'button small', href: link('events', { ingestor, text: eventId }) }, 'Find its attempts'),
   );
   const head = styled('div', 'row wrap', drawDestination(destination), drawState(row), actions);
-  return [drawDetailHead(eventId, ids), make('section', {}, head, ...drawCause(row)), ...payload];
+  return [
+    drawDetailHead(eventId, ids),
+    make('section', {}, head, drawTeams(row.subscribers), ...drawCause(row)),
+    ...payload,
+  ];
 };
 
 /**
