@@ -1,5 +1,6 @@
 //! Tests the queues in which copies of events wait for Destinations.
 
+mod amendments;
 mod compaction;
 mod dead_letters;
 mod deferred;
