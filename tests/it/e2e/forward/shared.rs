@@ -1,5 +1,7 @@
 //! Tests that `shop` shares its webhook with other teams, which subscribe to it.
 
+mod ledger;
+
 use super::*;
 
 /// A namespace with a subscriber `hook` of `shop/teams`, which forwards to a service of its own.
@@ -48,6 +50,12 @@ impl Shop {
         for team in &teams {
             team.until_condition("Ready=True").await;
         }
+        let destinations = self.api::<Destination>().await;
+        eventually("the Destination lists its subscribers", async || {
+            let status = destinations.get("teams").await.unwrap().status;
+            status.is_some_and(|it| it.subscribers.len() >= N)
+        })
+        .await;
         teams.try_into().ok().unwrap()
     }
 
@@ -158,7 +166,7 @@ async fn each_admitted_team_gets_the_events_that_the_owner_allows_it() {
         .await
         .prints(0, "first");
 
-    // `retry` offers the event again, and those who have it don't store it twice.
+    // `retry` serves only the team that lacks the event.
     shop.share(json!({ "when": null })).await;
     shop.until_entry("teams", |it| it.observed_generation == Some(2))
         .await;
@@ -254,7 +262,7 @@ async fn an_id_that_the_publisher_accepts_again_reaches_the_team_again() {
 }
 
 #[tokio::test]
-async fn events_wait_for_a_pruned_subscriber_until_it_is_not_admitted() {
+async fn events_wait_for_a_pruned_subscriber_also_while_it_is_not_admitted() {
     let shop = Shop::start(1).await;
     shop.share(json!({ "namespaces": ["hr", "lab"] })).await;
     shop.ingestor(json!([{ "name": "teams" }])).await;
@@ -276,10 +284,24 @@ async fn events_wait_for_a_pruned_subscriber_until_it_is_not_admitted() {
         "lab/hook (deleted or disabled)",
     );
 
+    let destinations = shop.api::<Destination>().await;
+    eventually("the Destination names who is away", async || {
+        let status = destinations.get("teams").await.unwrap().status.unwrap();
+        status
+            .away_subscribers
+            .iter()
+            .map(|it| &it.name)
+            .eq(["lab/hook"])
+    })
+    .await;
     shop.share(json!({ "namespaces": ["hr"] })).await;
-    shop.until_entry("teams", |it| (it.sent, it.backlog) == (1, 0))
+    shop.until_entry("teams", |it| it.observed_generation == Some(2))
         .await;
+    lab.subscribe().await;
+    lab.until_condition("Ready=False NotShared").await;
     assert!(lab.service.accepted().is_empty());
+    shop.share(json!({ "namespaces": ["hr", "lab"] })).await;
+    lab.service.until_it_has(1).await;
 }
 
 #[tokio::test]
@@ -290,6 +312,7 @@ async fn an_entry_with_when_or_a_broken_expression_holds_all_events() {
         .await;
     let [hr] = shop.ready_teams(["hr"]).await;
     shop.post("", &[], r#"{"private":1}"#).await;
+    shop.post("", &[], r#"{"public":false}"#).await;
     let entry = json!({ "name": "teams", "when": "body.public" });
     let spec = json!({ "normalize": null, "output": { "destinations": [entry] } });
     let manifests = format!(
@@ -315,9 +338,10 @@ async fn an_entry_with_when_or_a_broken_expression_holds_all_events() {
         .await;
     hr.until_condition("Ready=True").await;
 
-    shop.share(json!({ "when": "has(body.public)" })).await;
+    shop.share(json!({ "when": "has(body.public) && body.public == 1" }))
+        .await;
     shop.post("", &[], r#"{"public":1}"#).await;
-    shop.until_entry("teams", |it| (it.sent, it.backlog) == (2, 0))
+    shop.until_entry("teams", |it| (it.sent, it.backlog) == (3, 0))
         .await;
     assert_eq!(hr.service.until_it_has(1).await[0].1, r#"{"public":1}"#);
     assert_eq!(hr.service.accepted().len(), 1);

@@ -1,0 +1,90 @@
+//! Tests what the owner sees of each team's events, and how it repairs a loss.
+
+use super::*;
+
+#[tokio::test]
+async fn a_dropped_event_names_its_team_and_is_resent_to_it_alone() {
+    let flags = [
+        "--max-body-bytes=256KiB",
+        "--journal-share-bytes=4MiB",
+        "--journal-letter-bytes=1MiB",
+    ];
+    let shop = Shop::start_with(&flags).await;
+    let when = "has(body.text) && (subscriber.namespace == 'lab' || body.typo)";
+    shop.share(json!({ "namespaces": ["hr", "lab"], "when": when }))
+        .await;
+    shop.publish(json!({ "name": "teams" })).await;
+    let [hr, lab] = shop.ready_teams(["hr", "lab"]).await;
+    shop.post("", &[("idempotency-key", "empty")], "{}").await;
+    for number in 1..=24 {
+        let body = json!({ "number": number, "text": "x".repeat(200_000) }).to_string();
+        shop.post(
+            "",
+            &[("idempotency-key", &format!("event-{number}"))],
+            &body,
+        )
+        .await;
+        lab.service.until_it_has(number).await;
+        // A search waits until the history's copy has left the share.
+        shop.zen("get events -n shop --limit 1").await.ok();
+    }
+    assert_contains(
+        &shop.until_condition("Degraded=True EventsDropped").await,
+        "dropped for hr/hook,",
+    );
+    let own = hr.until_condition("Degraded=True EventsDropped").await;
+    assert!(!own.contains("lab") && !own.contains("typo"), "{own}");
+    lab.until_condition("Degraded=False").await;
+    for (id, words) in [
+        ("empty", "teams: skipped"),
+        (
+            "event-1",
+            "Got it: lab/hook\n  Given up (subscribers.when failed): hr/hook",
+        ),
+        (
+            "event-3",
+            "Got it: lab/hook\n  Dropped (no room for a dead letter): hr/hook",
+        ),
+    ] {
+        shop.zen(&format!("describe event {id} -n shop"))
+            .await
+            .prints(0, words);
+    }
+
+    shop.share(json!({ "when": "has(body.text)" })).await;
+    shop.until_entry("teams", |it| it.backlog == 0).await;
+    let resend = "resend -n shop --all --yes --subscriber";
+    shop.zen(&format!("{resend} hr/typo"))
+        .await
+        .complains(1, "status.subscribers");
+    shop.zen("retry -n shop event-3").await.ok();
+    shop.zen(&format!("{resend} hr/hook")).await.ok();
+    shop.zen("retry -n shop --failed --yes").await.ok();
+    hr.service.until_it_has(24).await;
+    shop.until_entry("teams", |it| it.backlog == 0).await;
+    assert_eq!([&hr, &lab].map(|it| it.service.accepted().len()), [24, 24]);
+}
+
+#[tokio::test]
+async fn the_names_of_teams_reach_no_other_receiver() {
+    let shop = Shop::start(1).await;
+    shop.share(json!({ "namespaces": ["hr"], "when": "body.typo" }))
+        .await;
+    shop.publish(json!({ "name": "teams" })).await;
+    let [hr] = shop.ready_teams(["hr"]).await;
+    shop.post("", &[("zen-owed", "forged/hook::c")], "{}").await;
+    hr.until_condition("Degraded=True EventsWithheld").await;
+    let listed = shop.zen("get events -n shop --failed -o json").await;
+    listed.prints(0, r#""subscribers":{"hr/hook":"whenFailed"}"#);
+
+    let patch = json!({ "spec": { "subscribers": null, "http": { "url": hr.service.url } } });
+    shop.api::<Destination>()
+        .await
+        .merge_patch("teams", patch)
+        .await;
+    shop.until_entry("teams", |it| it.observed_generation == Some(2))
+        .await;
+    shop.zen("retry -n shop --failed --yes").await.ok();
+    let (headers, _) = hr.service.until_it_has(1).await.remove(0);
+    assert!(!headers.contains_key("zen-owed"));
+}
