@@ -40,6 +40,7 @@ mod volume;
 
 use std::{
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    ops::Range,
     time::Duration,
 };
 
@@ -115,20 +116,48 @@ fn simulate(
 fn random_history(seed: u64) -> Outcome {
     let mut random = Seeded::new(!seed);
     let episodes = [Episode::ALL[seed as usize % Episode::ALL.len()]];
-    let mut steps = [(); STEPS_PER_HISTORY].map(|()| Step::ALL[random.index(Step::ALL.len())]);
+    let mut steps =
+        [(); STEPS_PER_HISTORY].map(|()| Step::OF_WEBHOOKS[random.index(Step::OF_WEBHOOKS.len())]);
     // Most steps can only harm events that wait or have failed, and some only those in a local journal.
     steps[0] = [Step::ServicesFail, Step::ServicesReject, steps[0]][random.index(3)];
     steps[1] = [Step::Outage, steps[1]][random.index(2)];
     simulate(seed, &episodes, &steps, &[])
 }
 
-/// Two tests share the seeds, so that they use two CPUs.
-fn assert_rules_hold(remainder: u64) {
-    let histories = Histories::of(|seed, _| random_history(seed));
+fn shared_history(seed: u64) -> Outcome {
+    use Step::*;
+    let mut random = Seeded::new(!seed);
+    let choices = [
+        TeamToggles,
+        OwnerSlips,
+        Revert,
+        ServicesFail,
+        Retry,
+        Outage,
+        PowerCut,
+        Restart,
+        ScaleUp,
+        ScaleDown,
+        Erase,
+        Recover,
+    ];
+    let mut steps = vec![
+        Share,
+        [TeamToggles, OwnerSlips, ServicesFail][random.index(3)],
+    ];
+    steps.resize_with(STEPS_PER_HISTORY, || choices[random.index(choices.len())]);
+    simulate(seed, &[], &steps, &[])
+}
+
+fn seeds() -> Range<u64> {
     let first = variable("ZEN_GATEWAY_SEED").unwrap_or(0);
-    let count = variable("ZEN_GATEWAY_SEEDS").unwrap_or(Episode::ALL.len() as u64);
+    first..first + variable("ZEN_GATEWAY_SEEDS").unwrap_or(Episode::ALL.len() as u64)
+}
+
+fn assert_rules_hold(history: fn(u64) -> Outcome, seeds: impl Iterator<Item = u64>) {
+    let histories = Histories::of(|seed, _| history(seed));
     let mut broken = Vec::new();
-    for seed in (first..first + count).filter(|it| it % 2 == remainder) {
+    for seed in seeds {
         match histories.play(seed, 0) {
             Ok(summary) => eprintln!("seed {seed}: {summary}"),
             Err(rule) => broken.push(format!(
@@ -139,14 +168,20 @@ fn assert_rules_hold(remainder: u64) {
     assert!(broken.is_empty(), "{}", broken.join("\n"));
 }
 
+/// Two tests share the seeds, so that they use two CPUs.
 #[test]
 fn the_rules_hold_for_even_seeds() {
-    assert_rules_hold(0);
+    assert_rules_hold(random_history, seeds().filter(|it| it % 2 == 0));
 }
 
 #[test]
 fn the_rules_hold_for_odd_seeds() {
-    assert_rules_hold(1);
+    assert_rules_hold(random_history, seeds().filter(|it| it % 2 == 1));
+}
+
+#[test]
+fn the_rules_hold_for_each_team_of_a_shared_webhook() {
+    assert_rules_hold(shared_history, seeds().step_by(5));
 }
 
 #[test]
@@ -206,7 +241,12 @@ fn episodes_find_the_mistakes_in_ring_and_store() {
 #[test]
 fn steps_find_the_mistakes_in_order_moves_purges_and_erasure() {
     use {Mistake::*, Step::*};
-    let cases: [(&[Mistake], &[Step], &str); 11] = [
+    let cases: [(&[Mistake], &[Step], &str); 12] = [
+        (
+            &[SentDespiteTeamBehind],
+            &[Share, TeamToggles, ScaleUp, Recover],
+            "for a subscriber",
+        ),
         (&[AcceptsBeforeCoresKnow], &[ScaleUp, Calm], "overtaken"),
         (
             &[InvalidEntryLosesKey],

@@ -29,6 +29,11 @@ pub(super) const ORDERS: &str = "orders";
 pub(super) const UNKEPT: &str = "unkept";
 pub(super) const BOT: &str = "bot";
 
+/// The bank's publisher and its Destination, and their subscribers. The second is ordered, and is pruned at times.
+pub(super) const SHARED: &str = "shared";
+pub(super) const STEADY: &str = "steady";
+pub(super) const MOODY: &str = "moody";
+
 /// The `when` of [`ORDERS`], which every event passes.
 pub(super) const VALID_WHEN: &str = "headers['content-type'] == 'text/plain'";
 
@@ -102,7 +107,9 @@ impl Cluster {
         let auth = json!({ "apiKey": { "header": "X-Api-Key", "secretRef": { "name": "key", "key": "key" } } });
         let mut webhook = json!({ "auth": [auth], "maxBodyBytes": 8 << 20 });
         let mut entry = json!({ "name": SERVICE });
-        if name == ORDERS {
+        if name == SHARED {
+            entry["name"] = SHARED.into();
+        } else if [ORDERS, MOODY].contains(&name) {
             entry["ordered"] = true.into();
             entry["key"] = "headers['customer']".into();
             entry["when"] = VALID_WHEN.into();
@@ -113,17 +120,54 @@ impl Cluster {
         }
         let output =
             json!({ "destinations": [entry], "keepFor": (name != UNKEPT).then_some("1h") });
-        let spec = json!({ "source": { "webhook": webhook }, "output": output });
+        let source = if [STEADY, MOODY].contains(&name) {
+            json!({ "subscription": { "namespace": BANK, "destination": SHARED } })
+        } else {
+            json!({ "webhook": webhook })
+        };
+        let spec = json!({ "source": source, "output": output });
         let ingestor =
             json!({ "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "spec": spec });
         self.create(key("ingestors", namespace, name), ingestor);
     }
 
+    /// No core writes statuses here, so the Destination's names both subscribers for good.
+    pub(super) fn share(&self, subscribers: &[&str]) {
+        let names: Vec<_> = [STEADY, MOODY].map(|it| format!("{BANK}/{it}")).into();
+        let destination = json!({
+            "apiVersion": "zen.watcher.io/v1", "kind": "Destination",
+            "spec": { "subscribers": { "namespaces": [BANK] } }, "status": { "subscribers": names },
+        });
+        self.create(key("destinations", BANK, SHARED), destination);
+        for name in subscribers.iter().chain(&[SHARED]) {
+            self.create_ingestor(BANK, name);
+        }
+    }
+
+    pub(super) fn has_ingestor(&self, name: &str) -> bool {
+        self.uid("ingestors", BANK, name).is_some()
+    }
+
+    pub(super) fn admit_only(&self, namespace: &str) {
+        self.change(
+            key("destinations", BANK, SHARED),
+            "/spec/subscribers/namespaces/0",
+            namespace,
+        );
+    }
+
     pub(super) fn set_when_of_orders(&self, when: &str) {
-        let key = key("ingestors", BANK, ORDERS);
+        self.change(
+            key("ingestors", BANK, ORDERS),
+            "/spec/output/destinations/0/when",
+            when,
+        );
+    }
+
+    fn change(&self, key: Key, field: &str, value: &str) {
         let mut objects = self.objects.lock();
         let object = objects.get_mut(&key).unwrap();
-        object["spec"]["output"]["destinations"][0]["when"] = when.into();
+        *object.pointer_mut(field).unwrap() = value.into();
         let generation = &mut object["metadata"]["generation"];
         *generation = (generation.as_u64().unwrap() + 1).into();
         self.announce("MODIFIED", key, object);

@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::{
     Verdict,
-    cluster::{BANK, HOOK, ORDERS},
+    cluster::{BANK, HOOK, MOODY, ORDERS, SHARED, STEADY},
     fleet::Fleet,
     pod::{LOST_CLUSTER, Pod},
     require,
@@ -90,9 +90,11 @@ pub(super) async fn retry(fleet: &Fleet) -> Result<(), Incomplete> {
 pub(super) async fn erase(fleet: &Fleet, text: &str) -> Result<(), Incomplete> {
     let scope = scope_of_bank(fleet, Level::Erase).await;
     let journals = fleet.journals();
+    let mut with_history = vec![HOOK, ORDERS, SHARED, STEADY, MOODY];
+    with_history.retain(|it| fleet.world().cluster.has_ingestor(it));
     let mut chosen = BTreeSet::new();
     for journal in &journals {
-        chosen.extend(find(journal, &scope, text).await?);
+        chosen.extend(find(journal, &scope, text, &with_history).await?);
     }
     let mut request = EraseRequest {
         events: Vec::from_iter(chosen),
@@ -118,13 +120,14 @@ async fn find(
     journal: &ServedJournal,
     scope: &Scope,
     text: &str,
+    with_history: &[&str],
 ) -> Result<Vec<EventName>, Incomplete> {
     let history = journal.handle.history().unwrap();
     let letters = journal.dead_letters();
     let events = Undelivered::new(&history, &letters, scope);
     let mut found = list(&events, Outcome::Waiting, Some(text)).await?;
     found.extend(list(&events, Outcome::Failed, Some(text)).await?);
-    for ingestor in [HOOK, ORDERS] {
+    for ingestor in with_history {
         let selection = Selection {
             ingestor: format!("{BANK}/{ingestor}"),
             contains: Some(text.to_owned()),
@@ -174,10 +177,10 @@ async fn purge(journal: &ServedJournal) -> Result<(), Incomplete> {
     )))
 }
 
-/// Does what `recover --dead-letters --ignore-placement` does.
-pub(super) async fn recover(pod: &Pod) -> Verdict {
+/// Does what `recover --dead-letters --ignore-placement` does. Only events of the `absent` Ingestor may stay.
+pub(super) async fn recover(pod: &Pod, absent: Option<&str>) -> Verdict {
     let mut request = Request {
-        id: "recovery".to_owned(),
+        id: format!("without {absent:?}"),
         source: Source::External(LOST_CLUSTER.to_owned()),
         only: Vec::new(),
         ignore_placement: true,
@@ -192,7 +195,9 @@ pub(super) async fn recover(pod: &Pod) -> Verdict {
             Phase::Ended => {
                 let is_whole = progress.problem.is_none()
                     && progress.left_out.is_empty()
-                    && progress.queues.iter().all(|it| it.stay.is_none());
+                    && progress.queues.iter().all(|it| {
+                        it.stay.is_none() || absent.is_some_and(|name| it.ingestor.ends_with(name))
+                    });
                 return require(is_whole, &format!("a recovery fails: {progress:?}"));
             }
             Phase::Waiting | Phase::Downloading | Phase::Moving => {}

@@ -10,7 +10,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::cluster::{BANK, Cluster, ORDERS, SERVICE};
+use super::cluster::{BANK, Cluster, MOODY, ORDERS, SERVICE};
 use base::{Epoch, IngestorUid, LogId, QueueId};
 use delivery::lanes::Arbiter;
 use journal::{
@@ -63,8 +63,9 @@ impl Core {
         let orphans = reports
             .flat_map(|it| it.destinations)
             .map(|it| IngestorUid(it.name.into()));
-        let current = cluster
-            .uid("ingestors", BANK, ORDERS)
+        let current = [ORDERS, MOODY]
+            .into_iter()
+            .filter_map(|it| cluster.uid("ingestors", BANK, it))
             .map(|it| it.forward_queue(SERVICE));
         let queues: BTreeSet<_> = orphans.chain(current).collect();
         let mut arbiters = self.arbiters.lock();

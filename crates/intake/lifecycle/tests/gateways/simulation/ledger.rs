@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use super::{Verdict, cluster::ORDERS};
+use super::{
+    Verdict,
+    cluster::{ORDERS, SHARED},
+};
 
 /// Times count from the start of the history.
 #[derive(Clone, Debug, Default, Hash)]
@@ -18,6 +21,8 @@ pub(super) struct Sent {
     pub(super) waited: Duration,
     /// The times at which its service has taken it.
     pub(super) arrivals: Vec<Duration>,
+    /// For a shared event, those of its second subscriber.
+    pub(super) moody_arrivals: Vec<Duration>,
     pub(super) is_misdirected: bool,
     /// True if its service has rejected it, so that it may have a dead letter.
     pub(super) was_rejected: bool,
@@ -32,6 +37,19 @@ pub(super) struct Sent {
 pub(super) struct Ledger(pub(super) Vec<Sent>);
 
 impl Ledger {
+    /// Returns the ledger of the ordered subscriber, for which the same rules hold as for an ordered webhook.
+    pub(super) fn of_moody(&self) -> Self {
+        let own = |event: &Sent| match &*event.ingestor {
+            SHARED => Sent {
+                ingestor: ORDERS.to_owned(),
+                arrivals: event.moody_arrivals.clone(),
+                ..event.clone()
+            },
+            _ => Sent::default(),
+        };
+        Self(self.0.iter().map(own).collect())
+    }
+
     /// Checks one rule for the events from the number `first` on.
     pub(super) fn require(
         &self,

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use super::{
     Verdict,
-    cluster::{BANK, HOOK, ORDERS, SERVICE, UNKEPT, VALID_WHEN},
+    cluster::{BANK, HOOK, MOODY, ORDERS, SERVICE, SHARED, SHOP, STEADY, UNKEPT, VALID_WHEN},
     commands::{self, Incomplete},
     fleet::{Fleet, until},
     ledger::Sent,
@@ -24,6 +24,7 @@ use journal::Journal as _;
 
 const INGESTORS: [&str; 3] = [HOOK, ORDERS, UNKEPT];
 
+const ADMISSION_TAKES: Duration = Duration::from_secs(4);
 const WHEN_WITH_TYPO: &str = "headers['content-type'] = 'text/plain'";
 
 /// Number of times that a person runs `erase`, as it advises. A cache that it names goes within seconds.
@@ -57,6 +58,12 @@ base::with_names! {
         Recover,
         /// All is mended, and the time of `purgeWithin` passes.
         Age,
+        /// From now on, all events come for a publisher with two subscribers.
+        Share,
+        /// One of those is deleted, or created again.
+        TeamToggles,
+        /// The owner admits another namespace instead, until the next `Revert`.
+        OwnerSlips,
     }
 }
 
@@ -80,15 +87,46 @@ pub(super) async fn play(fleet: &Arc<Fleet>, steps: &[Step]) -> Verdict {
     require_erased_gone(fleet).await?;
     let ledger = fleet.ledger.lock();
     ledger.verdict()?;
-    repeats.verdict(&ledger)
+    repeats.verdict(&ledger)?;
+    let of_moody = ledger.of_moody();
+    let verdict = of_moody.verdict().and_then(|()| repeats.verdict(&of_moody));
+    verdict.map_err(|rule| format!("for a subscriber, {rule}"))
+}
+
+fn shares(fleet: &Fleet) -> bool {
+    fleet.world().cluster.has_ingestor(SHARED)
+}
+
+fn revert(fleet: &Fleet) {
+    let cluster = &fleet.world().cluster;
+    cluster.set_when_of_orders(VALID_WHEN);
+    if shares(fleet) {
+        cluster.admit_only(BANK);
+    }
+}
+
+async fn bring_team_back(fleet: &Fleet) {
+    let cluster = &fleet.world().cluster;
+    if shares(fleet) && !cluster.has_ingestor(MOODY) {
+        cluster.create_ingestor(BANK, MOODY);
+        sleep(ADMISSION_TAKES).await;
+    }
 }
 
 impl Step {
+    /// Those that need no `Share`.
+    pub(super) const OF_WEBHOOKS: &[Self] = Self::ALL.split_at(Self::Share as usize).0;
+
     async fn play(self, fleet: &Arc<Fleet>) -> Verdict {
         // New events would overtake recovered ones, as the manual says, and would keep a fleet from resting.
         if matches!(self, Self::Recover | Self::Age) {
             return self.act(fleet).await;
         }
+        let ingestors = if shares(fleet) {
+            &[SHARED][..]
+        } else {
+            &INGESTORS
+        };
         let acting = async {
             self.act(fleet).await?;
             sleep(fleet.random.millis(500, 4_000)).await;
@@ -97,7 +135,7 @@ impl Step {
         tokio::select! {
             biased;
             verdict = acting => verdict,
-            never = fleet.send_steadily(&INGESTORS, false) => never,
+            never = fleet.send_steadily(ingestors, false) => never,
         }
     }
 
@@ -122,7 +160,16 @@ impl Step {
                 fleet.start_again(index, pod.volume.clone()).await;
             }
             Self::Typo => cluster.set_when_of_orders(WHEN_WITH_TYPO),
-            Self::Revert => cluster.set_when_of_orders(VALID_WHEN),
+            Self::Revert => revert(fleet),
+            Self::Share => {
+                cluster.share(&[STEADY, MOODY]);
+                sleep(ADMISSION_TAKES).await;
+            }
+            Self::TeamToggles if cluster.has_ingestor(MOODY) => {
+                cluster.delete_ingestor(BANK, MOODY)
+            }
+            Self::TeamToggles => bring_team_back(fleet).await,
+            Self::OwnerSlips => cluster.admit_only(SHOP),
             Self::Prune => {
                 let name = INGESTORS[fleet.random.index(INGESTORS.len())];
                 cluster.delete_ingestor(BANK, name);
@@ -193,7 +240,8 @@ async fn retry(fleet: &Fleet) -> Verdict {
 }
 
 async fn mend(fleet: &Fleet) -> Verdict {
-    fleet.world().cluster.set_when_of_orders(VALID_WHEN);
+    revert(fleet);
+    bring_team_back(fleet).await;
     refuse_deletions(fleet, false);
     // A rejection that was under way during the first retry leaves a dead letter.
     for _ in 0..2 {
@@ -252,8 +300,17 @@ async fn recover(fleet: &Fleet) -> Verdict {
             }
         }
     }
+    let has_shared = shares(fleet);
     fleet.replace_cluster().await?;
-    commands::recover(&fleet.ready_pod().unwrap()).await
+    let pod = fleet.ready_pod().unwrap();
+    if has_shared {
+        // The first recovery precedes one team's manifests.
+        fleet.world().cluster.share(&[STEADY]);
+        sleep(ADMISSION_TAKES).await;
+        commands::recover(&pod, Some(MOODY)).await?;
+        bring_team_back(fleet).await;
+    }
+    commands::recover(&pod, None).await
 }
 
 async fn age(fleet: &Fleet) -> Verdict {

@@ -13,7 +13,7 @@ use regex::bytes::Regex;
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::{
-    cluster::{API_KEY, BANK, REJECTED},
+    cluster::{API_KEY, BANK, MOODY, REJECTED},
     fleet::Fleet,
     ledger::Sent,
     pod::Pod,
@@ -146,7 +146,13 @@ impl Receivers for Fleet {
                 REJECTED
             }
             ServiceState::Up | ServiceState::Picky => {
-                sent.arrivals.push(self.elapsed());
+                let is_moody = head.headers["zen-ingestor"] == format!("{BANK}/{MOODY}");
+                let arrivals = if is_moody {
+                    &mut sent.moody_arrivals
+                } else {
+                    &mut sent.arrivals
+                };
+                arrivals.push(self.elapsed());
                 204
             }
         };
