@@ -341,12 +341,12 @@ spec:
             summary: "{{`{{ $labels.pod }} keeps delivered payloads longer than gateway.purgeWithin.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricpurgeoverdue
         - alert: ZenFabricSubscriberBehind
-          # A default share takes 8 minutes or more to fill.
+          # Events give way at three quarters of a share, which by default takes 6 minutes or more.
           expr: max by (exported_namespace, destination, subscriber) (zen_fabric_subscriber_behind_seconds{ {{- $here -}} } > 60)
           for: 2m
           labels: { severity: warning, {{ $about }} }
           annotations:
-            summary: "{{`The subscriber {{ $labels.subscriber }} is {{ humanizeDuration $value }} behind {{ $labels.exported_namespace }}/{{ $labels.destination }}; its events fill the publisher's share, and senders then get 429.`}}"
+            summary: "{{`The subscriber {{ $labels.subscriber }} is {{ humanizeDuration $value }} behind {{ $labels.exported_namespace }}/{{ $labels.destination }}; its events fill the publisher's share; then it can lose events, or senders get 429.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricsubscriberbehind
         - alert: ZenFabricForwardingSlow
           # Not while the receiver catches up, is paused, or has one of the two alerts above, which come sooner.
