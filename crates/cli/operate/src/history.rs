@@ -182,6 +182,11 @@ impl FilterFlags {
     }
 }
 
+/// Removes what a line from a file brings along: its CR, spaces, and a byte order mark.
+pub(crate) fn trimmed(text: &str) -> &str {
+    text.trim_matches(|it: char| it.is_whitespace() || it == '\u{feff}')
+}
+
 impl EventFlags {
     /// Returns the selection with fixed times, so that each call and each gateway gets the same.
     pub(crate) fn selection(&self, streams: &mut Streams<'_>) -> Result<Selection, Failure> {
@@ -206,11 +211,18 @@ impl EventFlags {
                 "--since is {since}, which isn't before --until, {until}"
             )));
         }
+        let contains = self.contains.as_deref().map(trimmed);
+        if contains != self.contains.as_deref() {
+            writeln!(
+                streams.err,
+                "note: --contains is taken without the white space at its ends"
+            )?;
+        }
         Ok(Selection {
             since,
             until,
             condition: self.condition.clone(),
-            contains: self.contains.clone(),
+            contains: contains.map(str::to_owned),
             ..Selection::default()
         })
     }

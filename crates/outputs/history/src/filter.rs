@@ -113,11 +113,11 @@ impl Filter {
         self.times.contains(&accepted_at)
     }
 
-    /// Returns the text to look for, if it could be a `webhook-id` or a good part of one.
+    /// Returns the text to look for, if it could be a `webhook-id`. A part of one would match by chance.
     pub(crate) fn webhook_id_text(&self) -> Option<&str> {
         let is_of_uuid = |char: char| char.is_ascii_hexdigit() || char == '-';
         let text = self.text.as_deref();
-        text.filter(|text| (8..=36).contains(&text.len()) && text.chars().all(is_of_uuid))
+        text.filter(|text| text.len() == 36 && text.chars().all(is_of_uuid))
     }
 
     pub(crate) fn may_match_in(&self, file: &FileView) -> bool {

@@ -15,9 +15,7 @@ pub(crate) fn check(request: &SearchRequest) -> Result<(), Refusal> {
 
 /// Returns whether one of an event's ids has the text. To match anything else would reveal it, letter by letter.
 pub(crate) fn mentions(kept: &KeptEvent, lower_case: &str) -> bool {
-    let request_id = kept.request_id.as_deref().unwrap_or_default();
-    let ids = [request_id, &kept.event.event_id];
-    ids.iter().any(|id| id.to_lowercase().contains(lower_case))
+    ops::recent::ids_mention(&kept.event.event_id, kept.request_id.as_deref(), lower_case)
 }
 
 /// Removes from an event of the answer what senders and receivers have written.

@@ -1,5 +1,6 @@
 //! Keeps the newest accepted events of each Ingestor for the admin port's web page, in a limited amount of memory.
 
+mod encodings;
 mod mentions;
 
 use std::{
@@ -20,7 +21,7 @@ use journal::{EventOutcome, port::Log};
 use parking_lot::Mutex;
 use serde::Serialize;
 
-pub use self::mentions::mentions;
+pub use self::mentions::{ids_mention, mentions};
 
 const MAX_PER_INGESTOR: usize = 200;
 

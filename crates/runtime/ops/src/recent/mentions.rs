@@ -1,124 +1,191 @@
-//! Finds a text in an event as a person reads it, whatever escapes the sender has written. It does no I/O.
+//! Finds a text in an event as a person reads it, however the sender has encoded it. It does no I/O.
 
 use std::borrow::Cow;
 
-use percent_encoding::percent_decode_str;
+use encoding_rs::{Encoding, UTF_8};
 
+use super::encodings::{as_text, base64_runs, from_base64, unescaped};
 use base::Event;
 use decide::forward::header;
 
-/// Depth of JSON that is unescaped. Amazon SNS and others put a document into a string of their own.
-const JSON_LEVELS: usize = 2;
+/// Number of encodings around a text that are undone. Each reads the body at most once more.
+const MAX_LAYERS: usize = 8;
 
-/// Returns whether an event's body, query or id, or its request's id, has a text that is given in lower case.
+/// A shorter text occurs by chance in signatures and images, so it counts only in base64 of UTF-8.
+const MIN_BYTES_IN_BINARY: usize = 8;
+
+/// A shorter word is too often valid base64.
+const MIN_BASE64_CHARS: usize = 7;
+
+/// Number of hexadecimal digits from which an id is taken for a digest that a gateway has made.
+const MIN_DIGEST_DIGITS: usize = 32;
+
+/// Returns whether an event's body, query or ids have a text that is given in lower case.
 #[must_use]
 pub fn mentions(event: &Event, request_id: Option<&str>, lower_case: &str) -> bool {
-    let has = |text: &str| text.to_lowercase().contains(lower_case);
-    let body = String::from_utf8_lossy(&event.body);
-    let content_type = header(event, "content-type").unwrap_or_default();
-    let is_form = content_type.to_ascii_lowercase().contains("urlencoded");
-    has(request_id.unwrap_or_default())
-        || has(&event.event_id)
-        || any_reading(&event.query, true, has)
-        || any_reading(&body, is_form, has)
+    ids_mention(&event.event_id, request_id, lower_case)
+        || has(&event.query, lower_case, MAX_LAYERS)
+        || has(&as_text(&event.body), lower_case, MAX_LAYERS)
+        || in_own_charset(event).is_some_and(|body| has(&body, lower_case, MAX_LAYERS))
 }
 
-/// Returns whether `matches` is true for the text as it is, or with escapes resolved.
-fn any_reading(text: &str, is_form: bool, matches: impl Fn(&str) -> bool) -> bool {
-    if matches(text) {
+/// What a gateway has made matches only whole, since a customer's number can be part of it by chance.
+#[doc(hidden)]
+#[must_use]
+pub fn ids_mention(event_id: &str, request_id: Option<&str>, lower_case: &str) -> bool {
+    let is_hex = |text: &str| text.bytes().all(|it| it.is_ascii_hexdigit());
+    let event_id = event_id.to_lowercase();
+    if event_id == lower_case || request_id.is_some_and(|it| it.eq_ignore_ascii_case(lower_case)) {
         return true;
     }
-    let mut text = Cow::Borrowed(text);
-    if is_form && text.contains(['%', '+']) {
-        let spaced = text.replace('+', " ");
-        text = percent_decode_str(&spaced)
-            .decode_utf8_lossy()
-            .into_owned()
-            .into();
-        if matches(&text) {
-            return true;
-        }
-    }
-    for _ in 0..JSON_LEVELS {
-        if !text.contains('\\') {
-            break;
-        }
-        text = without_json_escapes(&text).into();
-        if matches(&text) {
-            return true;
-        }
-    }
-    false
-}
-
-fn without_json_escapes(mut rest: &str) -> String {
-    let mut plain = String::with_capacity(rest.len());
-    while let Some(start) = rest.find('\\') {
-        let (before, escaped) = rest.split_at(start);
-        plain.push_str(before);
-        let (char, len) = first_escape(escaped).unwrap_or(('\\', 1));
-        plain.push(char);
-        rest = escaped.split_at(len).1;
-    }
-    plain + rest
-}
-
-/// Returns the character for which the escape at the beginning stands, and the escape's length.
-fn first_escape(text: &str) -> Option<(char, usize)> {
-    let unit_at = |start: usize| {
-        let digits = text.get(start..start + 6)?.strip_prefix("\\u")?;
-        u16::from_str_radix(digits, 16).ok()
+    let Some((origin, id)) = event_id.split_once('/') else {
+        return false;
     };
-    match text.chars().nth(1)? {
-        'u' => {
-            let units = [0, 6].into_iter().map_while(unit_at);
-            let char = char::decode_utf16(units).next()?.ok()?;
-            Some((char, 6 * char.len_utf16()))
+    let suffixed = id.rsplit_once('~').filter(|(_, suffix)| is_hex(suffix));
+    let senders = suffixed.map_or(id, |(senders, _)| senders);
+    let is_digest = senders.len() >= MIN_DIGEST_DIGITS && is_hex(senders);
+    let qualified = lower_case.split_once('/').filter(|(it, _)| *it == origin);
+    let has_part =
+        senders.contains(lower_case) || qualified.is_some_and(|(_, it)| senders.starts_with(it));
+    id == lower_case || has_part && !is_digest
+}
+
+/// Returns the body in the charset that it declares, unless that is UTF-8.
+fn in_own_charset(event: &Event) -> Option<Cow<'_, str>> {
+    let declared = || {
+        let (_, label) = header(event, "content-type")?.split_once("harset=")?;
+        Encoding::for_label(label.split(';').next()?.trim_matches('"').as_bytes())
+    };
+    let marked = Encoding::for_bom(&event.body).map(|(it, _)| it);
+    let encoding = marked.or_else(declared).filter(|it| *it != UTF_8)?;
+    Some(encoding.decode(&event.body).0)
+}
+
+fn has(text: &str, lower_case: &str, layers: usize) -> bool {
+    let mut text = Cow::Borrowed(text);
+    for layers_left in (0..layers).rev() {
+        if has_as_written(&text, lower_case) {
+            return true;
         }
-        'n' => Some(('\n', 2)),
-        'r' => Some(('\r', 2)),
-        't' => Some(('\t', 2)),
-        same @ ('"' | '\\' | '/') => Some((same, 2)),
-        _ => None,
+        match unescaped(&text) {
+            Some(plain) => text = plain.into(),
+            None => return has_in_base64(&text, lower_case, layers_left),
+        }
     }
+    has_as_written(&text, lower_case)
+}
+
+fn has_as_written(text: &str, lower_case: &str) -> bool {
+    let text = if lower_case.is_ascii() {
+        text.to_ascii_lowercase()
+    } else {
+        text.to_lowercase()
+    };
+    // Forms and links write a space as `+`.
+    let may_have_plus = lower_case.contains(' ') && text.contains('=');
+    text.contains(lower_case) || may_have_plus && text.contains(&lower_case.replace(' ', "+"))
+}
+
+fn has_in_base64(text: &str, lower_case: &str, layers: usize) -> bool {
+    let is_in = |bytes: &[u8]| {
+        let text = as_text(bytes);
+        let is_utf8 = matches!(text, Cow::Borrowed(_));
+        (is_utf8 || lower_case.len() >= MIN_BYTES_IN_BINARY) && has(&text, lower_case, layers)
+    };
+    let min_len = (lower_case.len() * 4 / 3).max(MIN_BASE64_CHARS);
+    base64_runs(text.as_bytes(), min_len).any(|run| {
+        // A link's path runs into the token at its end.
+        let decoded =
+            from_base64(run).or_else(|| from_base64(run.rsplit(|it| *it == b'/').next()?));
+        decoded.is_some_and(|bytes| is_in(&bytes))
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use base64::prelude::*;
+
     use super::*;
 
     #[test]
     fn text_is_found_whatever_its_escapes() {
-        for (written, is_form, read) in [
+        for (written, read) in [
+            (r#"{"name":"J\u00f6rg \ud83d\ude00"}"#, "\"name\":\"jörg 😀"),
             (
-                r#"{"name":"J\u00f6rg \ud83d\ude00"}"#,
-                false,
-                "\"name\":\"Jörg 😀",
+                r#"{"url":"https:\/\/a.example\/b?c=%40"}"#,
+                "https://a.example/b?c=%40",
             ),
-            (
-                r#"{"url":"https:\/\/a.example\/b"}"#,
-                false,
-                "https://a.example/b",
-            ),
-            (
-                r#"{"Message":"{\"to\":\"a\\u0026b\"}"}"#,
-                false,
-                "\"to\":\"a&b\"",
-            ),
+            (r#"{"Message":"{\"to\":\"a\\u0026b\"}"}"#, "\"to\":\"a&b\""),
             (
                 "From=%2B4917&Body=Gr%C3%BC%C3%9Fe+an+alle",
-                true,
-                "+4917&Body=Grüße an alle",
+                "+4917&body=grüße an alle",
             ),
-            ("payload=%7B%22a%22%3A%22%5Cu00e9%22%7D", true, "\"é\""),
-            (r"\ud83d\u12 \x é\", false, r"\x é\"),
+            ("payload=%7B%22a%22%3A%22%5Cu00e9%22%7D", "\"é\""),
+            (r"\ud83d\u12 \x é\", r"\x é\"),
+            (
+                r#"{"url":"/pay?to=ann+1%40example.com"}"#,
+                "ann+1@example.com",
+            ),
+            ("url=%2Fpay%3Fto%3Dann%2540example.com", "ann@example.com"),
+            ("charset=windows-1252&name=Pr%FCf%8Aek", "prüfšek"),
+            (
+                "<b>O&#39;Neil &amp; M&Uuml;ller&#x40;&yuml;</b>",
+                "o'neil & müller@ÿ",
+            ),
         ] {
-            assert!(
-                any_reading(written, is_form, |text| text.contains(read)),
-                "{written}"
-            );
-            assert!(!any_reading(written, is_form, |text| text.contains("absent")));
+            assert!(has(written, read, MAX_LAYERS), "{written}");
+            assert!(!has(written, "absent", MAX_LAYERS));
         }
-        assert!(!any_reading("1+1", false, |text| text.contains("1 1")));
+        assert!(!has("1+1", "1 1", MAX_LAYERS));
+        assert_eq!(as_text(b"Pr\xfcfkunde"), "Prüfkunde");
+    }
+
+    #[test]
+    fn text_is_found_in_base64_at_any_offset() {
+        for offset in 30..60 {
+            let inner = format!(
+                r#"{{"a":"{}","to":"Ann%40example.com"}}"#,
+                "?".repeat(offset)
+            );
+            let standard = BASE64_STANDARD.encode(&inner);
+            let (first, second) = standard.split_at(76);
+            let for_urls = BASE64_URL_SAFE_NO_PAD.encode(&inner);
+            for written in [
+                format!(r#"{{"data":"{standard}"}}"#),
+                format!(r#"{{"mail":"{first}\r\n{second}"}}"#),
+                format!("e30.{for_urls}.c2ln"),
+                format!("https://example.com/unsubscribe/{for_urls}"),
+                BASE64_STANDARD.encode([b"\x0a\xff", inner.as_bytes()].concat()),
+            ] {
+                assert!(has(&written, "ann@example.com", MAX_LAYERS), "{written}");
+                assert!(!has(&written, "bob@example.com", MAX_LAYERS));
+            }
+        }
+        assert!(!has(
+            &BASE64_STANDARD.encode(b"\x01\xff\xfe4812\x90"),
+            "4812",
+            MAX_LAYERS
+        ));
+    }
+
+    #[test]
+    fn decoding_ends_after_its_layers() {
+        let nested = |layers| format!("%{}40", "25".repeat(layers - 1));
+        assert!(has(&nested(MAX_LAYERS), "@", MAX_LAYERS));
+        assert!(!has(&nested(MAX_LAYERS + 1), "@", MAX_LAYERS));
+    }
+
+    #[test]
+    fn ids_of_the_gateway_match_only_whole() {
+        let uuid = "0b9f4812-52c1-4f7e-9a55-3d2c7c1e8f00";
+        let digest = format!("content/{}", "4812".repeat(16));
+        for event_id in [uuid, &digest, "github/a-b~00481200"] {
+            assert!(!ids_mention(event_id, Some(uuid), "4812"), "{event_id}");
+            assert!(ids_mention(event_id, None, event_id));
+        }
+        for text in ["4812", "stripe/evt_48", uuid] {
+            assert!(ids_mention("stripe/EVT_4812", Some(uuid), text), "{text}");
+        }
+        assert!(!ids_mention("stripe/evt_4812", None, "rip"));
     }
 }

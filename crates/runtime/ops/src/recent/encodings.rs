@@ -1,0 +1,161 @@
+//! Undoes one layer of each encoding in which senders write text. It does no I/O.
+
+use std::borrow::Cow;
+
+use base64::{Engine as _, prelude::BASE64_STANDARD_NO_PAD};
+use encoding_rs::WINDOWS_1252;
+
+/// HTML's names of the characters from U+00DF on. Capitals need none, since a search ignores case.
+const LATIN_NAMES: &str = "szlig agrave aacute acirc atilde auml aring aelig ccedil egrave eacute ecirc euml igrave iacute icirc iuml eth ntilde ograve oacute ocirc otilde ouml divide oslash ugrave uacute ucirc uuml yacute thorn yuml";
+
+/// Length of `&#x0010FFFF;`.
+const MAX_ENTITY_BYTES: usize = 12;
+
+/// Lengths at which Ruby, PEM and MIME break the lines of base64.
+const BASE64_LINES: [usize; 3] = [60, 64, 76];
+
+/// Reads UTF-8, and the bytes that are none as Windows-1252.
+pub(super) fn as_text(bytes: &[u8]) -> Cow<'_, str> {
+    if let Ok(text) = str::from_utf8(bytes) {
+        return text.into();
+    }
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        text += chunk.valid();
+        text += &WINDOWS_1252.decode_without_bom_handling(chunk.invalid()).0;
+    }
+    text.into()
+}
+
+/// Resolves the escapes of JSON, or else those of URLs, or else those of HTML. `None`: the text has none.
+pub(super) fn unescaped(text: &str) -> Option<String> {
+    replaced(text, '\\', json_escape)
+        .or_else(|| replaced(text, '%', percent_escape))
+        .or_else(|| replaced(text, '&', entity))
+}
+
+fn replaced(text: &str, lead: char, escape: fn(&str) -> Option<(char, usize)>) -> Option<String> {
+    let mut plain = String::new();
+    let mut copied = 0;
+    for (start, _) in text.match_indices(lead) {
+        if let Some(before) = text.get(copied..start)
+            && let Some((char, len)) = escape(text.split_at(start).1)
+        {
+            plain.reserve(text.len() - copied);
+            plain.push_str(before);
+            plain.push(char);
+            copied = start + len;
+        }
+    }
+    (copied > 0).then(|| plain + text.split_at(copied).1)
+}
+
+/// Returns the character for which the escape at the beginning stands, and the escape's length.
+fn json_escape(text: &str) -> Option<(char, usize)> {
+    let unit_at = |start: usize| {
+        let digits = text.get(start..start + 6)?.strip_prefix("\\u")?;
+        u16::from_str_radix(digits, 16).ok()
+    };
+    match text.chars().nth(1)? {
+        'u' => {
+            let units = [0, 6].into_iter().map_while(unit_at);
+            let char = char::decode_utf16(units).next()?.ok()?;
+            Some((char, 6 * char.len_utf16()))
+        }
+        'n' => Some(('\n', 2)),
+        'r' => Some(('\r', 2)),
+        't' => Some(('\t', 2)),
+        same @ ('"' | '\\' | '/') => Some((same, 2)),
+        _ => None,
+    }
+}
+
+fn percent_escape(text: &str) -> Option<(char, usize)> {
+    let byte_at = |start: usize| {
+        let digits = text.get(start..start + 3)?.strip_prefix('%')?;
+        u8::from_str_radix(digits, 16)
+            .ok()
+            .filter(|_| !digits.starts_with('+'))
+    };
+    if let ascii @ ..0x80 = byte_at(0)? {
+        return Some((ascii.into(), 3));
+    }
+    let bytes: Vec<_> = [0, 3, 6, 9].into_iter().map_while(byte_at).collect();
+    match bytes.utf8_chunks().next()?.valid().chars().next() {
+        Some(char) => Some((char, 3 * char.len_utf8())),
+        None => Some((as_text(&bytes).chars().next()?, 3)),
+    }
+}
+
+fn entity(text: &str) -> Option<(char, usize)> {
+    let end = text
+        .bytes()
+        .take(MAX_ENTITY_BYTES)
+        .position(|it| it == b';')?;
+    let name = text.get(1..end)?.to_ascii_lowercase();
+    let char = match (name.strip_prefix('#'), name.as_str()) {
+        (Some(number), _) => {
+            let (digits, radix) = number
+                .strip_prefix('x')
+                .map_or((number, 10), |hex| (hex, 16));
+            char::from_u32(u32::from_str_radix(digits, radix).ok()?)?
+        }
+        (None, "amp") => '&',
+        (None, "lt") => '<',
+        (None, "gt") => '>',
+        (None, "quot") => '"',
+        (None, "apos") => '\'',
+        (None, "nbsp") => ' ',
+        (None, name) => {
+            LATIN_NAMES
+                .split(' ')
+                .zip('ß'..)
+                .find(|(it, _)| *it == name)?
+                .1
+        }
+    };
+    Some((char, end + 1))
+}
+
+/// Covers both alphabets.
+const fn is_base64(byte: u8) -> bool {
+    matches!(byte, b'a'..=b'z' | b'A'..=b'Z' | b'/'..=b'9' | b'+' | b'-' | b'_')
+}
+
+/// Returns the stretches that may be base64 of at least `min_len` characters. It skips most bytes of other text.
+pub(super) fn base64_runs(mut rest: &[u8], min_len: usize) -> impl Iterator<Item = &[u8]> {
+    let min_len = min_len.clamp(1, BASE64_LINES[0]);
+    std::iter::from_fn(move || {
+        while let Some(other) = rest.get(..min_len)?.iter().rposition(|it| !is_base64(*it)) {
+            rest = rest.split_at(other + 1).1;
+        }
+        let start = rest;
+        loop {
+            let line = rest
+                .iter()
+                .position(|it| !is_base64(*it))
+                .unwrap_or(rest.len());
+            rest = rest.split_at(line).1;
+            match rest {
+                [b'\r', b'\n', next @ ..] | [b'\n', next @ ..] if BASE64_LINES.contains(&line) => {
+                    rest = next;
+                }
+                _ => return start.get(..start.len() - rest.len()),
+            }
+        }
+    })
+}
+
+/// `None` also for names, paths and hexadecimal ids, which lack the capitals that base64 of a text has early on.
+pub(super) fn from_base64(run: &[u8]) -> Option<Vec<u8>> {
+    run.iter().take(16).find(|it| it.is_ascii_uppercase())?;
+    let standard = run.iter().filter_map(|byte| match byte {
+        b'-' => Some(b'+'),
+        b'_' => Some(b'/'),
+        b'\r' | b'\n' => None,
+        same => Some(*same),
+    });
+    BASE64_STANDARD_NO_PAD
+        .decode(standard.collect::<Vec<_>>())
+        .ok()
+}
