@@ -98,6 +98,8 @@ pub struct Client {
     journal: Journal,
     /// True if lists have all that is still in a file, which takes the level `erase`.
     pub lists_erasable: bool,
+    /// The only type of event that histories need to return.
+    pub event_type: Option<String>,
 }
 
 /// Where a client's requests go.
@@ -128,6 +130,7 @@ impl Client {
             journal_name,
             journal,
             lists_erasable: false,
+            event_type: None,
         }
     }
 
@@ -311,10 +314,20 @@ impl Client {
     /// Returns the path of a route for teams. `None`: this client asks for the events of all namespaces.
     fn team_path(&self, route: &str) -> Option<String> {
         let path = format!("/v1/namespaces/{}/{route}", self.namespace.as_ref()?);
-        Some(if self.lists_erasable {
-            format!("{path}?{ERASABLE_QUERY}")
-        } else {
+        let erasable = self.lists_erasable.then(|| ERASABLE_QUERY.to_owned());
+        let of_type = self
+            .event_type
+            .iter()
+            .map(|it| format!("{}={}", histories::TYPE_QUERY, escape_query(it)));
+        let query = erasable
+            .into_iter()
+            .chain(of_type)
+            .collect::<Vec<_>>()
+            .join("&");
+        Some(if query.is_empty() {
             path
+        } else {
+            format!("{path}?{query}")
         })
     }
 

@@ -253,7 +253,7 @@ async fn answer(
     let (head, body) = request.into_parts();
     let mut scope = port.callers.scope(namespace, &head.headers).await?;
     scope.is_for_erasure =
-        route.level() == Level::Erase || head.uri.query() == Some(ERASABLE_QUERY);
+        route.level() == Level::Erase || route::parameter(&head.uri, ERASABLE_QUERY).is_some();
     let permit = port.limits.admit(&scope.namespace_uid)?;
     let body = axum::body::to_bytes(body, MAX_BODY_BYTES).await;
     let body = body.map_err(|error| {

@@ -66,7 +66,9 @@ async fn search(
 ) -> Result<Json<SearchAnswer>, Refusal> {
     let answer = history.answer_search(None, None, &request).await?;
     // Attempts quote the service's responses, so a search without payloads counts too.
-    Access::answered(user.0, "payloads", 200).log(&Refs::of_requests(&answer.events));
+    Access::answered(user.0, "payloads", 200)
+        .with_payloads(request.payloads)
+        .log(&Refs::of_requests(&answer.events));
     Ok(Json(answer))
 }
 

@@ -12,6 +12,9 @@ use crate::admin::{
     wire::{Page, Whose},
 };
 
+/// Log target of the lines. Only a log filter that names it turns them off.
+pub(crate) const TARGET: &str = module_path!();
+
 const MAX_REFS_PER_LINE: usize = 256;
 
 /// Returns the first 16 hex digits of the SHA-256 of an event's id.
@@ -69,6 +72,8 @@ pub struct Access<'a> {
     pub route: &'a str,
     /// `None` before a change, whose outcome isn't known yet.
     pub status: Option<u16>,
+    /// True if the user has got bodies and headers, and not only a list.
+    pub payloads: bool,
 }
 
 impl<'a> Access<'a> {
@@ -78,6 +83,7 @@ impl<'a> Access<'a> {
             user,
             route,
             status: None,
+            payloads: false,
         }
     }
 
@@ -87,7 +93,13 @@ impl<'a> Access<'a> {
             user,
             route,
             status: Some(status),
+            payloads: false,
         }
+    }
+
+    #[must_use]
+    pub const fn with_payloads(self, payloads: bool) -> Self {
+        Self { payloads, ..self }
     }
 
     pub fn log(&self, refs: &Refs) {
@@ -109,10 +121,12 @@ impl<'a> Access<'a> {
             user,
             route,
             status,
+            payloads,
         } = *self;
+        let payloads = payloads.then_some(true);
         info!(
             user,
-            namespace, ingestor, route, events, status, refs, "access to events"
+            namespace, ingestor, route, events, status, payloads, refs, "access to events"
         );
     }
 }

@@ -28,7 +28,7 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-use super::escaped::Escaped;
+use super::{audit::TARGET as AUDIT_TARGET, escaped::Escaped};
 
 /// Name of the tracing target of spans that are made for traces only, not for logs.
 pub const TRACES: &str = "zen_fabric_traces";
@@ -121,7 +121,7 @@ impl Telemetry {
         let by_helper = CRATE_TO_HELPER.iter().fold(by_crate.clone(), rename);
         let filter = EnvFilter::builder()
             .parse(format!(
-                "{NOISY_TARGET}=off,{BROKER_CLIENTS_OFF},{by_module},{by_crate},{by_helper},{TRACES}=off"
+                "{AUDIT_TARGET}=info,{NOISY_TARGET}=off,{BROKER_CLIENTS_OFF},{by_module},{by_crate},{by_helper},{TRACES}=off"
             ))
             .map_err(Error::Filter)?;
         let provider = tracer_provider(config)?;

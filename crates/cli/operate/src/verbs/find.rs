@@ -102,10 +102,13 @@ impl Finder {
 
     pub(super) fn new(
         namespace: Namespace,
-        journals: Journals,
+        mut journals: Journals,
         ingestors: Vec<IngestorInfo>,
         objects: &ObjectFlags,
     ) -> Self {
+        for client in &mut journals.clients {
+            client.event_type.clone_from(&objects.event_type);
+        }
         let qualified = |text: &str| format!("{}/{}", namespace.name, name_of(text));
         Self {
             ingestor: objects

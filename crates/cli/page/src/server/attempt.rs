@@ -94,7 +94,9 @@ pub(super) async fn dry_run(
         }
     };
     let shown = events.iter().map(|(_, it)| (&ingestor, &it.event.event_id));
-    Access::answered(PAGE_FILE, "try", 200).log(&shown.collect());
+    Access::answered(PAGE_FILE, "try", 200)
+        .with_payloads(true)
+        .log(&shown.collect());
     let current_text = trial::mapping_text(active.spec());
     let text = request.text.unwrap_or_else(|| current_text.clone());
     let clock = Arc::clone(&page.clock);

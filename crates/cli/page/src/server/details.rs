@@ -68,7 +68,9 @@ impl PageServer {
     pub(super) async fn details(&self, kept: &RecentEvent, recorded: Recorded<'_>) -> EventDetails {
         let event = &kept.record.event;
         let shown = [(self.ingestor_name(&event.ingestor), &event.event_id)];
-        Access::answered(PAGE_FILE, "payload", 200).log(&shown.into_iter().collect());
+        Access::answered(PAGE_FILE, "payload", 200)
+            .with_payloads(true)
+            .log(&shown.into_iter().collect());
         let spec = self
             .current_mapping(&event.ingestor)
             .and_then(|it| it.compiled);

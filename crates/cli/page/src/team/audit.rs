@@ -32,10 +32,10 @@ impl Audit {
         if call.route.level() == Level::Events && !shows_messages {
             return;
         }
-        // Only the last part of an erasure is logged, and the first poll of a purge.
-        let is_poll = |it: PurgeRequest| call.route == Route::Purge && it.up_to.is_some();
-        let is_partial = |done: &Done| call.route == Route::Erase && done.events == 0;
-        if (result.as_ref()).is_ok_and(|done| is_partial(done) || call.json().is_ok_and(is_poll)) {
+        if result
+            .as_ref()
+            .is_ok_and(|done| self.is_mere_step(call, done, now))
+        {
             return;
         }
         let (status, events, owner) = match result {
@@ -60,9 +60,20 @@ impl Audit {
         }
         let access = Access::answered(&call.scope.user, call.route.name(), status.as_u16());
         match result {
-            Ok(done) if !done.shown.is_empty() => access.log(&done.shown),
+            Ok(done) if !done.shown.is_empty() => {
+                access.with_payloads(done.has_payloads).log(&done.shown);
+            }
             Ok(_) | Err(_) => access.log_count(&call.scope.namespace, ingestor, events),
         }
+    }
+
+    /// Returns whether a request is part of an erasure or a purge that has a line of its own.
+    fn is_mere_step(&self, call: &Call, done: &Done, now: Millis) -> bool {
+        let Some(segment) = done.purged_up_to else {
+            return call.route.level() == Level::Erase && done.events == 0;
+        };
+        let is_new = self.is_new_listener(call, &format!("purge {segment}"), now);
+        !is_new && call.json().is_ok_and(|it: PurgeRequest| it.up_to.is_some())
     }
 
     fn is_new_listener(&self, call: &Call, ingestor: &str, now: Millis) -> bool {

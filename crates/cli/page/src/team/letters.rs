@@ -64,6 +64,7 @@ impl Call {
         } else {
             Done {
                 shown: refs,
+                has_payloads: true,
                 ..Done::new(&events.detail_of(&letter), 1)?
             }
         };

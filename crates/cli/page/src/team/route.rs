@@ -4,6 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use axum::{
     body::Bytes,
+    extract::Query,
     http::{StatusCode, Uri},
     routing::MethodFilter,
 };
@@ -20,7 +21,7 @@ use ops::{
         wire::LetterName,
     },
     audit::Refs,
-    histories::FirstPage,
+    histories::{FirstPage, TYPE_QUERY},
     kube::sessions::Scope,
     recent::Recent,
 };
@@ -134,6 +135,13 @@ pub(crate) fn parse_path(path: &HashMap<String, String>) -> Result<(&str, Object
     Ok((valid_name("namespace")?, object))
 }
 
+pub(super) fn parameter(uri: &Uri, name: &str) -> Option<String> {
+    Query::<HashMap<String, String>>::try_from_uri(uri)
+        .ok()?
+        .0
+        .remove(name)
+}
+
 /// A request whose caller is known.
 #[derive(Debug)]
 pub(super) struct Call {
@@ -155,6 +163,9 @@ pub(super) struct Done {
     pub(super) events: usize,
     /// The events that were shown. A change logs its own, before it begins.
     pub(super) shown: Refs,
+    pub(super) has_payloads: bool,
+    /// The last segment of a purge, by which its polls are told from another purge.
+    pub(super) purged_up_to: Option<u32>,
     /// Name of a dead letter's Ingestor.
     pub(super) owner: Option<String>,
 }
@@ -170,6 +181,8 @@ impl Done {
             json,
             events,
             shown: Refs::default(),
+            has_payloads: false,
+            purged_up_to: None,
             owner: None,
         })
     }
@@ -181,6 +194,7 @@ impl Done {
         let shown = Refs::of_requests(events);
         Ok(Self {
             shown,
+            has_payloads: events.iter().any(|it| it.payload.is_some()),
             ..Self::new(answer, events.len())?
         })
     }
@@ -207,7 +221,11 @@ impl Call {
                 let answer = base::blocking::run(move || purging.poll(request)).await;
                 let stopping =
                     |_| history::Refusal::Unavailable("the gateway is stopping".to_owned());
-                Done::new(&answer.map_err(stopping)?, 0)
+                let answer = answer.map_err(stopping)?;
+                Ok(Done {
+                    purged_up_to: Some(answer.up_to),
+                    ..Done::new(&answer, 0)?
+                })
             }
             Object::Namespace if self.route == Route::Letters => self.list_letters(server).await,
             Object::Namespace
@@ -229,23 +247,37 @@ impl Call {
     ) -> Result<Done, ErrorResponse> {
         let mut request: SearchRequest = self.json()?;
         request.selection.ingestor = ingestor;
-        let answer = history
+        let mut answer = history
             .answer_search(Some(&self.scope_of_route()), Some(recent), &request)
             .await?;
+        self.keep_wanted_type(&mut answer.events);
         Done::showing(&answer, &answer.events)
     }
 
     async fn search_all(&self, history: &History, recent: &Recent) -> Result<Done, ErrorResponse> {
         let (scope, request) = (self.scope_of_route(), self.json()?);
-        let answer = history.answer_searches(&scope, recent, &request).await?;
+        let mut answer = history.answer_searches(&scope, recent, &request).await?;
+        for page in &mut answer.results {
+            if let FirstPage::Found(found) = page {
+                self.keep_wanted_type(&mut found.events);
+            }
+        }
         let found = answer.results.iter().flat_map(|page| match page {
             FirstPage::Found(found) => found.events.as_slice(),
             FirstPage::NotFound(_) => &[],
         });
         Ok(Done {
             shown: Refs::of_requests(found.clone()),
+            has_payloads: request.search.payloads,
             ..Done::new(&answer, found.count())?
         })
+    }
+
+    /// The command would drop the other events unseen, and the audit would name them as read.
+    fn keep_wanted_type(&self, events: &mut Vec<KeptRequest>) {
+        if let Some(wanted) = parameter(&self.uri, TYPE_QUERY) {
+            events.retain(|it| it.event_type.as_ref() == Some(&wanted));
+        }
     }
 
     /// A search at the level `events` isn't audited, so it shows no more to a higher level.

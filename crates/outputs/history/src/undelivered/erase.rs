@@ -194,11 +194,9 @@ impl Undelivered<'_> {
         let waiting = self.find_waiting(chosen).await?;
         let mut open: BTreeSet<_> = waiting.iter().map(|it| it.open_delivery(true)).collect();
         if !request.dry_run {
-            if request.cursor.is_none() {
-                let events = request.events.iter();
-                let refs = events.map(|it| (self.qualified(it), &it.event_id));
-                Access::before_change(&self.scope.user, "erase").log(&refs.collect());
-            }
+            let events = request.events.iter();
+            let refs = events.map(|it| (self.qualified(it), &it.event_id));
+            Access::before_change(&self.scope.user, "erase").log(&refs.collect());
             let (stays, mut by_queue) = (staying(&open, request), BTreeMap::<_, Vec<_>>::new());
             for copy in waiting.iter().filter(|it| !stays.contains(&it.event)) {
                 by_queue.entry(&copy.queue).or_default().push(copy.position);

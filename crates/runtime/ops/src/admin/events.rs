@@ -298,6 +298,8 @@ async fn show_dead_letter(
     let dead_letter = events
         .find_dead_letter(&format!("{log}/{position}/{index}"))
         .await?;
-    Access::answered(user, "payload", 200).log(&events.refs_of([&dead_letter.event]));
+    Access::answered(user, "payload", 200)
+        .with_payloads(true)
+        .log(&events.refs_of([&dead_letter.event]));
     Ok(Json(events.detail_of(&dead_letter)))
 }
