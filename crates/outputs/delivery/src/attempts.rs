@@ -58,6 +58,9 @@ pub struct AttemptLine {
     /// True if `teams` has all for whom the event is meant.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub judged: bool,
+    /// The user who has retried the event, or `resent` it. Such a line has the number 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
 }
 
 /// Returns the id by which lines name an event. Replays and resends keep it, and the time of acceptance.

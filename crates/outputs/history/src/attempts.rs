@@ -8,13 +8,14 @@ use std::{
 use tracing::warn;
 
 use crate::{
+    changes::change_in,
     event::to_timestamp,
     store::{FileView, Folder},
     teams::{TeamSummary, describe_attempt},
 };
 use base::{Event, Millis};
 use delivery::attempts::{AttemptLine, accepted_at_of, stored_event_id};
-use ops::admin::history::Attempt;
+use ops::admin::history::{Attempt, UserChange};
 
 /// Size of one read. No intact line is nearly as long.
 const CHUNK_BYTES: usize = 256 * 1_024;
@@ -36,6 +37,7 @@ pub(crate) struct AttemptSummary {
     pub(crate) was_resent: bool,
     pub(crate) failures: u32,
     pub(crate) teams: TeamSummary,
+    pub(crate) changes: BTreeSet<UserChange>,
     /// The time of the latest request, and the status of its response.
     pub(crate) last_request: (i64, Option<u16>),
     /// The newest attempts, by their time and number. A line that is read twice stands once.
@@ -101,6 +103,13 @@ impl AttemptCollector {
             return;
         };
         let summary = deliveries.entry(line.destination.clone()).or_default();
+        if let Some(change) = change_in(&line) {
+            summary.changes.insert(change);
+            if summary.changes.len() > self.max_attempts {
+                summary.changes.pop_first();
+            }
+            return;
+        }
         summary.teams.add(&line, self.max_attempts > 0);
         if line.teams.is_some() && !line.is_final() {
             return;

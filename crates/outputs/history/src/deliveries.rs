@@ -96,6 +96,7 @@ impl History {
                 delivery.destination = name;
                 delivery.outcome = evidence.outcome();
                 delivery.failures = summary.failures;
+                delivery.changes = summary.changes;
                 delivery.last_status = summary.last_request.1;
                 delivery.subscribers = summary.teams.into_states();
                 delivery.attempts = summary.newest.into_values().collect();

@@ -12,6 +12,7 @@
 
 mod answers;
 mod attempts;
+mod changes;
 mod deliveries;
 mod erasure;
 mod event;

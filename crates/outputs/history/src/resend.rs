@@ -7,6 +7,7 @@ use std::sync::Arc;
 use self::recipients::Recipients;
 use crate::{
     Found, History, KeptEvent, Refusal,
+    changes::Action,
     filter::count_failure,
     search::{MAX_EVENTS, Step},
 };
@@ -98,11 +99,17 @@ impl History {
             .iter()
             .map(|it| (&request.selection.ingestor, &it.event_id));
         Access::before_change(user, "resend").log(&resent.collect());
+        let remarks: Vec<_> = copies.iter().filter_map(|it| self.remark_on(it)).collect();
         match Arc::clone(&self.gateway.journal)
             .append_group(others, last)
             .await
         {
-            Ok(_) => Ok(answer),
+            Ok(_) => {
+                for remark in remarks {
+                    self.keep(&ingestor.0.namespace, &remark.by(Action::Resent, user));
+                }
+                Ok(answer)
+            }
             // The last one: the Ingestor was changed a moment ago.
             Err(
                 error @ (AppendError::ShareFull | AppendError::Full | AppendError::UnknownSpec(_)),

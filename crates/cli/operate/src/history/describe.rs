@@ -122,6 +122,8 @@ fn describe_delivery(delivery: &Delivery) -> String {
         }
         lines.extend(attempt.reply_summary().map(|it| format!("        {it}")));
     }
+    let changes = delivery.changes.iter();
+    lines.extend(changes.map(|it| format!("  {} by {} at {:.3}", it.action, it.user, it.at)));
     lines.extend(describe_subscribers(delivery));
     lines.extend(describe_state(delivery));
     let lines = lines.iter().map(|line| one_line(line) + "\n");

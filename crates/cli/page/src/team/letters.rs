@@ -57,9 +57,13 @@ impl Call {
             let request: BatchReplay = self.json()?;
             Access::before_change(&self.scope.user, self.route.name()).log(&refs);
             let replaying = events.replay(&letter, request.to.as_deref(), request.force);
+            let replayed = replaying.await?;
+            if let Some(history) = &server.parts.history {
+                history.note_retry(&self.scope, &letter.event);
+            }
             Done {
                 status: StatusCode::ACCEPTED,
-                ..Done::new(&replaying.await?, 1)?
+                ..Done::new(&replayed, 1)?
             }
         } else {
             Done {

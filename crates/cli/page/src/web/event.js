@@ -232,7 +232,7 @@ const confirmResend = (own, to) => {
  * @param {Delivery} delivery
  * @param {string | false} mappingLink
  */
-const drawDelivery = (own, { destination, outcome, attempts = [], result, subscribers }, mappingLink) => {
+const drawDelivery = (own, { destination, outcome, attempts = [], changes = [], result, subscribers }, mappingLink) => {
   const { word, colour, symbol } = OUTCOMES[outcome];
   const isMapping = destination === 'observations';
   const label = [icon('again'), 'Resend', styled('span', 'unseen', ` to ${destination}`)];
@@ -265,6 +265,7 @@ const drawDelivery = (own, { destination, outcome, attempts = [], result, subscr
     styled('div', 'row wrap', drawDestination(destination), badge(colour, symbol, word), actions),
     teams,
     items.length ? styled('ol', 'attempts', ...items) : withoutAttempts,
+    ...changes.map(({ action, user, at }) => remark(`It was ${action} by ${user} on ${fullTime(at)}.`)),
     copy && make('p', {}, outcome === 'waiting' ? describeNextAttempt(copy) : `It is a dead letter: ${copy.reason}.`),
     ...webhookIds.map(id => remark('webhook-id ', code(id))),
     own.resends[destination] && make('p', { role: 'status' }, own.resends[destination]),

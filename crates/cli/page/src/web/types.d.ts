@@ -130,6 +130,7 @@ export interface Delivery {
   failures: number;
   lastStatus?: number;
   attempts?: Attempt[];
+  changes?: { at: string; action: string; user: string }[];
   result?: string;
   /** The state of each team of a shared event. */
   subscribers?: Record<string, string>;

@@ -9,10 +9,13 @@ use std::{
 use futures::future::join_all;
 
 use super::{TIME_SLICE, Undelivered};
-use crate::{Refusal, search::MAX_BYTES};
+use crate::{
+    Refusal,
+    changes::{Action, Remark},
+    search::MAX_BYTES,
+};
 use api::destination::DestinationReason;
-use base::{IngestorUid, Letter, Position, QueueId, RecordId};
-use delivery::attempts::AttemptLine;
+use base::{Letter, Position, QueueId, RecordId};
 use journal::{DeadLetter, SubscriptionError};
 use ops::{
     admin::{
@@ -34,11 +37,10 @@ const NO_ROOM: &str = "the namespace's quota for dead letters is full: retry som
 /// An event that is about to be retried or cancelled, without its body.
 struct WaitingCopy<'q> {
     queue: &'q QueueId,
-    ingestor: IngestorUid,
     position: Position,
     event_id: Arc<str>,
     body_bytes: usize,
-    line: AttemptLine,
+    remark: Remark,
 }
 
 /// Returns the first ids of a request, as far as they are those of waiting events.
@@ -60,8 +62,16 @@ impl Undelivered<'_> {
         let letters: Vec<LetterName> = ids.map_while(|id| id.parse().ok()).collect();
         if letters.is_empty() {
             let (mut records, queues) = (leading_records(request)?, self.filled_queues());
-            records.truncate(self.read_and_audit(&records, &queues, "retry").await.len());
-            return Ok(self.retry_waiting(&records, &queues).await);
+            let copies = self.read_and_audit(&records, &queues, "retry").await;
+            records.truncate(copies.len());
+            let answer = self.retry_waiting(&records, &queues).await;
+            for (copy, result) in copies.into_iter().zip(&answer.results) {
+                if let (Ok(Some(copy)), ChangeResult::Done) = (copy, result) {
+                    let remark = copy.remark.by(Action::Retried, &self.scope.user);
+                    self.history.keep(&self.scope.namespace, &remark);
+                }
+            }
+            return Ok(answer);
         }
         Ok(self.replay_letters(letters).await)
     }
@@ -200,7 +210,10 @@ impl Undelivered<'_> {
         }
         let (to, force) = (None, false);
         match self.letters.replay(&letter, to, force).await {
-            Ok(replayed) => (ChangeResult::Done, replayed.warning),
+            Ok(replayed) => {
+                self.history.note_retry(self.scope, &letter.event);
+                (ChangeResult::Done, replayed.warning)
+            }
             Err(ErrorResponse(_, why)) => (ChangeResult::Refused(why), None),
         }
     }
@@ -221,15 +234,14 @@ impl Undelivered<'_> {
             .await?
             .pop()
             .flatten();
-        let parts = copy.zip(queue.split_forward_queue());
-        Ok(parts.map(|(copy, (ingestor, destination))| WaitingCopy {
-            queue,
-            ingestor,
-            position,
-            event_id: Arc::clone(&copy.event_id),
-            body_bytes: copy.body.len(),
-            // The number 0 says that this was no attempt.
-            line: AttemptLine::begin(&copy, destination, 0, gateway.clock.now()),
+        Ok(copy.and_then(|copy| {
+            Some(WaitingCopy {
+                queue,
+                position,
+                remark: self.history.remark_on(&copy)?,
+                body_bytes: copy.body.len(),
+                event_id: copy.event_id,
+            })
         }))
     }
 
@@ -249,18 +261,11 @@ impl Undelivered<'_> {
         if queues.is_replayed(copy.position).is_none() {
             return Ok(ChangeResult::Gone);
         }
-        let state = history.gateway.ingestors.facts(&copy.ingestor);
-        if history.options.max_bytes > 0 && state.is_some_and(|it| it.keep_for.is_some()) {
-            // The outcome must outlast the dead letter.
-            let line = AttemptLine {
-                error: Some(message),
-                gave_up: true,
-                ..copy.line
-            };
-            history
-                .attempts
-                .add(&self.scope.namespace, &copy.ingestor, &line);
-        }
+        // The outcome must outlast the dead letter.
+        let mut remark = copy.remark;
+        remark.line.error = Some(message);
+        remark.line.gave_up = true;
+        history.keep(&self.scope.namespace, &remark);
         Ok(ChangeResult::Done)
     }
 }

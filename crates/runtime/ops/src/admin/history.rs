@@ -11,7 +11,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 pub use self::{
-    deliveries::{Attempt, Delivery, Outcome},
+    deliveries::{Attempt, Delivery, Outcome, UserChange},
     live::{LiveAnswer, LiveRequest},
 };
 use base::{Event, IngestorUid, Millis, Origin, PayloadDigest, SpecDigest};

@@ -1,6 +1,6 @@
 //! The JSON that says what became of an event at each of its Destinations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -62,6 +62,20 @@ pub struct Delivery {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub subscribers: BTreeMap<String, TeamState>,
+    /// Who has retried or resent it, oldest first. Only a search by id has them.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub changes: BTreeSet<UserChange>,
+}
+
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UserChange {
+    pub at: Timestamp,
+    /// `retried` or `resent`.
+    pub action: String,
+    pub user: String,
 }
 
 /// One try to send an event.

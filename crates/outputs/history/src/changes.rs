@@ -1,0 +1,68 @@
+//! Notes among an event's attempts who has retried or resent it, since teams can't read the audit log.
+
+use crate::{History, event::to_timestamp};
+use base::{Event, IngestorUid, Millis};
+use delivery::attempts::AttemptLine;
+use ops::{admin::history::UserChange, kube::sessions::Scope};
+
+base::with_names! {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub(crate) enum Action: name {
+        Retried = "retried",
+        Resent = "resent",
+    }
+}
+
+/// A line about a copy that is no attempt, with the Ingestor whose history gets it.
+pub(crate) struct Remark {
+    pub(crate) ingestor: IngestorUid,
+    pub(crate) line: AttemptLine,
+}
+
+impl Remark {
+    pub(crate) fn by(mut self, action: Action, user: &str) -> Self {
+        // Release 0.4.0 shows this text, and would otherwise call the line a cancellation.
+        self.line.error = Some(format!("{} by {user}", action.name()));
+        self.line.resent = action == Action::Resent;
+        self.line.by = Some(user.to_owned());
+        self
+    }
+}
+
+pub(crate) fn change_in(line: &AttemptLine) -> Option<UserChange> {
+    let action = if line.resent {
+        Action::Resent
+    } else {
+        Action::Retried
+    };
+    let mut change = UserChange::default();
+    change.user = line.by.clone()?;
+    change.at = to_timestamp(Millis(line.at));
+    change.action = action.name().into();
+    Some(change)
+}
+
+impl History {
+    /// `None`: the event is no copy for a Destination.
+    pub(crate) fn remark_on(&self, copy: &Event) -> Option<Remark> {
+        let (ingestor, destination) = copy.ingestor.split_forward_queue()?;
+        let line = AttemptLine::begin(copy, destination, 0, self.gateway.clock.now());
+        Some(Remark { ingestor, line })
+    }
+
+    /// Does nothing for an Ingestor without a history.
+    pub(crate) fn keep(&self, namespace: &str, remark: &Remark) {
+        let state = self.gateway.ingestors.facts(&remark.ingestor);
+        if self.options.max_bytes > 0 && state.is_some_and(|it| it.keep_for.is_some()) {
+            self.attempts.add(namespace, &remark.ingestor, &remark.line);
+        }
+    }
+
+    /// Notes that the dead letter of this copy was queued again.
+    #[doc(hidden)]
+    pub fn note_retry(&self, scope: &Scope, copy: &Event) {
+        if let Some(remark) = self.remark_on(copy) {
+            self.keep(&scope.namespace, &remark.by(Action::Retried, &scope.user));
+        }
+    }
+}
