@@ -52,6 +52,9 @@ pub struct ListAnswer {
 #[serde(default, deny_unknown_fields)]
 pub struct ChangeRequest {
     pub ids: Vec<String>,
+    /// Name of the Destination that gets retried dead letters in place of their own. Older gateways refuse it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -11,6 +11,7 @@ pub use self::args::{Args, ResendArgs, RetryArgs};
 use super::{
     find::{Finder, Query, Report, UNDELIVERED},
     merged::{EventKey, MergedEvents},
+    name_of,
     plan::{Batch, LeftOut, Plan},
 };
 use crate::{
@@ -45,10 +46,10 @@ impl Verb {
         }
     }
 
-    const fn consequence(self) -> &'static str {
+    const fn consequence(self, has_new_ids: bool) -> &'static str {
         match self {
-            Self::Retry => "Each keeps its webhook-id.",
-            Self::Resend => "Each arrives again, with a new webhook-id.",
+            Self::Resend if has_new_ids => "Each arrives again, with a new webhook-id.",
+            Self::Retry | Self::Resend => "Each keeps its webhook-id.",
             Self::Cancel => "Each becomes a dead letter. A request under way may still arrive.",
         }
     }
@@ -60,6 +61,8 @@ pub async fn retry(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let mut change = Change::new(Verb::Retry, &args.common, None);
+    change.to = args.to.as_deref().map(name_of);
+    change.plan.only.extend(change.to.map(|_| Outcome::Failed));
     change.only = args
         .failed
         .then_some(Outcome::Failed)
@@ -83,7 +86,12 @@ pub async fn resend(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let run_name = args.run.clone().unwrap_or_else(random_run_name);
-    let mut change = Change::new(Verb::Resend, &args.common, Some(run_name));
+    let mut change = Change::new(
+        Verb::Resend,
+        &args.common,
+        (!args.same_id).then_some(run_name),
+    );
+    change.plan.only = args.outcomes();
     change.subscriber.clone_from(&args.subscriber);
     change.run(environment, streams).await
 }
@@ -95,6 +103,8 @@ struct Change<'a> {
     /// The only outcome that is retried.
     only: Option<Outcome>,
     subscriber: Option<String>,
+    /// The Destination that gets dead letters in place of their own.
+    to: Option<&'a str>,
     plan: Plan,
     /// Number of changed deliveries, by the sender's id if the user has named the event, and by Destination.
     changed: BTreeMap<(Option<String>, String), usize>,
@@ -112,6 +122,7 @@ impl<'a> Change<'a> {
             run_name,
             only: None,
             subscriber: None,
+            to: None,
             plan: Plan::default(),
             changed: BTreeMap::new(),
             refused: BTreeMap::new(),
@@ -149,11 +160,18 @@ impl<'a> Change<'a> {
         if let Some(team) = &self.subscriber {
             self.plan.subscribed = Some(copies::destinations_of(team, &finder).await?);
         }
+        self.to
+            .map(|name| finder.require_destination(name))
+            .transpose()?;
         self.make_plan(&mut finder, selection, streams).await?;
         if self.subscriber.is_some() {
             self.leave_out_unwanted(LeftOut::NotLacking, &mut finder, streams)
                 .await?;
+        } else if self.plan.states().contains_key(Outcome::Skipped.as_str()) {
+            self.leave_out_unwanted(LeftOut::WhenFalse, &mut finder, streams)
+                .await?;
         }
+        self.has_failed |= !args.ids.is_empty() && self.plan.count() == 0;
         if finder.report.notes.is_late {
             let why = "nothing was changed, since the choice of events depends on a history that hasn't caught up: run the command again";
             return Err(why.to_owned().into());
@@ -169,10 +187,14 @@ impl<'a> Change<'a> {
             return Ok(Exit::Failure);
         }
         let result = self.carry_out(&mut finder, streams).await;
+        self.has_failed |= result.is_err();
         self.print_result(&finder, streams)?;
         result?;
-        let is_complete = finder.report.is_complete() && self.refused.is_empty();
-        Ok(Exit::from_success(is_complete && !self.has_failed))
+        Ok(Exit::from_success(self.is_complete(&finder)))
+    }
+
+    fn is_complete(&self, finder: &Finder) -> bool {
+        finder.report.is_complete() && self.refused.is_empty() && !self.has_failed
     }
 
     async fn make_plan(
@@ -294,7 +316,7 @@ impl<'a> Change<'a> {
         let names: BTreeSet<_> = plan
             .batches
             .keys()
-            .map(|it| finder.with_host(&it.destination))
+            .map(|it| finder.with_host(self.to.unwrap_or(&it.destination)))
             .collect();
         let will = if args.dry_run { "would" } else { "will" };
         let summary = format!(
@@ -303,7 +325,7 @@ impl<'a> Change<'a> {
             count_events(plan.count()),
             states.join(", "),
             Vec::from_iter(names).join(", "),
-            self.verb.consequence()
+            self.verb.consequence(self.run_name.is_some())
         );
         if args.yes || args.dry_run {
             writeln!(streams.err, "{summary}")?;
@@ -353,7 +375,7 @@ impl<'a> Change<'a> {
         let id = batch.event.as_ref().map(|(_, id)| one_line(id));
         *self
             .changed
-            .entry((id, batch.destination.clone()))
+            .entry((id, self.to.unwrap_or(&batch.destination).to_owned()))
             .or_default() += count;
     }
 
@@ -374,6 +396,7 @@ impl<'a> Change<'a> {
         while let Some(first) = ids.chunks(MAX_IDS).next() {
             let request = ChangeRequest {
                 ids: first.to_vec(),
+                to: self.to.map(str::to_owned),
             };
             let result = client.change(self.verb.name(), &request).await;
             let Some(answer) = report.answer((batch.journal, client), result, streams)? else {
@@ -410,7 +433,8 @@ impl<'a> Change<'a> {
         if self.args.output == Format::Json {
             let refused: usize = self.refused.values().map(|(count, _)| count).sum();
             return streams.print_json(&json!({
-                "events": self.changed.values().sum::<usize>(), "refused": refused, "leftOut": self.plan.left_out,
+                "events": self.changed.values().sum::<usize>(), "refused": refused,
+                "complete": self.is_complete(finder), "leftOut": self.plan.left_out,
                 "dryRun": self.args.dry_run, "run": self.run_name.as_ref().filter(|_| !self.args.dry_run),
             }));
         }

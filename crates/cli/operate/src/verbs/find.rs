@@ -238,19 +238,27 @@ impl Finder {
         Ok(())
     }
 
+    pub(super) fn require_destination(&self, name: &str) -> Result<(), Failure> {
+        let namespace = &self.namespace.name;
+        if self
+            .ingestors
+            .iter()
+            .flat_map(|it| &it.destinations)
+            .any(|it| it == name)
+        {
+            return Ok(());
+        }
+        Err(format!("no Ingestor in the namespace {namespace} forwards to a Destination {name}: check the name, and -n").into())
+    }
+
     /// Says why nothing was found. An unknown name is an error only now, since deleted objects may have left events.
     pub(super) fn explain_empty_result(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
         let (namespace, ingestor) = (&self.namespace.name, name_of(&self.ingestor));
         if !ingestor.is_empty() && !self.ingestors.iter().any(|it| it.name == ingestor) {
             return Err(format!("there is no Ingestor {ingestor} in the namespace {namespace}: check the name, and -n").into());
         }
-        if let Some(name) = self.destination.as_ref().filter(|it| *it != OBSERVATIONS)
-            && !self
-                .ingestors
-                .iter()
-                .any(|it| it.destinations.contains(name))
-        {
-            return Err(format!("no Ingestor in the namespace {namespace} forwards to a Destination {name}: check the name, and -n").into());
+        if let Some(name) = self.destination.as_ref().filter(|it| *it != OBSERVATIONS) {
+            self.require_destination(name)?;
         }
         if self.ingestors.is_empty() {
             writeln!(

@@ -40,6 +40,8 @@ pub(super) enum LeftOut {
     NoDeadLetter,
     Changed,
     NotLacking,
+    Skipped,
+    WhenFalse,
 }
 
 impl LeftOut {
@@ -49,13 +51,19 @@ impl LeftOut {
             Self::Sent => "already delivered. `zen-fabric resend` sends a delivered event again",
             Self::Waiting => "still waiting, so a copy would arrive twice. Use `zen-fabric retry`",
             Self::Failed => "failed. `zen-fabric retry` sends a failed event again",
-            Self::Unknown => "outcome unknown. `zen-fabric resend ID` sends such an event again",
+            Self::Unknown => {
+                "outcome unknown, as after a drop. `zen-fabric resend --unknown` sends such events"
+            }
+            Self::Skipped => {
+                "skipped, so never queued for the Destination. `zen-fabric resend --skipped` sends such events"
+            }
+            Self::WhenFalse => "the entry's `when` is still false",
             Self::NotResendable => {
                 "the Ingestor has no keepFor, or no longer names the Destination"
             }
             Self::Duplicate => "accepted more than once, and sent only once",
             Self::NoDeadLetter => {
-                "failed, but the dead letter is gone, or lacks the request id or header that the filter names. `zen-fabric retry ID` sends such an event"
+                "failed, but the dead letter is gone, or lacks the request id or header that the filter names. `zen-fabric retry ID` sends such an event, and `zen-fabric resend --failed` all"
             }
             Self::NotLacking => {
                 "the subscriber has it, it still waits, or `zen-fabric retry` sends its dead letter"
@@ -72,6 +80,8 @@ pub(super) struct Plan {
     states: HashMap<(String, String), &'static str>,
     /// With `--subscriber`, the Destinations to which that subscribes. Their gateways know which events it lacks.
     pub(super) subscribed: Option<HashSet<String>>,
+    /// The outcomes that flags have chosen. Empty: those that the verb is for.
+    pub(super) only: Vec<Outcome>,
     pub(super) left_out: BTreeMap<LeftOut, usize>,
     /// The ids of chosen deliveries whose retry a gateway will refuse, each with the cause.
     pub(super) on_hold: HashMap<String, String>,
@@ -124,23 +134,32 @@ impl Plan {
             ids.any(|own| Some(own.as_str()) == id)
         };
         let names_one = event.deliveries.iter().any(is_named);
+        let is_chosen_by_flag =
+            self.subscribed.is_some() || verb == Verb::Resend && !self.only.is_empty();
+        // An id means the Destinations that have got the event, if there are any.
+        let mut concerned = event
+            .deliveries
+            .iter()
+            .filter(|it| self.concerns(verb, event, it));
+        let means_skipped =
+            is_chosen_by_flag || id.is_none() || concerned.all(|it| it.outcome == Outcome::Skipped);
         let mut is_changed = false;
         for delivery in event
             .deliveries
             .iter()
             .filter(|it| !names_one || is_named(it))
         {
-            if !self.concerns(verb, event, delivery) {
+            let is_bystander = delivery.outcome == Outcome::Skipped && !means_skipped;
+            if is_bystander || !self.concerns(verb, event, delivery) {
                 continue;
             }
             let mut delivery = Cow::Borrowed(delivery);
-            if self.subscribed.is_some() {
-                // It is copied from the history, also while the journal has it for other teams.
+            if is_chosen_by_flag {
+                // It is copied from the history, also while the journal has it as a dead letter, or for other teams.
                 delivery.to_mut().id = None;
             }
             let delivery = &*delivery;
-            let refusal =
-                refusal(verb, delivery, id.is_some()).filter(|_| self.subscribed.is_none());
+            let refusal = refusal(verb, delivery, id.is_some()).filter(|_| !is_chosen_by_flag);
             let refusal = refusal.or_else(|| self.claim_webhook_id(delivery));
             if let Some(why) = refusal.or_else(|| self.claim_copy(journal, event, delivery)) {
                 *self.left_out.entry(why).or_default() += 1;
@@ -192,7 +211,7 @@ impl Plan {
             Verb::Resend => is_forwarded || self.is_resendable(event, delivery),
             Verb::Cancel => is_forwarded,
         };
-        is_meant && delivery.outcome != Outcome::Skipped
+        is_meant && (self.only.is_empty() || self.only.contains(&delivery.outcome))
     }
 
     /// Refuses a dead letter if the plan has another delivery of the same event, as after a sender's repeat.
@@ -249,7 +268,13 @@ fn refusal(verb: Verb, delivery: &Delivery, is_named: bool) -> Option<LeftOut> {
             delivery.id.is_none().then_some(LeftOut::Changed)
         }
         (Verb::Resend, Outcome::Sent) => None,
-        (Verb::Resend, Outcome::Unknown) if is_named => None,
+        // Only missing Observations are created, so nothing is repeated.
+        (Verb::Resend, Outcome::Unknown | Outcome::Skipped)
+            if is_named || delivery.destination == OBSERVATIONS =>
+        {
+            None
+        }
+        (_, Outcome::Skipped) => Some(LeftOut::Skipped),
         (_, Outcome::Sent) => Some(LeftOut::Sent),
         (_, Outcome::Waiting) => Some(LeftOut::Waiting),
         (_, Outcome::Failed) => Some(LeftOut::Failed),

@@ -73,7 +73,7 @@ impl Undelivered<'_> {
             }
             return Ok(answer);
         }
-        Ok(self.replay_letters(letters).await)
+        Ok(self.replay_letters(letters, request.to.as_deref()).await)
     }
 
     /// Makes dead letters of the first waiting events of a request.
@@ -164,7 +164,7 @@ impl Undelivered<'_> {
         answer
     }
 
-    async fn replay_letters(&self, names: Vec<LetterName>) -> ChangeAnswer {
+    async fn replay_letters(&self, names: Vec<LetterName>, to: Option<&str>) -> ChangeAnswer {
         let (mut letters, mut bytes) = (Vec::new(), 0);
         for name in names {
             let letter = self.letters.find_within(self.scope, name).await.ok();
@@ -186,7 +186,7 @@ impl Undelivered<'_> {
         for letter in letters {
             let has_arrived =
                 letter.is_some() && indexes.next().is_some_and(|it| arrived.contains(&it));
-            replays.push(self.replay(letter, has_arrived));
+            replays.push(self.replay(letter, has_arrived, to));
         }
         let mut answer = ChangeAnswer::default();
         for (result, warning) in join_all(replays).await {
@@ -201,6 +201,7 @@ impl Undelivered<'_> {
         &self,
         letter: Option<DeadLetter>,
         has_arrived: bool,
+        to: Option<&str>,
     ) -> (ChangeResult, Option<String>) {
         let Some(letter) = letter else {
             return (ChangeResult::Gone, None);
@@ -208,7 +209,7 @@ impl Undelivered<'_> {
         if has_arrived {
             return (ChangeResult::Refused(ARRIVED.to_owned()), None);
         }
-        let (to, force) = (None, false);
+        let force = false;
         match self.letters.replay(&letter, to, force).await {
             Ok(replayed) => {
                 self.history.note_retry(self.scope, &letter.event);

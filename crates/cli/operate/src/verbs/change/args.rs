@@ -5,7 +5,7 @@ use clap::builder::NonEmptyStringValueParser;
 use crate::{history::EventFlags, namespace::NamespaceFlags, verbs::ObjectFlags};
 use api::names::is_subdomain;
 use command::output::Format;
-use ops::admin::history::parse_run_name;
+use ops::admin::history::{Outcome, parse_run_name};
 
 /// The arguments of `zen-fabric cancel`, which `retry` and `resend` have too.
 #[derive(clap::Args, Debug)]
@@ -43,21 +43,51 @@ pub struct RetryArgs {
     /// Only events that are queued, or still being retried
     #[arg(long, conflicts_with = "ids")]
     pub(super) waiting: bool,
+    /// Send dead letters to this Destination instead of their own, as after a mistyped name
+    #[arg(long, value_name = "DESTINATION", conflicts_with = "waiting", value_parser = NonEmptyStringValueParser::new())]
+    pub(super) to: Option<String>,
     #[command(flatten)]
     pub(super) common: Args,
 }
 
 /// The arguments of `zen-fabric resend`.
 #[derive(clap::Args, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct ResendArgs {
+    /// Instead of delivered events, those that the Destination never got: its `when` was false, or it is new
+    #[arg(long, conflicts_with = "subscriber")]
+    pub(super) skipped: bool,
+    /// Instead of delivered events, those whose outcome is unknown, such as dropped and discarded ones
+    #[arg(long, conflicts_with = "subscriber", hide_short_help = true)]
+    pub(super) unknown: bool,
+    /// Instead of delivered events, those that were given up, also if their dead letters are gone
+    #[arg(long, conflicts_with = "subscriber", hide_short_help = true)]
+    pub(super) failed: bool,
+    /// Keep each event's first webhook-id, so that the service can drop those that it has
+    #[arg(long, conflicts_with = "run")]
+    pub(super) same_id: bool,
     /// Name from which the new webhook-ids are derived. Reuse it to repeat an interrupted resend [default: random]
-    #[arg(long, value_name = "NAME", value_parser = parse_run_name)]
+    #[arg(long, value_name = "NAME", value_parser = parse_run_name, hide_short_help = true)]
     pub(super) run: Option<String>,
     /// Send shared events to this subscriber alone, and only those that it hasn't got: dropped and skipped ones too
     #[arg(long, value_name = "NAMESPACE/NAME", value_parser = parse_subscriber)]
     pub(super) subscriber: Option<String>,
     #[command(flatten)]
     pub(super) common: Args,
+}
+
+impl ResendArgs {
+    pub(super) fn outcomes(&self) -> Vec<Outcome> {
+        let flags = [
+            (self.skipped, Outcome::Skipped),
+            (self.unknown, Outcome::Unknown),
+            (self.failed, Outcome::Failed),
+        ];
+        flags
+            .into_iter()
+            .filter_map(|(is_set, outcome)| is_set.then_some(outcome))
+            .collect()
+    }
 }
 
 fn parse_subscriber(text: &str) -> Result<String, &'static str> {

@@ -73,7 +73,7 @@ pub(super) async fn destinations_of(
 impl Change<'_> {
     fn request_for(&self, ingestor: &str, batch: &Batch) -> ResendRequest {
         let mut request = ResendRequest {
-            to: batch.destination.clone(),
+            to: self.to.unwrap_or(&batch.destination).to_owned(),
             run: self.run_name.clone(),
             subscriber: self.subscriber.clone(),
             ..ResendRequest::default()

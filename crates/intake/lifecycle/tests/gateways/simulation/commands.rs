@@ -76,7 +76,10 @@ pub(super) async fn retry(fleet: &Fleet) -> Result<(), Incomplete> {
         for outcome in [Outcome::Waiting, Outcome::Failed] {
             let listed = list(&events, outcome, None).await?.into_iter();
             let ids = listed.flat_map(|it| it.deliveries).filter_map(|it| it.id);
-            let mut request = ChangeRequest { ids: ids.collect() };
+            let mut request = ChangeRequest {
+                ids: ids.collect(),
+                to: None,
+            };
             while !request.ids.is_empty() {
                 let answer = events.retry(&request).await?;
                 request.ids.drain(..answer.results.len());
