@@ -51,6 +51,20 @@ pub(super) struct Printer {
     pub(super) widths: [usize; COLUMNS.len()],
 }
 
+/// The output escapes bidi marks, which YAML undoes only in double quotes. So such an event is in YAML's JSON style.
+fn to_yaml(event: &KeptRequest) -> Result<String, Failure> {
+    let yaml = serde_saphyr::to_string(event)?;
+    if !yaml.contains(ops::escaped::is_terminal_control) {
+        return Ok(yaml);
+    }
+    let mut json = serde_json::to_string_pretty(event)?;
+    // YAML folds the first two, and refuses the others.
+    for char in ['\u{2028}', '\u{2029}', '\u{fffe}', '\u{ffff}'] {
+        json = json.replace(char, &format!("\\u{:04x}", u32::from(char)));
+    }
+    Ok(json + "\n")
+}
+
 impl Printer {
     pub(super) fn print(
         &mut self,
@@ -72,7 +86,7 @@ impl Printer {
                 .try_for_each(|it| streams.print_json_line(it))?,
             Format::Yaml => {
                 for event in events {
-                    write!(streams.out, "---\n{}", serde_saphyr::to_string(event)?)?;
+                    write!(streams.out, "---\n{}", to_yaml(event)?)?;
                 }
             }
             Format::Name => {
