@@ -650,6 +650,22 @@ hubspot:
   limits: waits 5 s; one request has a list of events
   checked: library
 
+huggingface:
+  title: Hugging Face
+  auth:
+    apiKey: { header: X-Webhook-Secret }
+  webhook:
+    idempotency: { header: Webhook-Id }
+  type: [/event/scope]
+  key: a random value that you also give the sender
+  sign: own
+  steps:
+    - "In Settings, Webhooks: add a webhook with ENDPOINT as its URL and the key as its secret, and choose the repositories."
+  notes:
+    - Your service gets another Webhook-Id than the one that Hugging Face sends. It too stays the same in retries.
+  docs: https://huggingface.co/docs/hub/webhooks
+  checked: docs
+
 intercom:
   title: Intercom
   auth:

@@ -218,6 +218,11 @@ hubspot:
   type: contact.creation
   body: [{ eventId: $NUMBER, subscriptionId: 1, subscriptionType: $TYPE, portalId: 1, objectId: 1, occurredAt: $MILLIS, attemptNumber: 0 }]
 
+huggingface:
+  type: repo.content
+  headers: { webhook-id: $UUID }
+  body: { event: { action: update, scope: $TYPE }, repo: { type: model, name: example/model, private: false }, webhook: { id: "1", version: 3 } }
+
 intercom:
   type: contact.user.created
   body: { type: notification_event, id: notif_$UUID, topic: $TYPE, app_id: test, created_at: $SECONDS, data: { item: { type: contact, id: test } } }
