@@ -167,6 +167,10 @@ impl Keeper {
         self.0.had_own_cache
     }
 
+    pub fn is_bucket_versioned(&self) -> bool {
+        self.0.context.settings.bucket.objects.keeps_versions()
+    }
+
     pub fn status(&self) -> Status {
         self.0.status()
     }

@@ -57,6 +57,10 @@ pub(crate) trait Objects: Send + Sync + 'static {
     /// Lists all objects below `folder`, at any depth.
     fn list(&self, folder: &str) -> Request<'_, Vec<Listed>>;
     fn delete(&self, names: &[String]) -> Request<'_, ()>;
+    /// Returns whether the response to the last write has shown that a deletion leaves the object's bytes.
+    fn keeps_versions(&self) -> bool {
+        false
+    }
 }
 
 pub(crate) struct Prefixed {
@@ -65,6 +69,7 @@ pub(crate) struct Prefixed {
     single_deletions: Option<Arc<dyn ObjectStore>>,
     /// True once single deletions have worked where the request for many has failed.
     deletes_singly: AtomicBool,
+    keeps_versions: AtomicBool,
     prefix: Path,
 }
 
@@ -75,6 +80,7 @@ impl Prefixed {
             store,
             single_deletions: None,
             deletes_singly: AtomicBool::new(false),
+            keeps_versions: AtomicBool::new(false),
             prefix: Path::parse(prefix).unwrap_or_else(|_| Path::from(prefix)),
         }
     }
@@ -110,11 +116,21 @@ impl Prefixed {
 }
 
 impl Objects for Prefixed {
+    fn keeps_versions(&self) -> bool {
+        self.keeps_versions.load(Relaxed)
+    }
+
     fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> Request<'_, Option<UpdateVersion>> {
         let path = self.path(name);
         async move {
             match self.store.put_opts(&path, bytes.into(), mode.into()).await {
-                Ok(result) => Ok(Some(result.into())),
+                Ok(result) => {
+                    // GCS has generations without versioning, and S3 says `null` once it is suspended.
+                    let has_version = result.version.as_ref().is_some_and(|it| it != "null");
+                    self.keeps_versions
+                        .store(has_version && !matches!(self.cloud, Cloud::Google), Relaxed);
+                    Ok(Some(result.into()))
+                }
                 Err(error @ (Error::AlreadyExists { .. } | Error::Precondition { .. }))
                     if !Failure::is_about_bucket(&error) =>
                 {

@@ -85,6 +85,9 @@ impl Shared {
 
     fn warnings(&self) -> Vec<String> {
         let mut warnings = self.context.settings.bucket.warnings.clone();
+        if self.context.settings.bucket.objects.keeps_versions() {
+            warnings.push("the bucket is versioned, so it keeps purged and erased payloads: turn versioning off, and delete the noncurrent versions".to_owned());
+        }
         let renewal = self.renewal_problem();
         warnings.extend(renewal.map(|why| format!("the store's credentials will expire: {why}")));
         let count = self.context.metrics.uploaded_again.get();
