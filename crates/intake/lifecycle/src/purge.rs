@@ -142,6 +142,20 @@ impl JournalPurge {
         (is_old && !is_planted(Mistake::PurgeIgnoresAge)).then_some(PurgeLimit::BegunBy(begun_by))
     }
 
+    /// Purges without pauses, for a gateway that has no senders any more.
+    pub(super) async fn purge_at_once(&self) {
+        let limit = PurgeLimit::Segment(self.wal.newest_segment());
+        loop {
+            let step = self.wal.purge_step(limit).await;
+            if step.is_done {
+                return;
+            }
+            if step.bytes_read == 0 {
+                sleep(CHECK_EVERY / 20).await;
+            }
+        }
+    }
+
     async fn wait_and_purge(&self) {
         let limit = loop {
             if let Some(limit) = self.due() {

@@ -5,6 +5,7 @@
 //!   heads, leases                   └─ the gateway's own one ──▶ JournalChoice ◀── each request
 //! ```
 
+mod departure;
 mod host;
 mod metrics;
 mod moves;
@@ -190,6 +191,11 @@ impl StoredJournals {
             }
         };
         self.keeper_started.cancel();
+        let noting = keeper.clone();
+        self.tasks.spawn_until_stopped(
+            "store: volume",
+            async move { noting.note_used_volume().await },
+        );
         let expecting = keeper.clone();
         self.choice
             .wait_while(Condition::new(move || expecting.expects_own_journal()));
@@ -266,8 +272,9 @@ impl StoredJournals {
         tokio::join!(keeper.release_all(), self.recovery.wait_for_release());
     }
 
-    /// Stops the keeper, after [`StoredJournals::hand_over`].
+    /// Clears the volume and stops the keeper, after [`StoredJournals::hand_over`].
     pub async fn stop(&self, grace: Duration) {
+        self.clear_volume(grace / 2).await;
         // `stop` logs tasks that don't end; they are cut off with the process.
         self.tasks.stop(grace).await.ok();
     }

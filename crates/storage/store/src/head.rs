@@ -109,7 +109,7 @@ impl Head {
     }
 
     /// Returns whether the holder has restored the journal, and stored it as its own.
-    fn is_restored(&self) -> bool {
+    pub(crate) fn is_restored(&self) -> bool {
         let checkpoint = self.checkpoint.as_ref();
         checkpoint.is_some_and(|it| it.epoch == self.epoch)
     }

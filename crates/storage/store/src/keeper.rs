@@ -1,5 +1,6 @@
 //! Watches the heads of all journals, and starts what `head` decides: takeovers, downloads and deletions of caches.
 
+mod departure;
 mod discovery;
 mod jobs;
 mod report;
