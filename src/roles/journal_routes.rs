@@ -37,6 +37,7 @@ impl JournalRoutes {
             failed_attempts: handle.failed_attempts(),
             dead_letters: journal.dead_letters(),
             purging: journal.purging(),
+            outside: Arc::<ServedJournal>::clone(journal),
             draining: handle.closing(),
             is_available: handle.is_writable(),
             clock: Arc::clone(clock),

@@ -45,7 +45,7 @@ use ops::{
         events::{ErrorResponse, Events},
         token::{self, Token},
     },
-    erasure::{ERASABLE_QUERY, Purging},
+    erasure::{ERASABLE_QUERY, OutsideCopies, Purging},
     kube::sessions::{self, Scope, Sessions},
     recent::Recent,
     tap::Taps,
@@ -72,6 +72,7 @@ pub struct GatewayParts {
     pub failed_attempts: Arc<FailedAttempts>,
     pub dead_letters: Events,
     pub purging: Arc<dyn Purging>,
+    pub outside: Arc<dyn OutsideCopies>,
     /// Cancelled when the gateway accepts no more events, which ends the long polls.
     pub draining: CancellationToken,
     /// Holds unless the journal's store stalls.

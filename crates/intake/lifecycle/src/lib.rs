@@ -109,6 +109,8 @@ impl Journals {
         } = &self.environment;
         Ok(Arc::new(ServedJournal {
             name: local_journal_name(config),
+            keeper: None,
+            clock: Arc::clone(&self.environment.clock),
             wal: Arc::clone(&self.local),
             handle: gateway.local_journal().clone(),
             tasks: tasks.clone(),

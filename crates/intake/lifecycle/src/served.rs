@@ -2,11 +2,17 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures::{FutureExt as _, future::BoxFuture};
+
 use crate::purge::JournalPurge;
-use base::tasks::Tasks;
+use base::{tasks::Tasks, time::Clock};
 use gateway::journals::JournalHandle;
 use journal::{Journal as _, wal::Wal};
-use ops::{admin::events::Events, erasure::Purging};
+use ops::{
+    admin::events::Events,
+    erasure::{OutsideCopies, Purging},
+    kube::sessions::Scope,
+};
 
 #[derive(Debug)]
 pub struct ServedJournal {
@@ -17,6 +23,9 @@ pub struct ServedJournal {
     /// They are stopped before the journal closes.
     pub tasks: Tasks,
     pub(crate) purge: Arc<JournalPurge>,
+    /// `None`: the journal is local.
+    pub(crate) keeper: Option<store::Keeper>,
+    pub(crate) clock: Arc<dyn Clock>,
 }
 
 impl ServedJournal {
@@ -47,5 +56,36 @@ impl ServedJournal {
             tokio::time::timeout(grace, history.flush()).await.ok();
         }
         self.wal.close().await;
+    }
+}
+
+impl OutsideCopies for ServedJournal {
+    fn is_owed_events<'a>(&'a self, scope: &'a Scope) -> BoxFuture<'a, bool> {
+        async {
+            self.handle
+                .fan_out()
+                .owes(&*self.wal, scope, self.clock.now())
+                .await
+        }
+        .boxed()
+    }
+
+    fn is_bucket_versioned(&self) -> bool {
+        self.keeper
+            .as_ref()
+            .is_some_and(store::Keeper::is_bucket_versioned)
+    }
+
+    fn absent_volume(&self) -> BoxFuture<'_, Result<Option<String>, String>> {
+        async {
+            let Some(keeper) = &self.keeper else {
+                return Ok(None);
+            };
+            Ok(keeper
+                .may_have_left_payloads(&self.name)
+                .await?
+                .then(|| self.name.clone()))
+        }
+        .boxed()
     }
 }

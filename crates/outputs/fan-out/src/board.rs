@@ -178,6 +178,10 @@ impl Board {
         self.changed.notified().await;
     }
 
+    pub(crate) fn has_started(&self) -> bool {
+        self.state.lock().has_started
+    }
+
     pub(crate) fn note_start(&self) {
         self.state.lock().has_started = true;
     }

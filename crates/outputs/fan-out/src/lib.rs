@@ -9,6 +9,7 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+mod arrears;
 mod batch;
 mod board;
 mod feed;

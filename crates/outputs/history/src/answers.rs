@@ -70,9 +70,10 @@ impl History {
         let deadline = self.gateway.clock.instant() + TIME_SLICE;
         let (mut search, mut results) = (request.search.clone(), Vec::new());
         let (mut events, mut bytes) = (0, 0);
-        search.cursor = Some(FROM_THE_NEWEST);
         for name in names {
             let history = with_history.remove(&name);
+            let may_be_removed = scope.is_for_erasure && history.is_none();
+            search.cursor = (!may_be_removed).then_some(FROM_THE_NEWEST);
             let searched = Searched {
                 history: history.ok_or_else(|| self.why_no_history(&name, why_incomplete.as_ref())),
                 uid: all.get(&name).cloned(),
@@ -88,7 +89,7 @@ impl History {
                     .await
                 {
                     Ok(mut answer) => {
-                        answer.progress.unsearched = late.map_or(0, |(_, count)| *count);
+                        answer.progress.unsearched += late.map_or(0, |(_, count)| *count);
                         events += answer.events.len();
                         let with_payloads = answer.events.iter().filter(|it| it.payload.is_some());
                         bytes += with_payloads.map(|it| it.bytes).sum::<usize>();
@@ -113,7 +114,7 @@ impl History {
         scope: Option<&Scope>,
         recent: Option<&Recent>,
         request: &SearchRequest,
-        Searched { history, uid }: Searched,
+        Searched { mut history, uid }: Searched,
     ) -> Result<SearchAnswer, Refusal> {
         let hides_payloads = scope.is_some_and(|scope| !scope.has_payloads());
         if hides_payloads {
@@ -125,6 +126,20 @@ impl History {
         } else {
             Detail::Attempts
         };
+        if let (Some(scope), Err(Refusal::NotFound(_))) =
+            (scope.filter(|it| it.is_for_erasure), &history)
+            && let Some(removed) = self
+                .lasting_histories(scope)
+                .await?
+                .remove(&selection.ingestor)
+        {
+            // An erasure ignores `keepFor`.
+            history = Ok((removed, Duration::ZERO));
+            // The search goes to the files, and would leave what has come since.
+            if let Some((recent, uid)) = recent.zip(uid.as_ref()) {
+                recent.forget(uid);
+            }
+        }
         let recent = recent.filter(|it| it.is_on() && history.is_err());
         let (events, progress) = if let Some((recent, uid)) = recent.zip(uid.as_ref()) {
             self.search_memory((recent, uid), scope, request, detail)

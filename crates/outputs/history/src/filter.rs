@@ -36,6 +36,7 @@ pub(crate) struct Filter {
     text: Option<String>,
     /// False: `text` is looked for only in ids.
     searches_payloads: bool,
+    is_for_erasure: bool,
     /// Sorted. `None`: any.
     positions: Option<Vec<Position>>,
 }
@@ -89,6 +90,7 @@ impl Filter {
             condition,
             text: selection.contains.as_deref().map(str::to_lowercase),
             searches_payloads: true,
+            is_for_erasure: false,
             positions: (!selection.ids.is_empty()).then_some(positions),
         })
     }
@@ -98,6 +100,7 @@ impl Filter {
         if let Some(scope) = scope {
             self.times.start = self.times.start.max(scope.namespace_created_at);
             self.searches_payloads = scope.has_payloads();
+            self.is_for_erasure = scope.is_for_erasure;
         }
         self
     }
@@ -159,7 +162,11 @@ impl Filter {
             }
             ops::recent::mentions(event, request_id, text)
         };
-        if !self.includes_time(event.accepted_at) || !self.text.as_ref().is_none_or(has_text) {
+        if !self.includes_time(event.accepted_at) {
+            return false;
+        }
+        progress.searched += u64::from(self.is_for_erasure);
+        if !self.text.as_ref().is_none_or(has_text) {
             return false;
         }
         let verdict = self

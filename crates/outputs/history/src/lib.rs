@@ -24,6 +24,7 @@ mod names;
 mod observations;
 mod outcome;
 mod recorder;
+mod removed;
 mod resend;
 mod routes;
 #[doc(hidden)]

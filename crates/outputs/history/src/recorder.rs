@@ -16,7 +16,7 @@ use prometheus::{IntCounter, IntGauge, Registry};
 use tokio::sync::{Notify, watch};
 
 use self::transfer::{Transfer, TransferLimits};
-use crate::{History, names::Lineage, shared_limit::Member, store::Owner};
+use crate::{History, shared_limit::Member, store::Owner};
 use api::decision::Identity;
 use base::{
     HISTORY_QUEUE, IngestorUid,
@@ -255,7 +255,7 @@ impl History {
         let identity = spec.and_then(|it| Identity::in_spec(&it));
         Owner {
             uid: uid.clone(),
-            lineage: identity.as_ref().and_then(Lineage::of),
+            identity: identity.clone(),
             namespace: identity.map(|it| it.namespace).unwrap_or_default(),
             keep_for: None,
             tally,
@@ -279,7 +279,7 @@ impl History {
         let last_queued = journal.tally(&queue).last_accepted_at;
         Some(Owner {
             uid: uid.clone(),
-            lineage: identity.as_ref().and_then(Lineage::of),
+            identity: identity.clone(),
             namespace: identity.map(|it| it.namespace).unwrap_or_default(),
             keep_for,
             tally,

@@ -14,8 +14,9 @@ use self::files::IngestorFiles;
 pub(crate) use self::{erase::FilePlace, files::FileView, folder::Folder};
 use crate::{
     erasure::Erasure,
-    names::{ATTEMPTS_FORMAT, Extent, FileName, Lineage},
+    names::{ATTEMPTS_FORMAT, Extent, FileName},
 };
+use api::decision::Identity;
 use base::{IngestorUid, LogId, Millis, PackedEvent, Position, disk::Disk};
 use journal::{Tally, facts::HistoryState};
 
@@ -32,7 +33,7 @@ pub(crate) type OpenDir = Box<dyn Fn() -> io::Result<Arc<dyn Disk>> + Send>;
 pub(crate) struct Owner {
     pub(crate) uid: IngestorUid,
     pub(crate) namespace: String,
-    pub(crate) lineage: Option<Lineage>,
+    pub(crate) identity: Option<Identity>,
     /// `None` while the gateway hasn't read the Ingestor. No file of it expires then.
     pub(crate) keep_for: Option<Duration>,
     /// Counts of its queue for the history.
@@ -188,15 +189,15 @@ impl Store {
             let uid = owner.uid.clone();
             let files = others.remove(&uid);
             let mut files = files.unwrap_or_else(|| IngestorFiles::new(uid.clone(), now));
-            let lineage = owner
-                .lineage
-                .filter(|_| self.removal == Removal::WhenExpired)
-                .or(files.lineage);
+            let identity = owner
+                .identity
+                .clone()
+                .filter(|_| self.removal == Removal::WhenExpired);
             files.set_owner(owner, now);
             let result = match &self.folder {
                 Ok(folder) => files
                     .expire(folder, now)
-                    .and_then(|()| files.store_lineage(folder, lineage))
+                    .and_then(|()| files.store_identity(folder, identity))
                     .map_err(|error| error.to_string()),
                 Err(why) => Err(why.clone()),
             };

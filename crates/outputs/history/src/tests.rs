@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use crate::{
     Found, KeptEvent, annotate,
     filter::Filter,
-    names::{FileName, Lineage},
+    names::FileName,
     search::{Step, scan},
     store::{Batch, Owner, Store},
 };
@@ -71,7 +71,7 @@ fn owner(name: &str, tally: Tally, keep_for: Option<Duration>) -> Owner {
         namespace: name.split('-').next().unwrap().to_owned(),
         keep_for,
         bypassed_at: None,
-        lineage: Lineage::of(&api::decision::Identity {
+        identity: Some(api::decision::Identity {
             uid: name.to_string(),
             namespace: "shop".to_owned(),
             namespace_uid: name.split('-').next().unwrap().to_owned(),

@@ -214,6 +214,7 @@ fn answer_with_matches(
         events,
         next,
         failures: progress.failures,
+        searched: progress.searched,
         first_failure: progress.first_failure,
     }
 }

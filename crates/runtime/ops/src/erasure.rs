@@ -1,9 +1,12 @@
-//! The JSON of the routes `erase` and `purge` (ADR 0061). Each request can be repeated.
+//! The JSON of the routes `coverage`, `erase` and `purge` (ADRs 0061 and 0065). Each request can be repeated.
 
 use std::{collections::BTreeSet, fmt};
 
+use futures::future::BoxFuture;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+
+use crate::kube::sessions::Scope;
 
 /// Query by which a list also has retried dead letters, expired events and those that wait for a core.
 pub const ERASABLE_QUERY: &str = "erasable";
@@ -72,6 +75,45 @@ pub struct PurgeAnswer {
     pub purge_within_seconds: u64,
     /// A sentence for each place that may still have erased bytes.
     pub remains: Vec<String>,
+}
+
+/// Asks a journal what a search of the namespace's present Ingestors would miss.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
+pub struct CoverageRequest {
+    /// True if the erasure also searches the publishers.
+    pub has_publishers: bool,
+    /// All namespaces that exist, if the erasure is of all.
+    pub namespace_uids: Option<BTreeSet<String>>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "they are fields of the JSON")]
+pub struct CoverageAnswer {
+    /// The caller, as the audit log names them.
+    pub user: String,
+    /// Names of Ingestors that may be gone, and whose histories an erasure can still search.
+    pub histories: BTreeSet<String>,
+    /// True if a removed history is of an unknown namespace, or of none in the request.
+    pub has_ownerless_history: bool,
+    /// The same for waiting events and dead letters.
+    pub has_ownerless_events: bool,
+    /// True if a publisher has an event from before the request that the namespace may still get.
+    pub is_owed_events: bool,
+    pub is_bucket_versioned: bool,
+    /// The gateway from which the journal was adopted, if its volume may have payloads.
+    pub absent_volume: Option<String>,
+}
+
+/// Knows the copies of a namespace's events outside its own queues and histories.
+pub trait OutsideCopies: Send + Sync + fmt::Debug {
+    fn is_owed_events<'a>(&'a self, scope: &'a Scope) -> BoxFuture<'a, bool>;
+
+    fn is_bucket_versioned(&self) -> bool;
+
+    /// See [`CoverageAnswer::absent_volume`].
+    fn absent_volume(&self) -> BoxFuture<'_, Result<Option<String>, String>>;
 }
 
 /// Removes the old files of one journal on request.

@@ -43,6 +43,8 @@ pub struct ListAnswer {
     pub next: Option<String>,
     /// Number of events on which `where` has failed.
     pub failures: u64,
+    /// For an erasure, the number of events that the filter has looked at.
+    pub searched: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_failure: Option<String>,
 }

@@ -13,7 +13,7 @@ struct Route {
     has_payload: bool,
 }
 
-fn all_routes(namespace: &str, letter: &str) -> [Route; 11] {
+fn all_routes(namespace: &str, letter: &str) -> [Route; 12] {
     let route = |method: &str, path: &str, body, level, has_payload| Route {
         line: format!("{method} {namespace}/{path}"),
         body,
@@ -51,6 +51,7 @@ fn all_routes(namespace: &str, letter: &str) -> [Route; 11] {
         route("POST", &format!("letters/{letter}/replay"), force, 2, false),
         route("POST", "erase", json!({}), 3, false),
         route("POST", "purge", json!({}), 3, false),
+        route("POST", "coverage", json!({}), 3, false),
         route("POST", "undelivered?erasable", failed, 3, false),
     ]
 }

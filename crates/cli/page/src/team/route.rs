@@ -44,6 +44,7 @@ with_names! {
         HistoryPayloads = "history-payloads",
         Erase = "erase",
         Purge = "purge",
+        Coverage = "coverage",
     }
 }
 
@@ -59,7 +60,8 @@ impl Route {
             | Self::Histories
             | Self::HistoryPayloads
             | Self::Erase
-            | Self::Purge => "",
+            | Self::Purge
+            | Self::Coverage => "",
             Self::LetterPayload | Self::Replay => "letters/{log}/{position}/{index}/",
             Self::Search | Self::Payloads | Self::Live | Self::Resend => "ingestors/{ingestor}/",
         };
@@ -80,7 +82,8 @@ impl Route {
             | Self::Histories
             | Self::HistoryPayloads
             | Self::Erase
-            | Self::Purge => MethodFilter::POST,
+            | Self::Purge
+            | Self::Coverage => MethodFilter::POST,
         }
     }
 
@@ -93,7 +96,7 @@ impl Route {
                 Level::Payloads
             }
             Self::Replay | Self::Resend | Self::Retry | Self::Cancel => Level::Resend,
-            Self::Erase | Self::Purge => Level::Erase,
+            Self::Erase | Self::Purge | Self::Coverage => Level::Erase,
         }
     }
 
@@ -227,6 +230,7 @@ impl Call {
                     ..Done::new(&answer, 0)?
                 })
             }
+            Object::Namespace if self.route == Route::Coverage => self.coverage(server).await,
             Object::Namespace if self.route == Route::Letters => self.list_letters(server).await,
             Object::Namespace
                 if matches!(self.route, Route::Histories | Route::HistoryPayloads) =>

@@ -4,10 +4,28 @@ use super::{
     TeamServer,
     route::{Call, Done, Route},
 };
-use history::Undelivered;
-use ops::{admin::events::ErrorResponse, erasure::EraseRequest, undelivered::ChangeResult};
+use history::{Refusal, Undelivered};
+use ops::{
+    admin::events::ErrorResponse,
+    erasure::{CoverageRequest, EraseRequest},
+    undelivered::ChangeResult,
+};
 
 impl Call {
+    pub(super) async fn coverage(&self, server: &TeamServer) -> Result<Done, ErrorResponse> {
+        let request: CoverageRequest = self.json()?;
+        let outside = &server.parts.outside;
+        let mut answer = server.history()?.coverage(&self.scope, &request).await?;
+        answer.is_owed_events =
+            !request.has_publishers && outside.is_owed_events(&self.scope).await;
+        answer.is_bucket_versioned = outside.is_bucket_versioned();
+        answer.absent_volume = outside
+            .absent_volume()
+            .await
+            .map_err(Refusal::Unavailable)?;
+        Done::new(&answer, 0)
+    }
+
     pub(super) async fn undelivered(&self, server: &TeamServer) -> Result<Done, ErrorResponse> {
         let events = Undelivered::new(server.history()?, &server.parts.dead_letters, &self.scope);
         if self.route == Route::Undelivered {

@@ -214,6 +214,7 @@ export interface Undelivered {
   events: UndeliveredEvent[];
   next?: string;
   failures: number;
+  searched?: number;
   firstFailure?: string;
 }
 

@@ -130,6 +130,8 @@ impl StoredJournals {
             purge: journals
                 .purger
                 .start(&wal, Some(name), &metrics.registry, tasks)?,
+            keeper: self.keeper.get().cloned(),
+            clock: Arc::clone(&self.environment().clock),
             wal,
             handle,
             tasks: tasks.clone(),

@@ -1,6 +1,7 @@
 //! Keeps the files of one Ingestor, and knows from which time on they have all its events.
 
 mod erase;
+mod identity;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -11,6 +12,7 @@ use std::{
 
 use super::{Folder, Owner, PARTS, companions::Companions};
 use crate::names::{Extent, FileName, Lineage};
+use api::decision::Identity;
 use api::ingestor::{
     FORWARD_MESSAGE,
     history_reasons::{FAILED, FULL},
@@ -81,6 +83,8 @@ pub(super) struct IngestorFiles {
     pub(super) awaits_last_events: bool,
     /// Value in the name of its file. `None`: it has no such file.
     pub(super) lineage: Option<Lineage>,
+    /// Content of that file, once it has been read or written.
+    identity: Option<Identity>,
 }
 
 impl IngestorFiles {
@@ -100,6 +104,7 @@ impl IngestorFiles {
             is_removed: false,
             awaits_last_events: false,
             lineage: None,
+            identity: None,
         }
     }
 
@@ -158,6 +163,7 @@ impl IngestorFiles {
     pub(super) fn forget_files(&mut self) {
         self.files.clear();
         self.lineage = None;
+        self.identity = None;
         self.companions = Companions::default();
         (self.bytes, self.next_number, self.stored_since) = (0, None, None);
     }

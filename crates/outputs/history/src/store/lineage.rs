@@ -5,6 +5,7 @@
 use std::{borrow::Cow, collections::BTreeMap};
 
 use super::{FileView, IngestorFiles, Owner, Removal, Store};
+use api::decision::Identity;
 use base::{IngestorUid, Millis};
 use delivery::attempts::accepted_at_of;
 
@@ -18,11 +19,34 @@ impl Store {
         for owner in leaving {
             let files = self.ingestors.entry(owner.uid.clone());
             let files = files.or_insert_with_key(|uid| IngestorFiles::new(uid.clone(), now));
-            if let Err(error) = files.store_lineage(folder, owner.lineage.or(files.lineage)) {
+            if let Err(error) = files.store_identity(folder, owner.identity.clone()) {
                 files.fail(format!("the history's folder can't be used: {error}"), now);
             }
             files.set_former_owner(owner);
         }
+    }
+
+    /// Returns the Ingestor of each history that may outlive it, if that is known. Of a lineage, a living one comes last.
+    pub(crate) fn identities(&mut self) -> Result<Vec<Option<Identity>>, String> {
+        if self.removal == Removal::AtOnce {
+            return Ok(Vec::new());
+        }
+        let folder = self.folder.clone()?;
+        let mut found = Vec::new();
+        for (uid, files) in &mut self.ingestors {
+            let has_events = files.oldest_file().is_some();
+            found.push((
+                !files.is_removed,
+                uid.clone(),
+                has_events,
+                files.read_identity(&folder).cloned(),
+            ));
+        }
+        found.sort_by_key(|(is_living, uid, ..)| (*is_living, uid.clone()));
+        found.retain(|(is_living, uid, has_events, identity)| {
+            identity.is_some() || !is_living && *has_events && self.successor_of(uid).is_none()
+        });
+        Ok(found.into_iter().map(|(.., identity)| identity).collect())
     }
 
     /// Returns the Ingestor and its predecessors, as far as they have files, the oldest first.

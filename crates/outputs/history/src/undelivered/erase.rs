@@ -158,11 +158,14 @@ impl Undelivered<'_> {
         format!("{}/{}", self.scope.namespace, event.ingestor)
     }
 
-    fn history_uids(&self) -> Vec<IngestorUid> {
-        let histories = self.history.histories(Some(self.scope)).into_values();
-        histories
-            .map(|(it, _)| IngestorUid(it.uid.into()))
-            .collect()
+    async fn history_uids(&self) -> Result<Vec<IngestorUid>, Refusal> {
+        let mut histories = self.history.lasting_histories(self.scope).await?;
+        let living = self.history.histories(Some(self.scope)).into_iter();
+        histories.extend(living.map(|(name, (identity, _))| (name, identity)));
+        Ok(histories
+            .into_values()
+            .map(|it| IngestorUid(it.uid.into()))
+            .collect())
     }
 
     /// Waits until the events have left the history's queues for good. A crash would otherwise write them again.
@@ -174,7 +177,7 @@ impl Undelivered<'_> {
             own.any(|it| !queues.waiting_accepted_at(&it, &times).is_empty())
         };
         if is_late() {
-            let uids = self.history_uids();
+            let uids = self.history_uids().await?;
             self.history.catch_up(&Vec::from_iter(&uids)).await;
             queues.commit_deferred().await;
             if is_late() {
@@ -269,7 +272,7 @@ impl Undelivered<'_> {
         request: &EraseRequest,
         erasure: Arc<Erasure>,
     ) -> Result<Option<String>, Refusal> {
-        let (history, uids) = (self.history, self.history_uids());
+        let (history, uids) = (self.history, self.history_uids().await?);
         let stopping = || failed("the gateway is stopping");
         let cursor = request.cursor.as_deref().map(serde_json::from_str);
         let cursor: Option<FilePlace> = cursor.transpose().map_err(|_unreadable| {

@@ -114,6 +114,10 @@ pub struct Progress {
     /// Number of the newest events that the search has missed, because the history hasn't caught up with the journal.
     #[serde(skip_serializing_if = "is_zero")]
     pub unsearched: u64,
+    /// For an erasure, the number of events that the filter has looked at.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "is_zero")]
+    pub searched: u64,
 }
 
 #[expect(

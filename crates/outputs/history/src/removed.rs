@@ -1,0 +1,87 @@
+//! Finds for an erasure what deleted Ingestors and namespaces have left in a journal and its history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{History, Refusal, store::Store};
+use api::decision::Identity;
+use ops::{
+    erasure::{CoverageAnswer, CoverageRequest},
+    kube::sessions::Scope,
+};
+
+impl History {
+    async fn identities(&self) -> Result<Vec<Option<Identity>>, Refusal> {
+        let found = self.with_store(Store::identities).await;
+        let found = found.unwrap_or_else(|| Err("the gateway is stopping".to_owned()));
+        found.map_err(|why| {
+            Refusal::Unavailable(format!("cannot list the removed histories: {why}"))
+        })
+    }
+
+    /// Returns the namespace's histories that stay when their Ingestor or its `keepFor` goes, by `namespace/name`.
+    pub(crate) async fn lasting_histories(
+        &self,
+        scope: &Scope,
+    ) -> Result<BTreeMap<String, Identity>, Refusal> {
+        let own = self
+            .identities()
+            .await?
+            .into_iter()
+            .flatten()
+            .filter(|it| scope.includes(it));
+        Ok(own
+            .map(|it| (format!("{}/{}", it.namespace, it.name), it))
+            .collect())
+    }
+
+    /// Returns the history's part of the answer.
+    #[doc(hidden)]
+    pub async fn coverage(
+        &self,
+        scope: &Scope,
+        request: &CoverageRequest,
+    ) -> Result<CoverageAnswer, Refusal> {
+        if let Some(why) = self.gateway.ingestors.why_incomplete() {
+            return Err(Refusal::Unavailable(why.to_owned()));
+        }
+        if !self.review_now().await {
+            return Err(Refusal::Unavailable(
+                "its history is busy: try again".to_owned(),
+            ));
+        }
+        let identities = self.identities().await?;
+        let known = identities.iter().flatten();
+        let existing = request.namespace_uids.as_ref();
+        let is_orphan =
+            |it: &Identity| existing.is_some_and(|uids| !uids.contains(&it.namespace_uid));
+        Ok(CoverageAnswer {
+            user: scope.user.clone(),
+            histories: known
+                .filter(|it| scope.includes(it))
+                .map(|it| it.name.clone())
+                .collect(),
+            has_ownerless_history: identities
+                .iter()
+                .any(|it| it.as_ref().is_none_or(is_orphan)),
+            has_ownerless_events: existing.is_some_and(|uids| self.has_events_outside(uids)),
+            ..CoverageAnswer::default()
+        })
+    }
+
+    fn has_events_outside(&self, namespace_uids: &BTreeSet<String>) -> bool {
+        let queues = &self.gateway.queues;
+        let failed = queues
+            .letter_counts()
+            .into_iter()
+            .filter(|(_, it)| it.unreplayed > 0);
+        let waiting = queues
+            .tallies()
+            .into_iter()
+            .filter(|(_, it)| it.backlog > 0);
+        let filled = failed
+            .map(|(queue, _)| queue)
+            .chain(waiting.map(|(queue, _)| queue));
+        let mut owners = filled.filter_map(|queue| Identity::in_spec(&queues.spec(&queue)?));
+        owners.any(|it| !namespace_uids.contains(&it.namespace_uid))
+    }
+}

@@ -1,0 +1,48 @@
+//! Keeps in the file of a history's lineage whose it is, so that an erasure finds it after its Ingestor is gone.
+
+use std::io;
+
+use super::IngestorFiles;
+use crate::{
+    names::{FileName, Lineage},
+    store::Folder,
+};
+use api::decision::Identity;
+
+/// Two names, two UIDs and their JSON.
+const MAX_BYTES: usize = 1_024;
+
+impl IngestorFiles {
+    /// `None` leaves the file as it is.
+    pub(in crate::store) fn store_identity(
+        &mut self,
+        folder: &Folder,
+        identity: Option<Identity>,
+    ) -> io::Result<()> {
+        let Some(lineage) = identity.as_ref().and_then(Lineage::of) else {
+            return Ok(());
+        };
+        self.store_lineage(folder, Some(lineage))?;
+        if self.read_identity(folder) != identity.as_ref() {
+            let name = FileName::Lineage(self.uid.clone(), lineage).to_string();
+            // No sync: the next start writes it again, and an erasure names a history that lacks it.
+            folder
+                .disk
+                .open(&name)?
+                .write_at(0, &serde_json::to_vec(&identity)?)?;
+            self.identity = identity;
+        }
+        Ok(())
+    }
+
+    /// `None`: the file is empty, as release 0.4.0 has left it, or can't be read.
+    pub(in crate::store) fn read_identity(&mut self, folder: &Folder) -> Option<&Identity> {
+        if self.identity.is_none() {
+            let name = FileName::Lineage(self.uid.clone(), self.lineage?).to_string();
+            let mut json = [0; MAX_BYTES];
+            let len = folder.disk.open(&name).ok()?.read_at(0, &mut json).ok()?;
+            self.identity = serde_json::from_slice(json.get(..len)?).ok();
+        }
+        self.identity.as_ref()
+    }
+}
