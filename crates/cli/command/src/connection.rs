@@ -68,11 +68,16 @@ impl ClusterFlags {
 
     /// Returns a client for the cluster that [`Self::access`] chooses.
     pub fn connect(&self, environment: &Environment) -> Result<Client, Error> {
-        let (client, _) = match self.access(environment).ok_or(Error::NoKubeconfig)? {
+        Ok(self.connect_with_url(environment)?.0)
+    }
+
+    /// Also returns the API server's URL.
+    #[doc(hidden)]
+    pub fn connect_with_url(&self, environment: &Environment) -> Result<(Client, String), Error> {
+        Ok(match self.access(environment).ok_or(Error::NoKubeconfig)? {
             ClusterAccess::Kubeconfig(selection) => selection.connect(environment)?,
             ClusterAccess::Pod => client::in_cluster()?,
-        };
-        Ok(client)
+        })
     }
 }
 

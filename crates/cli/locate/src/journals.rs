@@ -176,6 +176,17 @@ impl Gateways {
         stored.chain(local).collect()
     }
 
+    /// Returns the stored journals that other gateways than these serve.
+    pub fn journals_elsewhere<'a>(&self, survey: &'a Survey) -> Vec<&'a str> {
+        let expected = survey.lists.expected(self.asked()).collect();
+        survey
+            .lists
+            .names()
+            .difference(&expected)
+            .copied()
+            .collect()
+    }
+
     const fn asked(&self) -> Asked {
         match self.api {
             Some(_) => Asked::All,

@@ -66,15 +66,7 @@ impl NamespaceFlags {
             qualified_name(object, name)?;
             name = name.or_else(|| Some(object.split_once('/')?.0));
         }
-        let of_data_dir = self.data_dir.first().map(|dir| dir.join(DEV_KUBECONFIG));
-        let cluster = match of_data_dir.filter(|file| file.exists()) {
-            kubeconfig @ Some(_) if !self.cluster.names_cluster() => ClusterFlags {
-                kubeconfig,
-                context: None,
-            },
-            Some(_) | None => self.cluster.clone(),
-        };
-        let api = cluster.connect(environment);
+        let api = self.chosen_cluster().connect(environment);
         let api = api.map_err(|error| with_dev_advice(error.into(), environment))?;
         let name = name.unwrap_or_else(|| api.default_namespace()).to_owned();
         if !is_subdomain(&name) {
@@ -82,6 +74,29 @@ impl NamespaceFlags {
             return Err(Failure::usage(why));
         }
         Ok(Namespace { name, api })
+    }
+
+    fn chosen_cluster(&self) -> ClusterFlags {
+        let of_data_dir = self.data_dir.first().map(|dir| dir.join(DEV_KUBECONFIG));
+        match of_data_dir.filter(|file| file.exists()) {
+            kubeconfig @ Some(_) if !self.cluster.names_cluster() => ClusterFlags {
+                kubeconfig,
+                context: None,
+            },
+            Some(_) | None => self.cluster.clone(),
+        }
+    }
+
+    /// Returns the API server's host and port.
+    pub fn server(&self, environment: &Environment) -> Option<String> {
+        let (_, url) = self.chosen_cluster().connect_with_url(environment).ok()?;
+        let url: http::Uri = url.parse().ok()?;
+        // What stands in front of an `@` is a login.
+        url.authority()?
+            .as_str()
+            .rsplit('@')
+            .next()
+            .map(str::to_owned)
     }
 
     pub async fn gateways(

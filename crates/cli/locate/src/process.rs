@@ -32,7 +32,10 @@ use ops::admin::{
     },
 };
 use ops::{
-    erasure::{ERASABLE_QUERY, EraseAnswer, EraseRequest, PurgeAnswer, PurgeRequest},
+    erasure::{
+        CoverageAnswer, CoverageRequest, ERASABLE_QUERY, EraseAnswer, EraseRequest, PurgeAnswer,
+        PurgeRequest,
+    },
     histories, recovery,
     undelivered::{ChangeAnswer, ChangeRequest, ListAnswer, ListRequest},
 };
@@ -158,6 +161,10 @@ impl Client {
             Some(_) => "journal",
             None => "gateway",
         }
+    }
+
+    pub const fn has_store(&self) -> bool {
+        self.journal_name.is_some()
     }
 
     pub const fn is_stored(&self) -> bool {
@@ -286,6 +293,11 @@ impl Client {
 
     pub async fn erase(&self, request: &EraseRequest) -> Result<EraseAnswer, Error> {
         let path = self.team_path("erase");
+        self.post(&path.unwrap_or_default(), request).await
+    }
+
+    pub async fn coverage(&self, request: &CoverageRequest) -> Result<CoverageAnswer, Error> {
+        let path = self.team_path("coverage");
         self.post(&path.unwrap_or_default(), request).await
     }
 

@@ -236,7 +236,7 @@ pub(super) async fn a_new_namespace_inherits_nothing(world: &World) {
         for route in routes.filter(|it| !it.line.ends_with("/purge")) {
             let (status, text) = user.ask(&route.line, &secret, &route.body).await;
             let is_empty = |list| text.contains(&format!("\"{list}\":[]"));
-            let is_empty = ["items", "events", "queued", "undelivered"]
+            let is_empty = ["items", "events", "queued", "undelivered", "histories"]
                 .into_iter()
                 .any(is_empty);
             // The traffic of a new Ingestor has only zeros behind its times.

@@ -1,10 +1,12 @@
 //! `zen-fabric erase` (ADR 0061). It erases only the events that it has counted before it asks.
 //!
 //! ```text
-//!  list ─▶ ask every journal what is undelivered ─▶ question ─▶ erase ─▶ purge ─▶ what remains
+//!  coverage ─▶ list ─▶ ask what is undelivered ─▶ question ─▶ erase ─▶ purge ─▶ what remains
 //! ```
 
+mod coverage;
 mod purge;
+mod record;
 mod team;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,9 +15,12 @@ use clap::builder::NonEmptyStringValueParser;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Namespace as NamespaceObject;
 use kube::Resource as _;
-use serde_json::json;
 
-use self::{purge::Purged, team::Team};
+use self::{
+    coverage::{Coverage, Gap},
+    purge::Purged,
+    team::Team,
+};
 use super::{
     ObjectFlags,
     find::Finder,
@@ -23,31 +28,21 @@ use super::{
 };
 use crate::{
     events::one_line,
-    history::EventFlags,
+    history::{EventFlags, trimmed},
     journals::Silent,
     namespace::{Namespace, NamespaceFlags},
     session::Levels,
     terminal::{confirms, count_events},
 };
 use api::session::Level;
+use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams, cluster, output::Format};
-use ops::admin::history::{Outcome, Selection};
+use ops::{
+    admin::history::{Outcome, Selection},
+    erasure::CoverageRequest,
+};
 
 const LEVELS: Levels = Levels::exactly(Level::Erase);
-
-/// What no erasure reaches. The guide says what to do about each.
-const NOT_ERASED: [&str; 10] = [
-    "Observations",
-    "receivers",
-    "brokers",
-    "statuses",
-    "logs",
-    "backups",
-    "removed histories",
-    "deleted namespaces",
-    "other regions",
-    "external stores",
-];
 
 /// The arguments of `zen-fabric erase`.
 #[derive(clap::Args, Debug)]
@@ -73,6 +68,9 @@ pub struct Args {
     objects: ObjectFlags,
     #[command(flatten)]
     filter: EventFlags,
+    /// A place that you have emptied yourself: a removed gateway whose volume is deleted, or the bucket's `versions`
+    #[arg(long, value_name = "PLACE", value_delimiter = ',')]
+    cleared: Vec<String>,
     /// Only count the events
     #[arg(long)]
     dry_run: bool,
@@ -94,16 +92,19 @@ impl Args {
         waiting.into_iter().chain(failed).collect()
     }
 
+    fn names_object(&self) -> bool {
+        self.objects.names().next().is_some()
+            || self.objects.event_type.is_some()
+            || !self.outcomes().is_empty()
+    }
+
     fn selection(&self, streams: &mut Streams<'_>) -> Result<Selection, Failure> {
         let selection = self.filter.selection(streams)?;
         // An unset shell variable must not choose all events.
         if (selection.contains.as_deref()).is_some_and(|it| it.trim().is_empty()) {
             return Err(Failure::usage("--contains is empty: give a text"));
         }
-        let names_object = self.objects.names().next().is_some()
-            || self.objects.event_type.is_some()
-            || !self.outcomes().is_empty();
-        if self.ids.is_empty() && !names_object && selection == Selection::default() {
+        if self.ids.is_empty() && !self.names_object() && selection == Selection::default() {
             return Err(Failure::usage(
                 "say which events to erase: by their ids, or with a filter such as --contains ann@example.com",
             ));
@@ -122,8 +123,13 @@ impl Args {
 struct Erasing<'a> {
     args: &'a Args,
     teams: Vec<Team>,
-    /// True if a gateway or a namespace couldn't be asked at all.
-    has_gaps: bool,
+    coverage: Coverage,
+    began_at: Timestamp,
+    /// The API server's address.
+    cluster: Option<String>,
+    /// Numbers of the copies that the first search has looked at, and on which `--where` has failed.
+    searched: u64,
+    unjudged: u64,
 }
 
 pub async fn run(
@@ -149,8 +155,15 @@ pub async fn run(
     erasing.finish(&purged, streams)
 }
 
-async fn all_namespaces(api: &kube::Client) -> Result<Vec<String>, Failure> {
-    let name = |it: &serde_json::Value| Some(cluster::text_at(it, "/metadata/name").to_owned());
+/// Returns the name and the UID of each.
+async fn all_namespaces(api: &kube::Client) -> Result<Vec<(String, String)>, Failure> {
+    let name = |it: &serde_json::Value| {
+        Some(
+            ["/metadata/name", "/metadata/uid"]
+                .map(|at| cluster::text_at(it, at).to_owned())
+                .into(),
+        )
+    };
     let path = NamespaceObject::url_path(&(), None);
     Ok(cluster::list(api, "namespaces", &path, name).await?)
 }
@@ -163,10 +176,14 @@ impl<'a> Erasing<'a> {
     ) -> Result<Self, Failure> {
         let mut own = args.cluster.namespace(args.objects.names(), environment)?;
         // A namespace without Ingestors can still have the dead letters of deleted ones.
-        let names = if args.all_namespaces {
-            all_namespaces(&own.api).await?
+        let (names, uids) = if args.all_namespaces {
+            all_namespaces(&own.api).await?.into_iter().unzip()
         } else {
-            vec![own.name.clone()]
+            (vec![own.name.clone()], BTreeSet::new())
+        };
+        let mut request = CoverageRequest {
+            has_publishers: args.all_namespaces && !args.names_object(),
+            namespace_uids: args.all_namespaces.then_some(uids),
         };
         own.name = names.first().cloned().unwrap_or(own.name);
         let gateways = args.cluster.gateways(&own, LEVELS, environment).await?;
@@ -174,7 +191,11 @@ impl<'a> Erasing<'a> {
         let mut erasing = Self {
             args,
             teams: Vec::new(),
-            has_gaps: false,
+            coverage: Coverage::default(),
+            began_at: Timestamp::from_millisecond(SystemClock.now().0)?,
+            cluster: args.cluster.server(environment),
+            searched: 0,
+            unjudged: 0,
         };
         // Even if another gateway has adopted its journal, its cache remains.
         for (gateway, failure) in gateways.transports.iter().zip(&survey.failures) {
@@ -184,8 +205,16 @@ impl<'a> Erasing<'a> {
                     streams.err,
                     "error: the volume of gateway {pod} is left out: {why}"
                 )?;
-                erasing.has_gaps = true;
+                erasing
+                    .coverage
+                    .gaps
+                    .insert(Gap::Unanswered(format!("the volume of gateway {pod}")));
             }
+        }
+        for journal in gateways.journals_elsewhere(&survey) {
+            erasing.coverage.gaps.insert(Gap::Elsewhere {
+                journal: journal.to_owned(),
+            });
         }
         let only = (!args.all_namespaces).then_some(&*own.name);
         let mut ingestors: BTreeMap<String, Vec<IngestorInfo>> = BTreeMap::new();
@@ -199,16 +228,29 @@ impl<'a> Erasing<'a> {
                 Err(failure) => {
                     let why = failure.in_one_line();
                     writeln!(streams.err, "error: namespace {name} is left out: {why}")?;
-                    erasing.has_gaps = true;
+                    erasing
+                        .coverage
+                        .gaps
+                        .insert(Gap::Unanswered(format!("namespace {name}")));
                     continue;
                 }
             };
             let (own_ingestors, api) = (ingestors.remove(&name), own.api.clone());
             let namespace = Namespace { name, api };
             let own_ingestors = own_ingestors.unwrap_or_default();
-            let finder = Finder::new(namespace, journals, own_ingestors, &args.objects);
-            finder.note_gaps(streams).await?;
-            erasing.teams.push(Team::new(finder));
+            let mut team = Team::new(Finder::new(
+                namespace,
+                journals,
+                own_ingestors,
+                &args.objects,
+            ));
+            team.finder.note_gaps(streams).await?;
+            erasing
+                .coverage
+                .ask(&mut team.finder, &request, streams)
+                .await?;
+            request.namespace_uids = None;
+            erasing.teams.push(team);
         }
         Ok(erasing)
     }
@@ -231,9 +273,12 @@ impl<'a> Erasing<'a> {
                 team.choose(selection, &outcomes, |_| true, streams).await?;
             }
             for id in &args.ids {
-                team.choose_by_id(id, streams).await?;
+                team.choose_by_id(trimmed(id), streams).await?;
             }
+            self.searched += team.finder.report.searched;
+            self.unjudged += team.finder.report.unjudged;
         }
+        self.note_vain_search(selection);
         for team in self.subscribers() {
             team.choose(selection, &outcomes, |_| true, streams).await?;
         }
@@ -246,6 +291,32 @@ impl<'a> Erasing<'a> {
             team.find_undelivered(streams).await?;
         }
         Ok(())
+    }
+
+    fn namespaces(&self) -> String {
+        match self.teams.as_slice() {
+            [team] => format!("the namespace {}", team.finder.namespace.name),
+            teams => format!("{} namespaces", teams.len()),
+        }
+    }
+
+    fn note_vain_search(&mut self, selection: &Selection) {
+        if !self.teams.iter().all(Team::is_empty) {
+            return;
+        }
+        let mut ingestors = self
+            .teams
+            .iter()
+            .flat_map(|it| it.finder.webhook_ingestors(""));
+        if self.searched == 0 && ingestors.next().is_none() {
+            self.coverage.gaps.insert(Gap::NoIngestor {
+                namespaces: self.namespaces(),
+            });
+        }
+        // `--where` sees only the events that have the text.
+        if self.unjudged > 0 && (self.unjudged >= self.searched || selection.contains.is_some()) {
+            self.coverage.gaps.insert(Gap::FilterFailed);
+        }
     }
 
     /// Returns the number of events that are erased, and of the undelivered ones among them.
@@ -314,60 +385,5 @@ impl<'a> Erasing<'a> {
             team.erase(undelivered, streams).await?;
         }
         Ok(())
-    }
-
-    fn ids_stay_until(&self, purged: &Purged) -> Option<Timestamp> {
-        let expiry = self.teams.iter().filter_map(|it| it.ids_expire_at).max()?;
-        let until = expiry.checked_add(purged.within).ok()?;
-        Timestamp::from_second(until.as_second() + 1).ok()
-    }
-
-    fn finish(&self, purged: &Purged, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
-        let (args, (count, undelivered)) = (self.args, self.counts());
-        let mut staying = 0;
-        for team in &self.teams {
-            staying += team.print_staying(args.undelivered, streams)?;
-        }
-        let is_complete = !self.has_gaps
-            && staying == 0
-            && purged.count == purged.journals
-            && self.teams.iter().all(|it| it.finder.report.is_complete());
-        let others = (!args.all_namespaces).then_some("the copies of publishers and subscribers");
-        let not_erased: Vec<_> = NOT_ERASED.into_iter().chain(others).collect();
-        let until = self.ids_stay_until(purged);
-        if args.output == Format::Json {
-            streams.print_json(&json!({
-                "events": count,
-                "undelivered": undelivered,
-                "staying": staying,
-                "dryRun": args.dry_run,
-                "complete": is_complete,
-                "journals": purged.journals,
-                "purgedJournals": purged.count,
-                "idsStayUntil": until,
-                "notErased": not_erased,
-            }))?;
-        } else if args.dry_run {
-            writeln!(streams.out, "{} would be erased", count_events(count))?;
-        } else {
-            let how = if is_complete {
-                ""
-            } else {
-                ", but not all is gone: see the errors, and run the command again"
-            };
-            writeln!(streams.out, "erased {}{how}", count_events(count))?;
-            writeln!(
-                streams.out,
-                "purged {} of {} journals",
-                purged.count, purged.journals
-            )?;
-            let how_long = until.map_or_else(
-                || "for idempotency.window, and then until the next purge".to_owned(),
-                |until| format!("until {until} at most"),
-            );
-            writeln!(streams.out, "senders' ids stay {how_long}")?;
-            writeln!(streams.out, "not erased: {}", not_erased.join(", "))?;
-        }
-        Ok(Exit::from_success(is_complete))
     }
 }

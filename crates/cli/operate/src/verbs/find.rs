@@ -56,6 +56,9 @@ pub(super) struct Report {
     /// Indexes of the journals that have failed. They aren't asked again.
     pub(super) left_out: BTreeSet<usize>,
     pub(super) notes: Notes,
+    /// Numbers of the copies that an erasure has looked at, and on which `--where` has failed.
+    pub(super) searched: u64,
+    pub(super) unjudged: u64,
 }
 
 impl Report {
@@ -220,6 +223,8 @@ impl Finder {
                     self.report
                         .notes
                         .add_failures(answer.failures, answer.first_failure);
+                    self.report.searched += answer.searched;
+                    self.report.unjudged += answer.failures;
                     request.cursor = answer.next;
                     let is_wanted = |it: &KeptRequest| {
                         self.has_wanted_type(it)

@@ -101,6 +101,11 @@ impl Finder {
                         None => break,
                     };
                     request.cursor = answer.progress.next;
+                    // A search by outcome only repeats a part of the whole one.
+                    if query.selection.outcome.is_none() {
+                        self.report.searched += answer.progress.searched;
+                        self.report.unjudged += answer.progress.failures;
+                    }
                     self.report
                         .notes
                         .add(client, ingestor, answer.progress, streams)?;

@@ -12,6 +12,7 @@ use command::{
 };
 
 /// The fields of an Ingestor that the commands need.
+#[derive(Default)]
 pub(super) struct IngestorInfo {
     pub(super) namespace: String,
     pub(super) name: String,
@@ -26,6 +27,8 @@ pub(super) struct IngestorInfo {
     pub(super) hosts: BTreeMap<String, String>,
     /// Empty without `placement.failover`.
     pub(super) failover_destination: String,
+    /// The journals that have accepted its events, and whose volumes may still exist.
+    pub(super) journals: Vec<String>,
 }
 
 impl IngestorInfo {
@@ -51,6 +54,12 @@ pub(super) async fn list_ingestors(
         let name = |entry: &Value| text_at(entry, "/name").to_owned();
         let host = |entry: &Value| Some((name(entry), entry.get("to")?.as_str()?.to_owned()));
         let regions = items("/spec/placement/regions").filter_map(Value::as_str);
+        let may_have_events = |it: &&Value| {
+            let is_set = |field| it.get(field) == Some(&Value::Bool(true));
+            let accepted = it.pointer("/counters/accepted").and_then(Value::as_u64);
+            accepted > Some(0) && !is_set("replaced") && !is_set("abandoned")
+        };
+        let journals = items("/status/journals").filter(may_have_events);
         Some(IngestorInfo {
             namespace: text("/metadata/namespace"),
             name: text("/metadata/name"),
@@ -65,6 +74,9 @@ pub(super) async fn list_ingestors(
             destinations: items("/spec/output/destinations").map(name).collect(),
             hosts: items("/status/destinations").filter_map(host).collect(),
             failover_destination: text("/spec/placement/failover/destination"),
+            journals: journals
+                .map(|it| text_at(it, "/gateway").to_owned())
+                .collect(),
         })
     };
     let object = format!("ingestors in {}", namespace.unwrap_or("all namespaces"));

@@ -53,28 +53,34 @@ pub(super) struct Team {
     pub(super) ids_expire_at: Option<Timestamp>,
 }
 
-/// Asks until the journal is done, and returns all that it has answered.
-async fn ask(client: &Client, request: &EraseRequest) -> Result<EraseAnswer, Error> {
-    let (mut request, mut all, mut attempts) = (request.clone(), EraseAnswer::default(), 1);
-    loop {
-        match client.erase(&request).await {
-            Ok(mut answer) => {
-                all.undelivered.append(&mut answer.undelivered);
-                all.ids_expire_at = all.ids_expire_at.max(answer.ids_expire_at);
-                if answer.next.is_none() {
-                    return Ok(all);
-                }
-                (request.cursor, attempts) = (answer.next, 1);
-            }
+/// Repeats a request while the journal is busy.
+pub(super) async fn patiently<T, F: Future<Output = Result<T, Error>>>(
+    request: impl Fn() -> F,
+) -> Result<T, Error> {
+    for _ in 1..ATTEMPTS {
+        match request().await {
             Err(Error::Refused {
                 status: StatusCode::SERVICE_UNAVAILABLE,
                 ..
-            }) if attempts < ATTEMPTS => {
-                attempts += 1;
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-            Err(error) => return Err(error),
+            }) => tokio::time::sleep(RETRY_PAUSE).await,
+            result => return result,
         }
+    }
+    request().await
+}
+
+/// Asks until the journal is done, and returns all that it has answered.
+async fn ask(client: &Client, request: &EraseRequest) -> Result<EraseAnswer, Error> {
+    let mut request = request.clone();
+    let mut all = EraseAnswer::default();
+    loop {
+        let mut answer = patiently(|| client.erase(&request)).await?;
+        all.undelivered.append(&mut answer.undelivered);
+        all.ids_expire_at = all.ids_expire_at.max(answer.ids_expire_at);
+        if answer.next.is_none() {
+            return Ok(all);
+        }
+        request.cursor = answer.next;
     }
 }
 

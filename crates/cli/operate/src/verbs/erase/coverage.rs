@@ -1,0 +1,156 @@
+//! Finds the places that may have the events, and that an erasure can't search (ADR 0065).
+
+use std::{collections::BTreeSet, fmt};
+
+use futures::future::join_all;
+
+use super::team::patiently;
+use crate::{
+    journals::LOCAL_SUFFIX,
+    process::{Client, Error},
+    verbs::{find::Finder, ingestors::IngestorInfo},
+};
+use command::{Failure, Streams};
+use ops::erasure::{CoverageAnswer, CoverageRequest};
+
+/// A reason for which an erasure isn't complete. It is part of the record, so it quotes no event and no filter.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Gap {
+    /// A gateway, a journal or a namespace, whose error has been printed.
+    Unanswered(String),
+    AbsentVolume {
+        gateway: String,
+    },
+    Elsewhere {
+        journal: String,
+    },
+    Versions,
+    Owed {
+        namespace: String,
+    },
+    OwnerlessHistory,
+    OwnerlessEvents,
+    NoIngestor {
+        namespaces: String,
+    },
+    FilterFailed,
+    OlderGateway,
+}
+
+impl Gap {
+    /// Returns the value of `--cleared` that closes it.
+    pub(super) fn place(&self) -> Option<&str> {
+        if let Self::AbsentVolume { gateway } = self {
+            return Some(gateway);
+        }
+        (*self == Self::Versions).then_some("versions")
+    }
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unanswered(place) => write!(f, "{place} is left out"),
+            Self::AbsentVolume { gateway } => write!(f, "the volume of the absent gateway {gateway} may have payloads. Scale up until that gateway runs, and erase again. Or delete its PersistentVolumeClaim, and add --cleared {gateway}"),
+            Self::Elsewhere { journal } => write!(f, "the journal {journal} wasn't searched, since another gateway serves it: add that one's --data-dir, or leave the flag out"),
+            Self::Versions => f.write_str("the bucket is versioned, so its old versions keep the payloads. Turn versioning off and delete them, or delete them after each erasure and add --cleared versions"),
+            Self::Owed { namespace } => write!(f, "a shared webhook's publisher still has earlier events for {namespace}, which weren't searched. Let the subscriber catch up, have the owner retry or discard the dead letters, and erase again. An administrator's `erase -A` searches them where they are"),
+            Self::OwnerlessHistory => f.write_str("a removed history of a deleted or unknown namespace wasn't searched. An administrator deletes all removed histories with `zen-fabric history erase --all-gateways`"),
+            Self::OwnerlessEvents => f.write_str("the dead letters of a deleted namespace weren't searched. `zen-fabric events list --all-gateways` shows them, and `zen-fabric events discard` deletes them"),
+            Self::NoIngestor { namespaces } => write!(f, "there was nothing to search, since there is no webhook and no subscriber in {namespaces}: check -n and the cluster"),
+            Self::FilterFailed => f.write_str("--where has failed on every event that it was to judge: check its fields, and guard optional ones with has()"),
+            Self::OlderGateway => f.write_str("a gateway of an earlier release can't say what its search has missed: upgrade it, and erase again"),
+        }
+    }
+}
+
+/// The port for teams explains its 404, and the admin port doesn't.
+const fn lacks_route(error: &Error) -> bool {
+    error.is_unknown_route()
+        || matches!(
+            error,
+            Error::Refused {
+                status: http::StatusCode::NOT_FOUND,
+                ..
+            }
+        )
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Coverage {
+    pub(super) user: String,
+    pub(super) gaps: BTreeSet<Gap>,
+}
+
+impl Coverage {
+    /// Asks every journal of a namespace, and adds its removed histories to what `finder` searches. It must come before
+    /// the search, which then finds each earlier event that no publisher owes.
+    pub(super) async fn ask(
+        &mut self,
+        finder: &mut Finder,
+        request: &CoverageRequest,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        let clients = &finder.journals.clients;
+        let results = join_all(clients.iter().map(|it| patiently(|| it.coverage(request)))).await;
+        let mut histories = BTreeSet::new();
+        let mut volumes = BTreeSet::new();
+        for (journal, result) in clients.iter().enumerate().zip(results) {
+            if result.as_ref().is_err_and(lacks_route) {
+                self.gaps.insert(Gap::OlderGateway);
+            } else if let Some(answer) = finder.report.answer(journal, result, streams)? {
+                self.note_gaps(&answer, &finder.namespace.name);
+                self.user = answer.user;
+                histories.extend(answer.histories);
+                volumes.extend(answer.absent_volume);
+            }
+        }
+        // Without a store, only statuses remember the gateways that were removed.
+        if clients
+            .iter()
+            .all(|it| it.is_in_cluster() && !it.has_store())
+        {
+            volumes.extend(finder.ingestors.iter().flat_map(|it| it.journals.clone()));
+        }
+        for name in clients
+            .iter()
+            .filter(|it| !it.is_stored())
+            .filter_map(Client::name)
+        {
+            volumes.remove(name.strip_suffix(LOCAL_SUFFIX).unwrap_or(name));
+        }
+        self.gaps.extend(
+            volumes
+                .into_iter()
+                .map(|gateway| Gap::AbsentVolume { gateway }),
+        );
+        for ingestor in finder.webhook_ingestors("") {
+            histories.remove(&ingestor.name);
+        }
+        finder
+            .ingestors
+            .extend(histories.into_iter().map(|name| IngestorInfo {
+                namespace: finder.namespace.name.clone(),
+                name,
+                takes_requests: true,
+                // It may be one, and come back during the erasure.
+                is_subscriber: true,
+                ..IngestorInfo::default()
+            }));
+        Ok(())
+    }
+
+    fn note_gaps(&mut self, answer: &CoverageAnswer, namespace: &str) {
+        let namespace = namespace.to_owned();
+        let gaps = [
+            (answer.is_bucket_versioned, Gap::Versions),
+            (answer.is_owed_events, Gap::Owed { namespace }),
+            (answer.has_ownerless_history, Gap::OwnerlessHistory),
+            (answer.has_ownerless_events, Gap::OwnerlessEvents),
+        ];
+        self.gaps.extend(
+            gaps.into_iter()
+                .filter_map(|(applies, gap)| applies.then_some(gap)),
+        );
+    }
+}
