@@ -193,6 +193,13 @@ impl Offer {
             .debts_by_cursors(&read.copy.ingestor, read.record.position)
     }
 
+    /// Returns the index of the first event for which the volume has had no room.
+    pub(crate) fn first_without_space(&self) -> Option<usize> {
+        let all = self.recipients.iter();
+        let refused = all.filter(|it| matches!(it.refusal, Some((AppendError::NoSpace, _))));
+        refused.filter_map(Recipient::first_refused).min()
+    }
+
     /// Stores the recipients' copies. Only a durable one settles its name.
     pub(crate) async fn store(&mut self, fan_out: &FanOut) {
         let line = Mutex::default();

@@ -10,7 +10,7 @@ use tracing::warn;
 
 use super::{Feeds, JOURNAL_RETRY, ROOM_POLL, Worker, schedule::Turn};
 use crate::{
-    Name,
+    Name, REVIEW_EVERY,
     batch::{Batch, Limits, MAX_EVENTS, Waiting},
     lanes::Lane,
     offer::{Offer, Recipient},
@@ -28,6 +28,8 @@ pub(super) enum TurnError {
     Amendment(#[from] AppendError),
     #[error("the journal doesn't record that earlier ones were passed on")]
     Unsettled,
+    #[error("the journal's volume has no room for the teams' copies")]
+    NoSpace,
     #[error(transparent)]
     Panic(#[from] JoinError),
 }
@@ -37,8 +39,19 @@ impl Worker<'_> {
         let began_at = self.now();
         let result = self.offer_batch(turn, feeds).await;
         if let Err(error) = &result {
-            warn!(destination = %self.name, %error, "events for subscribers wait; trying again");
-            let retry_at = Some(self.now() + JOURNAL_RETRY);
+            if self.reporter.journal_failure.is_none() {
+                warn!(destination = %self.name, %error, "events for subscribers wait; trying again");
+            }
+            let awaits_compaction = matches!(
+                error,
+                TurnError::NoSpace | TurnError::Amendment(AppendError::NoSpace)
+            );
+            let pause = if awaits_compaction {
+                REVIEW_EVERY
+            } else {
+                JOURNAL_RETRY
+            };
+            let retry_at = Some(self.now() + pause);
             if turn.is_for_new_events() {
                 self.new_due_at = retry_at;
             }
@@ -68,7 +81,7 @@ impl Worker<'_> {
         let mut offer = self.cast(turn, feeds);
         let recipients = offer.recipients.len();
         let limits = Limits::new(turn.max_events, recipients, offer.members.len());
-        let batch = Batch::choose(&*fan_out.queues, turn.spans.clone(), limits);
+        let mut batch = Batch::choose(&*fan_out.queues, turn.spans.clone(), limits);
         let Some(first) = batch.events.first() else {
             return Ok(());
         };
@@ -90,6 +103,15 @@ impl Worker<'_> {
             .judge(fan_out.clock.now(), large_bodies, &self.name.namespace)
             .await?;
         offer.store(fan_out).await;
+        // Names for the others would take the volume's last room. They are offered again.
+        match offer.first_without_space() {
+            Some(0) => return Err(TurnError::NoSpace),
+            Some(count) => {
+                batch.events.truncate(count);
+                offer.events.truncate(count);
+            }
+            None => {}
+        }
 
         let judged = offer.events.into_iter().zip(offer.judgements);
         let judged = judged.filter_map(|(read, judgement)| read.zip(judgement));

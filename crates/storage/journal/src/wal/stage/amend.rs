@@ -97,6 +97,7 @@ impl Engine {
         if state.disk_bytes() > self.options.total_bytes {
             return Err(AppendError::Full);
         }
+        self.take_reserved_room(state, to_u64(payload.len()))?;
         if !is_large(payload.len())
             && let Err(renewal) = self.take_share(state, queue, payload.len())
         {

@@ -36,11 +36,24 @@ impl Engine {
         ingestor: u32,
         bytes: u64,
     ) -> Result<(), AppendError> {
-        if !self.volume_lacks(state, SEGMENTS_FOR_SENDERS) || !self.sharing.is_volume_reserved() {
-            return Ok(());
-        }
-        if !state.index.is_of_subscriber(ingestor) {
+        if self.has_only_reserve(state) && !state.index.is_of_subscriber(ingestor) {
             return Err(AppendError::NoSpace);
+        }
+        self.take_reserved_room(state, bytes)
+    }
+
+    fn has_only_reserve(&self, state: &State) -> bool {
+        self.volume_lacks(state, SEGMENTS_FOR_SENDERS) && self.sharing.is_volume_reserved()
+    }
+
+    /// Checks and counts a team's copy, or an amendment.
+    pub(super) fn take_reserved_room(
+        &self,
+        state: &mut State,
+        bytes: u64,
+    ) -> Result<(), AppendError> {
+        if !self.has_only_reserve(state) {
+            return Ok(());
         }
         if self.volume_lacks(state, SEGMENTS_FOR_HANDOVERS) {
             if state.volume.uncompacted_bytes >= self.options.segment_bytes / 2 {
