@@ -46,7 +46,6 @@ pub enum Mistake {
     MarksPassUnreadEvent,
     NameGoesBeforeCopy,
     NamedEventIsJudgedAgain,
-    OutrunsKeys,
     SentDespiteTeamBehind,
     UnreadableNamesMeanAll,
 

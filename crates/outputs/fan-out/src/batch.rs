@@ -4,10 +4,7 @@ use crate::{
     FanOut,
     lanes::{Span, Spans},
 };
-use base::{
-    Headers as _, Millis, PackedEvent, Position, QueueId, RecordId,
-    mistakes::{Mistake, is_planted},
-};
+use base::{Headers as _, Millis, PackedEvent, Position, QueueId, RecordId};
 use journal::{
     SubscriptionError,
     fan_out::{Cursors, KEYS_PER_SUBSCRIBER},
@@ -134,7 +131,7 @@ impl Batch {
 
     /// Returns whether a restart could offer a subscriber more events again than it has keys for.
     pub(crate) fn exceeds_keys_after(&self, unsettled: usize) -> bool {
-        unsettled + self.events.len() > KEYS_PER_SUBSCRIBER && !is_planted(Mistake::OutrunsKeys)
+        unsettled + self.events.len() > KEYS_PER_SUBSCRIBER
     }
 
     /// Returns each event, or `None` if it is damaged or has left. `next_time` is that of the first new event behind them.

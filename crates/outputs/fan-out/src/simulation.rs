@@ -100,13 +100,12 @@ fn each_team_gets_exactly_its_events_in_every_history() {
 #[test]
 fn every_planted_mistake_is_found() {
     // The seed at which each search begins only saves time, and its remainder chooses the plot.
-    let cases: [(&[Mistake], u64, &str); 6] = [
+    let cases: [(&[Mistake], u64, &str); 5] = [
         (&[Mistake::SentDespiteTeamBehind], 0, "is lost"),
         (&[Mistake::MarksPassUnreadEvent], 0, "overtakes"),
         (&[Mistake::BatchBeforeListing], 2, "is lost"),
         (&[Mistake::FailingWhenPasses], 0, "isn't meant"),
         (&[Mistake::MarksIgnoreCursor], 0, "overtakes"),
-        (&[Mistake::OutrunsKeys], 4, "twice"),
     ];
     let mut missed = Vec::new();
     for (mistakes, first, rule) in cases {

@@ -89,6 +89,10 @@ fn a_when_that_fails_for_all_drops_nothing_until_dead_letters_would_expire() {
         require!(site.refused > 0 && site.dropped.is_empty());
         require!(site.gateway.board.given_up_events() == 31);
         site.skip(Duration::from_hours(8 * 24)).await;
+        // No team gets anything meanwhile, which would prolong a rest.
+        for _ in 0..4 {
+            site.rest().await;
+        }
         require!(site.waiting_in(&publisher().id).await.is_empty());
         require!(site.reason_of("a") == "EventsDropped");
         Ok(())
