@@ -13,6 +13,7 @@ mod libraries;
 mod listen;
 mod paced;
 mod payloads;
+mod repairs;
 mod replies;
 mod restored;
 mod senders;

@@ -27,12 +27,16 @@ async fn no_cache_and_no_object_keeps_an_erased_event() {
     fleet.service.until_it_has(&sent).await;
     let [erased, kept] = [sent[0], sent[2]].map(|number| format!(r#"{{"n":{number}}}"#));
     let count = fleet.events(0, "").await.len();
-    fleet.gateways[0].stop().await;
+    fleet.gateways[0].kill();
     fleet.until_adopted(0, &[1]).await;
 
     let erase = format!("erase --contains {erased} --undelivered --yes");
     fleet
-        .run(1, &erase)
+        .run(1, &format!("{erase} --dry-run"))
+        .await
+        .complains(1, "the volume of the absent gateway gateway-0");
+    fleet
+        .run(1, &format!("{erase} --cleared gateway-0"))
         .await
         .prints(0, "erased 1 event\npurged 3 of 3 journals");
     assert!(!has_text(&fleet.gateways[1].data, &erased));
@@ -47,4 +51,16 @@ async fn no_cache_and_no_object_keeps_an_erased_event() {
     assert_eq!(fleet.events(0, "").await.len(), count - 1);
     let data = &fleet.gateways[0].data;
     assert!(has_text(data, &kept) && !has_text(data, &erased));
+
+    // A gateway that stops leaves nothing behind.
+    fleet.start_gateways(&[1], FLAGS).await;
+    fleet.gateways[1].until_available().await;
+    eventually("the first gateway sees the second", async || {
+        fleet.gateways[0].journal("gateway-1").await["state"] == "Elsewhere"
+    })
+    .await;
+    fleet.gateways[0].stop().await;
+    fleet.until_adopted(0, &[1]).await;
+    assert!(!has_text(&fleet.gateways[0].data, &kept));
+    fleet.run(1, &erase).await.prints(0, "erased 0 events");
 }

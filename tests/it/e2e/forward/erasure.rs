@@ -183,3 +183,58 @@ async fn without_a_history_delivered_and_retried_events_go_too() {
         .prints(0, "erased 1 event\n");
     assert!(!shop.has_on_disk(ANN));
 }
+
+#[tokio::test]
+async fn an_erasure_that_could_search_nothing_fails_and_its_record_says_so() {
+    let (shop, _service) = Shop::with_quoting_service(Some("1h")).await;
+    shop.send("sent", json!({ "mail": ANN })).await;
+    shop.until_entry("billing", |it| it.sent == 1).await;
+    let erase = async |flags: &str| shop.zen(&format!("erase --yes -o json {flags}")).await;
+    erase(&format!("-n default --contains {ANN}"))
+        .await
+        .complains(1, "nothing to search");
+    erase("-n shop --where body.mial==1")
+        .await
+        .complains(1, "--where has failed on every event");
+    erase("-n shop --contains nobody").await.ok();
+
+    let text = erase(&format!("-n shop --contains \u{feff}{ANN}"))
+        .await
+        .ok();
+    let record: Value = serde_json::from_str(&text).unwrap();
+    let fields = ["events", "searched", "filterFailures", "user", "namespaces"];
+    assert_eq!(
+        json!(fields.map(|it| &record[it])),
+        json!([1, 1, 0, "admin-token", ["shop"]])
+    );
+    assert!(record["startedAt"].is_string() && !text.contains(ANN));
+}
+
+#[tokio::test]
+async fn a_removed_history_is_erased_also_after_a_restart() {
+    let flags = ["--keep-removed-history"];
+    let mut shop = Shop::start_with(&flags).await;
+    let spec = json!({ "normalize": null, "output": { "keepFor": "1h" } });
+    let ingestors = shop.api::<Ingestor>().await;
+    ingestors
+        .create_from(ingestor_manifest("shop", "hook", spec))
+        .await;
+    shop.until_condition("Ready=True").await;
+    shop.send("1", json!({ "mail": ANN })).await;
+    shop.send("2", json!({ "mail": "bob@example.com" })).await;
+    assert_eq!(shop.listed_ids().await.len(), 2);
+    ingestors.delete_named("hook").await;
+    // After its purge, only the history knows whose it is.
+    shop.zen("erase -n shop --contains nobody --yes").await.ok();
+    shop.dev.kill();
+    shop.dev = Dev::start_with(&shop.dir.path().join("data"), &flags).await;
+
+    let erase = format!("erase --contains {ANN} --yes -n");
+    shop.zen(&format!("{erase} default"))
+        .await
+        .prints(1, "erased 0 events");
+    shop.zen(&format!("{erase} shop"))
+        .await
+        .prints(0, "erased 1 event\n");
+    assert!(!shop.has_on_disk(ANN) && shop.has_on_disk("bob@example.com"));
+}

@@ -206,3 +206,24 @@ async fn flush_exports_spans() {
     let trace = parent.trace_id().to_bytes();
     assert!(body.windows(trace.len()).any(|window| window == trace));
 }
+
+#[test]
+fn only_a_filter_that_names_the_audit_trail_ends_it() {
+    let has_line = |filter| {
+        let access = crate::audit::Access::before_change("ann", "erase");
+        logged(LogFormat::Human, filter, || {
+            access.log_count("shop", None, 1)
+        })
+        .contains("access to events")
+    };
+    for filter in [
+        "off",
+        "warn",
+        "zen_fabric::gateway=debug",
+        "zen_fabric=error",
+        "zen_fabric::ops=off",
+    ] {
+        assert!(has_line(filter), "{filter}");
+    }
+    assert!(!has_line("info,zen_fabric::ops::audit=off"));
+}

@@ -88,3 +88,36 @@ async fn the_names_of_teams_reach_no_other_receiver() {
     let (headers, _) = hr.service.until_it_has(1).await.remove(0);
     assert!(!headers.contains_key("zen-owed"));
 }
+
+#[tokio::test]
+async fn a_teams_erasure_fails_while_the_publisher_owes_it_an_event() {
+    let shop = Shop::start(1).await;
+    let when = "subscriber.namespace == 'lab' || body.typo";
+    shop.share(json!({ "namespaces": ["hr", "lab"], "when": when }))
+        .await;
+    shop.publish(json!({ "name": "teams" })).await;
+    let [_hr, lab] = shop.ready_teams(["hr", "lab"]).await;
+    shop.post("", &[], "{}").await;
+    shop.until_entry("teams", |it| it.dead_lettered == 1).await;
+    let erase = async |scope: &str| {
+        shop.zen(&format!("erase --contains ann --undelivered --yes {scope}"))
+            .await
+    };
+    erase("-n hr")
+        .await
+        .complains(1, "still has earlier events for hr");
+    erase("-n lab").await.ok();
+
+    lab.api::<Ingestor>()
+        .merge_patch("hook", json!({ "spec": { "enabled": false } }))
+        .await;
+    shop.team("later")
+        .await
+        .until_condition("Ready=False NotShared")
+        .await;
+    shop.post("", &[], "{}").await;
+    erase("-n lab")
+        .await
+        .complains(1, "still has earlier events for lab");
+    erase("-A").await.ok();
+}

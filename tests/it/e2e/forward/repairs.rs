@@ -1,0 +1,79 @@
+//! Tests that `retry` and `resend` repair a wrong manifest, and what the team and the audit log then see.
+
+use super::*;
+
+const BODY: &str = "{\n  \"type\": \"paid\", \"name\": \"\u{200f}שלום\"\n}\n";
+
+/// Sends one event through a wrong entry, and then corrects that.
+async fn after_a_slip(entry: Value) -> (Shop, Service) {
+    let shop = Shop::start_with(&["--log-filter=warn"]).await;
+    let service = Service::start(None);
+    shop.destination("billing", json!({ "url": service.url }))
+        .await;
+    let spec = json!({ "normalize": null, "output": { "destinations": [entry], "keepFor": "1h" } });
+    let ingestors = shop.api::<Ingestor>().await;
+    ingestors
+        .create_from(ingestor_manifest("shop", "hook", spec))
+        .await;
+    shop.until_condition("Ready=True").await;
+    shop.post("", &[("idempotency-key", "missed")], BODY).await;
+    let entries = json!([{ "name": "billing" }, { "name": "marker", "when": "body.type == ''" }]);
+    ingestors
+        .merge_patch(
+            "hook",
+            json!({ "spec": { "output": { "destinations": entries } } }),
+        )
+        .await;
+    shop.until_reason("marker", "DestinationMissing").await;
+    (shop, service)
+}
+
+#[tokio::test]
+async fn resend_counts_skipped_events_and_sends_them_on_request() {
+    let (shop, service) =
+        after_a_slip(json!({ "name": "billing", "when": "body.type == 'payed'" })).await;
+    let resend = "resend -n shop --all --yes";
+    shop.zen(resend).await.complains(0, "resend --skipped");
+    let resent = shop.zen(&format!("{resend} --skipped --same-id")).await;
+    resent.prints(0, "1 event queued for billing");
+    resent.complains(0, "1 event left out: the entry's `when` is still false");
+    let (headers, _) = service.until_it_has(1).await.remove(0);
+    assert!(!headers.contains_key("zen-resend"));
+
+    let lines_with = |text: &str| shop.dev.output().matches(text).count();
+    shop.zen("get events -n shop --type none --payloads")
+        .await
+        .ok();
+    let yaml = shop.zen("get events -n shop --payloads -o yaml").await.ok();
+    assert_eq!(
+        serde_saphyr::from_str::<Value>(&yaml).unwrap()["body"],
+        BODY
+    );
+    until("only the last read of payloads is logged", || {
+        lines_with(r#"route="payloads" events=1 status=200 payloads=true"#) == 1
+    })
+    .await;
+    shop.zen("describe event missed -n shop")
+        .await
+        .prints(0, "resent by admin-token at 20");
+}
+
+#[tokio::test]
+async fn retry_takes_dead_letters_to_the_destination_that_was_meant() {
+    let (shop, service) = after_a_slip(json!({ "name": "biling" })).await;
+    eventually("the event is a dead letter", async || {
+        shop.dead_letters().await.len() == 1
+    })
+    .await;
+    let retry = "retry -n shop --failed --yes --to";
+    shop.zen(&format!("{retry} other"))
+        .await
+        .complains(1, "forwards to a Destination other");
+    shop.zen(&format!("{retry} billing"))
+        .await
+        .prints(0, "1 event queued for billing");
+    service.until_it_has(1).await;
+    shop.zen("describe event missed -n shop")
+        .await
+        .prints(0, "retried by admin-token at 20");
+}
