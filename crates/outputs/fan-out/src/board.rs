@@ -130,7 +130,7 @@ impl Board {
     #[must_use]
     pub fn order_limit(&self, log: &dyn FanOutLog, ingestor: &Identity) -> Option<Millis> {
         let uid = IngestorUid(ingestor.uid.as_str().into());
-        if !log.is_subscriber(&uid) || is_planted(Mistake::MarksIgnoreCursor) {
+        if is_planted(Mistake::MarksIgnoreCursor) {
             return None;
         }
         let (team, state) = (
@@ -138,7 +138,8 @@ impl Board {
             self.state.lock(),
         );
         if !state.has_started {
-            return Some(Millis(0));
+            drop(state);
+            return log.is_subscriber(&uid).then_some(Millis(0));
         }
         let limits = state.workers.iter().filter_map(|(destination, worker)| {
             let Snapshot {
@@ -155,6 +156,13 @@ impl Board {
             log.first_new_after(&destination.namespace, &destination.name, &cursors)
         });
         limits.min()
+    }
+
+    #[must_use]
+    pub fn has_owed_events(&self) -> bool {
+        let snapshots = self.snapshots();
+        let mut lanes = snapshots.values().flat_map(|it| it.lanes.0.keys());
+        lanes.any(|it| matches!(it, Lane::Owed(_)))
     }
 
     /// Returns the subscribers that take a Destination's events now, each with its Namespace.

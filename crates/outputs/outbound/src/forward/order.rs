@@ -167,8 +167,17 @@ impl Orders {
         let state = self.state.lock();
         let order = state.order_by_queue.get(asked).unwrap_or(asked);
         let ingestor = state.ingestor_by_order.get(order)?;
-        self.board
-            .order_limit(self.fan_out_log.as_deref()?, ingestor)
+        let log = self.fan_out_log.as_deref()?;
+        // A team that has changed to a webhook of its own doesn't wait for the publisher.
+        let is_of_webhook = |queue: &QueueId| {
+            let uid = queue.split_forward_queue().map(|(uid, _)| uid);
+            self.ingestors.entry_state(queue) == EntryState::Present
+                && uid.is_some_and(|it| self.queues.spec(&it).is_some() && !log.is_subscriber(&it))
+        };
+        if state.queues_by_order.get(order)?.keys().any(is_of_webhook) {
+            return None;
+        }
+        self.board.order_limit(log, ingestor)
     }
 
     fn marks_of(&self, member: &SharedLanes, now: Millis, complete_until: Millis) -> Marks {
@@ -201,8 +210,8 @@ impl Orders {
         Some(members)
     }
 
-    /// Returns whether a queue that the gateway is about to learn of may share the order of waiting events. Its id tells
-    /// only the Destination's name.
+    /// Returns whether a queue that the gateway is about to learn of may share the order of waiting events, or be that of
+    /// a subscriber for which some wait. Its id tells only the Destination's name.
     fn may_have_predecessor(&self, state: &mut State, unknown: &QueueId) -> bool {
         let now = self.clock.instant();
         let (first_asked_at, last_asked_at) = state
@@ -215,7 +224,7 @@ impl Orders {
         };
         !unknown.0.starts_with(ORDER_ID_PREFIX)
             && now < *first_asked_at + MAX_WATCH_LAG
-            && state.order_by_queue.keys().any(is_candidate)
+            && (self.board.has_owed_events() || state.order_by_queue.keys().any(is_candidate))
     }
 
     fn may_have_ordered_events(&self, queue: &QueueId) -> bool {
