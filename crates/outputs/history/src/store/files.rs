@@ -349,25 +349,6 @@ impl IngestorFiles {
         marker.map_or(Ok(()), |name| folder.remove(&name))
     }
 
-    /// Replaces or removes the file that names the lineage.
-    pub(super) fn store_lineage(
-        &mut self,
-        folder: &Folder,
-        lineage: Option<Lineage>,
-    ) -> io::Result<()> {
-        if self.lineage == lineage {
-            return Ok(());
-        }
-        if let Some(stored) = self.lineage {
-            folder.remove(&FileName::Lineage(self.uid.clone(), stored))?;
-        }
-        if let Some(new) = lineage {
-            folder.create_empty(&FileName::Lineage(self.uid.clone(), new))?;
-        }
-        self.lineage = lineage;
-        Ok(())
-    }
-
     fn store_since(&mut self, folder: &Folder) -> io::Result<()> {
         let name = |since| FileName::Since(self.uid.clone(), since);
         match self.stored_since {

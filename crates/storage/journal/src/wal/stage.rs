@@ -5,6 +5,7 @@
 mod admit;
 mod amend;
 pub(super) mod deferral;
+mod effect;
 pub(super) mod shares;
 mod subscriber_room;
 mod volume_room;
@@ -15,10 +16,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use tokio::sync::oneshot;
 
-pub(super) use self::admit::{EncodedEvent, StageResult};
 use self::shares::CommitShares;
+pub(super) use self::{
+    admit::{EncodedEvent, StageResult},
+    effect::{ClaimReply, Effect, MovedEntry, send_reply},
+};
 use super::{
     cache::{Cache, CachedBatch},
     claims::Subscribers,
@@ -32,65 +35,8 @@ use super::{
     recover::Recovered,
     stats::ClaimStats,
 };
-use crate::{AppendError, EventOutcome, Fenced, OutcomeKind, SpecText, SubscriptionError};
-use base::{Epoch, Holder, IngestorUid, KeyHash, LetterId, Millis, Position, SpecDigest};
-
-pub(super) type Reply = oneshot::Sender<Result<(), SubscriptionError>>;
-
-/// Channel that answers a core's claim with the buckets that could not be taken over.
-pub(super) type ClaimReply = oneshot::Sender<Result<Vec<Fenced>, SubscriptionError>>;
-
-/// Change in memory once an entry of the journal is durable, such as a new event in its Ingestor's queue.
-#[derive(Debug)]
-pub(super) enum Effect {
-    Event(NewRecord),
-    Amended(amend::Amendment),
-    Spec {
-        ingestor: u32,
-        digest: SpecDigest,
-        text: Arc<str>,
-    },
-    Commit {
-        ingestor: u32,
-        epoch: Epoch,
-        outcomes: Vec<EventOutcome>,
-        reply: Reply,
-    },
-    DeadLetters {
-        ingestor: u32,
-        epoch: Epoch,
-        outcome: Box<EventOutcome>,
-        /// If the event is itself a replay: position of the event whose dead letter it replayed.
-        replay_of: Option<u64>,
-        failed_at: Millis,
-        reply: Reply,
-    },
-    Claim {
-        subscriber: u64,
-        holder: Holder,
-        epoch: Epoch,
-        buckets: Vec<u16>,
-        reply: ClaimReply,
-    },
-    Deletion {
-        ingestor: u32,
-    },
-    /// An entry was copied from an old journal file, so that the file can be removed. It was at `from` before.
-    Moved {
-        from: EntryLocation,
-        kind: MovedEntry,
-    },
-}
-
-/// Identifies an entry that was copied from an old journal file, so that the file can be removed.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum MovedEntry {
-    Event { ingestor: u32, position: u64 },
-    Key { position: u64 },
-    DeadLetters { position: u64 },
-    EmptiedLetters { position: u64 },
-    Spec { digest: SpecDigest },
-}
+use crate::{AppendError, EventOutcome, OutcomeKind, SpecText};
+use base::{Epoch, IngestorUid, KeyHash, LetterId, Position};
 
 #[derive(Debug)]
 pub(super) struct StagedEntry {
@@ -498,9 +444,4 @@ impl State {
     pub(super) fn note_epoch(&mut self, epoch: Epoch) {
         self.last_epoch = self.last_epoch.max(epoch.0);
     }
-}
-
-/// Answers a caller, which may have stopped waiting.
-pub(super) fn send_reply<T>(reply: oneshot::Sender<T>, result: T) {
-    drop(reply.send(result));
 }

@@ -13,6 +13,25 @@ use api::decision::Identity;
 const MAX_BYTES: usize = 1_024;
 
 impl IngestorFiles {
+    /// Replaces or removes the file that names the lineage.
+    pub(in crate::store) fn store_lineage(
+        &mut self,
+        folder: &Folder,
+        lineage: Option<Lineage>,
+    ) -> io::Result<()> {
+        if self.lineage == lineage {
+            return Ok(());
+        }
+        if let Some(stored) = self.lineage {
+            folder.remove(&FileName::Lineage(self.uid.clone(), stored))?;
+        }
+        if let Some(new) = lineage {
+            folder.create_empty(&FileName::Lineage(self.uid.clone(), new))?;
+        }
+        self.lineage = lineage;
+        Ok(())
+    }
+
     /// `None` leaves the file as it is.
     pub(in crate::store) fn store_identity(
         &mut self,
