@@ -1,9 +1,13 @@
 //! Finds for an erasure what deleted Ingestors and namespaces have left in a journal and its history.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use crate::{History, Refusal, store::Store};
 use api::decision::Identity;
+use base::{Millis, QueueId};
 use ops::{
     erasure::{CoverageAnswer, CoverageRequest},
     kube::sessions::Scope,
@@ -63,25 +67,33 @@ impl History {
             has_ownerless_history: identities
                 .iter()
                 .any(|it| it.as_ref().is_none_or(is_orphan)),
-            has_ownerless_events: existing.is_some_and(|uids| self.has_events_outside(uids)),
+            has_ownerless_events: match existing {
+                Some(uids) => self.has_events_outside(uids.clone()).await,
+                None => false,
+            },
             ..CoverageAnswer::default()
         })
     }
 
-    fn has_events_outside(&self, namespace_uids: &BTreeSet<String>) -> bool {
+    /// A retried dead letter counts too, since it keeps its payload.
+    async fn has_events_outside(&self, namespace_uids: BTreeSet<String>) -> bool {
+        let queues = Arc::clone(&self.gateway.queues);
+        let mut known = BTreeMap::new();
+        let mut is_outside = move |queue: &QueueId| {
+            *known.entry(queue.clone()).or_insert_with(|| {
+                let owner = queues.spec(queue).and_then(|it| Identity::in_spec(&it));
+                owner.is_some_and(|it| !namespace_uids.contains(&it.namespace_uid))
+            })
+        };
         let queues = &self.gateway.queues;
-        let failed = queues
-            .letter_counts()
-            .into_iter()
-            .filter(|(_, it)| it.unreplayed > 0);
-        let waiting = queues
+        let has_waiting = queues
             .tallies()
-            .into_iter()
-            .filter(|(_, it)| it.backlog > 0);
-        let filled = failed
-            .map(|(queue, _)| queue)
-            .chain(waiting.map(|(queue, _)| queue));
-        let mut owners = filled.filter_map(|queue| Identity::in_spec(&queues.spec(&queue)?));
-        owners.any(|it| !namespace_uids.contains(&it.namespace_uid))
+            .iter()
+            .any(|(queue, it)| it.backlog > 0 && is_outside(queue));
+        has_waiting
+            || !queues
+                .letters_of(Box::new(is_outside), Millis(0), None, 1)
+                .await
+                .is_empty()
     }
 }

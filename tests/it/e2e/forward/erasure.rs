@@ -196,6 +196,9 @@ async fn an_erasure_that_could_search_nothing_fails_and_its_record_says_so() {
     erase("-n shop --where body.mial==1")
         .await
         .complains(1, "--where has failed on every event");
+    erase("-A --ingestor typo")
+        .await
+        .complains(1, "nothing to search");
     erase("-n shop --contains nobody").await.ok();
 
     let text = erase(&format!("-n shop --contains \u{feff}{ANN}"))

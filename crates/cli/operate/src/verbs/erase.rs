@@ -38,7 +38,7 @@ use api::session::Level;
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams, cluster, output::Format};
 use ops::{
-    admin::history::{Outcome, Selection},
+    admin::history::{OBSERVATIONS, Outcome, Selection},
     erasure::CoverageRequest,
 };
 
@@ -124,6 +124,8 @@ struct Erasing<'a> {
     args: &'a Args,
     teams: Vec<Team>,
     coverage: Coverage,
+    /// False if a flag can match a shared event in one namespace, and miss its copy in another.
+    has_all_sharers: bool,
     began_at: Timestamp,
     /// The API server's address.
     cluster: Option<String>,
@@ -192,6 +194,7 @@ impl<'a> Erasing<'a> {
             args,
             teams: Vec::new(),
             coverage: Coverage::default(),
+            has_all_sharers: request.has_publishers,
             began_at: Timestamp::from_millisecond(SystemClock.now().0)?,
             cluster: args.cluster.server(environment),
             searched: 0,
@@ -279,6 +282,8 @@ impl<'a> Erasing<'a> {
             self.unjudged += team.finder.report.unjudged;
         }
         self.note_vain_search(selection);
+        // A team's copy of a retried event has a later time.
+        self.has_all_sharers &= selection.until.is_none();
         for team in self.subscribers() {
             team.choose(selection, &outcomes, |_| true, streams).await?;
         }
@@ -304,11 +309,13 @@ impl<'a> Erasing<'a> {
         if !self.teams.iter().all(Team::is_empty) {
             return;
         }
-        let mut ingestors = self
-            .teams
-            .iter()
-            .flat_map(|it| it.finder.webhook_ingestors(""));
-        if self.searched == 0 && ingestors.next().is_none() {
+        let has_chosen = |Team { finder, .. }: &Team| {
+            let destination = finder.destination.as_ref().filter(|it| *it != OBSERVATIONS);
+            let mut ingestors = finder.webhook_ingestors(&finder.ingestor);
+            ingestors.any(|it| destination.is_none_or(|name| it.destinations.contains(name)))
+        };
+        let has_names = self.args.objects.names().next().is_some();
+        if (self.searched == 0 || has_names) && !self.teams.iter().any(has_chosen) {
             self.coverage.gaps.insert(Gap::NoIngestor {
                 namespaces: self.namespaces(),
             });

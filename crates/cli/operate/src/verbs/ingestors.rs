@@ -55,9 +55,8 @@ pub(super) async fn list_ingestors(
         let host = |entry: &Value| Some((name(entry), entry.get("to")?.as_str()?.to_owned()));
         let regions = items("/spec/placement/regions").filter_map(Value::as_str);
         let may_have_events = |it: &&Value| {
-            let is_set = |field| it.get(field) == Some(&Value::Bool(true));
             let accepted = it.pointer("/counters/accepted").and_then(Value::as_u64);
-            accepted > Some(0) && !is_set("replaced") && !is_set("abandoned")
+            accepted > Some(0) && it.get("replaced") != Some(&Value::Bool(true))
         };
         let journals = items("/status/journals").filter(may_have_events);
         Some(IngestorInfo {

@@ -8,7 +8,7 @@ use super::encodings::{as_text, base64_runs, from_base64, unescaped};
 use base::Event;
 use decide::forward::header;
 
-/// Number of encodings around a text that are undone. Each reads the body at most once more.
+/// Number of encodings around a text that are undone. Each costs a few passes over what the last has left.
 const MAX_LAYERS: usize = 8;
 
 /// A shorter text occurs by chance in signatures and images, so it counts only in base64 of UTF-8.
@@ -16,6 +16,8 @@ const MIN_BYTES_IN_BINARY: usize = 8;
 
 /// A shorter word is too often valid base64.
 const MIN_BASE64_CHARS: usize = 7;
+
+const MAX_LINK_BYTES: usize = 512;
 
 /// Number of hexadecimal digits from which an id is taken for a digest that a gateway has made.
 const MIN_DIGEST_DIGITS: usize = 32;
@@ -87,17 +89,22 @@ fn has_as_written(text: &str, lower_case: &str) -> bool {
 }
 
 fn has_in_base64(text: &str, lower_case: &str, layers: usize) -> bool {
-    let is_in = |bytes: &[u8]| {
+    let is_in = |bytes: &[u8], layers| {
         let text = as_text(bytes);
         let is_utf8 = matches!(text, Cow::Borrowed(_));
         (is_utf8 || lower_case.len() >= MIN_BYTES_IN_BINARY) && has(&text, lower_case, layers)
     };
     let min_len = (lower_case.len() * 4 / 3).max(MIN_BASE64_CHARS);
     base64_runs(text.as_bytes(), min_len).any(|run| {
-        // A link's path runs into the token at its end.
-        let decoded =
-            from_base64(run).or_else(|| from_base64(run.rsplit(|it| *it == b'/').next()?));
-        decoded.is_some_and(|bytes| is_in(&bytes))
+        let is_in = |part, layers| from_base64(part).is_some_and(|bytes| is_in(&bytes, layers));
+        // A link's path, or a prefix such as `tok_`, runs into its token.
+        let unprefixed = run.splitn(2, |it| *it == b'_').skip(1);
+        let mut parts = run
+            .split(|it| *it == b'/')
+            .chain(unprefixed)
+            .filter(|it| (min_len..run.len()).contains(&it.len()));
+        is_in(run, layers)
+            || run.len() <= MAX_LINK_BYTES && parts.any(|it| is_in(it, layers.min(1)))
     })
 }
 
@@ -154,7 +161,8 @@ mod tests {
                 format!(r#"{{"data":"{standard}"}}"#),
                 format!(r#"{{"mail":"{first}\r\n{second}"}}"#),
                 format!("e30.{for_urls}.c2ln"),
-                format!("https://example.com/unsubscribe/{for_urls}"),
+                format!("https://example.com/u/{for_urls}/confirm"),
+                format!("token_{for_urls}"),
                 BASE64_STANDARD.encode([b"\x0a\xff", inner.as_bytes()].concat()),
             ] {
                 assert!(has(&written, "ann@example.com", MAX_LAYERS), "{written}");

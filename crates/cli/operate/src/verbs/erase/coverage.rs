@@ -57,7 +57,7 @@ impl fmt::Display for Gap {
             Self::Owed { namespace } => write!(f, "a shared webhook's publisher still has earlier events for {namespace}, which weren't searched. Let the subscriber catch up, have the owner retry or discard the dead letters, and erase again. An administrator's `erase -A` searches them where they are"),
             Self::OwnerlessHistory => f.write_str("a removed history of a deleted or unknown namespace wasn't searched. An administrator deletes all removed histories with `zen-fabric history erase --all-gateways`"),
             Self::OwnerlessEvents => f.write_str("the dead letters of a deleted namespace weren't searched. `zen-fabric events list --all-gateways` shows them, and `zen-fabric events discard` deletes them"),
-            Self::NoIngestor { namespaces } => write!(f, "there was nothing to search, since there is no webhook and no subscriber in {namespaces}: check -n and the cluster"),
+            Self::NoIngestor { namespaces } => write!(f, "there was nothing to search, since no webhook or subscriber in {namespaces} fits the flags: check -n, the names and the cluster"),
             Self::FilterFailed => f.write_str("--where has failed on every event that it was to judge: check its fields, and guard optional ones with has()"),
             Self::OlderGateway => f.write_str("a gateway of an earlier release can't say what its search has missed: upgrade it, and erase again"),
         }

@@ -41,6 +41,25 @@ impl Erasing<'_> {
         (gaps, cleared)
     }
 
+    fn not_erased(&self) -> Vec<&'static str> {
+        let mut clients = self.teams.iter().flat_map(|it| &it.finder.journals.clients);
+        let further = [
+            (!self.args.all_namespaces, "deleted namespaces"),
+            (
+                !self.has_all_sharers,
+                "the copies of publishers and subscribers",
+            ),
+            (
+                clients.any(|it| it.is_in_cluster() && !it.has_store()),
+                "volumes of removed gateways that no status names",
+            ),
+        ];
+        let further = further
+            .into_iter()
+            .filter_map(|(stays, place)| stays.then_some(place));
+        NOT_ERASED.into_iter().chain(further).collect()
+    }
+
     fn print_search(&self, streams: &mut Streams<'_>) -> std::io::Result<()> {
         let Self {
             searched,
@@ -85,13 +104,7 @@ impl Erasing<'_> {
             && staying == 0
             && purged.count == purged.journals
             && self.teams.iter().all(|it| it.finder.report.is_complete());
-        let others = [
-            "deleted namespaces",
-            "the copies of publishers and subscribers",
-        ]
-        .into_iter()
-        .filter(|_| !args.all_namespaces);
-        let not_erased: Vec<_> = NOT_ERASED.into_iter().chain(others).collect();
+        let not_erased = self.not_erased();
         let until = self.ids_stay_until(purged);
         if args.output == Format::Json {
             streams.print_json(&json!({
