@@ -103,6 +103,7 @@ impl AttemptCollector {
             return;
         };
         let summary = deliveries.entry(line.destination.clone()).or_default();
+        summary.teams.add(&line, self.max_attempts > 0);
         if let Some(change) = change_in(&line) {
             summary.changes.insert(change);
             if summary.changes.len() > self.max_attempts {
@@ -110,7 +111,6 @@ impl AttemptCollector {
             }
             return;
         }
-        summary.teams.add(&line, self.max_attempts > 0);
         if line.teams.is_some() && !line.is_final() {
             return;
         }

@@ -98,7 +98,9 @@ impl History {
                 delivery.failures = summary.failures;
                 delivery.changes = summary.changes;
                 delivery.last_status = summary.last_request.1;
-                delivery.subscribers = summary.teams.into_states();
+                if detail == Detail::Attempts {
+                    delivery.subscribers = summary.teams.into_states();
+                }
                 delivery.attempts = summary.newest.into_values().collect();
                 deliveries.push((delivery, evidence));
             }
@@ -150,7 +152,9 @@ impl History {
         let may_be_resent_unrecorded = tally.replays > 0 && kept.event.accepted_at < attempts_since;
         let has_letter = || copy.record.is_some_and(|it| self.has_unreplayed_letter(it));
         // A resend for one team says nothing about the others.
-        let lacks_team = copy.is_shared && summary.was_resent && (copy.is_queued || has_letter());
+        let lacks_team = copy.is_shared
+            && summary.was_resent
+            && (copy.is_queued || summary.teams.lacks_team() || has_letter());
         let has_succeeded = summary.was_sent && !lacks_team;
         Evidence {
             has_succeeded,

@@ -14,7 +14,10 @@ use crate::{
 use api::{DecisionSpec, ingestor::Strategy};
 use base::{Event, IngestorUid, LetterId, Origin, SpecDigest};
 use decide::{
-    forward::{self, CompiledQueue, owed::with_debts},
+    forward::{
+        self, CompiledQueue,
+        owed::{TeamState, with_debts},
+    },
     pipeline::WHOLE,
 };
 use journal::AppendError;
@@ -105,7 +108,13 @@ impl History {
             .await
         {
             Ok(_) => {
-                for remark in remarks {
+                // A second run then sees that the team's copy waits.
+                let teams = request
+                    .subscriber
+                    .clone()
+                    .map(|it| [(TeamState::Unsure, vec![it])].into());
+                for mut remark in remarks {
+                    remark.line.teams.clone_from(&teams);
                     self.keep(&ingestor.0.namespace, &remark.by(Action::Resent, user));
                 }
                 Ok(answer)

@@ -63,8 +63,8 @@ pub(crate) struct Store {
     attempts_since: Millis,
     has_attempts_format: bool,
     removal: Removal,
-    /// The erasures whose requests may still be in flight.
-    recent_erasures: Vec<Arc<Erasure>>,
+    /// The erasures whose requests may still be in flight, each with the histories of its namespace.
+    recent_erasures: Vec<(Arc<Erasure>, Vec<IngestorUid>)>,
 }
 
 /// Time at which the files of an Ingestor are deleted once it, or its `keepFor`, is removed.

@@ -14,7 +14,7 @@ pub(crate) struct TeamSummary {
 }
 
 impl TeamSummary {
-    /// Lines may come in any order. A list of many events needs no names.
+    /// Lines may come in any order. A list of many events needs only the names that have lacked one.
     pub(crate) fn add(&mut self, line: &AttemptLine, keeps_names: bool) {
         let Some(teams) = &line.teams else {
             self.has_recipient |= line.sent;
@@ -23,7 +23,9 @@ impl TeamSummary {
         self.was_judged |= line.judged;
         self.has_recipient |=
             teams.contains_key(&TeamState::Stored) || teams.contains_key(&TeamState::Owed);
-        for (state, names) in teams.iter().filter(|_| keeps_names) {
+        let is_first = line.judged && !line.resent;
+        let is_needed = |state: &TeamState| keeps_names || !is_first || state.is_lacking();
+        for (state, names) in teams.iter().filter(|(it, _)| is_needed(it)) {
             for name in names {
                 let latest = self.states.entry(name.clone()).or_insert((line.at, *state));
                 *latest = (line.at, *state).max(*latest);
@@ -33,6 +35,10 @@ impl TeamSummary {
 
     pub(crate) const fn is_for_nobody(&self) -> bool {
         self.was_judged && !self.has_recipient
+    }
+
+    pub(crate) fn lacks_team(&self) -> bool {
+        self.states.values().any(|(_, it)| it.is_lacking())
     }
 
     pub(crate) fn into_states(self) -> BTreeMap<String, TeamState> {

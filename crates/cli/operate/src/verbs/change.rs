@@ -159,6 +159,10 @@ impl<'a> Change<'a> {
         selection.ingestor.clone_from(&finder.ingestor);
         if let Some(team) = &self.subscriber {
             self.plan.subscribed = Some(copies::destinations_of(team, &finder).await?);
+            writeln!(
+                streams.err,
+                "note: subscribers.when still decides which of the events {team} gets"
+            )?;
         }
         self.to
             .map(|name| finder.require_destination(name))
@@ -270,6 +274,12 @@ impl<'a> Change<'a> {
             Verb::Cancel => {
                 finder
                     .in_journals(&query, &[Outcome::Waiting], streams, add)
+                    .await?;
+            }
+            // Without an Ingestor, no request would notice a wrong namespace or a silent gateway.
+            Verb::Resend if finder.ingestors.is_empty() => {
+                finder
+                    .in_journals(&query, &[Outcome::Failed], streams, add)
                     .await?;
             }
             Verb::Resend => finder.in_histories(&query, streams, add).await?,

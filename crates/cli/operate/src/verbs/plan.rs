@@ -66,7 +66,7 @@ impl LeftOut {
                 "failed, but the dead letter is gone, or lacks the request id or header that the filter names. `zen-fabric retry ID` sends such an event, and `zen-fabric resend --failed` all"
             }
             Self::NotLacking => {
-                "the subscriber has it, it still waits, or `zen-fabric retry` sends its dead letter"
+                "the subscriber has it, version 0.4.0 has sent it, it still waits, or `zen-fabric retry` sends its dead letter"
             }
             Self::Changed => "delivered, given up or retried in the meantime",
         }

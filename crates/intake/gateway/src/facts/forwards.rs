@@ -212,10 +212,8 @@ impl IngestorTable for StatusTable {
     fn may_keep_history(&self, ingestor: &IngestorUid) -> bool {
         let state = self.state.read();
         let facts = state.by_ingestor.get(ingestor);
-        facts.map_or_else(
-            || state.forwards.is_awaited(ingestor),
-            |facts| facts.keep_for.is_some(),
-        )
+        // An unknown Ingestor is yet to be read, or deleted. Its history may have stayed.
+        facts.is_none_or(|facts| facts.keep_for.is_some())
     }
 
     fn set_forward_states(&self, states: ForwardStates) {

@@ -44,8 +44,14 @@ impl History {
                     &delivery,
                     letter.is_some_and(|it| self.has_unreplayed_letter(it)),
                 ),
+                None if is_shared => {
+                    // An earlier resend may have failed too, and has the letter that is open now.
+                    let open = letter.and_then(|it| self.gateway.journal.unsettled(it).pop());
+                    let letter = open.map(|it| it.record).or(letter);
+                    failed_teams(&delivery).map(|teams| Recipients { teams, letter })
+                }
                 None => Some(Recipients {
-                    teams: failed_teams(&delivery),
+                    teams: Vec::new(),
                     letter,
                 }),
             });
@@ -76,7 +82,11 @@ fn only(team: &str, delivery: &Delivery, has_letter: bool) -> Option<Recipients>
         Some(TeamState::Stored) => false,
         Some(TeamState::NotMeant | TeamState::Dropped) => true,
         Some(_) => !is_in_journal,
-        None => !is_in_journal || !delivery.subscribers.is_empty(),
+        // Release 0.4.0 has sent it without noting the teams.
+        None if delivery.subscribers.is_empty() => {
+            !is_in_journal && delivery.outcome != Outcome::Sent
+        }
+        None => true,
     };
     needs_copy.then(|| Recipients {
         teams: vec![Debt::unsure(team.into())],
@@ -84,14 +94,16 @@ fn only(team: &str, delivery: &Delivery, has_letter: bool) -> Option<Recipients>
     })
 }
 
-/// Returns the teams that lack a failed event. The others have it, or have erased it.
-fn failed_teams(delivery: &Delivery) -> Vec<Debt> {
+/// Returns the teams that lack a failed event. The others have it, or have erased it. `None`: all have it.
+fn failed_teams(delivery: &Delivery) -> Option<Vec<Debt>> {
     let has_failed = matches!(delivery.outcome, Outcome::Failed | Outcome::Unknown);
     let lacking = delivery
         .subscribers
         .iter()
         .filter(|(_, state)| has_failed && state.is_lacking());
-    lacking
+    let teams: Vec<_> = lacking
         .map(|(team, _)| Debt::unsure(team.as_str().into()))
-        .collect()
+        .collect();
+    let is_for_all = !has_failed || delivery.subscribers.is_empty();
+    (is_for_all || !teams.is_empty()).then_some(teams)
 }

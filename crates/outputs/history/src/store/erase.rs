@@ -25,20 +25,34 @@ pub(crate) struct FilePlace {
 }
 
 impl Store {
-    /// Drops the attempts of these events from now on.
-    pub(crate) fn remember(&mut self, erasure: Arc<Erasure>) -> Result<(), String> {
-        let all = self.recent_erasures.iter().chain([&erasure]);
+    /// Drops the attempts of these events from now on. A shared event has the same name in other namespaces.
+    pub(crate) fn remember(
+        &mut self,
+        erasure: Arc<Erasure>,
+        ingestors: &[IngestorUid],
+    ) -> Result<(), String> {
+        let all = self
+            .recent_erasures
+            .iter()
+            .map(|(it, _)| it)
+            .chain([&erasure]);
         if all.map(|it| it.bytes()).sum::<usize>() > MAX_REMEMBERED_BYTES {
             let why = "the journal has erased too many events lately: run the command again in ten minutes";
             return Err(why.to_owned());
         }
-        self.recent_erasures.push(erasure);
+        let members = ingestors.iter().flat_map(|it| self.lineage_of(it));
+        let histories = members
+            .map(|(uid, _)| uid)
+            .chain(ingestors)
+            .cloned()
+            .collect();
+        self.recent_erasures.push((erasure, histories));
         Ok(())
     }
 
     pub(super) fn forget_old_erasures(&mut self, now: Millis) {
         self.recent_erasures
-            .retain(|it| now.since(it.begun_at) < REMEMBERED_FOR);
+            .retain(|(it, _)| now.since(it.begun_at) < REMEMBERED_FOR);
     }
 
     pub(super) fn without_erased_attempts<'a>(
@@ -46,10 +60,15 @@ impl Store {
         uid: &IngestorUid,
         lines: &'a [u8],
     ) -> Cow<'a, [u8]> {
-        if self.recent_erasures.is_empty() {
+        let own = self
+            .recent_erasures
+            .iter()
+            .filter(|(_, histories)| histories.contains(uid));
+        let erasures: Vec<_> = own.map(|(it, _)| &**it).collect();
+        if erasures.is_empty() {
             return lines.into();
         }
-        without_attempts(lines, uid, &self.recent_erasures).into()
+        without_attempts(lines, uid, &erasures).into()
     }
 
     /// Returns the files of these Ingestors that may have something of an erasure, sorted.

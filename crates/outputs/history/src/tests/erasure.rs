@@ -58,7 +58,9 @@ impl Bench {
         let mut erasure = Erasure::new(self.now);
         erasure.add(START, ID, Some(&uid(HOOK)));
         let erasure = Arc::new(erasure);
-        self.store.remember(Arc::clone(&erasure)).unwrap();
+        self.store
+            .remember(Arc::clone(&erasure), &[uid(HOOK)])
+            .unwrap();
         let places = self.store.files_to_erase(&[uid(HOOK)], &erasure).unwrap();
         places
             .iter()

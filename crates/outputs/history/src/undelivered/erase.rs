@@ -281,7 +281,7 @@ impl Undelivered<'_> {
         let (is_new, listed) = (cursor.is_none() && !uids.is_empty(), Arc::clone(&erasure));
         let listing = history.with_store(move |store| {
             if is_new {
-                store.remember(Arc::clone(&listed))?;
+                store.remember(Arc::clone(&listed), &uids)?;
             }
             store.files_to_erase(&uids, &listed)
         });
