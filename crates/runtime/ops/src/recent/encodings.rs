@@ -2,7 +2,10 @@
 
 use std::borrow::Cow;
 
-use base64::{Engine as _, prelude::BASE64_STANDARD_NO_PAD};
+use base64::{
+    Engine as _,
+    prelude::{BASE64_STANDARD_NO_PAD, BASE64_URL_SAFE_NO_PAD},
+};
 use encoding_rs::WINDOWS_1252;
 
 /// HTML's names of the characters from U+00DF on. Capitals need none, since a search ignores case.
@@ -13,6 +16,9 @@ const MAX_ENTITY_BYTES: usize = 12;
 
 /// Lengths at which Ruby, PEM and MIME break the lines of base64.
 const BASE64_LINES: [usize; 3] = [60, 64, 76];
+
+/// Length from which base64 of binary data is searched too.
+const MIN_BINARY_CHARS: usize = 32;
 
 /// Reads UTF-8, and the bytes that are none as Windows-1252.
 pub(super) fn as_text(bytes: &[u8]) -> Cow<'_, str> {
@@ -118,8 +124,49 @@ fn entity(text: &str) -> Option<(char, usize)> {
 }
 
 /// Covers both alphabets.
+#[expect(
+    clippy::needless_bitwise_bool,
+    reason = "random ids would mispredict branches"
+)]
 const fn is_base64(byte: u8) -> bool {
-    matches!(byte, b'a'..=b'z' | b'A'..=b'Z' | b'/'..=b'9' | b'+' | b'-' | b'_')
+    ((byte | 0x20).wrapping_sub(b'a') < 26)
+        | (byte.wrapping_sub(b'/') < 11)
+        | (byte == b'+')
+        | (byte == b'-')
+        | (byte == b'_')
+}
+
+/// Tests eight bytes at once, since every byte of every body passes here.
+fn first_capital(bytes: &[u8]) -> Option<usize> {
+    const EACH: u64 = u64::MAX / 0xff;
+    let has_none = |chunk: &&[u8; 8]| {
+        let word = u64::from_ne_bytes(**chunk);
+        let ascii = word & (EACH * 0x7f);
+        let from_a = ascii + EACH * (0x80 - u64::from(b'A'));
+        let beyond_z = ascii + EACH * (0x7f - u64::from(b'Z'));
+        from_a & !beyond_z & !word & (EACH * 0x80) == 0
+    };
+    let skipped = 8 * bytes.as_chunks().0.iter().take_while(has_none).count();
+    Some(
+        skipped
+            + bytes
+                .get(skipped..)?
+                .iter()
+                .position(u8::is_ascii_uppercase)?,
+    )
+}
+
+/// Returns the stretches that have a capital, and otherwise only base64, its escapes and line breaks.
+pub(super) fn tokens(mut rest: &str) -> impl Iterator<Item = &str> {
+    let is_other = |byte: u8| !is_base64(byte) && !matches!(byte, b'\\' | b'%' | b'\r' | b'\n');
+    std::iter::from_fn(move || {
+        let (before, after) = rest.split_at(first_capital(rest.as_bytes())?);
+        let start = before.bytes().rposition(is_other).map_or(0, |it| it + 1);
+        let end = before.len() + after.bytes().position(is_other).unwrap_or(after.len());
+        let token = rest.get(start..end);
+        rest = rest.split_at(end).1;
+        token
+    })
 }
 
 /// Returns the stretches that may be base64 of at least `min_len` characters. It skips most bytes of other text.
@@ -149,13 +196,18 @@ pub(super) fn base64_runs(mut rest: &[u8], min_len: usize) -> impl Iterator<Item
 /// `None` also for names, paths and hexadecimal ids, which lack the capitals that base64 of a text has early on.
 pub(super) fn from_base64(run: &[u8]) -> Option<Vec<u8>> {
     run.iter().take(16).find(|it| it.is_ascii_uppercase())?;
-    let standard = run.iter().filter_map(|byte| match byte {
-        b'-' => Some(b'+'),
-        b'_' => Some(b'/'),
-        b'\r' | b'\n' => None,
-        same => Some(*same),
-    });
-    BASE64_STANDARD_NO_PAD
-        .decode(standard.collect::<Vec<_>>())
-        .ok()
+    // Most short runs are ids. Few of those begin as a text does: with ASCII, or with UTF-8's first byte.
+    let begins_as_text = matches!(
+        run,
+        [b'I'..=b'Z' | b'a'..=b'f' | b'w'..=b'z' | b'0'..=b'8', ..]
+    );
+    if run.len() < MIN_BINARY_CHARS && !begins_as_text {
+        return None;
+    }
+    let joined: Option<Vec<_>> = run
+        .contains(&b'\n')
+        .then(|| run.iter().copied().filter(|it| is_base64(*it)).collect());
+    let text = joined.as_deref().unwrap_or(run);
+    let standard = BASE64_STANDARD_NO_PAD.decode(text).ok();
+    standard.or_else(|| BASE64_URL_SAFE_NO_PAD.decode(text).ok())
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8};
 
-use super::encodings::{as_text, base64_runs, from_base64, unescaped};
+use super::encodings::{as_text, base64_runs, from_base64, tokens, unescaped};
 use base::Event;
 use decide::forward::header;
 
@@ -16,6 +16,9 @@ const MIN_BYTES_IN_BINARY: usize = 8;
 
 /// A shorter word is too often valid base64.
 const MIN_BASE64_CHARS: usize = 7;
+
+/// How letters begin where a sender hides an address from scrapers.
+const ESCAPES_OF_LETTERS: [&str; 2] = ["&#", r"\u006"];
 
 const MAX_LINK_BYTES: usize = 512;
 
@@ -64,37 +67,55 @@ fn in_own_charset(event: &Event) -> Option<Cow<'_, str>> {
 }
 
 fn has(text: &str, lower_case: &str, layers: usize) -> bool {
-    let mut text = Cow::Borrowed(text);
-    for layers_left in (0..layers).rev() {
-        if has_as_written(&text, lower_case) {
-            return true;
-        }
-        match unescaped(&text) {
-            Some(plain) => text = plain.into(),
-            None => return has_in_base64(&text, lower_case, layers_left),
-        }
-    }
-    has_as_written(&text, lower_case)
+    has_escaped(text, lower_case, layers)
+        || layers > 0 && has_in_tokens(text, lower_case, layers - 1)
 }
 
-fn has_as_written(text: &str, lower_case: &str) -> bool {
-    let text = if lower_case.is_ascii() {
+fn has_escaped(text: &str, lower_case: &str, layers: usize) -> bool {
+    // `to_lowercase` is the quicker one until it meets a character outside ASCII.
+    let is_slow = lower_case.is_ascii() && !text.is_ascii();
+    let text = if is_slow {
         text.to_ascii_lowercase()
     } else {
         text.to_lowercase()
     };
+    // Encoders leave letters and digits alone, so most bodies need no decoding.
+    let mut words = lower_case.split(|it: char| !it.is_ascii_alphanumeric());
+    if !words.all(|it| text.contains(it)) && !ESCAPES_OF_LETTERS.iter().any(|it| text.contains(it))
+    {
+        return false;
+    }
     // Forms and links write a space as `+`.
     let may_have_plus = lower_case.contains(' ') && text.contains('=');
-    text.contains(lower_case) || may_have_plus && text.contains(&lower_case.replace(' ', "+"))
+    if text.contains(lower_case) || may_have_plus && text.contains(&lower_case.replace(' ', "+")) {
+        return true;
+    }
+    let plain = unescaped(&text).filter(|_| layers > 0);
+    drop(text);
+    plain.is_some_and(|it| has_escaped(&it, lower_case, layers - 1))
 }
 
-fn has_in_base64(text: &str, lower_case: &str, layers: usize) -> bool {
-    let is_in = |bytes: &[u8], layers| {
-        let text = as_text(bytes);
-        let is_utf8 = matches!(text, Cow::Borrowed(_));
-        (is_utf8 || lower_case.len() >= MIN_BYTES_IN_BINARY) && has(&text, lower_case, layers)
-    };
+fn has_in_tokens(text: &str, lower_case: &str, layers: usize) -> bool {
     let min_len = (lower_case.len() * 4 / 3).max(MIN_BASE64_CHARS);
+    tokens(text).filter(|it| it.len() >= min_len).any(|token| {
+        let readings = std::iter::successors(unescaped(token), |it| unescaped(it));
+        let plain = readings.take(layers).last();
+        has_in_base64(
+            plain.as_deref().unwrap_or(token),
+            lower_case,
+            min_len,
+            layers,
+        )
+    })
+}
+
+fn has_in_base64(text: &str, lower_case: &str, min_len: usize, layers: usize) -> bool {
+    let is_in = |bytes: &[u8], layers| {
+        str::from_utf8(bytes).map_or_else(
+            |_binary| has_in_binary(bytes, lower_case),
+            |text| has(text, lower_case, layers),
+        )
+    };
     base64_runs(text.as_bytes(), min_len).any(|run| {
         let is_in = |part, layers| from_base64(part).is_some_and(|bytes| is_in(&bytes, layers));
         // A link's path, or a prefix such as `tok_`, runs into its token.
@@ -106,6 +127,13 @@ fn has_in_base64(text: &str, lower_case: &str, layers: usize) -> bool {
         is_in(run, layers)
             || run.len() <= MAX_LINK_BYTES && parts.any(|it| is_in(it, layers.min(1)))
     })
+}
+
+/// Protobuf and Avro have their strings between other bytes.
+fn has_in_binary(bytes: &[u8], lower_case: &str) -> bool {
+    let mut strings = bytes.utf8_chunks().map(|it| it.valid());
+    lower_case.len() >= MIN_BYTES_IN_BINARY
+        && strings.any(|it| it.len() >= lower_case.len() && has_escaped(it, lower_case, 1))
 }
 
 #[cfg(test)]
