@@ -194,7 +194,10 @@ const drawTarget = (ingestor, name, rows) => {
   );
 };
 
-/** @param {Objects['destinations'][number] | undefined} destination */
+/**
+ * @param {Objects['destinations'][number] | undefined} destination
+ * @returns {HTMLElement | false}
+ */
 const drawSubscribers = destination => {
   if (destination?.status.to !== 'subscribers') return false;
   const { subscribers = [], awaySubscribers = [] } = destination.status;
