@@ -117,7 +117,7 @@ impl Lanes {
         self.0.entry(lane).or_default().spans.include(queue, span);
     }
 
-    /// Lets the events of a team be looked at again, whose consent or standing has changed.
+    /// Lets the events of a team be looked at again, whose consent or presence has changed.
     pub(crate) fn reconsider(&mut self, team: &Arc<str>) {
         if let Some(given_up) = self.0.remove(&Lane::GivenUp(Arc::clone(team))) {
             let late = self.0.entry(Lane::Late(Arc::clone(team))).or_default();

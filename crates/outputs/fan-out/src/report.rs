@@ -13,7 +13,7 @@ use crate::{
     FanOut, Feed, Name, SubscriberState, Subscriptions,
     batch::first_in,
     lanes::{Lane, LaneState, Lanes},
-    teams::{Admission, Sharing, Standing, Team, Teams},
+    teams::{Admission, Sharing, Team, TeamPresence, Teams},
 };
 use api::{
     condition::Reason,
@@ -275,7 +275,7 @@ impl<'a> Reporter<'a> {
             Some(team) if team.admission == Admission::Denied => {
                 format!("{name} (no longer admitted)")
             }
-            Some(team) if team.standing == Standing::Unknown => {
+            Some(team) if team.presence == TeamPresence::Unknown => {
                 format!("{name} (its Namespace isn't read)")
             }
             Some(_) | None => name.to_string(),

@@ -3,7 +3,7 @@
 use crate::{
     Name, Roster,
     lanes::{Lane, Lanes},
-    teams::{Standing, Teams},
+    teams::{TeamPresence, Teams},
 };
 use journal::fan_out::Cursors;
 
@@ -37,7 +37,7 @@ impl Snapshot {
             teams
                 .0
                 .get(name)
-                .is_none_or(|it| it.standing != Standing::Present)
+                .is_none_or(|it| it.presence != TeamPresence::Present)
         };
         Self {
             absent: roster.teams.keys().filter(is_absent).cloned().collect(),

@@ -26,7 +26,7 @@ pub(crate) enum Sharing<'a> {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Standing {
+pub(crate) enum TeamPresence {
     /// The rules or its Namespace can't be read, so its events wait.
     #[default]
     Unknown,
@@ -53,8 +53,8 @@ pub(crate) struct Team {
     /// As it was when it was last admitted, since the slip may be in a label that `when` reads too.
     pub(crate) namespace: Option<Arc<Namespace>>,
     pub(crate) admission: Admission,
-    pub(crate) standing: Standing,
-    /// True if its standing or its labels have changed since the worker last took this.
+    pub(crate) presence: TeamPresence,
+    /// True if its presence or its labels have changed since the worker last took this.
     pub(crate) has_changed: bool,
     /// When the publisher has last dropped events that it may have lacked.
     pub(crate) dropped_at: Option<Instant>,
@@ -104,7 +104,7 @@ impl Teams {
             let is_refused = team.admission == Admission::Denied || matches!(sharing, Sharing::Off);
             team.saved.was_admitted() || !is_refused
         });
-        self.update_standings(now);
+        self.update_presence(now);
     }
 
     fn add_newcomers(&mut self, subscribers: &BTreeMap<Name, Subscriber>, sharing: Sharing<'_>) {
@@ -124,7 +124,7 @@ impl Teams {
         }
     }
 
-    fn update_standings(&mut self, now: Millis) {
+    fn update_presence(&mut self, now: Millis) {
         let has_any = |admission| {
             let mut members = self.0.values().filter(|it| it.saved.was_admitted());
             members.any(|it| it.admission == admission)
@@ -147,14 +147,14 @@ impl Teams {
         for (name, team) in &mut self.0 {
             let is_over =
                 team.saved.leaves_at().is_some_and(|at| at <= now) || surplus.contains(name);
-            let standing = match team.admission {
-                Admission::Admitted if team.exists() => Standing::Present,
-                Admission::Unknown if team.exists() => Standing::Unknown,
-                _ if is_over && (does_hour_run || !team.exists()) => Standing::Lapsed,
-                Admission::Admitted | Admission::Unknown | Admission::Denied => Standing::Away,
+            let presence = match team.admission {
+                Admission::Admitted if team.exists() => TeamPresence::Present,
+                Admission::Unknown if team.exists() => TeamPresence::Unknown,
+                _ if is_over && (does_hour_run || !team.exists()) => TeamPresence::Lapsed,
+                Admission::Admitted | Admission::Unknown | Admission::Denied => TeamPresence::Away,
             };
-            team.has_changed |= team.standing != standing;
-            team.standing = standing;
+            team.has_changed |= team.presence != presence;
+            team.presence = presence;
         }
     }
 
@@ -186,7 +186,7 @@ impl Teams {
             let Some(since) = team
                 .saved
                 .away_since
-                .filter(|_| team.standing == Standing::Lapsed)
+                .filter(|_| team.presence == TeamPresence::Lapsed)
             else {
                 return true;
             };

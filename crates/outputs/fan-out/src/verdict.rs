@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use crate::{
     Name, Namespace,
     lanes::Lane,
-    teams::{Standing, Team},
+    teams::{Team, TeamPresence},
 };
 use base::{
     Millis,
@@ -20,7 +20,7 @@ use decide::forward::{
 pub(crate) struct Member {
     /// Its name on a new event.
     pub(crate) debt: Debt,
-    standing: Standing,
+    presence: TeamPresence,
     namespace: Option<Arc<Namespace>>,
     created_at: Option<Millis>,
     away_since: Option<Millis>,
@@ -73,14 +73,14 @@ impl Member {
     pub(crate) fn new(name: &Name, team: &Team) -> Self {
         Self {
             debt: team.saved.debt(name),
-            standing: team.standing,
+            presence: team.presence,
             namespace: team.namespace.clone(),
             created_at: team.saved.namespace_created_at,
             away_since: team.saved.away_since,
             leaves_at: team
                 .saved
                 .leaves_at()
-                .filter(|_| team.standing == Standing::Lapsed),
+                .filter(|_| team.presence == TeamPresence::Lapsed),
             is_gone: team.saved.is_gone,
             turn: None,
         }
@@ -125,7 +125,7 @@ impl Judge<'_> {
         let stored_as = is_stored.then(|| debt.clone());
         let fate = self.fate_of(&mut debt, member);
         // A short slip must not cost a team the backlog that it had before.
-        let away = member.filter(|it| it.standing == Standing::Away);
+        let away = member.filter(|it| it.presence == TeamPresence::Away);
         let is_since_slip = away
             .and_then(|it| it.away_since)
             .is_some_and(|since| since <= self.accepted_at);
@@ -158,10 +158,10 @@ impl Judge<'_> {
         if debt.certainty == Certainty::Applicant {
             debt.certainty = member.debt.certainty;
         }
-        match member.standing {
-            Standing::Unknown => waiting(debt),
-            Standing::Present => self.fate_when_present(debt, member),
-            Standing::Away | Standing::Lapsed => self.fate_when_absent(debt, member),
+        match member.presence {
+            TeamPresence::Unknown => waiting(debt),
+            TeamPresence::Present => self.fate_when_present(debt, member),
+            TeamPresence::Away | TeamPresence::Lapsed => self.fate_when_absent(debt, member),
         }
     }
 
@@ -197,7 +197,7 @@ impl Judge<'_> {
                 None => {}
             }
         }
-        if member.standing == Standing::Away && waiting(debt) == Fate::Owed {
+        if member.presence == TeamPresence::Away && waiting(debt) == Fate::Owed {
             return Fate::Owed;
         }
         give_up(debt, debt.given_up.unwrap_or(Cause::Away))

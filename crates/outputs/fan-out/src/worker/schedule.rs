@@ -7,7 +7,7 @@ use crate::{
     Name,
     batch::{MAX_EVENTS, first_in},
     lanes::{Lane, LaneState, Spans},
-    teams::Standing,
+    teams::TeamPresence,
 };
 use base::QueueId;
 
@@ -125,11 +125,11 @@ impl Worker<'_> {
         let Some(team) = self.teams.0.get(&Name::parse(team)) else {
             return true;
         };
-        match team.standing {
-            Standing::Unknown => false,
-            Standing::Lapsed => true,
-            Standing::Away => matches!(lane, Lane::Late(_)),
-            Standing::Present => team.uid.as_ref().is_some_and(|uid| {
+        match team.presence {
+            TeamPresence::Unknown => false,
+            TeamPresence::Lapsed => true,
+            TeamPresence::Away => matches!(lane, Lane::Late(_)),
+            TeamPresence::Present => team.uid.as_ref().is_some_and(|uid| {
                 let has_room = |(_, bytes): &(_, u64)| self.fan_out.log.has_room(uid, *bytes);
                 state.refusal.as_ref().is_none_or(has_room)
                     && self.fan_out.host.inlet(uid).is_some()

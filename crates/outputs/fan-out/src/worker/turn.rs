@@ -14,7 +14,7 @@ use crate::{
     batch::{Batch, Limits, MAX_EVENTS, Waiting},
     lanes::Lane,
     offer::{Offer, Recipient},
-    teams::Standing,
+    teams::TeamPresence,
     verdict::{Fate, Member},
 };
 use base::Millis;
@@ -161,7 +161,7 @@ impl Worker<'_> {
                     .find(|it| it.recipient() == Some(&title))
                     .cloned()
             };
-            if let Some(lane) = lane.filter(|_| team.standing == Standing::Present)
+            if let Some(lane) = lane.filter(|_| team.presence == TeamPresence::Present)
                 && let Some(inlet) = team.uid.as_ref().and_then(|it| self.fan_out.host.inlet(it))
             {
                 let served = if turn.is_late() {
