@@ -70,6 +70,7 @@ pub(crate) struct Worker<'a> {
     save_at: Option<Instant>,
     /// Seconds that new events have had more than the lanes, while both had work.
     catch_up_credit: f64,
+    has_just_given_way: bool,
     /// Earliest time of the next turn for new events.
     new_due_at: Option<Instant>,
     reporter: Reporter<'a>,
@@ -93,6 +94,7 @@ impl<'a> Worker<'a> {
             saved,
             save_at: None,
             catch_up_credit: 0.0,
+            has_just_given_way: false,
             new_due_at: None,
             reporter: Reporter::new(fan_out, name.clone()),
             name,

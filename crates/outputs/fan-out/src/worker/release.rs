@@ -132,7 +132,7 @@ impl Worker<'_> {
         feeds: &Feeds,
     ) -> Result<Vec<Judged>, TurnError> {
         let mut excess_bytes = BTreeMap::new();
-        if turn.lanes == [Lane::GivesWay] {
+        if turn.gives_way() {
             let queues = turn.spans.0.keys();
             excess_bytes.extend(queues.map(|it| (it, self.fan_out.log.excess_bytes(it))));
         }

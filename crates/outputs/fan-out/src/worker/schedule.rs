@@ -1,4 +1,5 @@
 //! Decides whose turn it is. Lanes take turns with each other, and get half of the time when new events wait.
+//! Giving way gets every other turn instead, since senders are refused if it falls behind.
 
 use std::{mem::discriminant, time::Instant};
 
@@ -23,6 +24,10 @@ impl Turn {
         matches!(self.lanes.first(), Some(Lane::Late(_)))
     }
 
+    pub(super) fn gives_way(&self) -> bool {
+        self.lanes == [Lane::GivesWay]
+    }
+
     pub(super) const fn is_for_new_events(&self) -> bool {
         self.lanes.is_empty()
     }
@@ -34,6 +39,11 @@ impl Worker<'_> {
             return None;
         }
         let now = self.now();
+        if !self.has_just_given_way
+            && let Some(turn) = self.turn_to_give_way(feeds, now)
+        {
+            return Some(turn);
+        }
         let spans = Spans::behind(&self.read_up_to, feeds.open.keys());
         let has_events = |(queue, span)| first_in(&*self.fan_out.queues, queue, span).is_some();
         let is_due = self.new_due_at <= Some(now) && spans.0.iter().any(has_events);
@@ -47,15 +57,34 @@ impl Worker<'_> {
             (Some(_), Some(lanes)) => Some(lanes),
             (new, lanes) => {
                 self.catch_up_credit = 0.0;
-                lanes.or(new)
+                lanes.or(new).or_else(|| self.turn_to_give_way(feeds, now))
             }
         }
+    }
+
+    fn turn_to_give_way(&self, feeds: &Feeds, now: Instant) -> Option<Turn> {
+        let state = self
+            .lanes
+            .0
+            .get(&Lane::GivesWay)
+            .filter(|it| it.due_at <= Some(now))?;
+        let spans = self.workable_spans(&Lane::GivesWay, state, feeds);
+        (!spans.0.is_empty()).then(|| Turn {
+            lanes: vec![Lane::GivesWay],
+            spans,
+            max_events: MAX_EVENTS,
+        })
     }
 
     fn next_lanes(&mut self, feeds: &Feeds, now: Instant) -> Option<Turn> {
         let mut due = Vec::new();
         let mut blocked = Vec::new();
-        for (lane, state) in self.lanes.0.iter().filter(|(_, it)| it.due_at <= Some(now)) {
+        let others = self
+            .lanes
+            .0
+            .iter()
+            .filter(|(lane, _)| **lane != Lane::GivesWay);
+        for (lane, state) in others.filter(|(_, it)| it.due_at <= Some(now)) {
             let spans = self.workable_spans(lane, state, feeds);
             if !spans.0.is_empty() {
                 due.push((

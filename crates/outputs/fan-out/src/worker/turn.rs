@@ -63,6 +63,10 @@ impl Worker<'_> {
             }
         }
         self.reporter.journal_failure = result.err().map(|it| it.to_string());
+        self.has_just_given_way = turn.gives_way();
+        if self.has_just_given_way {
+            return;
+        }
         // A batch that takes no measurable time still counts.
         let seconds = self
             .now()
