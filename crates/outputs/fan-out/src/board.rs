@@ -32,8 +32,16 @@ struct State {
     /// The queues that have read their Destination, and whether it has `subscribers`.
     read_queues: HashMap<QueueId, bool>,
     workers: BTreeMap<Name, WorkerState>,
-    /// True once `workers` has all subscribers.
-    has_started: bool,
+    phase: Phase,
+}
+
+#[derive(Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    WithoutFanOut,
+    Starting,
+    /// `workers` has all subscribers.
+    Started,
 }
 
 #[derive(Default)]
@@ -129,18 +137,36 @@ impl Board {
     /// ordered queues may exceed it. `None`: there is no such event.
     #[must_use]
     pub fn order_limit(&self, log: &dyn FanOutLog, ingestor: &Identity) -> Option<Millis> {
-        let uid = IngestorUid(ingestor.uid.as_str().into());
+        if !self.has_started() && !is_planted(Mistake::MarksIgnoreCursor) {
+            let uid = IngestorUid(ingestor.uid.as_str().into());
+            return log.is_subscriber(&uid).then_some(Millis(0));
+        }
+        self.first_event_for(log, &Name::new(&ingestor.namespace, &ingestor.name))
+    }
+
+    /// Like [`Board::order_limit`], for a subscriber that has no queue here. `is_meant` gets a Namespace's UID and a name.
+    #[must_use]
+    pub fn order_limit_of_deleted(
+        &self,
+        log: &dyn FanOutLog,
+        is_meant: impl Fn(&str, &str) -> bool,
+    ) -> Option<Millis> {
+        if self.state.lock().phase == Phase::Starting {
+            return Some(Millis(0));
+        }
+        let snapshots = self.snapshots();
+        let mut teams = snapshots.values().flat_map(|it| it.roster.namespace_uids());
+        let (team, _) = teams.find(|(team, namespace_uid)| is_meant(namespace_uid, &team.name))?;
+        self.first_event_for(log, team)
+    }
+
+    /// Returns the time of the earliest new event that is owed to a team, or is yet to be judged for it.
+    #[must_use]
+    pub fn first_event_for(&self, log: &dyn FanOutLog, team: &Name) -> Option<Millis> {
         if is_planted(Mistake::MarksIgnoreCursor) {
             return None;
         }
-        let (team, state) = (
-            Name::new(&ingestor.namespace, &ingestor.name),
-            self.state.lock(),
-        );
-        if !state.has_started {
-            drop(state);
-            return log.is_subscriber(&uid).then_some(Millis(0));
-        }
+        let state = self.state.lock();
         let limits = state.workers.iter().filter_map(|(destination, worker)| {
             let Snapshot {
                 roster,
@@ -148,7 +174,7 @@ impl Board {
                 lanes,
                 ..
             } = &*worker.snapshot;
-            roster.teams.get(&team)?;
+            roster.teams.get(team)?;
             let cursors = lanes.cursors_before(&[Lane::Owed(team.title())], read_up_to);
             if cursors == *read_up_to && is_planted(Mistake::MarksPassUnreadEvent) {
                 return None;
@@ -158,11 +184,24 @@ impl Board {
         limits.min()
     }
 
+    /// Returns whether any event is owed to a team, or hasn't been read since the start.
     #[must_use]
-    pub fn has_owed_events(&self) -> bool {
-        let snapshots = self.snapshots();
-        let mut lanes = snapshots.values().flat_map(|it| it.lanes.0.keys());
-        lanes.any(|it| matches!(it, Lane::Owed(_)))
+    pub fn may_owe_events(&self, log: &dyn FanOutLog) -> bool {
+        let is_starting = self.state.lock().phase == Phase::Starting;
+        is_starting
+            || self.snapshots().iter().any(|(destination, snapshot)| {
+                let unread = log.first_new_after(
+                    &destination.namespace,
+                    &destination.name,
+                    &snapshot.read_up_to,
+                );
+                unread.is_some()
+                    || snapshot
+                        .lanes
+                        .0
+                        .keys()
+                        .any(|it| matches!(it, Lane::Owed(_)))
+            })
     }
 
     /// Returns the subscribers that take a Destination's events now, each with its Namespace.
@@ -187,11 +226,15 @@ impl Board {
     }
 
     pub(crate) fn has_started(&self) -> bool {
-        self.state.lock().has_started
+        self.state.lock().phase == Phase::Started
+    }
+
+    pub(crate) fn expect_start(&self) {
+        self.state.lock().phase = Phase::Starting;
     }
 
     pub(crate) fn note_start(&self) {
-        self.state.lock().has_started = true;
+        self.state.lock().phase = Phase::Started;
     }
 
     pub(crate) fn shared_destinations(&self) -> Vec<Name> {

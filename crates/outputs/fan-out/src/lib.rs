@@ -97,7 +97,8 @@ impl FanOut {
         registry: &Registry,
     ) -> prometheus::Result<Option<Self>> {
         let behind_seconds = report::register_gauge(registry)?;
-        Ok(queues.fan_out().map(|log| Self {
+        let log = queues.fan_out().inspect(|_| board.expect_start());
+        Ok(log.map(|log| Self {
             log_id,
             queues,
             log,

@@ -32,9 +32,13 @@ type OrderId = QueueId;
 const ORDER_ID_PREFIX: &str = "order-";
 
 pub(super) fn order_id(QueueSpec { ingestor, forward }: &QueueSpec) -> OrderId {
-    let digest = Sha256::digest(format!("{}/{}", ingestor.namespace_uid, ingestor.name));
+    order_owner(&ingestor.namespace_uid, &ingestor.name).forward_queue(&forward.destination)
+}
+
+fn order_owner(namespace_uid: &str, ingestor_name: &str) -> IngestorUid {
+    let digest = Sha256::digest(format!("{namespace_uid}/{ingestor_name}"));
     let uid = uuid::Uuid::from_bytes(digest.first_chunk().copied().unwrap_or_default());
-    IngestorUid(format!("{ORDER_ID_PREFIX}{uid}").into()).forward_queue(&forward.destination)
+    IngestorUid(format!("{ORDER_ID_PREFIX}{uid}").into())
 }
 
 /// The lanes of an ordered queue whose task runs.
@@ -166,8 +170,16 @@ impl Orders {
     fn fan_out_limit(&self, asked: &QueueId) -> Option<Millis> {
         let state = self.state.lock();
         let order = state.order_by_queue.get(asked).unwrap_or(asked);
-        let ingestor = state.ingestor_by_order.get(order)?;
         let log = self.fan_out_log.as_deref()?;
+        let Some(ingestor) = state.ingestor_by_order.get(order) else {
+            // The empty queue of a deleted subscriber is forgotten, while its queue in another journal may have later events.
+            let (owner, _) = order
+                .split_forward_queue()
+                .filter(|_| order.0.starts_with(ORDER_ID_PREFIX))?;
+            return self
+                .board
+                .order_limit_of_deleted(log, |uid, name| order_owner(uid, name) == owner);
+        };
         // A team that has changed to a webhook of its own doesn't wait for the publisher.
         let is_of_webhook = |queue: &QueueId| {
             let uid = queue.split_forward_queue().map(|(uid, _)| uid);
@@ -224,7 +236,11 @@ impl Orders {
         };
         !unknown.0.starts_with(ORDER_ID_PREFIX)
             && now < *first_asked_at + MAX_WATCH_LAG
-            && (self.board.has_owed_events() || state.order_by_queue.keys().any(is_candidate))
+            && (self
+                .fan_out_log
+                .as_deref()
+                .is_some_and(|log| self.board.may_owe_events(log))
+                || state.order_by_queue.keys().any(is_candidate))
     }
 
     fn may_have_ordered_events(&self, queue: &QueueId) -> bool {
