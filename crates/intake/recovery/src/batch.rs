@@ -178,6 +178,21 @@ impl<'a> Batch<'a> {
         }
     }
 
+    /// Ends the batch in front of its first event from after that time.
+    pub(crate) fn keep_up_to(&mut self, time: Millis) {
+        let is_later = |(source, position): &(&SourceQueue, Position)| {
+            let previous = position.0.checked_sub(1).map(Position);
+            source
+                .journal
+                .queues
+                .accepted_at_after(&source.id, previous)
+                > Some(time)
+        };
+        if let Some(count) = self.events.iter().position(is_later) {
+            self.events.truncate(count);
+        }
+    }
+
     pub(crate) const fn is_empty(&self) -> bool {
         self.events.is_empty()
     }

@@ -1,5 +1,6 @@
 //! Makes the plan of one recovery, and carries it out. Its targets take turns, one batch each.
 
+mod order;
 mod publishers;
 
 use std::{
@@ -20,7 +21,7 @@ use crate::{
     sources::Sources,
     survey::DeadLetters,
 };
-use base::{Event, LetterId, QueueId, SpecDigest};
+use base::{Event, LetterId, Millis, QueueId, SpecDigest};
 use journal::{AppendError, Journal as _};
 use ops::{
     admin::{events::replay_event, token::TOKEN_FILE},
@@ -47,6 +48,7 @@ struct Route {
     moved: u64,
     /// True if it was to move, and can't.
     has_failed: bool,
+    is_ordered: bool,
     /// Set if it is a publisher's.
     shared: Option<SharedQueues>,
 }
@@ -80,6 +82,8 @@ pub(crate) struct Plan<'a> {
     sources: &'a Sources,
     journals: Vec<Arc<SourceJournal>>,
     routes: Vec<Route>,
+    /// At first the time of the plan, since an earlier recovery may have ended between two turns.
+    publisher_moved_at: Millis,
     awaiting_observation: u64,
     /// Sentences about queues whose owner is unknown.
     unreadable: Vec<String>,
@@ -97,6 +101,7 @@ impl<'a> Plan<'a> {
             sources,
             journals: sources.journals(),
             routes: Vec::new(),
+            publisher_moved_at: recovery.settings.clock.now(),
             awaiting_observation: 0,
             unreadable: Vec::new(),
         };
@@ -190,24 +195,28 @@ impl<'a> Plan<'a> {
             open.retain(|index| {
                 (self.routes.get(*index)).is_some_and(|it| it.has_work(wants_letters))
             });
-            if open.is_empty() {
+            if open.is_empty() || stop.is_cancelled() {
                 return Ok(());
             }
             self.hold_back_unmoved_teams();
-            let (mut obstacle, mut has_moved) = (String::new(), false);
-            for index in &self.next_in_line(&open) {
+            let mut obstacle = self.awaited_handover(&open).unwrap_or_default();
+            let mut has_moved = false;
+            for (index, up_to) in &self.next_in_line(&open) {
                 if stop.is_cancelled() {
                     return Ok(());
                 }
                 let _turn = sources.opened.batch_turn.lock().await;
                 let route = self.routes.get_mut(*index).ok_or("the plan has changed")?;
-                let turn = route.take_turn(self.recovery, self.request, &self.journals);
+                let turn = route.take_turn(self.recovery, self.request, &self.journals, *up_to);
                 let turn = timeout(MAX_STANDSTILL, turn).await;
                 let hangs = |_| Err(Obstacle::TryAgain("a write to a store hangs".to_owned()));
                 match turn.unwrap_or_else(hangs) {
                     Ok(()) => {
                         moved_at = clock.instant();
                         has_moved = true;
+                        if route.shared.is_some() {
+                            self.publisher_moved_at = clock.now();
+                        }
                     }
                     Err(Obstacle::TryAgain(why)) => obstacle = why,
                     Err(Obstacle::GiveUp(why)) => {
@@ -218,29 +227,18 @@ impl<'a> Plan<'a> {
                 }
                 report(*index, route.progress());
                 if clock.instant() >= moved_at + MAX_STANDSTILL {
-                    return Err(format!(
-                        "nothing has moved for a minute, because {obstacle}"
-                    ));
+                    break;
                 }
+            }
+            if clock.instant() >= moved_at + MAX_STANDSTILL {
+                return Err(format!(
+                    "nothing has moved for a minute, because {obstacle}"
+                ));
             }
             if !has_moved {
                 sleep(BLOCKED_POLL).await;
             }
         }
-    }
-
-    /// Leaves publishers out while a subscriber has events to move, since those are older.
-    fn next_in_line(&self, open: &[usize]) -> Vec<usize> {
-        let routes = || {
-            open.iter()
-                .filter_map(|index| Some((*index, self.routes.get(*index)?)))
-        };
-        let subscribers_move = routes().any(|(_, route)| route.is_subscribers());
-        let must_wait = |route: &Route| subscribers_move && route.shared.is_some();
-        routes()
-            .filter(|(_, route)| !must_wait(route))
-            .map(|(index, _)| index)
-            .collect()
     }
 }
 
@@ -262,11 +260,13 @@ fn routes(found: &[Found], request: &Request, planner: &Planner<'_>) -> Vec<Rout
                 dead_letters: VecDeque::new(),
                 moved: 0,
                 has_failed: false,
+                is_ordered: false,
                 shared: None,
             });
         route
             .sources
             .push(SourceQueue::new(Arc::clone(journal), queue.id.clone()));
+        route.is_ordered |= queue.is_ordered();
         let letters = letters.ids.iter().map(|id| (Arc::clone(journal), *id));
         route.dead_letters.extend(letters);
     }
@@ -323,6 +323,7 @@ impl Route {
         recovery: &Recovery,
         request: &Request,
         journals: &[Arc<SourceJournal>],
+        up_to: Millis,
     ) -> Result<(), Obstacle> {
         use Obstacle::{GiveUp, TryAgain};
         let settings = &recovery.settings;
@@ -369,6 +370,7 @@ impl Route {
             let moved = copies.iter().map(|it| (ingestor, &it.event_id));
             Access::before_change(TOKEN_FILE, "recover").log(&moved.collect());
         };
+        batch.keep_up_to(up_to);
         batch.shared = self.shared.as_ref();
         let moved = batch.move_to(&own.wal, &target, accepted_at, audit).await?;
         let ends: Vec<_> = self

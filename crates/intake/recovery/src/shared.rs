@@ -6,7 +6,7 @@ use crate::{
     batch::{Batch, MAX_BYTES, SourceQueue},
     plan::Stay,
 };
-use base::{Event, LogId, Position};
+use base::{Event, LogId, Millis, Origin, Position};
 use decide::forward::owed::{Cause, Certainty, Debt, NamespaceHash};
 use fan_out::{Name, Roster};
 use journal::{Journal as _, SubscriptionError};
@@ -25,6 +25,8 @@ pub(crate) struct Account {
     pub(crate) target: Result<Option<NamespaceHash>, Stay>,
     /// Number of events that were promised to it.
     pub(crate) events: u64,
+    /// Time of the earliest event that has a place in its order.
+    pub(crate) first_at: Option<Millis>,
 }
 
 /// The names in the queues of one publisher and Destination.
@@ -107,8 +109,13 @@ impl SharedQueues {
             let account = account.or_insert_with_key(|team| Account {
                 target: target_of(team),
                 events: 0,
+                first_at: None,
             });
             account.events += u64::from(!debt.is_tentative());
+            if debt.given_up.is_none() && matches!(event.origin, Origin::Request) {
+                let first_at = account.first_at.get_or_insert(event.accepted_at);
+                *first_at = event.accepted_at.min(*first_at);
+            }
         }
     }
 
