@@ -4,6 +4,7 @@ use std::{ops::Range, time::Duration};
 
 use super::{
     Verdict,
+    cluster::SHARED,
     ledger::{Ledger, Sent},
 };
 
@@ -21,6 +22,7 @@ pub(super) struct Repeats {
     /// Number of arrivals of each event that the episode has sent and judged.
     earlier: Vec<usize>,
     faults: Vec<Fault>,
+    clusters_lost_at: Vec<Duration>,
 }
 
 impl Repeats {
@@ -28,6 +30,7 @@ impl Repeats {
         Self {
             earlier: ledger.0.iter().map(|it| it.arrivals.len()).collect(),
             faults: Vec::new(),
+            clusters_lost_at: Vec::new(),
         }
     }
 
@@ -46,6 +49,11 @@ impl Repeats {
         });
     }
 
+    pub(super) fn note_lost_cluster(&mut self, at: Duration) {
+        self.note_crash(at..at);
+        self.clusters_lost_at.push(at);
+    }
+
     pub(super) fn verdict(&self, ledger: &Ledger) -> Verdict {
         for (number, event) in ledger.0.iter().enumerate() {
             let earlier = self.earlier.get(number).copied().unwrap_or(0);
@@ -59,7 +67,19 @@ impl Repeats {
     }
 
     fn excused(&self, event: &Sent) -> usize {
-        let mut count = 0;
+        // A shared event has two marks to lose: its publisher's and its team's. The keys that cover the first don't move.
+        let met_loss = |at: &&Duration| {
+            event
+                .arrivals
+                .iter()
+                .any(|it| (at.saturating_sub(MARGIN)..=**at).contains(it))
+        };
+        let is_shared = event.ingestor == SHARED || !event.moody_arrivals.is_empty();
+        let mut count = self
+            .clusters_lost_at
+            .iter()
+            .filter(|at| is_shared && met_loss(at))
+            .count();
         // A later fault can interrupt the move of an event that waits in a local journal.
         let mut may_be_local = false;
         for Fault {

@@ -79,7 +79,7 @@ pub(super) async fn play(fleet: &Arc<Fleet>, steps: &[Step]) -> Verdict {
             Step::Outage => repeats.note_outage(began_at..fleet.elapsed()),
             Step::PowerCut => repeats.note_crash(began_at..fleet.elapsed()),
             // Only the loss of the cluster is a fault, and the recovery is none.
-            Step::Recover => repeats.note_crash(began_at..began_at),
+            Step::Recover => repeats.note_lost_cluster(began_at),
             _ => {}
         }
     }
