@@ -334,6 +334,11 @@ impl Client {
         true
     }
 
+    /// A journal's next holder repeats its failed deletions. Here, no success would ever end that problem.
+    pub(crate) fn forget_deletions_in(&self, folder: &str) {
+        self.trouble.lock().forget_deletions_in(folder);
+    }
+
     async fn insist<'a, T>(
         &self,
         operation: Operation,
@@ -408,7 +413,7 @@ impl Client {
             None => self
                 .trouble
                 .lock()
-                .note_failure(operation, failure, problem),
+                .note_failure((operation, name), failure, problem),
         }
     }
 }

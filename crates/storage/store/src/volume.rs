@@ -209,6 +209,7 @@ impl Volume {
     /// Aborts the volume, and waits until nothing uses its cache. Then another volume may open that.
     pub(crate) async fn close(self: &Arc<Self>) {
         self.abort(Fault::Closed);
+        self.context.client.forget_deletions_in(self.data.name());
         let volume = Arc::clone(self);
         blocking(move || {
             let _alone = volume.gate.write();

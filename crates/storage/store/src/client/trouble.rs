@@ -21,6 +21,8 @@ pub(super) struct Trouble {
     /// For each operation whose last request has failed, the reason.
     problems: BTreeMap<Operation, String>,
     failed_deletions: u32,
+    /// The folder of the last of those.
+    undeleted_in: Option<String>,
     logged_at: Option<Instant>,
     /// True if the log's last word on the store is a failure.
     is_logged: bool,
@@ -40,11 +42,12 @@ impl Trouble {
 
     pub(super) fn note_failure(
         &mut self,
-        operation: Operation,
+        (operation, name): (Operation, &str),
         failure: &Failure,
         problem: String,
     ) {
         if operation == Operation::Delete {
+            self.undeleted_in = Some(name.to_owned());
             self.failed_deletions = self.failed_deletions.saturating_add(1);
             if self.failed_deletions < SUSPECT_DELETIONS && !matches!(failure, Failure::Lasting(_))
             {
@@ -52,6 +55,12 @@ impl Trouble {
             }
         }
         self.problems.insert(operation, problem);
+    }
+
+    pub(super) fn forget_deletions_in(&mut self, folder: &str) {
+        if self.undeleted_in.take_if(|it| it == folder).is_some() {
+            self.problems.remove(&Operation::Delete);
+        }
     }
 
     pub(super) fn log_failure(&mut self, problem: &str, now: Instant) {
