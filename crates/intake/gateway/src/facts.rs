@@ -64,7 +64,7 @@ struct StatusData {
     journal_usages: HashMap<IngestorUid, JournalUsage>,
     placements: HashMap<IngestorUid, PlacementReport>,
     /// What the fan-out says of each subscriber, with the `status.endpoint` that it is about.
-    subscriptions: HashMap<IngestorUid, (Arc<str>, SubscriptionReport)>,
+    subscriptions: HashMap<IngestorUid, (Arc<api::ingestor::Subscription>, SubscriptionReport)>,
     change_feed: Changes<IngestorUid>,
 }
 
@@ -319,7 +319,7 @@ impl FactSource for StatusTable {
         facts.placement = state.placements.get(ingestor).cloned().unwrap_or_default();
         let subscription = state.subscriptions.get(ingestor);
         if let Some((_, report)) =
-            subscription.filter(|(source, _)| facts.endpoint.as_deref() == Some(source))
+            subscription.filter(|(source, _)| facts.endpoint == Some(source.as_endpoint()))
         {
             facts.subscription.clone_from(report);
         }

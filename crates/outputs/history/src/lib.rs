@@ -110,6 +110,12 @@ pub struct Placement {
 pub trait IngestorTable: FactSource {
     /// Replaces the states of all histories.
     fn set_history_states(&self, states: HashMap<IngestorUid, HistoryState>);
+
+    /// Returns the namespace of the Destination to which an Ingestor subscribes.
+    #[doc(hidden)]
+    fn publishers_namespace(&self, _subscriber: &IngestorUid) -> Option<String> {
+        None
+    }
 }
 
 /// Parts of the gateway that the history uses.

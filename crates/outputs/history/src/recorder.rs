@@ -260,6 +260,7 @@ impl History {
             keep_for: None,
             tally,
             bypassed_at: None,
+            publishers_namespace: None,
         }
     }
 
@@ -283,6 +284,7 @@ impl History {
             namespace: identity.map(|it| it.namespace).unwrap_or_default(),
             keep_for,
             tally,
+            publishers_namespace: self.gateway.ingestors.publishers_namespace(uid),
             bypassed_at: last_accepted.filter(|_| last_accepted > last_queued),
         })
     }

@@ -5,6 +5,7 @@ mod erase;
 mod files;
 mod folder;
 mod lineage;
+mod room;
 
 use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
@@ -33,6 +34,8 @@ pub(crate) type OpenDir = Box<dyn Fn() -> io::Result<Arc<dyn Disk>> + Send>;
 pub(crate) struct Owner {
     pub(crate) uid: IngestorUid,
     pub(crate) namespace: String,
+    /// Set for a subscriber.
+    pub(crate) publishers_namespace: Option<String>,
     pub(crate) identity: Option<Identity>,
     /// `None` while the gateway hasn't read the Ingestor. No file of it expires then.
     pub(crate) keep_for: Option<Duration>,
@@ -365,43 +368,6 @@ impl Store {
     /// Returns the time from which attempts are stored. An earlier release may have sent events before it.
     pub(crate) const fn attempts_since(&self) -> Millis {
         self.attempts_since
-    }
-
-    /// Deletes the oldest files until `needed` more bytes of `writer` fit: first those of removed histories, then those
-    /// of the namespace that uses most.
-    fn make_room(
-        &mut self,
-        folder: &Folder,
-        writer: Option<&IngestorUid>,
-        needed: u64,
-    ) -> io::Result<bool> {
-        while needed <= self.allowance && self.bytes() + needed > self.allowance {
-            let mut usage: HashMap<&str, u64> = HashMap::new();
-            for (uid, files) in &self.ingestors {
-                let wanted = if Some(uid) == writer { needed } else { 0 };
-                *usage.entry(files.namespace()).or_default() += files.bytes() + wanted;
-            }
-            let largest = usage.into_iter().max_by_key(|(_, bytes)| *bytes);
-            let largest = largest.map(|(namespace, _)| namespace.to_owned());
-            let has_removed = self
-                .ingestors
-                .values()
-                .any(|it| it.is_removed && it.oldest_end().is_some());
-            let candidates = self.ingestors.values_mut();
-            let candidates = candidates.filter(|it| {
-                if has_removed {
-                    it.is_removed
-                } else {
-                    Some(it.namespace()) == largest.as_deref()
-                }
-            });
-            let candidates = candidates.filter_map(|it| Some((it.oldest_end()?, it)));
-            let Some((_, files)) = candidates.min_by_key(|(end, _)| *end) else {
-                return Ok(false);
-            };
-            files.evict_oldest(folder)?;
-        }
-        Ok(needed <= self.allowance)
     }
 
     /// Records that a search has found events missing in a file. Returns false if that is deleted by now.

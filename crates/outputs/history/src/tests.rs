@@ -71,6 +71,7 @@ fn owner(name: &str, tally: Tally, keep_for: Option<Duration>) -> Owner {
         namespace: name.split('-').next().unwrap().to_owned(),
         keep_for,
         bypassed_at: None,
+        publishers_namespace: name.ends_with("-subscriber").then(|| "platform".to_owned()),
         identity: Some(api::decision::Identity {
             uid: name.to_string(),
             namespace: "shop".to_owned(),
@@ -694,4 +695,26 @@ fn a_prune_before_the_first_file_leaves_no_gap() {
     bench.tallies.insert("a-hook-new", Tally::default());
     bench.wait(2 * HOUR);
     assert_eq!(bench.all("a-hook-new").0.len(), 1);
+}
+
+#[test]
+fn the_subscribers_of_a_shared_webhook_take_the_room_of_one_namespace() {
+    let teams = [
+        "a-subscriber",
+        "b-subscriber",
+        "c-subscriber",
+        "d-subscriber",
+    ];
+    let mut bench = Bench::new(MIB, &[&teams[..], &["bank-hook"]].concat());
+    for _ in 0..8 {
+        bench.keep("bank-hook", 1, 50_000);
+    }
+    for team in teams.repeat(20) {
+        assert!(bench.keep(team, 1, 20_000));
+    }
+    assert_eq!(bench.all("bank-hook"), whole(0..8));
+    assert_eq!(
+        teams.map(|it| bench.reason(it).unwrap()),
+        ["HistoryFull"; 4]
+    );
 }

@@ -10,4 +10,10 @@ impl history::IngestorTable for StatusTable {
     fn set_history_states(&self, states: HashMap<IngestorUid, HistoryState>) {
         self.replace(|data| &mut data.histories, states);
     }
+
+    fn publishers_namespace(&self, subscriber: &IngestorUid) -> Option<String> {
+        let state = self.state.read();
+        let (source, _) = state.subscriptions.get(subscriber)?;
+        Some(source.namespace.clone())
+    }
 }

@@ -16,7 +16,7 @@ impl StatusTable {
         let mut source = Subscription::default();
         (source.namespace, source.destination) =
             (destination.namespace.clone(), destination.name.clone());
-        let source = Arc::<str>::from(source.as_endpoint());
+        let source = Arc::new(source);
         let (mut state, mut has_changed) = (self.state.write(), false);
         for (uid, report) in reports {
             let entry = (Arc::clone(&source), report);

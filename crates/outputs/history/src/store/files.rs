@@ -61,7 +61,7 @@ pub(crate) struct FileView {
 #[derive(Debug)]
 pub(super) struct IngestorFiles {
     uid: IngestorUid,
-    owner: Option<Owner>,
+    pub(super) owner: Option<Owner>,
     /// Oldest first, each with its size.
     files: VecDeque<(Extent, u64)>,
     companions: Companions,
