@@ -19,7 +19,7 @@ const MAX_REMEMBERED_BYTES: usize = 32 << 20;
 pub(crate) struct FilePlace {
     pub(super) has_events: bool,
     /// The Ingestor that reads the file, and that in its name, which may be a deleted predecessor.
-    pub(super) ingestor: IngestorUid,
+    pub(crate) ingestor: IngestorUid,
     pub(super) keeper: IngestorUid,
     pub(super) position: u64,
 }
@@ -94,9 +94,10 @@ impl Store {
         Ok(places)
     }
 
-    pub(crate) fn erase_in(&mut self, place: &FilePlace, erasure: &Erasure) -> io::Result<()> {
+    /// Returns the number of bytes that were written.
+    pub(crate) fn erase_in(&mut self, place: &FilePlace, erasure: &Erasure) -> io::Result<u64> {
         let folder = self.folder.clone().map_err(io::Error::other)?;
         let files = self.ingestors.get_mut(&place.keeper);
-        files.map_or(Ok(()), |files| files.erase_in(&folder, place, erasure))
+        files.map_or(Ok(0), |files| files.erase_in(&folder, place, erasure))
     }
 }

@@ -64,7 +64,7 @@ impl Bench {
         let places = self.store.files_to_erase(&[uid(HOOK)], &erasure).unwrap();
         places
             .iter()
-            .try_for_each(|it| self.store.erase_in(it, &erasure))
+            .try_for_each(|it| self.store.erase_in(it, &erasure).map(drop))
     }
 
     fn files_with(&self, text: &str) -> usize {

@@ -35,6 +35,9 @@ const MAX_LOCK_WAIT: Duration = Duration::from_secs(3);
 /// Number of dead letters that are listed at once. Each has a message of up to 4 KiB.
 const LETTER_BATCH: usize = 512;
 
+/// Size of rewritten files from which they get a commit of their own, so that a commit has at most one large file.
+const COMMIT_BYTES: u64 = 512 << 10;
+
 /// A waiting copy or a dead letter of a request's event.
 struct FoundCopy {
     /// Index of the event in the request.
@@ -148,7 +151,9 @@ impl Undelivered<'_> {
         }
         answer.ids_expire_at = (log.ids_expire_at(&ingestors, &erasure.times())).map(to_timestamp);
         if !is_planted(Mistake::ErasureSkipsHistory) {
-            answer.next = self.erase_in_history(request, Arc::new(erasure)).await?;
+            answer.next = self
+                .erase_in_history(log, request, Arc::new(erasure))
+                .await?;
         }
         log.sync().await.map_err(failed)?;
         Ok(answer)
@@ -269,6 +274,7 @@ impl Undelivered<'_> {
     /// Returns a cursor if time has run out before the last file.
     async fn erase_in_history(
         &self,
+        log: &dyn ErasableLog,
         request: &EraseRequest,
         erasure: Arc<Erasure>,
     ) -> Result<Option<String>, Refusal> {
@@ -287,7 +293,16 @@ impl Undelivered<'_> {
         });
         let places = listing.await.ok_or_else(stopping)?.map_err(failed)?;
         let deadline = history.gateway.clock.instant() + TIME_SLICE;
+        let mut large_turn = None;
+        let mut uncommitted_bytes = 0;
         for place in places.into_iter().filter(|it| Some(it) > cursor.as_ref()) {
+            if large_turn.is_none() {
+                large_turn = history
+                    .gateway
+                    .queues
+                    .wait_for_large_turn(&place.ingestor)
+                    .await;
+            }
             let turn = Arc::clone(&history.search_turn).lock_owned().await;
             let (erasure, next) = (Arc::clone(&erasure), serde_json::to_string(&place));
             let erasing = history.with_store(move |store| {
@@ -295,7 +310,12 @@ impl Undelivered<'_> {
                 let _turn = turn;
                 store.erase_in(&place, &erasure)
             });
-            erasing.await.ok_or_else(stopping)?.map_err(failed)?;
+            uncommitted_bytes += erasing.await.ok_or_else(stopping)?.map_err(failed)?;
+            if uncommitted_bytes >= COMMIT_BYTES {
+                log.sync().await.map_err(failed)?;
+                large_turn = None;
+                uncommitted_bytes = 0;
+            }
             if history.gateway.clock.instant() >= deadline {
                 return next.map(Some).map_err(failed);
             }

@@ -40,10 +40,10 @@ impl IngestorFiles {
         folder: &Folder,
         place: &FilePlace,
         erasure: &Erasure,
-    ) -> io::Result<()> {
+    ) -> io::Result<u64> {
         let mut files = self.files.iter_mut();
         let Some((extent, len)) = files.find(|(it, _)| it.position.0 == place.position) else {
-            return Ok(());
+            return Ok(0);
         };
         let (old_len, new_len) = if place.has_events {
             let name = FileName::Events(self.uid.clone(), *extent);
@@ -58,6 +58,7 @@ impl IngestorFiles {
         };
         self.bytes = self.bytes - old_len + new_len;
         // Also if nothing has changed now: an earlier run may have failed here.
-        folder.disk.sync_dir()
+        folder.disk.sync_dir()?;
+        Ok(if new_len == old_len { 0 } else { new_len })
     }
 }
