@@ -34,10 +34,6 @@ use journal::{
 };
 use ops::{recent::Recent, tap::Taps, traffic::FailedAttempts};
 
-/// Time for which an adopted history stays out of the gateway's limit. A rolling update or a node's restart gives the
-/// journal back sooner, and so deletes nothing.
-const ADOPTED_HISTORY_EXEMPT_FOR: Duration = Duration::from_mins(10);
-
 /// The parts of a process from which all its journals draw.
 #[derive(Clone, Debug)]
 pub(crate) struct Pools {
@@ -281,7 +277,8 @@ impl Handle {
         let mut placement = history::Placement::default();
         placement.disk = Some(stored.history_disk);
         if stored.is_adopted {
-            placement.exempt_for = ADOPTED_HISTORY_EXEMPT_FOR;
+            // Its files are in the store, which limits their cache.
+            placement.exempt_for = Duration::MAX;
         }
         let history = Some((stored.history, placement));
         let open = Arc::clone(&journal);

@@ -198,7 +198,7 @@ impl History {
         let member = shared_limit::Member {
             limit: placement.limit,
             log: gateway.journal.log(),
-            counts_from: gateway.clock.instant() + placement.exempt_for,
+            counts_from: gateway.clock.instant().checked_add(placement.exempt_for),
         };
         let (dir, is_off) = (options.dir.clone(), options.max_bytes == 0);
         let open_dir = move || -> io::Result<Arc<dyn Disk>> {

@@ -16,15 +16,15 @@ pub struct SharedLimit(Arc<Mutex<HashMap<LogId, u64>>>);
 pub(crate) struct Member {
     pub(crate) limit: SharedLimit,
     pub(crate) log: LogId,
-    /// Time before which this history neither counts nor gives way.
-    pub(crate) counts_from: Instant,
+    /// Time before which this history neither counts nor gives way. `None`: it never does.
+    pub(crate) counts_from: Option<Instant>,
 }
 
 impl Member {
     /// Records the history's size, and returns how large it may be: what the others leave of `max_bytes`, but at least
     /// an equal part. A history that has more than that deletes its oldest files.
     pub(crate) fn allowance(&self, bytes: u64, max_bytes: u64, now: Instant) -> u64 {
-        if now < self.counts_from {
+        if self.counts_from.is_none_or(|from| now < from) {
             return max_bytes;
         }
         let mut sizes = self.limit.0.lock();
@@ -55,7 +55,7 @@ mod tests {
         Member {
             limit: limit.clone(),
             log: LogId(log),
-            counts_from,
+            counts_from: Some(counts_from),
         }
     }
 

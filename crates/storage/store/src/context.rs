@@ -34,6 +34,8 @@ pub(crate) struct Sizes {
     pub(crate) checkpoint_after: Duration,
     pub(crate) checkpoint_commits: u64,
     pub(crate) checkpoint_bytes: u64,
+    /// Limit for the cache of each adopted history.
+    pub(crate) adopted_history_bytes: u64,
 }
 
 impl Default for Sizes {
@@ -43,6 +45,7 @@ impl Default for Sizes {
             checkpoint_after: Duration::from_mins(10),
             checkpoint_commits: 500,
             checkpoint_bytes: 64 << 20,
+            adopted_history_bytes: 256 << 20,
         }
     }
 }

@@ -65,10 +65,30 @@ impl Layout {
 
     /// Returns the size of the blocks that the next checkpoint uploads.
     pub(crate) fn changed_bytes(&self) -> u64 {
-        let blocks = self.blocks.iter().enumerate();
-        let changed = blocks.filter(|(_, block)| matches!(block, Block::Changed(_)));
-        let ranges = changed.map(|(index, _)| self.bytes_of(index));
+        self.bytes_where(|block| matches!(block, Block::Changed(_)))
+    }
+
+    pub(crate) fn cached_bytes(&self) -> u64 {
+        self.bytes_where(|block| !matches!(block, Block::Stored(_)))
+    }
+
+    fn bytes_where(&self, counts: fn(&Block) -> bool) -> u64 {
+        let blocks = self
+            .blocks
+            .iter()
+            .enumerate()
+            .filter(|(_, block)| counts(block));
+        let ranges = blocks.map(|(index, _)| self.bytes_of(index));
         ranges.map(|bytes| bytes.end - bytes.start).sum()
+    }
+
+    /// No block may be changed.
+    pub(crate) fn forget_cache(&mut self) {
+        for block in &mut self.blocks {
+            if let Block::Cached(stored) = block {
+                *block = Block::Stored(Arc::clone(stored));
+            }
+        }
     }
 
     /// Returns how much of the block into which an append goes is in a checkpoint already.

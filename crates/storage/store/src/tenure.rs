@@ -286,6 +286,8 @@ impl Tenure {
                 volume.keep_up(&current).await?;
             }
             self.publish(&current).await;
+            let trimmed = Arc::clone(&volume);
+            blocking(move || trimmed.trim_history_cache()).await?;
         }
     }
 

@@ -4,11 +4,13 @@
 //! three are held during I/O, so async code may take the last two.
 
 mod blocks;
+mod eviction;
 
 use std::{
     collections::BTreeMap,
     fmt, io,
     sync::{Arc, OnceLock},
+    time::Instant,
 };
 
 use base::disk::{Disk, DiskFile};
@@ -76,6 +78,9 @@ pub(crate) struct Meta {
     pub(crate) layout: Layout,
     /// Keeps a changed file open for the checkpoint, which must reach it after a removal, and learn of failed writes.
     pub(crate) changed_through: Option<Arc<dyn DiskFile>>,
+    opened_at: Option<Instant>,
+    /// True if a block was found in the cache, so that nothing shows that the store still has it.
+    may_be_only_copy: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -101,6 +106,7 @@ pub(crate) struct Volume {
     pub(crate) mark: OnceLock<Arc<dyn DiskFile>>,
     pub(crate) journal_cache: Arc<dyn Disk>,
     history_cache: Arc<dyn Disk>,
+    is_adopted: bool,
     /// Held while a path is looked up or changed, so that `files` and the cache agree.
     directory: Mutex<()>,
     /// Read-locked by each use of the cache, so that [`Volume::close`] can wait for the last.
@@ -134,6 +140,7 @@ impl Volume {
         lease: Lease,
         verdict: Verdict,
     ) -> Result<Arc<Self>, Fault> {
+        let is_adopted = name != context.settings.own_journal;
         let (caches, name) = (Arc::clone(&context.caches), name.to_owned());
         let open_both = move || {
             let journal = caches.open(&name, Area::Journal)?;
@@ -163,6 +170,7 @@ impl Volume {
             mark: OnceLock::new(),
             journal_cache,
             history_cache,
+            is_adopted,
             directory: Mutex::default(),
             gate: RwLock::default(),
             state: Mutex::default(),
@@ -288,6 +296,7 @@ impl Volume {
         let node = self.node(path)?;
         let (cache, name) = self.locate(path)?;
         let cached = self.expect_in_cache(cache.open(name))?;
+        node.meta.lock().opened_at = Some(self.context.now());
         Ok(OpenFile { node, cached })
     }
 
@@ -412,6 +421,8 @@ fn new_node(path: &str, layout: Layout) -> Arc<Node> {
             path: Some(path.to_owned()),
             layout,
             changed_through: None,
+            opened_at: None,
+            may_be_only_copy: false,
         }),
     })
 }

@@ -74,6 +74,7 @@ impl Volume {
             }
             let object = receiver.recv().unwrap_or(Err(Fault::Closed))?;
             self.install(file, index, object)?;
+            self.trim_history_cache()?;
         }
         Ok(())
     }
@@ -95,6 +96,7 @@ impl Volume {
         if !is_cached {
             return Ok(Some(block));
         }
+        file.node.meta.lock().may_be_only_copy = true;
         self.trust(file, index, block).map(|()| None)
     }
 
