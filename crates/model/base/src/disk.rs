@@ -1,6 +1,6 @@
 //! Defines the trait through which logs use one flat directory. Tests implement it to simulate crashes and failures.
 
-use std::{fmt, io, sync::Arc};
+use std::{fmt, io, ops::Range, sync::Arc};
 
 mod folder;
 mod real;
@@ -34,6 +34,11 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     fn has_costly_syncs(&self) -> bool {
         false
     }
+
+    /// Says that these bytes of these files are read next, so that a remote disk fetches them side by side. It blocks, and
+    /// leaves any failure to the read.
+    #[doc(hidden)]
+    fn prefetch(&self, _parts: &[(&str, Range<u64>)]) {}
 
     /// Returns the free space of the volume. `None`: it is unknown.
     #[doc(hidden)]

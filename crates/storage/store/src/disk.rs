@@ -1,6 +1,6 @@
 //! Presents one area of a volume as a `Disk`, for the journal and the history.
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 
 use base::disk::{Disk, DiskFile};
 
@@ -62,6 +62,20 @@ impl Disk for StoredDisk {
 
     fn wait_for_turn(&self) {
         self.volume.wait_for_turn();
+    }
+
+    fn prefetch(&self, parts: &[(&str, Range<u64>)]) {
+        let mut blocks = BTreeSet::new();
+        for (name, bytes) in parts {
+            let path = self.area.path(name);
+            if let Ok(node) = self.volume.node(&path) {
+                let unchecked = node.meta.lock().layout.unchecked(bytes.clone());
+                blocks.extend(unchecked.into_iter().map(|index| (path.clone(), index)));
+            }
+        }
+        if !blocks.is_empty() {
+            self.volume.prefetch(Vec::from_iter(blocks));
+        }
     }
 
     fn free_bytes(&self) -> Option<u64> {

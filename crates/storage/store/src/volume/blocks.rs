@@ -18,7 +18,8 @@ use crate::{
 };
 
 impl Volume {
-    /// Loads blocks, each given by the path of its file and its index. No path may change meanwhile.
+    /// Loads blocks, each given by the path of its file and its index. Each holds its file open while it loads,
+    /// so a path that changes meanwhile can only make this fail, or load a needless block.
     pub(crate) async fn load_all(
         self: &Arc<Self>,
         blocks: Vec<(String, usize)>,
@@ -59,24 +60,40 @@ impl Volume {
             let Some(block) = self.keep_if_cached(file, index)? else {
                 continue;
             };
-            let (sender, receiver) = mpsc::sync_channel(1);
-            let volume = Arc::clone(self);
-            let download = async move {
-                let name = volume.data.block(&block);
-                let download = volume
-                    .context
-                    .download(&name, volume.context.sizes.block_bytes);
-                sender.send(volume.unless_aborted(download).await).ok();
-            };
-            {
-                let _runtime = self.context.runtime.enter();
-                self.context.tasks.spawn_contained("store block", download);
-            }
-            let object = receiver.recv().unwrap_or(Err(Fault::Closed))?;
+            let context = Arc::clone(&self.context);
+            let name = self.data.block(&block);
+            let object =
+                self.block_on(
+                    async move { context.download(&name, context.sizes.block_bytes).await },
+                )?;
             self.install(file, index, object)?;
             self.trim_history_cache()?;
         }
         Ok(())
+    }
+
+    /// It blocks. A block that fails is left to its reader.
+    pub(crate) fn prefetch(self: &Arc<Self>, blocks: Vec<(String, usize)>) {
+        let volume = Arc::clone(self);
+        self.block_on(async move { volume.load_all(blocks).await })
+            .ok();
+        self.trim_history_cache().ok();
+    }
+
+    fn block_on<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl Future<Output = Result<T, Fault>> + Send + 'static,
+    ) -> Result<T, Fault> {
+        let (sender, receiver) = mpsc::sync_channel(1);
+        let volume = Arc::clone(self);
+        let task = async move {
+            sender.send(volume.unless_aborted(work).await).ok();
+        };
+        {
+            let _runtime = self.context.runtime.enter();
+            self.context.tasks.spawn_contained("store block", task);
+        }
+        receiver.recv().unwrap_or(Err(Fault::Closed))
     }
 
     /// Compares the cache with an unchecked block. Returns the block if it must be fetched.
