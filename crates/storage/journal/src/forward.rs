@@ -201,6 +201,18 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         Vec::new()
     }
 
+    /// Returns when the waiting events of a queue or an Ingestor were accepted. `None`: there are more than `limit`.
+    #[doc(hidden)]
+    fn waiting_times(&self, _queue: &QueueId, _limit: usize) -> Option<Vec<Millis>> {
+        None
+    }
+
+    /// Returns the unreplayed dead letters of queues or Ingestors with their events' times, without reading from disk.
+    #[doc(hidden)]
+    fn unreplayed_letters(&self, _queues: &[QueueId]) -> Vec<(Millis, LetterId)> {
+        Vec::new()
+    }
+
     /// Returns whether all dead letters of the event at a position were replayed. `None`: it has none.
     fn is_replayed(&self, _position: Position) -> Option<bool> {
         None

@@ -45,6 +45,7 @@ pub mod simulated;
 mod stage;
 mod stats;
 mod subscription;
+mod times;
 mod trim;
 mod wait;
 

@@ -114,6 +114,7 @@ impl State {
                     epoch,
                     outcome,
                     replay_of,
+                    accepted_at,
                     failed_at,
                     reply,
                 } => {
@@ -123,6 +124,7 @@ impl State {
                         let items = outcome.letters.iter().map(|letter| (letter.index, false));
                         let dead_letters = DeadLetters {
                             location,
+                            accepted_at,
                             failed_at,
                             ingestor,
                             replay_marks: items.collect(),

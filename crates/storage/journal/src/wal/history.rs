@@ -19,9 +19,17 @@ pub struct Codec(CrcSeed);
 pub struct Entry<'a> {
     pub position: Position,
     payload: &'a [u8],
+    end: usize,
 }
 
 impl Entry<'_> {
+    /// Returns where it is in the bytes that were decoded.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn bytes(&self) -> std::ops::Range<usize> {
+        self.end - self.payload.len() - ENTRY_HEADER_LEN..self.end
+    }
+
     #[must_use]
     pub fn event(&self) -> Option<Event> {
         read_event(self.payload)
@@ -74,7 +82,10 @@ impl Codec {
     #[must_use]
     pub fn erase(self, file: &[u8], is_erased: impl Fn(Millis, &str) -> bool) -> Vec<u8> {
         let mut out = Vec::with_capacity(file.len());
-        for Entry { position, payload } in self.decode(file) {
+        for Entry {
+            position, payload, ..
+        } in self.decode(file)
+        {
             let head = read_event_head(payload);
             let is_chosen = head.is_some_and(|it| is_erased(it.accepted_at, it.event_id));
             let payload = if is_chosen { ERASED } else { payload };
@@ -88,12 +99,18 @@ impl Codec {
     #[must_use]
     pub fn decode(self, mut file: &[u8]) -> Vec<Entry<'_>> {
         let mut entries = Vec::new();
+        let file_len = file.len();
         while file.len() >= ENTRY_HEADER_LEN {
             let mut step = 1;
             if let Some((header, payload)) = decode_entry(file, self.0) {
                 let position = Position(header.position);
-                entries.push(Entry { position, payload });
                 step = ENTRY_HEADER_LEN + payload.len();
+                let end = file_len - file.len() + step;
+                entries.push(Entry {
+                    position,
+                    payload,
+                    end,
+                });
             }
             file = file.get(step..).unwrap_or_default();
         }

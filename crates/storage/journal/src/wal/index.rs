@@ -79,6 +79,7 @@ pub(super) struct Spec {
 #[derive(Clone, Debug)]
 pub(super) struct DeadLetters {
     pub(super) location: EntryLocation,
+    pub(super) accepted_at: Millis,
     pub(super) failed_at: Millis,
     pub(super) ingestor: u32,
     /// For each dead letter, the index of its item in the event, and whether it was replayed.

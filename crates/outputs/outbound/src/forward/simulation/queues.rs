@@ -109,6 +109,14 @@ impl ForwardQueues for Queues {
         self.real.tallies()
     }
 
+    fn waiting_times(&self, queue: &QueueId, limit: usize) -> Option<Vec<Millis>> {
+        self.real.waiting_times(queue, limit)
+    }
+
+    fn unreplayed_letters(&self, queues: &[QueueId]) -> Vec<(Millis, LetterId)> {
+        self.real.unreplayed_letters(queues)
+    }
+
     fn spec(&self, queue: &QueueId) -> Option<Arc<str>> {
         self.real.spec(queue)
     }

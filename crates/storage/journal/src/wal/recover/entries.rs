@@ -123,6 +123,7 @@ fn apply_dead_letters(
         position,
         DeadLetters {
             location,
+            accepted_at: head.accepted_at,
             failed_at: stored.failed_at,
             ingestor,
             replay_marks,

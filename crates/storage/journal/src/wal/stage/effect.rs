@@ -38,6 +38,7 @@ pub(in crate::wal) enum Effect {
         outcome: Box<EventOutcome>,
         /// If the event is itself a replay: position of the event whose dead letter it replayed.
         replay_of: Option<u64>,
+        accepted_at: Millis,
         failed_at: Millis,
         reply: Reply,
     },

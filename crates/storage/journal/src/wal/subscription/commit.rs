@@ -265,6 +265,7 @@ impl WalSubscription {
             outcome: Box::new(outcome.clone()),
             replay_of: entry::read_event_head(event)
                 .and_then(|head| head.origin.replayed_position()),
+            accepted_at: queued.accepted_at,
             failed_at,
             reply,
         };

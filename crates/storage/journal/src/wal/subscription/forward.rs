@@ -386,16 +386,15 @@ impl ForwardQueues for WalForwardQueues {
     }
 
     fn waiting_accepted_at(&self, queue: &QueueId, times: &[Millis]) -> Vec<Position> {
-        let index = &self.subscription.engine.state().index;
-        let ingestor = index.ingestor_id(queue).and_then(|id| index.ingestor(id));
-        let waiting = ingestor
-            .into_iter()
-            .flat_map(|it| it.queue.iter_after(None));
-        let is_wanted = |at: &Millis| {
-            times.first() <= Some(at) && Some(at) <= times.last() && times.binary_search(at).is_ok()
-        };
-        let found = waiting.filter(|event| is_wanted(&event.accepted_at));
-        found.map(|event| Position(event.position)).collect()
+        self.subscription.engine.waiting_accepted_at(queue, times)
+    }
+
+    fn waiting_times(&self, queue: &QueueId, limit: usize) -> Option<Vec<Millis>> {
+        self.subscription.engine.waiting_times(queue, limit)
+    }
+
+    fn unreplayed_letters(&self, queues: &[QueueId]) -> Vec<(Millis, LetterId)> {
+        self.subscription.engine.unreplayed_letters(queues)
     }
 
     fn is_replayed(&self, position: Position) -> Option<bool> {
