@@ -91,7 +91,7 @@ impl NamespaceFlags {
     pub fn server(&self, environment: &Environment) -> Option<String> {
         let (_, url) = self.chosen_cluster().connect_with_url(environment).ok()?;
         let url: http::Uri = url.parse().ok()?;
-        // What stands in front of an `@` is a login.
+        // The part in front of an `@` is a login.
         url.authority()?
             .as_str()
             .rsplit('@')

@@ -88,7 +88,7 @@ pub(crate) struct Moved {
     pub(crate) in_part: u64,
 }
 
-/// What a move changes in its sources.
+/// The changes of a move to its sources.
 #[derive(Default)]
 struct Settlement<'a> {
     taken: Vec<(&'a SourceQueue, Position)>,
@@ -277,7 +277,7 @@ impl<'a> Batch<'a> {
             }
             Arc::clone(own).append_group(others, last).await?;
             if is_planted(Mistake::MoveLeavesSourceUnmarked) {
-                // What the next round would do. If no round marked it, the move would never end.
+                // The next round would do this. If no round marked it, the move would never end.
                 Arc::clone(own).append_group(others, last).await?;
             }
         }

@@ -278,7 +278,7 @@ impl Route {
         let backlog = |it: &SourceQueue| it.journal.wal.tally(&it.id).backlog;
         let backlog: u64 = self.sources.iter().map(backlog).sum();
         match &self.shared {
-            // What stays is listed for each team.
+            // The events that stay are listed for each team.
             Some(_) if !self.has_events_left() => 0,
             Some(shared) => backlog.saturating_sub(shared.staying),
             None => backlog,

@@ -46,7 +46,7 @@ pub struct Note<'a> {
     pub changes: &'a dyn Fn() -> BTreeMap<TeamState, Vec<String>>,
 }
 
-/// What becomes of an event in the publisher's queue.
+/// The end of an event in the publisher's queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
     Stays,

@@ -72,7 +72,7 @@ pub(crate) struct Reporter<'a> {
     pub(crate) when_failure: Option<String>,
 }
 
-/// What a report is about, beside the teams.
+/// The subject of a report, beside the teams.
 pub(crate) struct Situation<'a> {
     pub(crate) listed: &'a Subscriptions,
     pub(crate) sharing: Sharing<'a>,

@@ -16,7 +16,7 @@ use journal::fan_out::{Cursors, FanOutLog};
 
 const FORMAT: u32 = 1;
 
-/// What the file says of one Destination.
+/// The file's entry for one Destination.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Roster {
     pub(crate) offered: Cursors,

@@ -51,7 +51,7 @@ pub(crate) struct Verdict {
     pub(crate) gives_way: bool,
 }
 
-/// What a turn has found out about one event.
+/// A turn's findings about one event.
 #[derive(Debug, Default)]
 pub(crate) struct Judgement {
     pub(crate) verdicts: Vec<Verdict>,

@@ -28,7 +28,7 @@ pub enum Detail {
     Attempts,
 }
 
-/// What the journal knows of the copy that a Destination got when the event came.
+/// The journal's facts about the copy that a Destination got when the event came.
 #[derive(Clone, Copy)]
 struct FirstCopy {
     is_queued: bool,

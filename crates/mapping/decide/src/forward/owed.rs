@@ -58,7 +58,7 @@ pub enum Cause {
     NamespaceGone,
 }
 
-/// What became of an event for one team. Of two at the same time, the later one in this list counts.
+/// The state of an event for one team. Of two at the same time, the later one in this list counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

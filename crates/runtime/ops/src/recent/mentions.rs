@@ -34,7 +34,7 @@ pub fn mentions(event: &Event, request_id: Option<&str>, lower_case: &str) -> bo
         || in_own_charset(event).is_some_and(|body| has(&body, lower_case, MAX_LAYERS))
 }
 
-/// What a gateway has made matches only whole, since a customer's number can be part of it by chance.
+/// An id that a gateway has made matches only whole, since a customer's number can be part of it by chance.
 #[doc(hidden)]
 #[must_use]
 pub fn ids_mention(event_id: &str, request_id: Option<&str>, lower_case: &str) -> bool {

@@ -9,7 +9,7 @@ use super::{Erasing, coverage::Gap, purge::Purged};
 use crate::terminal::count_events;
 use command::{Exit, Failure, Streams, output::Format};
 
-/// What no erasure reaches. The guide says what to do about each.
+/// The places that no erasure reaches. The guide says what to do about each.
 const NOT_ERASED: [&str; 8] = [
     "Observations",
     "receivers",

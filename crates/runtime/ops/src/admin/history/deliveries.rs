@@ -57,7 +57,7 @@ pub struct Delivery {
     /// Earliest time of the next attempt. Absent: one is under way, or the event waits for its turn.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_attempt_at: Option<Timestamp>,
-    /// What became of a shared event for each team, by `namespace/name`. A search by id has all, and the route
+    /// The state of a shared event for each team, by `namespace/name`. A search by id has all, and the route
     /// `undelivered` those that lack it.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -113,7 +113,7 @@ pub struct Attempt {
     /// True if that `reply` had a fallback.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fallback: bool,
-    /// What the attempt has done for the teams of a shared event, in a few words.
+    /// The attempt's effect on the teams of a shared event, in a few words.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sharing: Option<String>,
