@@ -77,6 +77,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns whether the process refuses a field of the request, as one of an earlier release does.
+    pub fn is_unknown_field(&self) -> bool {
+        matches!(self, Self::Refused { status: StatusCode::BAD_REQUEST, detail } if detail.starts_with("read the request: unknown field"))
+    }
+
     /// Returns whether the process lacks the route, as one of an earlier release does.
     pub const fn is_unknown_route(&self) -> bool {
         matches!(
@@ -101,8 +106,6 @@ pub struct Client {
     journal: Journal,
     /// True if lists have all that is still in a file, which takes the level `erase`.
     pub lists_erasable: bool,
-    /// The only type of event that histories need to return.
-    pub event_type: Option<String>,
 }
 
 /// Where a client's requests go.
@@ -133,7 +136,6 @@ impl Client {
             journal_name,
             journal,
             lists_erasable: false,
-            event_type: None,
         }
     }
 
@@ -326,20 +328,10 @@ impl Client {
     /// Returns the path of a route for teams. `None`: this client asks for the events of all namespaces.
     fn team_path(&self, route: &str) -> Option<String> {
         let path = format!("/v1/namespaces/{}/{route}", self.namespace.as_ref()?);
-        let erasable = self.lists_erasable.then(|| ERASABLE_QUERY.to_owned());
-        let of_type = self
-            .event_type
-            .iter()
-            .map(|it| format!("{}={}", histories::TYPE_QUERY, escape_query(it)));
-        let query = erasable
-            .into_iter()
-            .chain(of_type)
-            .collect::<Vec<_>>()
-            .join("&");
-        Some(if query.is_empty() {
-            path
+        Some(if self.lists_erasable {
+            format!("{path}?{ERASABLE_QUERY}")
         } else {
-            format!("{path}?{query}")
+            path
         })
     }
 

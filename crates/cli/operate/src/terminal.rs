@@ -1,8 +1,38 @@
 //! Formats tables for a terminal, and reads the user's answers from it.
 
-use std::io::{self, BufRead as _, BufReader};
+use std::io::{self, BufRead as _, BufReader, IsTerminal as _, Write as _};
 
 use command::{Streams, output};
+
+/// A line of progress on standard error, which only a terminal gets. It must be cleared before anything else is printed.
+pub(crate) struct StatusLine {
+    pub(crate) is_terminal: bool,
+}
+
+impl StatusLine {
+    pub(crate) fn new() -> Self {
+        Self {
+            is_terminal: io::stderr().is_terminal(),
+        }
+    }
+
+    /// It goes past the command's streams, which escape control characters. So `text` must have nothing of senders.
+    pub(crate) fn show(&self, text: &str) {
+        if self.is_terminal {
+            drop(io::stderr().write_all(format!("\r\x1b[K{text}").as_bytes()));
+        }
+    }
+
+    pub(crate) fn clear(&self) {
+        self.show("");
+    }
+}
+
+impl Drop for StatusLine {
+    fn drop(&mut self) {
+        self.clear();
+    }
+}
 
 /// Format of a list whose table has a longer form.
 #[derive(clap::ValueEnum, Clone, Copy, Debug, PartialEq, Eq)]

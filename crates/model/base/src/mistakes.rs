@@ -32,6 +32,15 @@ pub enum Mistake {
     FailedDeletionCountsAsDone,
     PurgeEndsBeforeCheckpoint,
     PurgeIgnoresAge,
+    // Summaries of the history
+    BuildOutlivesErasure,
+    CompanionIsUnsynced,
+    DamagedFileIsCovered,
+    NeighboursAreIgnored,
+    OnlyWholeIdsAreHashed,
+    RemovalKeepsSummary,
+    RewriteKeepsSummary,
+    TailsAreIgnored,
     // The fan-out of shared events
     BatchBeforeListing,
     CursorsGoBeforeConversion,

@@ -3,14 +3,17 @@
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     io,
+    ops::Range,
+    sync::LazyLock,
 };
 
+use memchr::{memchr, memmem::Finder};
 use tracing::warn;
 
 use crate::{
     changes::change_in,
     event::to_timestamp,
-    store::{FileView, Folder},
+    store::{CompanionView, FileView, Folder, Reuse},
     teams::{TeamSummary, describe_attempt},
 };
 use base::{Event, Millis};
@@ -18,7 +21,10 @@ use delivery::attempts::{AttemptLine, accepted_at_of, stored_event_id};
 use ops::admin::history::{Attempt, UserChange};
 
 /// Size of one read. No intact line is nearly as long.
-const CHUNK_BYTES: usize = 256 * 1_024;
+const CHUNK_BYTES: u64 = 256 * 1_024;
+
+/// Number of companions that are fetched from a store at once. Most have a tenth of their file's size.
+const PREFETCHED_FILES: usize = 64;
 
 /// Identifies an event in lines, by its time of acceptance and its id.
 pub(crate) type EventKey = (Millis, String);
@@ -165,14 +171,25 @@ fn to_wire(line: AttemptLine) -> Attempt {
     attempt
 }
 
-/// Returns the events that were resent with a `webhook-id` that has this text, of those in a file.
-pub(crate) fn resent_as(folder: &Folder, file: &FileView, text: &str) -> BTreeSet<EventKey> {
+/// Reads the `webhook-id` of a line without a parser. No text within the line has a bare quote.
+pub(crate) fn webhook_id_in(line: &[u8]) -> Option<&str> {
+    static FIELD: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(r#""webhookId":""#));
+    let rest = line.get(FIELD.find(line)? + FIELD.needle().len()..)?;
+    str::from_utf8(rest.get(..memchr(b'"', rest)?)?).ok()
+}
+
+/// Returns the events of a file that have an attempt whose `webhook-id` is wanted.
+pub(crate) fn resent_as(
+    folder: &Folder,
+    file: &FileView,
+    is_wanted: impl Fn(&str) -> bool,
+) -> BTreeSet<EventKey> {
     let mut events = BTreeSet::new();
     for_each_line(folder, &file.companions, |line| {
-        let has_text = str::from_utf8(line).is_ok_and(|line| line.contains(text));
-        let line = has_text.then(|| AttemptLine::parse(line)).flatten();
-        // An answer may have the text too, which not everybody may read.
-        let line = line.filter(|line| line.webhook_id.contains(text));
+        let line = webhook_id_in(line)
+            .is_some_and(&is_wanted)
+            .then(|| AttemptLine::parse(line))
+            .flatten();
         events.extend(line.map(|line| (Millis(line.accepted_at), line.event_id)));
     });
     events
@@ -181,38 +198,47 @@ pub(crate) fn resent_as(folder: &Folder, file: &FileView, text: &str) -> BTreeSe
 /// Calls `each` with the lines of these files. One that can't be read only leaves outcomes unknown.
 pub(crate) fn for_each_line<'a>(
     folder: &Folder,
-    names: impl IntoIterator<Item = &'a String>,
+    companions: impl IntoIterator<Item = &'a CompanionView>,
     mut each: impl FnMut(&[u8]),
 ) {
-    for name in names {
-        match read_lines(folder, name, &mut each) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                warn!(file = %name, %error, "attempts can't be read from the history");
+    let parts: Vec<_> = companions
+        .into_iter()
+        .map(|it| (&*it.name, 0..it.len))
+        .collect();
+    for parts in parts.chunks(PREFETCHED_FILES) {
+        folder.disk.prefetch(parts);
+        for (name, bytes) in parts {
+            match read_lines(folder, name, bytes.clone(), Reuse::Likely, &mut each) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    warn!(file = %name, %error, "attempts can't be read from the history");
+                }
+                Ok(()) | Err(_) => {}
             }
-            Ok(()) | Err(_) => {}
         }
     }
 }
 
-fn read_lines(folder: &Folder, name: &str, each: &mut impl FnMut(&[u8])) -> io::Result<()> {
-    let file = folder.disk.open(name)?;
-    let (mut buffer, mut offset) = (vec![0; CHUNK_BYTES], 0);
-    loop {
-        let len = file.read_at(offset, &mut buffer)?;
-        let chunk = buffer.split_at(len).0;
-        // The next read begins with the line that this one has cut.
-        let whole = chunk
-            .iter()
-            .rposition(|byte| *byte == b'\n')
-            .map_or(len, |end| end + 1);
-        chunk
-            .split_at(whole)
-            .0
-            .split(|byte| *byte == b'\n')
-            .for_each(&mut *each);
-        if len < CHUNK_BYTES {
-            return Ok(());
+pub(crate) fn read_lines(
+    folder: &Folder,
+    name: &str,
+    mut bytes: Range<u64>,
+    reuse: Reuse,
+    each: &mut dyn FnMut(&[u8]),
+) -> io::Result<()> {
+    while !bytes.is_empty() {
+        let end = bytes.end.min(bytes.start + CHUNK_BYTES);
+        let chunk = folder.read(name, bytes.start..end, reuse)?;
+        let mut rest = &*chunk;
+        while let Some(len) = memchr(b'\n', rest) {
+            each(rest.split_at(len).0);
+            rest = rest.split_at(len + 1).1;
         }
-        offset += whole as u64;
+        if end == bytes.end || (chunk.len() as u64) < CHUNK_BYTES {
+            each(rest);
+            break;
+        }
+        // The next read begins with the line that this one has cut.
+        bytes.start = end - rest.len() as u64 % CHUNK_BYTES;
     }
+    Ok(())
 }

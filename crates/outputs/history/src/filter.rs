@@ -15,10 +15,11 @@ use decide::{
 };
 use ops::{
     admin::{
-        history::{Progress, Selection},
+        history::{Delivery, Outcome, Progress, Selection},
         wire::parse_record_id,
     },
     kube::sessions::Scope,
+    undelivered::senders_id,
 };
 
 /// Maximum length of an expression's failure in an answer, in characters.
@@ -30,15 +31,44 @@ pub(crate) struct Filter {
     pub(crate) log: LogId,
     namespace: String,
     source: String,
-    times: Range<Millis>,
+    pub(crate) times: Range<Millis>,
     condition: Option<Condition>,
     /// In lower case.
     text: Option<String>,
     /// False: `text` is looked for only in ids.
     searches_payloads: bool,
-    is_for_erasure: bool,
+    pub(crate) is_for_erasure: bool,
+    pub(crate) event_type: Option<String>,
+    /// Empty: any.
+    pub(crate) whole_ids: BTreeSet<String>,
+    /// True if one of those may be a `webhook-id`.
+    pub(crate) has_uuid: bool,
     /// Sorted. `None`: any.
-    positions: Option<Vec<Position>>,
+    pub(crate) positions: Option<Vec<Position>>,
+}
+
+/// The events of which an attempt has a wanted `webhook-id`.
+#[derive(Default)]
+pub(crate) struct Resent {
+    pub(crate) with_text: BTreeSet<EventKey>,
+    pub(crate) with_whole_id: BTreeSet<EventKey>,
+}
+
+fn is_uuid(text: &str) -> bool {
+    text.len() == 36 && text.chars().all(|it| it.is_ascii_hexdigit() || it == '-')
+}
+
+/// Returns whether an event has the Destination and the outcome that are wanted.
+pub(crate) fn has_delivery(
+    deliveries: &[Delivery],
+    destination: Option<&str>,
+    outcome: Option<Outcome>,
+) -> bool {
+    let is_wanted = |it: &Delivery| {
+        destination.is_none_or(|name| name == it.destination)
+            && outcome.is_none_or(|wanted| wanted == it.outcome)
+    };
+    destination.is_none() && outcome.is_none() || deliveries.iter().any(is_wanted)
 }
 
 pub(crate) fn overlap<T: Ord>(one: &Range<T>, other: &Range<T>) -> bool {
@@ -76,6 +106,7 @@ impl Filter {
             positions.extend((record.log == log).then_some(record.position));
         }
         positions.sort_unstable();
+        let uuids = selection.any_id.iter().filter(|it| is_uuid(it));
         let millis = |time: jiff::Timestamp| Millis(time.as_millisecond());
         let since = selection
             .since
@@ -91,6 +122,12 @@ impl Filter {
             text: selection.contains.as_deref().map(str::to_lowercase),
             searches_payloads: true,
             is_for_erasure: false,
+            event_type: selection.event_type.clone(),
+            has_uuid: uuids.clone().next().is_some(),
+            whole_ids: uuids
+                .map(|it| it.to_lowercase())
+                .chain(selection.any_id.clone())
+                .collect(),
             positions: (!selection.ids.is_empty()).then_some(positions),
         })
     }
@@ -118,9 +155,7 @@ impl Filter {
 
     /// Returns the text to look for, if it could be a `webhook-id`. A part of one would match by chance.
     pub(crate) fn webhook_id_text(&self) -> Option<&str> {
-        let is_of_uuid = |char: char| char.is_ascii_hexdigit() || char == '-';
-        let text = self.text.as_deref();
-        text.filter(|text| text.len() == 36 && text.chars().all(is_of_uuid))
+        self.text.as_deref().filter(|it| is_uuid(it))
     }
 
     pub(crate) fn may_match_in(&self, file: &FileView) -> bool {
@@ -134,27 +169,40 @@ impl Filter {
         positions.is_none_or(|wanted| wanted.binary_search(&position).is_ok())
     }
 
-    fn had_webhook_id(&self, kept: &KeptEvent, resent: &BTreeSet<EventKey>) -> bool {
-        let Some(text) = self.webhook_id_text() else {
-            return false;
-        };
+    fn had_webhook_id(
+        &self,
+        kept: &KeptEvent,
+        resent: &BTreeSet<EventKey>,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> bool {
         let first_id = |destination: &String| {
             webhook_id(&kept.event, &self.namespace, &self.source, destination)
         };
         let mut first_ids = kept.destinations.iter().map(first_id);
-        first_ids.any(|id| id.contains(text)) || resent.contains(&key_of(&kept.event))
+        first_ids.any(|id| is_wanted(&id))
+            || !resent.is_empty() && resent.contains(&key_of(&kept.event))
     }
 
-    /// `resent` has the events that were resent with a `webhook-id` that has [`Self::webhook_id_text`].
+    fn has_whole_id(&self, kept: &KeptEvent, resent: &Resent) -> bool {
+        let is_wanted = |id: &str| self.whole_ids.contains(id);
+        let event_id = &*kept.event.event_id;
+        self.whole_ids.is_empty()
+            || [event_id, senders_id(event_id)]
+                .into_iter()
+                .chain(kept.request_id.as_deref())
+                .any(is_wanted)
+            || self.has_uuid && self.had_webhook_id(kept, &resent.with_whole_id, is_wanted)
+    }
+
     pub(crate) fn matches(
         &self,
         kept: &KeptEvent,
-        resent: &BTreeSet<EventKey>,
+        resent: &Resent,
         progress: &mut Progress,
     ) -> bool {
         let (event, request_id) = (&kept.event, kept.request_id.as_deref());
         let has_text = |text: &String| {
-            if self.had_webhook_id(kept, resent) {
+            if is_uuid(text) && self.had_webhook_id(kept, &resent.with_text, |id| id == text) {
                 return true;
             }
             if !self.searches_payloads {
@@ -166,7 +214,11 @@ impl Filter {
             return false;
         }
         progress.searched += u64::from(self.is_for_erasure);
-        if !self.text.as_ref().is_none_or(has_text) {
+        let has_type = || self.event_type.is_none() || self.event_type == kept.event_type();
+        if !(self.has_whole_id(kept, resent)
+            && has_type()
+            && self.text.as_ref().is_none_or(has_text))
+        {
             return false;
         }
         let verdict = self

@@ -1,14 +1,11 @@
 //! Searches the few recent events in a gateway's memory, for an Ingestor that has no history.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Arc,
-};
+use std::{collections::HashMap, sync::Arc};
 
 use crate::{
     Detail, History, KeptEvent, Refusal,
     event::to_timestamp,
-    filter::Filter,
+    filter::{Filter, Resent, has_delivery},
     search::{MAX_BYTES, MAX_EVENTS},
 };
 use base::{IngestorUid, Millis};
@@ -75,7 +72,7 @@ impl History {
             let _turn = turn;
             events.retain(|it| {
                 filter.may_match_at(it.id.position)
-                    && filter.matches(it, &BTreeSet::new(), &mut progress)
+                    && filter.matches(it, &Resent::default(), &mut progress)
             });
             (events, progress)
         });
@@ -83,17 +80,10 @@ impl History {
             .await
             .map_err(|error| Refusal::Unavailable(error.to_string()))?;
         let deliveries = self.deliveries_by(&events, detail, |kept| kept.id).await;
-        let has_outcome = |all: &[Delivery]| {
-            selection
-                .outcome
-                .is_none_or(|wanted| all.iter().any(|it| it.outcome == wanted))
-        };
         let (mut found, mut bytes) = (Delivered::new(), 0);
-        for (event, deliveries) in events
-            .into_iter()
-            .zip(deliveries)
-            .filter(|(_, all)| has_outcome(all))
-        {
+        for (event, deliveries) in events.into_iter().zip(deliveries).filter(|(_, all)| {
+            has_delivery(all, selection.destination.as_deref(), selection.outcome)
+        }) {
             let is_full = found.len() >= request.limit.unwrap_or(MAX_EVENTS) || bytes >= MAX_BYTES;
             if let Some((last, _)) = found.last().filter(|_| is_full) {
                 progress.next = Some(last.id.position.0);

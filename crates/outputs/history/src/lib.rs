@@ -32,6 +32,7 @@ pub mod rows;
 mod search;
 mod shared_limit;
 mod store;
+mod summary;
 mod teams;
 #[cfg(test)]
 mod tests;
@@ -231,6 +232,13 @@ impl History {
         let recording = tasks.token().run_until_cancelled_owned(recording);
         tasks.spawn("gateway-history", async move {
             recording.await;
+        });
+        let summarized = Arc::clone(&history);
+        let summarizing = tasks
+            .token()
+            .run_until_cancelled_owned(async move { summarized.summarize().await });
+        tasks.spawn("gateway-summaries", async move {
+            summarizing.await;
         });
         Ok(history)
     }

@@ -1,4 +1,4 @@
-//! Defines the names of the history's files. They are its only index, so that a start reads no file. It does no I/O.
+//! Defines the names of the history's files. They say all that a start needs, so it reads no file. It does no I/O.
 //!
 //! ```text
 //!  format-1-7f3a0c11-9c41…                 empty: the format, the journal's id, and the salt of all checksums
@@ -7,11 +7,12 @@
 //!  <the same>.attempts                     a line of JSON for each attempt to send them
 //!  attempts-format-1-<time>                empty: the format of those lines, and from when on they are written
 //!  lineage-<UID>.<hash>                    empty: Ingestors with the same hash read each other's removed files
+//!  summary1.<UID>-<first>-<last>-<bytes>-<time>.attempts   see `SummaryName`
 //! ```
 //!
 //! Times are milliseconds since the Unix epoch.
 
-use std::fmt;
+use std::{fmt, ops::RangeInclusive};
 
 use api::decision::Identity;
 use base::{IngestorUid, LogId, Millis, Position, SpecDigest};
@@ -56,6 +57,53 @@ pub(crate) struct Extent {
     pub(crate) to: Millis,
     /// Number of the Ingestor's events in front of the first one, by which a reader counts those that a file lacks.
     pub(crate) number: u64,
+}
+
+/// Names a summary. Release 0.4.0 takes it for attempts without events, and deletes it before it changes any file. This
+/// release does the same with those of other versions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SummaryName {
+    pub(crate) uid: IngestorUid,
+    /// The first positions of its first and its last file.
+    pub(crate) files: RangeInclusive<Position>,
+    /// Size of those files' companions, as far as it covers them.
+    pub(crate) attempt_bytes: u64,
+    pub(crate) built_at: Millis,
+}
+
+impl SummaryName {
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let name = name.strip_prefix("summary1.")?.strip_suffix(".attempts")?;
+        let mut backwards = name.rsplitn(5, '-');
+        let built_at = Millis(backwards.next()?.parse().ok()?);
+        let attempt_bytes = backwards.next()?.parse().ok()?;
+        let last = Position(backwards.next()?.parse().ok()?);
+        let first = Position(backwards.next()?.parse().ok()?);
+        Some(Self {
+            uid: IngestorUid(backwards.next()?.into()),
+            files: first..=last,
+            attempt_bytes,
+            built_at,
+        })
+    }
+}
+
+impl fmt::Display for SummaryName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            uid,
+            files,
+            attempt_bytes,
+            built_at,
+        } = self;
+        let first = files.start().0;
+        let last = files.end().0;
+        write!(
+            f,
+            "summary1.{uid}-{first}-{last}-{attempt_bytes}-{}.attempts",
+            built_at.0
+        )
+    }
 }
 
 impl FileName {

@@ -48,10 +48,17 @@ pub(crate) struct RecorderState {
     limits: TransferLimits,
 }
 
+impl RecorderState {
+    pub(crate) fn is_busy(&self) -> bool {
+        self.progress.borrow().was_last_round_busy
+    }
+}
+
 #[derive(Debug, Default)]
 struct RecorderProgress {
     begun_rounds: u64,
     ended_rounds: u64,
+    was_last_round_busy: bool,
     /// For each Ingestor with a running transfer, the number of its queue's events that the files have got.
     written: HashMap<IngestorUid, u64>,
 }
@@ -110,7 +117,10 @@ impl History {
             progress.send_modify(|it| it.begun_rounds += 1);
             let is_busy = self.round(&mut transfers, MAX_DEFERRAL).await >= BUSY_BYTES;
             self.report(&member).await;
-            progress.send_modify(|it| it.ended_rounds += 1);
+            progress.send_modify(|it| {
+                it.ended_rounds += 1;
+                it.was_last_round_busy = is_busy;
+            });
             round_at = clock.instant() + if is_busy { BUSY_PAUSE } else { PAUSE };
         }
     }

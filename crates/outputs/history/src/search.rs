@@ -1,18 +1,22 @@
 //! Finds the events of a selection in an Ingestor's files, a bounded part at a time.
 
-use std::{collections::HashMap, fmt::Display, io, sync::Arc, time::Duration};
+mod candidates;
+mod plan;
+mod scan;
 
+use std::{collections::HashMap, fmt::Display, sync::Arc, time::Duration};
+
+use self::scan::Damage;
+pub(crate) use self::{candidates::Candidates, scan::scan};
 use crate::{
     Detail, History, KeptEvent, OFF_MESSAGE, Refusal,
-    attempts::resent_as,
     event::to_timestamp,
-    filter::{Filter, overlap},
-    store::{FileView, Folder},
+    filter::{Filter, has_delivery},
 };
 use api::decision::Identity;
-use base::{IngestorUid, Millis, Position, RecordId, time::Clock};
+use base::{IngestorUid, Millis};
 use ops::{
-    admin::history::{Delivery, Progress, Selection},
+    admin::history::{Progress, Selection},
     kube::sessions::Scope,
 };
 
@@ -43,13 +47,6 @@ pub(crate) struct Step {
     pub(crate) cursor: Option<u64>,
     pub(crate) max_events: usize,
     pub(crate) max_bytes: usize,
-}
-
-/// Events that a file should have and lacks.
-#[derive(Debug)]
-pub(crate) struct Damage {
-    pub(crate) message: String,
-    file: FileView,
 }
 
 impl History {
@@ -141,19 +138,24 @@ impl History {
         destination: Option<&str>,
         step: Step,
     ) -> Result<Found, Refusal> {
-        let Some(outcome) = selection.outcome else {
-            return self.read(scope, ingestor, selection, step).await;
-        };
-        let is_wanted = |it: &Delivery| {
-            it.outcome == outcome && destination.is_none_or(|name| name == it.destination)
-        };
+        let destination = destination
+            .filter(|_| selection.outcome.is_some())
+            .or(selection.destination.as_deref());
+        if selection.outcome.is_none() && destination.is_none() {
+            return self.read(scope, ingestor, selection, None, step).await;
+        }
         let deadline = self.gateway.clock.instant() + TIME_SLICE;
-        let mut next = Step {
-            max_events: MAX_CANDIDATES,
-            ..step
-        };
+        let mut next = step;
+        if selection.outcome.is_some() {
+            next.max_events = MAX_CANDIDATES;
+        }
+        let mut searched = 0;
         loop {
-            let mut found = self.read(scope, ingestor, selection, next).await?;
+            let mut found = self
+                .read(scope, ingestor, selection, destination, next)
+                .await?;
+            searched += found.progress.searched;
+            found.progress.searched = searched;
             let mut deliveries = self
                 .deliveries(&found.events, Detail::Outcome)
                 .await
@@ -161,11 +163,13 @@ impl History {
             found.events.retain(|_| {
                 deliveries
                     .next()
-                    .is_some_and(|all| all.iter().any(is_wanted))
+                    .is_some_and(|all| has_delivery(&all, destination, selection.outcome))
             });
             if found.events.len() > step.max_events.max(1) {
                 found.events.truncate(step.max_events.max(1));
-                found.progress.next = found.events.last().map(|last| last.id.position.0);
+                let last = found.events.last();
+                found.progress.next = last.map(|it| it.id.position.0);
+                found.progress.reached = last.map(|it| to_timestamp(it.event.accepted_at));
             }
             let progress = &found.progress;
             let has_warning =
@@ -178,12 +182,13 @@ impl History {
         }
     }
 
-    /// Returns the next events of a selection, whatever their outcome.
+    /// Returns the next events of a selection that may have its outcome.
     async fn read(
         &self,
         scope: Option<&Scope>,
         (ingestor, keep_for): &(Identity, Duration),
         selection: &Selection,
+        destination: Option<&str>,
         step: Step,
     ) -> Result<Found, Refusal> {
         let (uid, clock) = (
@@ -201,6 +206,8 @@ impl History {
             None => self.catch_up(&[&uid]).await.into_iter().sum(),
             Some(_) => 0,
         };
+        let outcome = selection.outcome.filter(|_| !filter.is_for_erasure);
+        let candidates = self.candidates(&uid, outcome, destination).await;
         let turn = Arc::clone(&self.search_turn).lock_owned().await;
         let store = Arc::clone(&self.store);
         let searching = base::blocking::run(move || {
@@ -209,7 +216,8 @@ impl History {
             let snapshot = store.lock().snapshot(&uid);
             let (folder, files) =
                 snapshot.map_err(|why| format!("the history's folder can't be used: {why}"))?;
-            let (mut found, damage) = scan(&folder, files, &filter, step, &*clock);
+            let (mut found, damage) =
+                scan(&folder, files, &filter, candidates.as_ref(), step, &*clock);
             let (mut store, now) = (store.lock(), clock.now());
             found.progress.unsearched = unsearched;
             found.progress.complete_since = to_timestamp(store.complete_since(&uid, now));
@@ -223,98 +231,5 @@ impl History {
         });
         let found = searching.await.map_err(|error| error.to_string()).flatten();
         found.map_err(Refusal::Unavailable)
-    }
-}
-
-/// Reads files, which come oldest first, until the step is full or its time is over.
-pub(crate) fn scan(
-    folder: &Folder,
-    mut files: Vec<FileView>,
-    filter: &Filter,
-    step: Step,
-    clock: &dyn Clock,
-) -> (Found, Vec<Damage>) {
-    let remaining = match step.cursor {
-        None => Position(0)..Position(u64::MAX),
-        Some(cursor) if step.is_newest_first => Position(0)..Position(cursor),
-        Some(cursor) => Position(cursor.saturating_add(1))..Position(u64::MAX),
-    };
-    files.retain(|file| overlap(&file.positions, &remaining) && filter.may_match_in(file));
-    if step.is_newest_first {
-        files.reverse();
-    }
-    let deadline = clock.instant() + TIME_SLICE;
-    let (mut found, mut damage, mut bytes) = (Found::default(), Vec::new(), 0);
-    let mut last_seen = None;
-    for file in files {
-        let content = match read_file(folder, &file) {
-            Ok(content) => content,
-            Err(error) => {
-                damage.push(Damage::new(
-                    &file,
-                    file.count,
-                    &format!("can't be read: {error}"),
-                ));
-                continue;
-            }
-        };
-        let mut entries = folder.codec.decode(&content);
-        entries.retain(|entry| file.positions.contains(&entry.position));
-        if let missing @ 1.. = file.count.saturating_sub(entries.len() as u64) {
-            damage.push(Damage::new(
-                &file,
-                missing,
-                "is damaged, or a write to it has failed",
-            ));
-        }
-        entries.retain(|it| remaining.contains(&it.position) && filter.may_match_at(it.position));
-        if step.is_newest_first {
-            entries.reverse();
-        }
-        let resent = filter
-            .webhook_id_text()
-            .map(|text| resent_as(folder, &file, text))
-            .unwrap_or_default();
-        for entry in entries {
-            let is_full =
-                found.events.len() >= step.max_events || bytes >= step.max_bytes.min(MAX_BYTES);
-            if last_seen.is_some() && (is_full || clock.instant() >= deadline) {
-                found.progress.next = last_seen;
-                return (found, damage);
-            }
-            last_seen = Some(entry.position.0);
-            let (log, position) = (filter.log, entry.position);
-            let event = entry.event();
-            let event = event.map(|copy| KeptEvent::from_copy(RecordId { log, position }, copy));
-            let accepted_at = event.as_ref().map(|it| to_timestamp(it.event.accepted_at));
-            found.progress.reached = accepted_at.or(found.progress.reached);
-            if let Some(event) = event.filter(|it| filter.matches(it, &resent, &mut found.progress))
-            {
-                bytes += event.size();
-                found.events.push(event);
-            }
-        }
-    }
-    (found, damage)
-}
-
-fn read_file(folder: &Folder, file: &FileView) -> io::Result<Vec<u8>> {
-    let opened = folder.disk.open(&file.name)?;
-    let mut content = vec![0; usize::try_from(file.len).map_err(io::Error::other)?];
-    let len = opened.read_at(0, &mut content)?;
-    content.truncate(len);
-    Ok(content)
-}
-
-impl Damage {
-    fn new(file: &FileView, missing: u64, fault: &str) -> Self {
-        let (from, until) = (to_timestamp(file.from), to_timestamp(file.end));
-        let (name, count) = (&file.name, file.count);
-        Self {
-            message: format!(
-                "{missing} of {count} events from {from} to {until} are missing: the file history/{name} {fault}"
-            ),
-            file: file.clone(),
-        }
     }
 }

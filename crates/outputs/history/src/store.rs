@@ -1,21 +1,28 @@
 //! Writes and deletes the files of all Ingestors, within one limit in bytes. Its calls block.
 
+mod cache;
 mod companions;
 mod erase;
 mod files;
 mod folder;
 mod lineage;
 mod room;
+mod summaries;
 
 use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
 use tracing::{debug, warn};
 
 use self::files::IngestorFiles;
-pub(crate) use self::{erase::FilePlace, files::FileView, folder::Folder};
+pub(crate) use self::{
+    erase::FilePlace,
+    files::{CompanionView, FileView},
+    folder::{Folder, Reuse, StoredSummary},
+};
 use crate::{
     erasure::Erasure,
     names::{ATTEMPTS_FORMAT, Extent, FileName},
+    summary::Shape,
 };
 use api::decision::Identity;
 use base::{IngestorUid, LogId, Millis, PackedEvent, Position, disk::Disk};
@@ -66,6 +73,8 @@ pub(crate) struct Store {
     attempts_since: Millis,
     has_attempts_format: bool,
     removal: Removal,
+    pub(crate) shape: Shape,
+    last_summarized: Option<IngestorUid>,
     /// The erasures whose requests may still be in flight, each with the histories of its namespace.
     recent_erasures: Vec<(Arc<Erasure>, Vec<IngestorUid>)>,
 }
@@ -91,6 +100,8 @@ impl Store {
             attempts_since: Millis(i64::MAX),
             has_attempts_format: false,
             removal: Removal::AtOnce,
+            shape: Shape::default(),
+            last_summarized: None,
             recent_erasures: Vec::new(),
         }
     }
@@ -137,7 +148,8 @@ impl Store {
     }
 
     pub(crate) fn bytes(&self) -> u64 {
-        self.ingestors.values().map(IngestorFiles::bytes).sum()
+        let files: u64 = self.ingestors.values().map(IngestorFiles::bytes).sum();
+        files + self.folder.as_ref().map_or(0, Folder::summary_bytes)
     }
 
     /// Opens the folder unless it is open, and returns the Ingestors that have files.
@@ -153,8 +165,8 @@ impl Store {
         if let Ok(folder) = &self.folder {
             folder.disk.release();
         }
-        let opening =
-            (self.open_dir)().and_then(|disk| Folder::open(disk, self.log, self.max_bytes));
+        let opening = (self.open_dir)()
+            .and_then(|disk| Folder::open(disk, self.log, self.max_bytes, self.shape));
         let (folder, names) = match opening {
             Ok(opened) => opened,
             Err(error) => return self.folder = Err(error.to_string()),
@@ -210,6 +222,7 @@ impl Store {
             self.ingestors.insert(uid, files);
         }
         let Ok(folder) = &self.folder else { return };
+        folder.expire_cache(now);
         for (uid, mut files) in others {
             let awaits_events = std::mem::take(&mut files.awaits_last_events);
             let erasing = match self.removal {

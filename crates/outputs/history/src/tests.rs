@@ -2,6 +2,7 @@
 
 mod attempts;
 mod erasure;
+mod summaries;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -148,7 +149,14 @@ impl Bench {
     fn step(&self, ingestor: &str, selection: &Selection, step: Step) -> (Found, Vec<String>) {
         let (folder, files) = self.store.snapshot(&uid(ingestor)).unwrap();
         let filter = Filter::new(selection, LOG, self.now.minus(self.keep_for)).unwrap();
-        let (found, damage) = scan(&folder, files, &filter, step, &ManualClock::at(self.now));
+        let (found, damage) = scan(
+            &folder,
+            files,
+            &filter,
+            None,
+            step,
+            &ManualClock::at(self.now),
+        );
         (found, damage.into_iter().map(|it| it.message).collect())
     }
 

@@ -14,7 +14,12 @@ use std::{
 
 use futures::future::join_all;
 
-use crate::{History, KeptEvent, Refusal, event::to_timestamp, filter::Filter, without_payloads};
+use crate::{
+    History, KeptEvent, Refusal,
+    event::to_timestamp,
+    filter::{Filter, Resent},
+    without_payloads,
+};
 use base::{Millis, QueueId, time::Clock};
 use ops::{
     admin::{
@@ -45,17 +50,11 @@ struct Candidate {
     ingestor: String,
     delivery: Delivery,
     is_replayed: bool,
+    /// Lets a list go on behind it.
+    cursor: String,
 }
 
 impl Candidate {
-    /// Returns the cursor of a list that goes on behind this candidate.
-    fn cursor(&self) -> Option<String> {
-        if self.delivery.outcome == Outcome::Waiting {
-            return Some(self.kept.id.position.0.to_string());
-        }
-        self.delivery.id.clone()
-    }
-
     fn matches_id(&self, id: Option<&str>, with_replayed: bool) -> bool {
         let is_of_event = |id| {
             is_event_id(&self.kept.event.event_id, id)
@@ -84,10 +83,20 @@ impl<'a> Undelivered<'a> {
             let why = "`where` and `payloads: true` need the right to use ingestors/payloads";
             return Err(Refusal::Invalid(why.to_owned()));
         }
+        if selection.event_type.is_some()
+            || selection.destination.is_some()
+            || !selection.any_id.is_empty()
+        {
+            let why = "only histories select by `type`, `destination` and `anyId`: use this request's own `destination` and `id`";
+            return Err(Refusal::Invalid(why.to_owned()));
+        }
         let filter = Filter::new(selection, self.history.gateway.journal.log(), Millis(0))?;
         let filter = filter.within(Some(self.scope));
         let (mut candidates, next) = match (selection.outcome, selection.ids.as_slice()) {
             (Some(Outcome::Waiting), []) => self.read_waiting(request, &filter).await?,
+            (Some(Outcome::Failed), []) if let Some(count) = request.newest => {
+                self.read_newest_letters(request, &filter, count).await?
+            }
             (Some(Outcome::Failed), []) => self.read_letters(request, &filter).await?,
             _ => {
                 let why = "the selection needs the outcome `waiting` or `failed`, and no `ids`";
@@ -192,13 +201,16 @@ fn answer_with_matches(
     let (mut events, mut progress) = (Vec::new(), Progress::default());
     let (deadline, mut next) = (clock.instant() + TIME_SLICE, None);
     for candidate in candidates {
-        let cursor = candidate.cursor();
         let (kept, delivery) = (candidate.kept, candidate.delivery);
         filter.set_ingestor(&candidate.ingestor);
         let texts = delivery.webhook_id.as_ref().zip(filter.webhook_id_text());
         let has_webhook_id = texts.is_some_and(|(id, text)| id.contains(text));
         let by_webhook_id = has_webhook_id.then(|| crate::attempts::key_of(&kept.event));
-        if filter.matches(&kept, &BTreeSet::from_iter(by_webhook_id), &mut progress) {
+        let resent = Resent {
+            with_text: BTreeSet::from_iter(by_webhook_id),
+            ..Resent::default()
+        };
+        if filter.matches(&kept, &resent, &mut progress) {
             let id = delivery.id.clone().unwrap_or_default();
             let deliveries = Vec::from_iter((!candidate.is_replayed).then_some(delivery));
             let mut event = kept.to_wire(&candidate.ingestor, gateway, deliveries, with_payloads);
@@ -206,7 +218,7 @@ fn answer_with_matches(
             events.push(event);
         }
         if clock.instant() >= deadline {
-            next = cursor;
+            next = Some(candidate.cursor);
             break;
         }
     }

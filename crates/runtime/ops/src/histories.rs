@@ -4,9 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::history::{SearchAnswer, SearchRequest};
 
-/// Parameter by which a search returns only events of one type. Older gateways ignore it, but would refuse a field.
-pub const TYPE_QUERY: &str = "type";
-
 /// Number of names in one request, which may have 256 KiB.
 pub const MAX_INGESTORS: usize = 500;
 

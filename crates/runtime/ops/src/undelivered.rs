@@ -23,6 +23,9 @@ pub struct ListRequest {
     /// [`ListAnswer::next`] of the previous answer.
     pub cursor: Option<String>,
     pub payloads: bool,
+    /// Asks for so many dead letters at a time, those of the newest events first. Gateways before 0.5.0 refuse it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub newest: Option<usize>,
 }
 
 impl ListRequest {

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeSet, VecDeque},
-    io::{self, IsTerminal as _, Write as _},
+    io,
     time::{Duration, Instant},
 };
 
@@ -10,7 +10,7 @@ use super::{ResendArgs, list::not_found, notes::Notes};
 use crate::{
     gateways::answer_of,
     process::{self, Client},
-    terminal::count_events,
+    terminal::{StatusLine, count_events},
 };
 use base::time::{Clock as _, SystemClock};
 use command::{Exit, Failure, Streams, output::Format};
@@ -255,21 +255,21 @@ impl Run {
 
 /// Shows the progress on standard error: as one line that changes on a terminal, and else as a line now and then.
 struct ProgressLine {
-    is_terminal: bool,
+    line: StatusLine,
     logged_at: Instant,
 }
 
 impl ProgressLine {
     fn new() -> Self {
         Self {
-            is_terminal: io::stderr().is_terminal(),
+            line: StatusLine::new(),
             logged_at: SystemClock.instant(),
         }
     }
 
     fn show(&mut self, text: &str, streams: &mut Streams<'_>) -> io::Result<()> {
         let now = SystemClock.instant();
-        if self.is_terminal {
+        if self.line.is_terminal {
             return write!(streams.err, "{text}");
         }
         if now.saturating_duration_since(self.logged_at) < LOG_EVERY {
@@ -280,15 +280,6 @@ impl ProgressLine {
     }
 
     fn clear(&self) {
-        if self.is_terminal {
-            // A command's streams escape control characters, so these go past them.
-            drop(io::stderr().write_all(b"\r\x1b[K"));
-        }
-    }
-}
-
-impl Drop for ProgressLine {
-    fn drop(&mut self) {
-        self.clear();
+        self.line.clear();
     }
 }

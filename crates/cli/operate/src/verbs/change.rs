@@ -217,6 +217,9 @@ impl<'a> Change<'a> {
         if self.args.ids.is_empty() {
             return self.plan_by_filter(finder, selection, streams).await;
         }
+        finder
+            .locate(self.args.ids.iter().map(String::as_str), streams)
+            .await?;
         for id in &self.args.ids {
             let (payloads, mut is_changed) = (false, false);
             let mut events = finder.look_up(id, payloads, streams).await?;
@@ -289,7 +292,7 @@ impl<'a> Change<'a> {
         for (key, event) in letters.by_key.iter().rev() {
             plan.add(verb, key.journal, event, None);
         }
-        // This reads the whole history, so it isn't done while events wait for their retry.
+        // This may read the whole history, so it isn't done while events wait for their retry.
         if verb == Verb::Retry && plan.count() == 0 && self.only != Some(Outcome::Waiting) {
             query.selection.outcome = Some(Outcome::Failed);
             let count = |journal, event| {

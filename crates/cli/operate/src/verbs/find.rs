@@ -18,10 +18,7 @@ use crate::{
     session::Levels,
 };
 use command::{Environment, Exit, Failure, Streams};
-use ops::{
-    admin::history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
-    undelivered::ListRequest,
-};
+use ops::admin::history::{KeptRequest, OBSERVATIONS, Outcome, Selection};
 
 /// In this order, an event that fails between the two searches is found twice, and not missed.
 pub(super) const UNDELIVERED: [Outcome; 2] = [Outcome::Waiting, Outcome::Failed];
@@ -30,7 +27,7 @@ pub(super) const UNDELIVERED: [Outcome; 2] = [Outcome::Waiting, Outcome::Failed]
 pub(super) struct Query {
     /// Its `ingestor` is empty for all.
     pub(super) selection: Selection,
-    /// Looks only at ids. Histories also find the ids of which it is a part.
+    /// Looks only at ids. Older gateways also find the ids of which it is a part.
     pub(super) id: Option<String>,
     pub(super) payloads: bool,
     /// Number of events after which a source that has the newest first isn't read on.
@@ -48,6 +45,10 @@ pub(super) struct Finder {
     /// The time of `--since`.
     pub(super) since: Option<Timestamp>,
     pub(super) report: Report,
+    /// False once an older gateway has refused one.
+    pub(super) takes_lists_of_ids: bool,
+    /// The events that the histories have for some ids, each with its journal.
+    pub(super) located: BTreeMap<String, Vec<(usize, KeptRequest)>>,
 }
 
 /// What the searches have noticed, so that each thing is said once.
@@ -105,13 +106,10 @@ impl Finder {
 
     pub(super) fn new(
         namespace: Namespace,
-        mut journals: Journals,
+        journals: Journals,
         ingestors: Vec<IngestorInfo>,
         objects: &ObjectFlags,
     ) -> Self {
-        for client in &mut journals.clients {
-            client.event_type.clone_from(&objects.event_type);
-        }
         let qualified = |text: &str| format!("{}/{}", namespace.name, name_of(text));
         Self {
             ingestor: objects
@@ -129,6 +127,8 @@ impl Finder {
             ingestors,
             since: None,
             report: Report::default(),
+            takes_lists_of_ids: true,
+            located: BTreeMap::new(),
         }
     }
 
@@ -182,65 +182,6 @@ impl Finder {
 
     pub(super) fn has_wanted_type(&self, event: &KeptRequest) -> bool {
         self.event_type.is_none() || self.event_type == event.event_type
-    }
-
-    /// Calls `each` with the waiting events or dead letters, and the index of their journal.
-    pub(super) async fn in_journals(
-        &mut self,
-        query: &Query,
-        outcomes: &[Outcome],
-        streams: &mut Streams<'_>,
-        mut each: impl FnMut(usize, KeptRequest),
-    ) -> Result<(), Failure> {
-        // A journal's copy lacks the type that `eventTypeFrom` has found.
-        let mut of_type = BTreeSet::new();
-        for outcome in outcomes
-            .iter()
-            .filter(|_| self.event_type.is_some())
-            .collect::<Vec<_>>()
-        {
-            let mut query = query.clone();
-            (query.selection.outcome, query.payloads) = (Some(*outcome), false);
-            let note = |_, event: KeptRequest| of_type.extend([(event.ingestor, event.event_id)]);
-            self.in_histories(&query, streams, note).await?;
-        }
-        let mut request = ListRequest {
-            selection: query.selection.clone(),
-            destination: self.destination.clone(),
-            id: query.id.clone(),
-            cursor: None,
-            payloads: query.payloads,
-        };
-        for (index, client) in self.journals.clients.iter().enumerate() {
-            for outcome in outcomes {
-                (request.selection.outcome, request.cursor) = (Some(*outcome), None);
-                let (limit, mut count) = (query.limit.filter(|_| *outcome == Outcome::Waiting), 0);
-                while !self.report.left_out.contains(&index) {
-                    let result = client.undelivered(&request).await;
-                    let Some(answer) = self.report.answer((index, client), result, streams)? else {
-                        break;
-                    };
-                    self.report
-                        .notes
-                        .add_failures(answer.failures, answer.first_failure);
-                    self.report.searched += answer.searched;
-                    self.report.unjudged += answer.failures;
-                    request.cursor = answer.next;
-                    let is_wanted = |it: &KeptRequest| {
-                        self.has_wanted_type(it)
-                            || of_type.contains(&(it.ingestor.clone(), it.event_id.clone()))
-                    };
-                    for event in answer.events.into_iter().filter(is_wanted) {
-                        count += 1;
-                        each(index, event);
-                    }
-                    if request.cursor.is_none() || limit.is_some_and(|it| count >= it) {
-                        break;
-                    }
-                }
-            }
-        }
-        Ok(())
     }
 
     pub(super) fn require_destination(&self, name: &str) -> Result<(), Failure> {

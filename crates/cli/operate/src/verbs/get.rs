@@ -1,6 +1,10 @@
 //! `zen-fabric get events`: lists a namespace's events with the state of each delivery.
 
-use std::{collections::BTreeMap, io, time::Duration};
+use std::{
+    collections::BTreeMap,
+    io::{self, IsTerminal as _},
+    time::Duration,
+};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::Timestamp;
@@ -47,7 +51,7 @@ pub struct Args {
 
 #[derive(clap::Subcommand, Debug)]
 enum Kind {
-    /// List the newest events, oldest first. Without keepFor, only waiting and failed ones are known
+    /// List the newest events, oldest first; on a terminal, a text search prints the newest first. Without keepFor, only waiting and failed ones are known
     #[command(alias = "event")]
     Events(EventsArgs),
 }
@@ -131,7 +135,12 @@ pub async fn run(
     ))
     .await?;
     let mut printer = args.printer();
-    let (mut events, is_cut) = listing.list_first(&query, &mut printer, streams).await?;
+    // A caller with streams of its own has its own variables too.
+    let is_on_terminal =
+        environment.iter().any(|(name, _)| name == "TERM") && io::stdout().is_terminal();
+    let (mut events, is_cut) = listing
+        .list_first(&query, is_on_terminal, &mut printer, streams)
+        .await?;
     if !args.watch {
         return Ok(Exit::from_success(listing.is_complete()));
     }
@@ -256,6 +265,7 @@ impl<'a> Listing<'a> {
     async fn list_first(
         &mut self,
         query: &Query,
+        is_on_terminal: bool,
         printer: &mut Printer,
         streams: &mut Streams<'_>,
     ) -> Result<(Vec<KeptRequest>, bool), Failure> {
@@ -267,7 +277,15 @@ impl<'a> Listing<'a> {
                 "note: --contains looks only at ids, since {why}"
             )?;
         }
-        let mut events = self.search(query, streams).await?;
+        let prints_at_once = args.is_text_search(query) && is_on_terminal;
+        let mut events = match self.finders.first_mut().filter(|_| prints_at_once) {
+            Some(finder) => {
+                let events = Box::pin(finder.print_newest_first(query, printer, streams)).await?;
+                self.notes.absorb(&mut finder.report.notes);
+                events
+            }
+            None => self.search(query, streams).await?,
+        };
         self.notes.print(since, streams)?;
         let is_cut = args.limit > 0 && events.len() > args.limit;
         if is_cut {
@@ -278,7 +296,9 @@ impl<'a> Listing<'a> {
                 args.limit
             )?;
         }
-        printer.print(&events, streams)?;
+        if !prints_at_once {
+            printer.print(&events, streams)?;
+        }
         self.notes.print_failures(streams)?;
         if events.is_empty() && self.is_complete() {
             let only = self.finders.first().filter(|_| !args.all_namespaces);
@@ -351,6 +371,12 @@ impl EventsArgs {
         *flag =
             Some(parse_name(kind, text).map_err(|why| Failure::usage(format!("{text:?}: {why}")))?);
         Ok(objects)
+    }
+
+    /// Returns whether it may read the whole history of one namespace.
+    const fn is_text_search(&self, Query { selection, .. }: &Query) -> bool {
+        let is_plain = !(self.watch || self.all_namespaces || self.failed || self.waiting);
+        is_plain && (selection.contains.is_some() || selection.condition.is_some())
     }
 
     fn printer(&self) -> Printer {

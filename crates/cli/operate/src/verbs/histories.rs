@@ -1,61 +1,194 @@
-//! Searches the histories of a namespace: one request to each journal gives the first page of every Ingestor.
+//! Searches the histories of a namespace in rounds. Each round asks all journals at once.
 
 use std::collections::VecDeque;
 
+use futures::future::join_all;
 use http::StatusCode;
+use jiff::Timestamp;
 
 use super::find::{Finder, Query};
-use crate::process::{Client, Error};
+use crate::{
+    process::{Client, Error},
+    terminal::StatusLine,
+};
 use command::{Failure, Streams};
 use ops::{
-    admin::history::{KeptRequest, SearchRequest, Selection},
+    admin::history::{KeptRequest, SearchRequest},
     histories::{self, FirstPage, MAX_INGESTORS},
 };
 
-impl Query {
-    fn for_history_of(&self, ingestor: String) -> SearchRequest {
-        SearchRequest {
-            selection: Selection {
-                ingestor,
-                contains: self
-                    .id
-                    .as_ref()
-                    .or(self.selection.contains.as_ref())
-                    .cloned(),
-                ..self.selection.clone()
-            },
-            cursor: None,
-            limit: self.limit,
-            payloads: self.payloads,
+/// One Ingestor's history in one journal.
+#[derive(Clone)]
+struct Source {
+    name: String,
+    has_history: bool,
+    cursor: Option<u64>,
+    reached: Timestamp,
+    found: usize,
+}
+
+/// The part of a search at one journal.
+struct JournalSearch {
+    /// Lacks the Ingestor and the cursor.
+    request: SearchRequest,
+    /// Those that have more events, with the one that is furthest behind first.
+    sources: VecDeque<Source>,
+    /// False once the route for several Ingestors has failed.
+    asks_for_all: bool,
+}
+
+pub(super) struct HistorySearch<'a> {
+    query: &'a Query,
+    journals: Vec<JournalSearch>,
+    found: usize,
+    status: StatusLine,
+}
+
+impl JournalSearch {
+    /// Returns the next pages of the first sources.
+    async fn next_pages(
+        &mut self,
+        client: &Client,
+        query: &Query,
+    ) -> Result<Vec<FirstPage>, Error> {
+        match self.ask(client, query).await {
+            // The command filters what an older gateway can't. That takes one id at a time.
+            Err(error) if error.is_unknown_field() && query.selection.any_id.is_empty() => {
+                let selection = &mut self.request.selection;
+                selection.clone_from(&query.selection);
+                selection.contains = query.id.clone().or_else(|| selection.contains.take());
+                self.ask(client, query).await
+            }
+            result => result,
         }
     }
 
-    /// Returns the first pages of the first Ingestors. Empty: each must be asked for at its own route, which an older
-    /// gateway needs, and which also tells of any failure.
-    async fn first_pages(&self, client: &Client, names: &[String]) -> VecDeque<FirstPage> {
-        if names.len() < 2 {
-            return VecDeque::new();
-        }
-        let request = histories::Request {
-            ingestors: names.iter().take(MAX_INGESTORS).cloned().collect(),
-            search: self.for_history_of(String::new()),
+    async fn ask(&mut self, client: &Client, query: &Query) -> Result<Vec<FirstPage>, Error> {
+        let Some(first) = self.sources.front() else {
+            return Ok(Vec::new());
         };
-        let answer = client.search_histories(&request, self.id.is_some()).await;
-        answer.unwrap_or_default().results.into()
-    }
-
-    async fn page(&self, client: &Client, request: &SearchRequest) -> Result<FirstPage, Error> {
-        let result = match self.id {
-            Some(_) => client.search_history_ids(request).await,
-            None => client.search_history(request).await,
+        let has_only_ids = query.id.is_some() || !query.selection.any_id.is_empty();
+        let unasked = self.sources.iter().take_while(|it| it.cursor.is_none());
+        let ingestors: Vec<_> = unasked
+            .take(MAX_INGESTORS)
+            .map(|it| it.name.clone())
+            .collect();
+        let mut search = self.request.clone();
+        if self.asks_for_all && ingestors.len() > 1 {
+            let request = histories::Request {
+                ingestors,
+                search: search.clone(),
+            };
+            match client.search_histories(&request, has_only_ids).await {
+                Ok(answer) if !answer.results.is_empty() => return Ok(answer.results),
+                Err(error) if error.is_unknown_field() => return Err(error),
+                // An older gateway needs each Ingestor's own route, which also tells of any failure.
+                Ok(_) | Err(_) => self.asks_for_all = false,
+            }
+        }
+        search.selection.ingestor =
+            format!("{}/{}", client.namespace().unwrap_or_default(), first.name);
+        search.cursor = first.cursor;
+        let result = if has_only_ids {
+            client.search_history_ids(&search).await
+        } else {
+            client.search_history(&search).await
         };
         match result {
             Err(Error::Refused {
                 status: StatusCode::NOT_FOUND,
                 detail,
-            }) => Ok(FirstPage::NotFound(detail)),
-            result => result.map(FirstPage::Found),
+            }) => Ok(vec![FirstPage::NotFound(detail)]),
+            result => Ok(vec![FirstPage::Found(result?)]),
         }
+    }
+}
+
+impl<'a> HistorySearch<'a> {
+    pub(super) fn new(finder: &Finder, query: &'a Query) -> Self {
+        let mut request = SearchRequest {
+            selection: query.selection.clone(),
+            cursor: None,
+            limit: query.limit,
+            payloads: query.payloads,
+        };
+        request.selection.event_type.clone_from(&finder.event_type);
+        request
+            .selection
+            .destination
+            .clone_from(&finder.destination);
+        request.selection.any_id.extend(query.id.clone());
+        let at_journal = |index| {
+            let ingestors = finder.webhook_ingestors(&query.selection.ingestor);
+            let sources = ingestors
+                .filter(|_| !finder.report.left_out.contains(&index))
+                .map(|it| Source {
+                    name: it.name.clone(),
+                    has_history: it.has_history,
+                    cursor: None,
+                    reached: Timestamp::MAX,
+                    found: 0,
+                });
+            JournalSearch {
+                request: request.clone(),
+                sources: sources.collect(),
+                asks_for_all: true,
+            }
+        };
+        Self {
+            query,
+            journals: (0..finder.journals.clients.len()).map(at_journal).collect(),
+            found: 0,
+            status: StatusLine::new(),
+        }
+    }
+
+    /// Returns the time back to which all histories are searched. `None`: the search has ended.
+    pub(super) fn reached(&self) -> Option<Timestamp> {
+        let sources = self.journals.iter().filter_map(|it| it.sources.front());
+        sources.map(|it| it.reached).max()
+    }
+
+    /// Calls `each` with the next events, and the index of their journal.
+    pub(super) async fn next_round(
+        &mut self,
+        finder: &mut Finder,
+        streams: &mut Streams<'_>,
+        each: &mut impl FnMut(usize, KeptRequest),
+    ) -> Result<(), Failure> {
+        let query = self.query;
+        if let Some(reached) = self.reached().filter(|it| *it < Timestamp::MAX) {
+            self.status.show(&format!(
+                "Searched back to {reached:.0}, found {}",
+                self.found
+            ));
+        }
+        let journals = self.journals.iter_mut().zip(&finder.journals.clients);
+        let results = join_all(journals.map(|(it, client)| it.next_pages(client, query))).await;
+        self.status.clear();
+        for (index, (journal, result)) in self.journals.iter_mut().zip(results).enumerate() {
+            let Some(pages) = finder.pages_in(index, result, query, streams)? else {
+                journal.sources.clear();
+                continue;
+            };
+            let count = pages.len().min(journal.sources.len());
+            let asked: Vec<_> = journal.sources.drain(..count).collect();
+            for (mut source, page) in asked.into_iter().zip(pages) {
+                let events = finder.take_page(index, &mut source, page, query, streams)?;
+                for event in events.into_iter().filter_map(|it| finder.narrow(it, query)) {
+                    source.found += 1;
+                    self.found += 1;
+                    each(index, event);
+                }
+                if source.cursor.is_some() && query.limit.is_none_or(|it| source.found < it) {
+                    let place = journal
+                        .sources
+                        .partition_point(|it| it.reached >= source.reached);
+                    journal.sources.insert(place, source);
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -67,63 +200,68 @@ impl Finder {
         streams: &mut Streams<'_>,
         mut each: impl FnMut(usize, KeptRequest),
     ) -> Result<(), Failure> {
-        let wanted = self.webhook_ingestors(&query.selection.ingestor);
-        let (names, have_history): (Vec<_>, Vec<_>) =
-            wanted.map(|it| (it.name.clone(), it.has_history)).unzip();
-        for (index, client) in self.journals.clients.iter().enumerate() {
-            let (mut pages, mut asks_for_all) = (VecDeque::new(), true);
-            for (done, (name, has_history)) in names.iter().zip(&have_history).enumerate() {
-                if pages.is_empty() && asks_for_all && !self.report.left_out.contains(&index) {
-                    pages = query
-                        .first_pages(client, names.get(done..).unwrap_or_default())
-                        .await;
-                    asks_for_all = !pages.is_empty();
-                }
-                let mut request = query.for_history_of(format!("{}/{name}", self.namespace.name));
-                let (mut first, mut count) = (pages.pop_front(), 0);
-                while !self.report.left_out.contains(&index) {
-                    let result = match first.take() {
-                        Some(page) => Ok(page),
-                        None => query.page(client, &request).await,
-                    };
-                    let ingestor = &request.selection.ingestor;
-                    let answer = match self.report.answer((index, client), result, streams)? {
-                        Some(FirstPage::Found(answer)) => answer,
-                        Some(FirstPage::NotFound(why)) => {
-                            let why = if *has_history {
-                                &why
-                            } else {
-                                "it has no spec.output.keepFor"
-                            };
-                            self.report.notes.add_without_history(ingestor, why);
-                            break;
-                        }
-                        None => break,
-                    };
-                    request.cursor = answer.progress.next;
-                    // A search by outcome only repeats a part of the whole one.
-                    if query.selection.outcome.is_none() {
-                        self.report.searched += answer.progress.searched;
-                        self.report.unjudged += answer.progress.failures;
-                    }
-                    self.report
-                        .notes
-                        .add(client, ingestor, answer.progress, streams)?;
-                    for event in answer
-                        .events
-                        .into_iter()
-                        .filter_map(|it| self.narrow(it, query))
-                    {
-                        count += 1;
-                        each(index, event);
-                    }
-                    if request.cursor.is_none() || query.limit.is_some_and(|it| count >= it) {
-                        break;
-                    }
-                }
-            }
+        let mut search = HistorySearch::new(self, query);
+        while search.reached().is_some() {
+            search.next_round(self, streams, &mut each).await?;
         }
         Ok(())
+    }
+
+    /// `None`: the search ends at this journal.
+    fn pages_in(
+        &mut self,
+        index: usize,
+        result: Result<Vec<FirstPage>, Error>,
+        query: &Query,
+        streams: &mut Streams<'_>,
+    ) -> Result<Option<Vec<FirstPage>>, Failure> {
+        if !query.selection.any_id.is_empty() && result.as_ref().is_err_and(Error::is_unknown_field)
+        {
+            self.takes_lists_of_ids = false;
+            return Ok(None);
+        }
+        let client = self.journals.clients.get(index);
+        client.map_or(Ok(None), |client| {
+            self.report.answer((index, client), result, streams)
+        })
+    }
+
+    /// Notes a page's progress, and returns its events.
+    fn take_page(
+        &mut self,
+        index: usize,
+        source: &mut Source,
+        page: FirstPage,
+        query: &Query,
+        streams: &mut Streams<'_>,
+    ) -> Result<Vec<KeptRequest>, Failure> {
+        let ingestor = format!("{}/{}", self.namespace.name, source.name);
+        let answer = match page {
+            FirstPage::Found(answer) => answer,
+            FirstPage::NotFound(why) => {
+                let why = if source.has_history {
+                    &why
+                } else {
+                    "it has no spec.output.keepFor"
+                };
+                self.report.notes.add_without_history(&ingestor, why);
+                source.cursor = None;
+                return Ok(Vec::new());
+            }
+        };
+        source.cursor = answer.progress.next;
+        source.reached = answer.progress.reached.unwrap_or(source.reached);
+        // A search by outcome only repeats a part of the whole one.
+        if query.selection.outcome.is_none() {
+            self.report.searched += answer.progress.searched;
+            self.report.unjudged += answer.progress.failures;
+        }
+        if let Some(client) = self.journals.clients.get(index) {
+            self.report
+                .notes
+                .add(client, &ingestor, answer.progress, streams)?;
+        }
+        Ok(answer.events)
     }
 
     /// Leaves an event only its delivery to `--destination`. `None`: that doesn't match, or its type doesn't.

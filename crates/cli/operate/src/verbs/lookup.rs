@@ -1,6 +1,9 @@
 //! Finds an event by any of its ids.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use super::{
     find::{Finder, Query, UNDELIVERED},
@@ -14,8 +17,11 @@ use ops::{
         history::{KeptRequest, Outcome},
         wire::{LetterName, parse_record_id},
     },
-    undelivered::is_event_id,
+    undelivered::{is_event_id, senders_id},
 };
+
+/// Limit for the ids of one request, which may have 256 KiB.
+const MAX_ID_BYTES: usize = 128 << 10;
 
 /// Returns whether an event has this id, given that one of its ids contains it.
 fn has_whole_id(event: &KeptRequest, id: &str) -> bool {
@@ -107,6 +113,51 @@ impl Finder {
         Ok(events)
     }
 
+    /// Searches the histories for many ids at once, so that [`Self::candidates`] needn't search for each.
+    pub(super) async fn locate(
+        &mut self,
+        ids: impl Iterator<Item = &str>,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        let is_of_journal =
+            |id: &str| parse_record_id(id).is_some() || id.parse::<LetterName>().is_ok();
+        let ids: Vec<_> = ids
+            .filter(|it| !is_of_journal(it))
+            .map(str::to_owned)
+            .collect();
+        let longest = ids
+            .iter()
+            .map(|it| serde_json::json!(it).to_string().len() + 1)
+            .max()
+            .unwrap_or(1);
+        let mut query = Query::default();
+        query.selection.ingestor.clone_from(&self.ingestor);
+        for ids in ids
+            .chunks(MAX_ID_BYTES.div_ceil(longest))
+            .filter(|it| it.len() > 1)
+        {
+            query.selection.any_id = ids.to_vec();
+            let mut located: BTreeMap<_, _> =
+                ids.iter().map(|it| (it.clone(), Vec::new())).collect();
+            let add = |journal, event: KeptRequest| {
+                let own = [&*event.event_id, senders_id(&event.event_id)];
+                for id in own.into_iter().chain(event.request_id.as_deref()) {
+                    if let Some(events) = located.get_mut(id) {
+                        events.push((journal, event.clone()));
+                    }
+                }
+            };
+            self.in_histories(&query, streams, add).await?;
+            if !self.takes_lists_of_ids {
+                break;
+            }
+            // A list doesn't show which `webhook-id` an event has had.
+            located.retain(|id, events| !events.is_empty() || uuid::Uuid::try_parse(id).is_err());
+            self.located.append(&mut located);
+        }
+        Ok(())
+    }
+
     pub(super) async fn candidates(
         &mut self,
         id: &str,
@@ -119,7 +170,11 @@ impl Finder {
         if parse_record_id(id).is_some() {
             of_history.selection.ids.extend(of_history.id.take());
         }
-        if id.parse::<LetterName>().is_err() {
+        if let Some(located) = self.located.remove(id) {
+            for (journal, event) in located {
+                found.add(journal, event);
+            }
+        } else if id.parse::<LetterName>().is_err() {
             let add_if_whole = |journal, event| {
                 if has_whole_id(&event, id) {
                     found.add(journal, event);

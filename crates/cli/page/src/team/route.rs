@@ -21,7 +21,7 @@ use ops::{
         wire::LetterName,
     },
     audit::Refs,
-    histories::{FirstPage, TYPE_QUERY},
+    histories::FirstPage,
     kube::sessions::Scope,
     recent::Recent,
 };
@@ -251,21 +251,15 @@ impl Call {
     ) -> Result<Done, ErrorResponse> {
         let mut request: SearchRequest = self.json()?;
         request.selection.ingestor = ingestor;
-        let mut answer = history
+        let answer = history
             .answer_search(Some(&self.scope_of_route()), Some(recent), &request)
             .await?;
-        self.keep_wanted_type(&mut answer.events);
         Done::showing(&answer, &answer.events)
     }
 
     async fn search_all(&self, history: &History, recent: &Recent) -> Result<Done, ErrorResponse> {
         let (scope, request) = (self.scope_of_route(), self.json()?);
-        let mut answer = history.answer_searches(&scope, recent, &request).await?;
-        for page in &mut answer.results {
-            if let FirstPage::Found(found) = page {
-                self.keep_wanted_type(&mut found.events);
-            }
-        }
+        let answer = history.answer_searches(&scope, recent, &request).await?;
         let found = answer.results.iter().flat_map(|page| match page {
             FirstPage::Found(found) => found.events.as_slice(),
             FirstPage::NotFound(_) => &[],
@@ -275,13 +269,6 @@ impl Call {
             has_payloads: request.search.payloads,
             ..Done::new(&answer, found.count())?
         })
-    }
-
-    /// The command would drop the other events unseen, and the audit would name them as read.
-    fn keep_wanted_type(&self, events: &mut Vec<KeptRequest>) {
-        if let Some(wanted) = parameter(&self.uri, TYPE_QUERY) {
-            events.retain(|it| it.event_type.as_ref() == Some(&wanted));
-        }
     }
 
     /// A search at the level `events` isn't audited, so it shows no more to a higher level.

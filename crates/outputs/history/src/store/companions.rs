@@ -34,6 +34,10 @@ impl Companions {
         self.0.contains_key(&extent.position)
     }
 
+    pub(super) fn len_of(&self, extent: Extent) -> Option<u64> {
+        Some(self.0.get(&extent.position)?.len)
+    }
+
     /// Notes the size of a rewritten companion, and returns that before.
     pub(super) fn replace_len(&mut self, extent: Extent, len: u64) -> u64 {
         let companion = self.0.get_mut(&extent.position);

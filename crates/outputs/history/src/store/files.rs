@@ -2,6 +2,7 @@
 
 mod erase;
 mod identity;
+mod view;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -10,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+pub(crate) use self::view::{CompanionView, FileView};
 use super::{Folder, Owner, PARTS, companions::Companions};
 use crate::names::{Extent, FileName, Lineage};
 use api::decision::Identity;
@@ -38,33 +40,13 @@ const SPAN_IF_UNKNOWN: Duration = Duration::from_secs(10);
 /// Stands for the `keepFor` of an Ingestor that was deleted before this history had read it. A prune may last as long.
 const KEEP_IF_NEVER_KNOWN: Duration = Duration::from_hours(1);
 
-/// A file of events, as a search needs it.
-#[derive(Clone, Debug)]
-pub(crate) struct FileView {
-    pub(crate) name: String,
-    /// Bytes that were written when the search began.
-    pub(crate) len: u64,
-    /// Positions of its events. Entries behind them are in the next file, too.
-    pub(crate) positions: std::ops::Range<Position>,
-    /// Number of events that it should have.
-    pub(crate) count: u64,
-    /// Time of acceptance of its first event, and bounds for those of all.
-    pub(crate) from: Millis,
-    pub(crate) earliest: Millis,
-    pub(crate) latest: Millis,
-    /// Time around which its last event was accepted, at the latest.
-    pub(crate) end: Millis,
-    /// Names of the files that may have attempts of its events: its own companion, and those of its neighbours.
-    pub(crate) companions: Vec<String>,
-}
-
 #[derive(Debug)]
 pub(super) struct IngestorFiles {
-    uid: IngestorUid,
+    pub(super) uid: IngestorUid,
     pub(super) owner: Option<Owner>,
     /// Oldest first, each with its size.
-    files: VecDeque<(Extent, u64)>,
-    companions: Companions,
+    pub(super) files: VecDeque<(Extent, u64)>,
+    pub(super) companions: Companions,
     /// Size of the files and their companions.
     bytes: u64,
     /// Number of the event with which the last file may go on. `None`: it is closed, since its end is in doubt.
@@ -416,39 +398,6 @@ impl IngestorFiles {
 
     pub(super) fn oldest_end(&self) -> Option<Millis> {
         Some(self.view(0)?.end)
-    }
-
-    fn view(&self, index: usize) -> Option<FileView> {
-        let (file, len) = self.files.get(index)?;
-        let next = self.files.get(index + 1).map(|(next, _)| next);
-        let tally = self.owner.as_ref().map(|owner| owner.tally);
-        // Events that have left the queue are in the last file, or lost.
-        let ended = tally.map_or(0, |tally| tally.requests.saturating_sub(tally.backlog));
-        let next_number = next.map(|next| next.number).or(self.next_number);
-        let newest = tally.and_then(|tally| tally.last_accepted_at);
-        let bound = newest.map_or(file.to, |newest| newest.min(file.to));
-        let neighbours = index.saturating_sub(1)..self.files.len().min(index + 2);
-        let neighbours = self.files.range(neighbours).map(|(file, _)| *file);
-        let companions = neighbours.filter(|file| self.companions.exists(*file));
-        Some(FileView {
-            companions: companions
-                .map(|file| FileName::Attempts(self.uid.clone(), file).to_string())
-                .collect(),
-            name: self.name(*file).to_string(),
-            len: *len,
-            positions: file.position..next.map_or(Position(u64::MAX), |next| next.position),
-            count: next_number.unwrap_or(ended).saturating_sub(file.number),
-            from: file.from,
-            earliest: Millis(file.from.0 - DISORDER_MS),
-            latest: next.map_or(bound, |next| bound.min(Millis(next.from.0 + DISORDER_MS))),
-            end: next.map_or(bound, |next| bound.min(next.from)),
-        })
-    }
-
-    pub(super) fn views(&self) -> Vec<FileView> {
-        (0..self.files.len())
-            .filter_map(|index| self.view(index))
-            .collect()
     }
 
     pub(super) fn state(&self, now: Millis) -> HistoryState {

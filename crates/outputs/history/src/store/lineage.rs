@@ -62,6 +62,16 @@ impl Store {
         members
     }
 
+    /// Returns the Ingestors whose files this one reads, itself included.
+    pub(crate) fn keepers_of(&self, uid: &IngestorUid) -> Vec<IngestorUid> {
+        let others = self
+            .lineage_of(uid)
+            .into_iter()
+            .map(|(keeper, _)| keeper)
+            .filter(|it| *it != uid);
+        others.chain([uid]).cloned().collect()
+    }
+
     /// Returns the Ingestor that reads this removed history.
     pub(crate) fn successor_of(&self, uid: &IngestorUid) -> Option<IngestorUid> {
         let lineage = self

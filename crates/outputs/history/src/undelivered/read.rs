@@ -1,6 +1,9 @@
 //! Reads the next waiting events or dead letters of a namespace, a bounded part at a time.
 
-use std::collections::{BTreeMap, HashMap};
+use std::{
+    collections::{BTreeMap, BinaryHeap, HashMap},
+    str::FromStr,
+};
 
 use super::{Candidate, TIME_SLICE, Undelivered};
 use crate::{
@@ -8,7 +11,7 @@ use crate::{
     filter::Filter,
     search::{MAX_BYTES, MAX_EVENTS},
 };
-use base::{Event, IngestorUid, Millis, Position, QueueId, RecordId};
+use base::{Event, IngestorUid, LetterId, Millis, Position, QueueId, RecordId};
 use decide::forward::{
     WEBHOOK_ID_HEADER, header,
     owed::{OWED_HEADER, debts_of},
@@ -54,10 +57,23 @@ fn wanted_ingestor(
     is_wanted.then_some(name)
 }
 
-fn parse_cursor<T: std::str::FromStr>(request: &ListRequest) -> Result<Option<T>, Refusal> {
+fn parse_cursor<T: FromStr>(request: &ListRequest) -> Result<Option<T>, Refusal> {
     let cursor = request.cursor.as_deref().map(str::parse).transpose();
     let why = "the cursor isn't the `next` of an answer to the same selection";
     cursor.map_err(|_unreadable| Refusal::Invalid(why.to_owned()))
+}
+
+/// The place of a dead letter among those of the newest events, as `TIME@NAME`.
+struct LetterCursor(Millis, LetterId);
+
+impl FromStr for LetterCursor {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let (time, name) = text.split_once('@').ok_or(())?;
+        let LetterName(id) = name.parse().map_err(drop)?;
+        Ok(Self(Millis(time.parse().map_err(drop)?), id))
+    }
 }
 
 impl Candidate {
@@ -84,12 +100,14 @@ impl Candidate {
             ingestor,
             delivery,
             is_replayed: false,
+            cursor: id.position.0.to_string(),
         }
     }
 
     fn failed(letter: journal::DeadLetter, ingestor: String) -> Self {
         let mut candidate = Self::waiting(letter.id.record, letter.event, ingestor);
         candidate.is_replayed = letter.replayed;
+        candidate.cursor = LetterName(letter.id).to_string();
         let delivery = &mut candidate.delivery;
         delivery.outcome = Outcome::Failed;
         delivery.id = Some(LetterName(letter.id).to_string());
@@ -201,6 +219,55 @@ impl Undelivered<'_> {
                 }
             }
         }
+    }
+
+    /// Chooses in the journal's index, and reads only what it returns.
+    pub(super) async fn read_newest_letters(
+        &self,
+        request: &ListRequest,
+        filter: &Filter,
+        count: usize,
+    ) -> Result<Part, Refusal> {
+        let gateway = &self.history.gateway;
+        let deadline = gateway.clock.instant() + TIME_SLICE;
+        let before = parse_cursor(request)?.map(|LetterCursor(at, id)| (at, id));
+        let with_ingestor = |(queue, _): (QueueId, _)| {
+            let ingestor = wanted_ingestor(&queue, self.letters, self.scope, request)?;
+            Some((queue, ingestor))
+        };
+        let wanted: BTreeMap<_, _> = gateway
+            .queues
+            .letter_counts()
+            .into_iter()
+            .filter_map(with_ingestor)
+            .collect();
+        let mut unread = gateway
+            .queues
+            .unreplayed_letters(&wanted.keys().cloned().collect::<Vec<_>>());
+        unread.retain(|letter| {
+            filter.includes_time(letter.0) && before.is_none_or(|it| *letter < it)
+        });
+        let mut unread = BinaryHeap::from(unread);
+        let mut candidates = Vec::new();
+        let mut bytes = 0;
+        while let Some((accepted_at, id)) = unread.pop() {
+            let cursor = format!("{}@{}", accepted_at.0, LetterName(id));
+            if let Some(letter) = gateway.journal.letter(id).await
+                && let Some(ingestor) = wanted.get(&letter.event.ingestor)
+            {
+                let candidate = Candidate {
+                    cursor: cursor.clone(),
+                    ..Candidate::failed(letter, ingestor.clone())
+                };
+                bytes += candidate.kept.size();
+                candidates.push(candidate);
+            }
+            let is_full = candidates.len() >= count.min(MAX_EVENTS) || bytes >= MAX_BYTES;
+            if !unread.is_empty() && (is_full || gateway.clock.instant() >= deadline) {
+                return Ok((candidates, Some(cursor)));
+            }
+        }
+        Ok((candidates, None))
     }
 
     pub(super) fn owner_filter(&self, request: &ListRequest) -> journal::forward::OwnerFilter {

@@ -39,6 +39,15 @@ pub struct Selection {
     /// Outcome of any delivery; in a resend, of that to its target. Older gateways refuse the field.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outcome: Option<Outcome>,
+    /// The sender's name for the kind of event. Gateways before 0.5.0 refuse this field and the next two.
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    pub event_type: Option<String>,
+    /// Name of a Destination at which the event has a delivery. `outcome` is then that one's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub destination: Option<String>,
+    /// Whole ids, of which the event has one: the sender's, the request's, or a `webhook-id`. Empty: any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub any_id: Vec<String>,
 }
 
 /// Asks for the next events of a selection, the newest first.

@@ -118,6 +118,54 @@ async fn a_team_recovers_from_a_bad_deploy() {
     a_suspended_destination_holds_events(&team).await;
 }
 
+#[tokio::test]
+async fn lists_have_the_newest_dead_letters_and_gateways_select_by_whole_ids() {
+    let team = Team::start().await;
+    let ids: Vec<_> = (0..300).map(|it| format!("bad_{it:03}")).collect();
+    for id in &ids {
+        team.post("hook", id).await;
+    }
+    assert_eq!(team.delivered().await, []);
+    let count = async |mut selection: Value| {
+        selection["ingestor"] = json!("shop/hook");
+        let found = team
+            .shop
+            .page("/history/search", Some(json!({ "selection": selection })))
+            .await;
+        found["events"].as_array().unwrap().len()
+    };
+    assert_eq!(
+        count(json!({ "anyId": ["bad_007", "bad_00", "bad_299"] })).await,
+        2
+    );
+    assert_eq!(
+        count(json!({ "anyId": ["bad_007"], "destination": "billing", "outcome": "failed" })).await,
+        1
+    );
+    assert_eq!(
+        count(json!({ "anyId": ["bad_007"], "destination": "other" })).await,
+        0
+    );
+    assert_eq!(count(json!({ "type": "absent" })).await, 0);
+
+    // These fail again, so the oldest events have the journal's newest dead letters.
+    team.run("retry bad_000 bad_001").await.ok();
+    assert_eq!(team.delivered().await, []);
+    for limit in [3, 290, 300] {
+        let listed = json_lines(
+            &team
+                .run(&format!("get events -o json --limit {limit}"))
+                .await
+                .ok(),
+        );
+        let with_letter = listed
+            .iter()
+            .filter(|it| it["deliveries"][0]["id"].is_string());
+        let with_letter = with_letter.map(|it| text(it, "eventId").split_once('/').unwrap().1);
+        assert_eq!(Vec::from_iter(with_letter), ids[300 - limit..]);
+    }
+}
+
 async fn the_habits_of_kubectl_work(team: &Team) {
     let kubeconfig = team.shop.dev.ready.kubeconfig.display();
     for object in [

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use crate::{
     events::one_line,
     process::{Client, Error},
+    terminal::StatusLine,
     verbs::{
         find::{Finder, Query, UNDELIVERED},
         name_of,
@@ -20,6 +21,7 @@ use command::{Failure, Streams};
 use ops::{
     admin::history::{KeptRequest, Outcome, Selection},
     erasure::{EraseAnswer, EraseRequest, EventName, MAX_EVENTS},
+    undelivered::is_event_id,
 };
 
 /// Limits of one request: for its ids, of which JSON may make six times as much, and for the bodies that it reads.
@@ -173,8 +175,10 @@ impl Team {
         id: &str,
         streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
-        let found = self.finder.candidates(id, streams).await?.by_key;
-        let keys = found.into_keys().map(|it| (it.ingestor, it.event_id));
+        let mut found = self.finder.candidates(id, streams).await?.by_key;
+        let keys = found
+            .keys()
+            .map(|it| (it.ingestor.clone(), it.event_id.clone()));
         let names: BTreeSet<_> = keys.collect();
         if names.len() > 1 {
             let names = names
@@ -194,7 +198,10 @@ impl Team {
             )?);
         };
         // A `webhook-id` or a request's id has found only one of them.
-        for (key, event) in self.finder.candidates(event_id, streams).await?.by_key {
+        if !is_event_id(event_id, id) {
+            found = self.finder.candidates(event_id, streams).await?.by_key;
+        }
+        for (key, event) in found {
             if (&key.ingestor, &key.event_id) == (ingestor, event_id) {
                 add(&mut self.events, event);
             }
@@ -213,7 +220,8 @@ impl Team {
                 dry_run: true,
                 ..EraseRequest::default()
             };
-            self.ask_all(&request, streams).await?;
+            self.ask_all(&request, "Looking for undelivered events", streams)
+                .await?;
         }
         Ok(())
     }
@@ -223,13 +231,18 @@ impl Team {
         undelivered: bool,
         streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
-        for events in batches(self.erased(undelivered).filter(|(_, it)| !it.is_done)) {
+        let batches = batches(self.erased(undelivered).filter(|(_, it)| !it.is_done));
+        let total: usize = batches.iter().map(Vec::len).sum();
+        let mut done = 0;
+        for events in batches {
+            let progress = format!("Erased {done} of {total} events");
+            done += events.len();
             let request = EraseRequest {
                 events,
                 undelivered,
                 ..EraseRequest::default()
             };
-            self.ask_all(&request, streams).await?;
+            self.ask_all(&request, &progress, streams).await?;
         }
         self.events.values_mut().for_each(|it| it.is_done = true);
         Ok(())
@@ -238,6 +251,7 @@ impl Team {
     async fn ask_all(
         &mut self,
         request: &EraseRequest,
+        progress: &str,
         streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
         let Finder {
@@ -247,7 +261,10 @@ impl Team {
             if report.left_out.contains(&index) {
                 continue;
             }
+            let status = StatusLine::new();
+            status.show(progress);
             let result = ask(client, request).await;
+            status.clear();
             let answer = report
                 .answer((index, client), result, streams)?
                 .unwrap_or_default();

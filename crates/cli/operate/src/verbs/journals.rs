@@ -1,0 +1,150 @@
+//! Searches the waiting events and the dead letters of a namespace.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+use jiff::Timestamp;
+
+use super::find::{Finder, Query};
+use crate::process::{Client, Error};
+use command::{Failure, Streams};
+use ops::{
+    admin::history::{KeptRequest, Outcome},
+    undelivered::{ListAnswer, ListRequest},
+};
+
+/// Number of dead letters that are asked for beyond a limit, so that one answer mostly settles its last millisecond.
+const SPARE_LETTERS: usize = 32;
+
+/// The part of a search at one journal, for one outcome.
+struct Listing<'a> {
+    index: usize,
+    client: &'a Client,
+    request: ListRequest,
+    /// With a limit, the time, the Ingestor and the id of each event so far. One can have several deliveries.
+    found: BTreeSet<(Timestamp, String, String)>,
+}
+
+impl Listing<'_> {
+    async fn next_page(&mut self) -> Result<ListAnswer, Error> {
+        match self.client.undelivered(&self.request).await {
+            Err(error) if error.is_unknown_field() && self.request.newest.take().is_some() => {
+                self.request.cursor = None;
+                self.client.undelivered(&self.request).await
+            }
+            result => result,
+        }
+    }
+
+    fn is_newest_first(&self) -> bool {
+        self.request.newest.is_some() || self.request.selection.outcome == Some(Outcome::Waiting)
+    }
+
+    /// The events of the oldest millisecond may still lack deliveries.
+    fn has_newest(&self, limit: usize) -> bool {
+        let oldest = self.found.first().map(|(at, ..)| at);
+        let whole = self.found.iter().filter(|(at, ..)| Some(at) > oldest);
+        self.is_newest_first() && whole.count() >= limit
+    }
+}
+
+impl Finder {
+    /// Calls `each` with the waiting events or dead letters, and the index of their journal.
+    pub(super) async fn in_journals(
+        &mut self,
+        query: &Query,
+        outcomes: &[Outcome],
+        streams: &mut Streams<'_>,
+        mut each: impl FnMut(usize, KeptRequest),
+    ) -> Result<(), Failure> {
+        // A journal's copy lacks the type that `eventTypeFrom` has found.
+        let mut of_type = BTreeSet::new();
+        for outcome in outcomes
+            .iter()
+            .filter(|_| self.event_type.is_some())
+            .collect::<Vec<_>>()
+        {
+            let mut query = query.clone();
+            (query.selection.outcome, query.payloads) = (Some(*outcome), false);
+            let note = |_, event: KeptRequest| of_type.extend([(event.ingestor, event.event_id)]);
+            self.in_histories(&query, streams, note).await?;
+        }
+        let is_wanted = |it: &KeptRequest| {
+            self.event_type.is_none()
+                || self.event_type == it.event_type
+                || of_type.contains(&(it.ingestor.clone(), it.event_id.clone()))
+        };
+        let clients: Vec<_> = self.journals.clients.iter().enumerate().collect();
+        // An erasure asks in the order in which events move, so that it misses none in between.
+        for clients in clients.chunk_by(|(_, client), _| !client.lists_erasable) {
+            for outcome in outcomes {
+                let request = self.list_request(query, *outcome);
+                let answering = clients
+                    .iter()
+                    .filter(|(index, _)| !self.report.left_out.contains(index));
+                let begin = |&(index, client)| Listing {
+                    index,
+                    client,
+                    request: request.clone(),
+                    found: BTreeSet::new(),
+                };
+                let mut open: Vec<_> = answering.map(begin).collect();
+                while !open.is_empty() {
+                    let results = join_all(open.iter_mut().map(Listing::next_page)).await;
+                    for (listing, result) in open.iter_mut().zip(results) {
+                        let report = &mut self.report;
+                        let answer = report
+                            .answer((listing.index, listing.client), result, streams)?
+                            .unwrap_or_default();
+                        report
+                            .notes
+                            .add_failures(answer.failures, answer.first_failure);
+                        report.searched += answer.searched;
+                        report.unjudged += answer.failures;
+                        listing.request.cursor = answer.next;
+                        for event in answer.events.into_iter().filter(is_wanted) {
+                            if query.limit.is_some() && listing.is_newest_first() {
+                                listing.found.insert((
+                                    event.accepted_at,
+                                    event.ingestor.clone(),
+                                    event.event_id.clone(),
+                                ));
+                            }
+                            each(listing.index, event);
+                        }
+                    }
+                    open.retain(|it| {
+                        it.request.cursor.is_some()
+                            && !query.limit.is_some_and(|limit| it.has_newest(limit))
+                    });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn list_request(&self, query: &Query, outcome: Outcome) -> ListRequest {
+        let mut request = ListRequest {
+            selection: query.selection.clone(),
+            destination: self.destination.clone(),
+            id: query.id.clone(),
+            payloads: query.payloads,
+            ..ListRequest::default()
+        };
+        request.selection.outcome = Some(outcome);
+        // A filter drops most of what is read.
+        let is_filtered = request.searches_payloads() || self.event_type.is_some();
+        let count = |limit: usize| {
+            if is_filtered {
+                usize::from(u16::MAX)
+            } else {
+                limit.saturating_add(SPARE_LETTERS)
+            }
+        };
+        request.newest = query
+            .limit
+            .filter(|_| outcome == Outcome::Failed)
+            .map(count);
+        request
+    }
+}

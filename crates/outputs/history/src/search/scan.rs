@@ -1,0 +1,275 @@
+//! Reads the planned parts of an Ingestor's files, and judges their events. Its calls block.
+
+use std::{
+    ops::{ControlFlow, Range},
+    time::Instant,
+};
+
+use bytes::Bytes;
+
+use super::{
+    Candidates, Found, MAX_BYTES, Step, TIME_SLICE,
+    plan::{Planned, Planner},
+};
+use crate::{
+    KeptEvent,
+    attempts::resent_as,
+    event::to_timestamp,
+    filter::{Filter, Resent, overlap},
+    store::{FileView, Folder, Reuse},
+    summary::Stripe,
+};
+use base::{Position, RecordId, time::Clock};
+use journal::wal::history::Entry;
+
+/// Events that a file should have and lacks.
+#[derive(Debug)]
+pub(crate) struct Damage {
+    pub(crate) message: String,
+    pub(super) file: FileView,
+}
+
+/// The bytes that are fetched ahead. They begin small, since most searches end in the first file.
+struct Window(u64);
+
+impl Window {
+    const FIRST: Self = Self(512 << 10);
+    const MAX_BYTES: u64 = 20 << 20;
+
+    fn next_bytes(&mut self) -> u64 {
+        let bytes = self.0;
+        self.0 = (8 * bytes).min(Self::MAX_BYTES);
+        bytes
+    }
+}
+
+struct Scan<'a> {
+    folder: &'a Folder,
+    filter: &'a Filter,
+    planner: Planner<'a>,
+    step: Step,
+    remaining: Range<Position>,
+    clock: &'a dyn Clock,
+    deadline: Instant,
+    /// The cursor behind all that this step has looked at.
+    passed: Option<u64>,
+    found: Found,
+    found_bytes: usize,
+    damage: Vec<Damage>,
+}
+
+/// Reads files, which come oldest first, until the step is full or its time is over.
+pub(crate) fn scan(
+    folder: &Folder,
+    mut files: Vec<FileView>,
+    filter: &Filter,
+    candidates: Option<&Candidates>,
+    step: Step,
+    clock: &dyn Clock,
+) -> (Found, Vec<Damage>) {
+    let remaining = match step.cursor {
+        None => Position(0)..Position(u64::MAX),
+        Some(cursor) if step.is_newest_first => Position(0)..Position(cursor),
+        Some(cursor) => Position(cursor.saturating_add(1))..Position(u64::MAX),
+    };
+    files.retain(|file| overlap(&file.positions, &remaining) && filter.may_match_in(file));
+    if step.is_newest_first {
+        files.reverse();
+    }
+    let mut scan = Scan {
+        folder,
+        filter,
+        planner: Planner::new(folder, filter, candidates, remaining.clone()),
+        step,
+        remaining,
+        clock,
+        deadline: clock.instant() + TIME_SLICE,
+        passed: None,
+        found: Found::default(),
+        found_bytes: 0,
+        damage: Vec::new(),
+    };
+    if scan.read_all(&files).is_break() {
+        scan.found.progress.next = scan.passed;
+    }
+    (scan.found, scan.damage)
+}
+
+impl Scan<'_> {
+    fn read_all(&mut self, mut files: &[FileView]) -> ControlFlow<()> {
+        let mut planning = Window::FIRST;
+        let mut reading = Window::FIRST;
+        while let Some(first) = files.first() {
+            self.go_on_at(first)?;
+            let planned = self.planner.plan(&mut files, planning.next_bytes());
+            let mut unread = planned.as_slice();
+            while let Some(first) = unread.first() {
+                self.go_on_at(first.file)?;
+                for file in self.prefetch(&mut unread, reading.next_bytes()) {
+                    self.read(file)?;
+                }
+            }
+            self.passed = files.first().map(|it| self.cursor_before(it));
+        }
+        ControlFlow::Continue(())
+    }
+
+    const fn cursor_before(&self, file: &FileView) -> u64 {
+        if self.step.is_newest_first {
+            file.positions.end.0
+        } else {
+            file.positions.start.0.saturating_sub(1)
+        }
+    }
+
+    fn is_late(&self) -> bool {
+        self.passed.is_some() && self.clock.instant() >= self.deadline
+    }
+
+    /// Ends the step in front of a file if its time is over.
+    fn go_on_at(&mut self, file: &FileView) -> ControlFlow<()> {
+        if !self.is_late() {
+            return ControlFlow::Continue(());
+        }
+        self.passed = Some(self.cursor_before(file));
+        let reached = if self.step.is_newest_first {
+            file.end
+        } else {
+            file.from
+        };
+        self.found.progress.reached = Some(to_timestamp(reached));
+        ControlFlow::Break(())
+    }
+
+    /// Takes and returns the first of `planned`.
+    fn prefetch<'p, 'f>(
+        &self,
+        planned: &mut &'p [Planned<'f>],
+        max_bytes: u64,
+    ) -> &'p [Planned<'f>] {
+        let needs_attempts = self.filter.has_uuid || self.filter.webhook_id_text().is_some();
+        let mut parts = Vec::new();
+        let mut bytes = 0;
+        let mut count = 0;
+        while bytes < max_bytes
+            && let Some(Planned { file, stripes, .. }) = planned.get(count)
+        {
+            match stripes {
+                Some(stripes) => {
+                    parts.extend(stripes.iter().map(|it| (&*file.name, it.start..it.end)));
+                }
+                None => parts.push((&*file.name, 0..file.len)),
+            }
+            // A stripe that is read mostly has a match, whose outcome is looked up next.
+            if needs_attempts || stripes.is_some() {
+                parts.extend(file.companions.iter().map(|it| (&*it.name, 0..it.len)));
+            }
+            bytes += file.len;
+            count += 1;
+        }
+        self.folder.disk.prefetch(&parts);
+        planned.split_off(..count).unwrap_or_default()
+    }
+
+    fn read(&mut self, planned: &Planned<'_>) -> ControlFlow<()> {
+        let Self { folder, .. } = *self;
+        let file = planned.file;
+        if let Some(stripes) = &planned.stripes {
+            let read = |it: &Stripe| {
+                folder
+                    .read(&file.name, it.start..it.end, Reuse::Likely)
+                    .unwrap_or_default()
+            };
+            let contents: Vec<Bytes> = stripes.iter().map(read).collect();
+            let entries: Vec<_> = contents
+                .iter()
+                .flat_map(|it| folder.codec.decode(it))
+                .collect();
+            // Otherwise the whole file tells how much is missing.
+            if entries.len() as u64 == stripes.iter().map(|it| it.count).sum::<u64>() {
+                return self.judge(planned, entries);
+            }
+        }
+        let content = match folder.read(&file.name, 0..file.len, Reuse::Likely) {
+            Ok(content) => content,
+            Err(error) => {
+                self.damage.push(Damage::new(
+                    file,
+                    file.count,
+                    &format!("can't be read: {error}"),
+                ));
+                return ControlFlow::Continue(());
+            }
+        };
+        let mut entries = folder.codec.decode(&content);
+        entries.retain(|entry| file.positions.contains(&entry.position));
+        if let missing @ 1.. = file.count.saturating_sub(entries.len() as u64) {
+            self.damage.push(Damage::new(
+                file,
+                missing,
+                "is damaged, or a write to it has failed",
+            ));
+        }
+        self.judge(planned, entries)
+    }
+
+    fn judge(&mut self, planned: &Planned<'_>, mut entries: Vec<Entry<'_>>) -> ControlFlow<()> {
+        let Self { filter, step, .. } = *self;
+        entries
+            .retain(|it| self.remaining.contains(&it.position) && filter.may_match_at(it.position));
+        if step.is_newest_first {
+            entries.reverse();
+        }
+        let resent = self.resent_in(planned.file);
+        for entry in entries {
+            let is_full = self.found.events.len() >= step.max_events
+                || self.found_bytes >= step.max_bytes.min(MAX_BYTES);
+            if self.passed.is_some() && is_full || self.is_late() {
+                return ControlFlow::Break(());
+            }
+            self.passed = Some(entry.position.0);
+            let Some(copy) = entry.event() else { continue };
+            let progress = &mut self.found.progress;
+            progress.reached = Some(to_timestamp(copy.accepted_at));
+            let event = KeptEvent::from_copy(
+                RecordId {
+                    log: filter.log,
+                    position: entry.position,
+                },
+                copy,
+            );
+            if self.planner.is_candidate(planned, &event)
+                && filter.matches(&event, &resent, progress)
+            {
+                self.found_bytes += event.size();
+                self.found.events.push(event);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn resent_in(&self, file: &FileView) -> Resent {
+        let mut resent = Resent::default();
+        if let Some(text) = self.filter.webhook_id_text() {
+            resent.with_text = resent_as(self.folder, file, |id| id.contains(text));
+        }
+        if self.filter.has_uuid {
+            resent.with_whole_id =
+                resent_as(self.folder, file, |id| self.filter.whole_ids.contains(id));
+        }
+        resent
+    }
+}
+
+impl Damage {
+    fn new(file: &FileView, missing: u64, fault: &str) -> Self {
+        let (from, until) = (to_timestamp(file.from), to_timestamp(file.end));
+        let (name, count) = (&file.name, file.count);
+        Self {
+            message: format!(
+                "{missing} of {count} events from {from} to {until} are missing: the file history/{name} {fault}"
+            ),
+            file: file.clone(),
+        }
+    }
+}
