@@ -125,6 +125,28 @@ const listsAFailingDestinationOnce = async (page, shop) => {
   await page.getByRole('article').getByText('database is read-only').first().waitFor();
 };
 
+/**
+ * Sends the form again, to gateways that always have more to search.
+ * @param {Parameters<Step>[0]} page
+ */
+const stopsALongSearch = async page => {
+  await page.route('**/search', async route => {
+    const json = await (await route.fetch()).json();
+    await new Promise(resolve => setTimeout(resolve, 300));
+    await route.fulfill({
+      json: { ...json, progress: { ...json.progress, next: 0, reached: '2026-03-01T14:00:00Z' } },
+    });
+  });
+  await page.keyboard.press('Enter');
+  await page.getByText('1 event so far. Searched back to').waitFor();
+  await page.getByRole('button', { name: 'Stop' }).press('Enter');
+  await page.getByRole('button', { name: 'Continue' }).waitFor();
+  await assertAccessible(page, 'stopped');
+  await page.unroute('**/search');
+  await page.getByRole('button', { name: 'Continue' }).click();
+  await page.getByText('1 event. Searched').waitFor();
+};
+
 /** @type {Step} */
 const mergesPagesOfEvents = async (page, shop) => {
   for (let number = 6; number <= 110; number += 1) {
@@ -139,6 +161,12 @@ const mergesPagesOfEvents = async (page, shop) => {
   const last = await page.locator('.events tbody tr').nth(17).boundingBox();
   assert.ok(last && last.y + last.height <= 900, 'a screen has 18 events');
   await assertAccessible(page, 'many');
+  const id = page.getByPlaceholder('Id', { exact: true });
+  await id.fill('evt_10');
+  await page.keyboard.press('Enter');
+  await page.getByText('1 event. Searched').waitFor();
+  await stopsALongSearch(page);
+  await id.clear();
   await page.getByRole('combobox', { name: 'Type' }).fill('invoice.paid');
   await page.keyboard.press('Enter');
   await page.getByText('2 events. Searched').waitFor();

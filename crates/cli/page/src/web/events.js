@@ -18,9 +18,12 @@ const list = the('list', HTMLElement);
 
 /**
  * The search on the screen, and the `searchKey` that it is for.
- * @type {{ search: Search, key: string, isLoading: boolean, error?: unknown } | null}
+ * @type {{ search: Search, key: string, isLoading: boolean, isStopped?: boolean, error?: unknown } | null}
  */
 let shown = null;
+
+/** Stays the same element while the list is drawn again. The search ends with the requests that are under way. */
+const stopButton = button('small', () => shown && (shown.isStopped = true), 'Stop');
 
 /** Time before which the list isn't reloaded, in Unix milliseconds. */
 let reloadAt = 0;
@@ -149,14 +152,10 @@ const drawFailure = (search, error) => {
 const drawFoot = (search, isLoading) => {
   const events = count(search.events.length, 'event');
   if (!isLoading && !search.hasMore) return styled('p', 'foot', `${events}. ${coverage(search)}`);
-  const reached = isLoading
-    ? search.progress
-        .map(it => it.reached)
-        .sort()
-        .at(-1)
-    : search.events.at(-1)?.acceptedAt;
+  const { reached } = search;
   const text = make('span', {}, `${events} so far.`, reached && ` Searched back to ${dayAndMinute(reached)}.`);
-  const more = isLoading ? styled('span', 'end', 'Searching…') : button('small end', load, 'Show older events');
+  if (isLoading) return styled('div', 'row wrap foot', text, styled('span', 'end', 'Searching…'), stopButton);
+  const more = button('small end', load, shown?.isStopped ? 'Continue' : 'Show older events');
   return styled('div', 'row wrap foot', text, more);
 };
 
@@ -169,7 +168,7 @@ const drawList = () => {
     if (error) return [drawFailure(search, error)];
     const warning =
       warnings.length > 0 && notice({ title: 'Some events may be missing' }, ...warnings.map(it => remark(it)));
-    if (!search.events.length && !isLoading) return [warning, drawNothingFound(search)];
+    if (!search.events.length && !isLoading && !search.hasMore) return [warning, drawNothingFound(search)];
     if (!parameters().type) offerTypes(search.events);
     return [warning, styled('div', 'card', drawTable(search.events), drawFoot(search, isLoading))];
   });
@@ -185,8 +184,9 @@ const load = async () => {
     return isShown;
   };
   own.isLoading = true;
+  own.isStopped = false;
   drawIfShown();
-  await own.search.loadMore(drawIfShown).catch(error => (own.error = error));
+  await own.search.loadMore(() => drawIfShown() && !own.isStopped).catch(error => (own.error = error));
   own.isLoading = false;
   if (!drawIfShown() && shown === own) shown = null;
 };

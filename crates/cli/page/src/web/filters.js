@@ -7,7 +7,7 @@ import { hasLevel, objects } from './server.js';
 /** @import { Selection, UndeliveredRequest } from './types.js' */
 
 /** The fields besides `ingestor`. */
-const FILTERS = ['destination', 'type', 'text', 'where', 'time', 'since', 'until', 'outcome'];
+const FILTERS = ['destination', 'type', 'id', 'text', 'where', 'time', 'since', 'until', 'outcome'];
 
 const form = the('filters', HTMLFormElement);
 
@@ -37,13 +37,13 @@ export const fillForm = () => {
   const hint = hasLevel('payloads') ? 'Text in the body or the ids' : 'Text in the ids';
   [field('text').placeholder, field('text').ariaLabel] = [hint, hint];
   field('where').hidden = !hasLevel('payloads');
-  field('outcome').hidden = viewName() !== 'events';
+  for (const name of ['id', 'outcome']) field(name).hidden = viewName() !== 'events';
   showTimeFields();
 };
 
 export const isFiltered = () => FILTERS.some(name => parameters()[name]);
 
-/** Gateways don't select by type. */
+/** Gateways don't select undelivered events by type. */
 export const hasWantedType = (/** @type {{ type?: string }} */ { type }) =>
   !parameters().type || type === parameters().type;
 

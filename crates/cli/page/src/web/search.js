@@ -2,7 +2,7 @@
 
 import { Refusal, context, hasLevel, read } from './server.js';
 
-/** @import { Delivery, KeptEvent, Progress, Selection } from './types.js' */
+/** @import { Delivery, GatewayRoutes, KeptEvent, Progress, Selection } from './types.js' */
 
 /** Number of events that one call of `loadMore` adds. */
 const PAGE_SIZE = 100;
@@ -18,7 +18,7 @@ export const WITH_FAILURES = 'failures';
 
 /**
  * The part of a search for one Ingestor at one gateway.
- * @typedef {{ ingestor: string, gateway: string, fetched: KeptEvent[], progress: Progress | null, isDone: boolean, hasFailed: boolean }} Source
+ * @typedef {{ ingestor: string, gateway: string, fetched: KeptEvent[], progress: Progress | null, isDone: boolean, hasFailed: boolean, isOlder?: boolean }} Source
  */
 
 export class Search {
@@ -34,12 +34,12 @@ export class Search {
   /**
    * @param {string[]} ingestors
    * @param {Selection} selection
-   * @param {{ destination?: string, outcome?: string, type?: string }} wanted The type, and what one delivery must have
+   * @param {{ destination?: string, outcome?: string, type?: string, id?: string }} wanted The type, a whole id, and what one delivery must have
    */
-  constructor(ingestors, selection, { destination, outcome, type }) {
+  constructor(ingestors, selection, { destination, outcome, type, id }) {
     this.ingestors = ingestors;
     this.selection = { ...selection, outcome: outcome === WITH_FAILURES ? undefined : outcome };
-    this.wanted = { destination, outcome, type };
+    this.wanted = { destination, outcome, type, id };
     /** @type {Source[]} */
     this.sources = ingestors.flatMap(ingestor =>
       context.gateways.map(gateway => ({
@@ -69,26 +69,42 @@ export class Search {
 
   /**
    * Adds the next events. A gateway answers after a second with what it has, so this may take many requests.
-   * @param {() => boolean} goOn Called after each round of requests; false ends the search
+   * @param {() => boolean} goOn Called before each round of requests; false ends the search
    */
   async loadMore(goOn) {
     this.pages += 1;
     const wanted = this.events.length + PAGE_SIZE;
     while (this.events.length < wanted && this.hasMore) {
-      const empty = this.sources.filter(source => !source.fetched.length && !source.isDone);
-      if (empty.length) {
-        await Promise.all(empty.slice(0, MAX_REQUESTS).map(source => this.#fetch(source)));
-        if (!goOn()) return;
-      } else {
-        const time = (/** @type {Source} */ source) => Date.parse(source.fetched[0]?.acceptedAt ?? '') || 0;
-        const [newest] = this.sources.toSorted((a, b) => time(b) - time(a));
-        this.events.push(...newest.fetched.splice(0, 1));
-      }
+      const empty = this.#takePassed(wanted);
+      if (this.events.length >= wanted || !goOn()) return;
+      await Promise.all(empty.slice(0, MAX_REQUESTS).map(source => this.#fetch(source)));
     }
   }
 
   /**
-   * A gateway's history selects neither by type, by Destination nor by failed attempts.
+   * Adds the events whose time all sources have passed. Returns the sources to ask next, those that are behind first.
+   * @param {number} wanted
+   */
+  #takePassed(wanted) {
+    const nextTime = (/** @type {Source} */ { fetched, progress }) =>
+      Date.parse(fetched[0]?.acceptedAt ?? progress?.reached ?? '') || Number.MAX_SAFE_INTEGER;
+    for (;;) {
+      const open = this.sources.filter(source => source.fetched.length || !source.isDone);
+      const [newest] = open.sort((a, b) => nextTime(b) - nextTime(a));
+      if (!newest?.fetched.length || this.events.length >= wanted) return open.filter(it => !it.fetched.length);
+      this.events.push(...newest.fetched.splice(0, 1));
+    }
+  }
+
+  /** The time back to which all sources are searched. */
+  get reached() {
+    const open = this.sources.filter(source => source.fetched.length || !source.isDone);
+    const times = open.map(({ fetched, progress }) => fetched[0]?.acceptedAt ?? progress?.reached);
+    return times.every(Boolean) ? times.sort().at(-1) : undefined;
+  }
+
+  /**
+   * No gateway selects by failed attempts, and one before 0.5.0 neither by type nor by Destination.
    * @param {KeptEvent} event
    */
   #isWanted({ type, deliveries }) {
@@ -102,15 +118,35 @@ export class Search {
     return deliveries.some(it => it.destination === destination && hasOutcome(it));
   }
 
-  /** @param {Source} source */
-  async #fetch(source) {
+  /**
+   * @param {Source} source
+   * @returns {Promise<GatewayRoutes['search'] | null>}
+   */
+  async #ask(source) {
     const { ingestors, selection } = this;
     const { gateway, ingestor, progress } = source;
+    const { type, destination, id } = this.wanted;
     // Gateways log each use of the route `payloads`, so a mere list does without it.
     const route = hasLevel('payloads') && (selection.contains || selection.where) ? 'payloads' : 'search';
     const limit = progress ? PAGE_SIZE : Math.max(Math.ceil(PAGE_SIZE / ingestors.length), MIN_LIMIT);
-    const body = { selection, cursor: progress?.next, limit };
-    const answer = await read(gateway, route, { ingestor, body }).catch(error => {
+    const narrowed = source.isOlder
+      ? { ...selection, contains: selection.contains ?? id }
+      : { ...selection, type, destination, anyId: id ? [id] : undefined };
+    try {
+      return await read(gateway, route, { ingestor, body: { selection: narrowed, cursor: progress?.next, limit } });
+    } catch (error) {
+      const lacksField = error instanceof Refusal && error.status === 400 && error.message.includes('unknown field');
+      if (!lacksField || source.isOlder || (id && selection.contains)) throw error;
+      source.isOlder = true;
+      return this.#ask(source);
+    }
+  }
+
+  /** @param {Source} source */
+  async #fetch(source) {
+    const { ingestors } = this;
+    const { gateway, ingestor } = source;
+    const answer = await this.#ask(source).catch(error => {
       const lacksHistory = error instanceof Refusal && error.status === 404;
       if (!lacksHistory || ingestors.length === 1) throw error;
       this.unsearched.add(ingestor);

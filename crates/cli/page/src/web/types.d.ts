@@ -163,6 +163,9 @@ export interface Selection {
   contains?: string;
   outcome?: string;
   ids?: string[];
+  type?: string;
+  destination?: string;
+  anyId?: string[];
 }
 
 export interface Progress {
