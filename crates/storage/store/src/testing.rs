@@ -1,5 +1,7 @@
 //! Lets a simulation run real keepers on a store and caches in memory. It decides how long each request takes.
 
+pub mod handover;
+
 use std::{collections::BTreeMap, fmt, io, path::PathBuf, sync::Arc};
 
 use base::{disk::Disk, testing::disk::SimDisk};

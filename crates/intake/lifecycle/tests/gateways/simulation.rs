@@ -13,6 +13,7 @@
 //! | `episodes` | faults and load, each with the rules that must hold meanwhile |
 //! | `steps`, `commands` | what people do, between further faults |
 //! | `ledger`, `repeats`, `payloads` | the rules for every event, and for its bytes |
+//! | `absence` | a gateway that stays away for long |
 //! | `cost` | calm times, and the requests and bytes that they may cost |
 //!
 //! `ZEN_GATEWAY_SEEDS=N` runs N histories, and `ZEN_GATEWAY_SEED=S` begins with that one. A seed always gives the same
@@ -22,6 +23,7 @@
     reason = "variables choose the seeds, and tasks end with their runtime"
 )]
 
+mod absence;
 mod cluster;
 mod commands;
 mod core;

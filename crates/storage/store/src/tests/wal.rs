@@ -8,7 +8,6 @@ use std::{
 };
 
 use base::{Millis, disk::Disk, tasks::Tasks, testing::clock::ManualClock, time::SystemClock};
-use futures::{FutureExt as _, future::BoxFuture};
 use journal::{
     Journal,
     cases::{CASES, Limits, Storage},
@@ -25,57 +24,14 @@ use super::{
     network::{Link, Store},
 };
 use crate::{
-    HeldJournal, Host, Keeper, RunningJournal, Usage,
+    HeldJournal, Keeper,
     cache::{CacheDir, Caches},
     context::Sizes,
     format::BLOCK_BYTES,
     head::Phase,
+    testing::handover::Handover,
     volume::Fault,
 };
-
-/// Hands the restored journal to the test.
-struct Handover(mpsc::SyncSender<HeldJournal>);
-
-struct IdleJournal;
-
-impl Host for Handover {
-    fn open(&self, journal: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn RunningJournal>, String>> {
-        self.0.send(journal).unwrap();
-        async { Ok(Arc::new(IdleJournal) as Arc<dyn RunningJournal>) }.boxed()
-    }
-
-    fn local_bytes(&self) -> u64 {
-        0
-    }
-}
-
-impl RunningJournal for IdleJournal {
-    fn usage(&self) -> Usage {
-        Usage::default()
-    }
-
-    fn compact(&self) -> BoxFuture<'_, ()> {
-        async {}.boxed()
-    }
-
-    fn take_checkpoint_request(&self) -> bool {
-        false
-    }
-
-    fn purge_mark(&self) -> u32 {
-        0
-    }
-
-    fn note_cleanup(&self, _: u32, _: bool) {}
-
-    fn failed(&self) -> BoxFuture<'_, String> {
-        std::future::pending().boxed()
-    }
-
-    fn close(&self) -> BoxFuture<'_, ()> {
-        async {}.boxed()
-    }
-}
 
 /// A gateway that is started and killed again and again.
 pub(super) struct Machine {
@@ -111,6 +67,10 @@ impl Machine {
 
     /// Takes the journal `g0` over, without the 10 s of silence.
     pub(super) fn start(&self) -> Arc<HeldJournal> {
+        self.start_as("g0")
+    }
+
+    fn start_as(&self, gateway: &str) -> Arc<HeldJournal> {
         self.kill();
         if self.store.read("heads/g0").is_some() {
             let mut head = self.store.head("g0");
@@ -121,22 +81,25 @@ impl Machine {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
         let runtime = runtime.worker_threads(1).enable_time().build().unwrap();
         let link = Link::new(&self.store);
-        let mut settings = settings("g0", link.bucket(KEY));
+        let mut settings = settings(gateway, link.bucket(KEY));
         settings.interval = Duration::from_millis(1);
         let sizes = Sizes {
             block_bytes: self.block_bytes,
             checkpoint_commits: 20,
+            adopted_history_bytes: 1_000,
             ..Sizes::default()
         };
         let caches: Arc<dyn Caches> = Arc::new(CacheDir(self.cache_dir()));
-        let (sender, receiver) = mpsc::sync_channel(1);
+        let (sender, receiver) = mpsc::sync_channel(2);
         let (host, clock) = (Arc::new(Handover(sender)), Arc::new(SystemClock));
         let (registry, tasks) = (Registry::new(), Tasks::on(runtime.handle().clone()));
         {
             let _runtime = runtime.enter();
             Keeper::start_in((caches, sizes), settings, host, clock, &registry, &tasks).unwrap();
         }
-        let journal = Arc::new(receiver.recv_timeout(Duration::from_mins(2)).unwrap());
+        let mut opened =
+            std::iter::repeat_with(|| receiver.recv_timeout(Duration::from_mins(2)).unwrap());
+        let journal = Arc::new(opened.find(|it| it.name == "g0").unwrap());
         *self.running.lock() = Some((runtime, link, Arc::clone(&journal)));
         journal
     }
@@ -271,6 +234,45 @@ fn the_history_is_fetched_when_it_is_first_used() {
     assert_eq!(
         (read(&*machine.start().history_disk, "h"), fetched()),
         (content, 11)
+    );
+}
+
+#[test]
+fn an_adopted_history_keeps_its_files_in_a_small_cache() {
+    let machine = Machine::new(100);
+    let journal = machine.start();
+    let names = ["a", "b", "c", "d", "e", "f"];
+    for name in names {
+        journal
+            .history_disk
+            .create(name, 0)
+            .unwrap()
+            .write_at(0, name.repeat(300).as_bytes())
+            .unwrap();
+    }
+    journal.journal_disk.sync_dir().unwrap();
+    machine.start();
+    machine.lose_disk();
+    let history = Arc::clone(&machine.start_as("g1").history_disk);
+    let fetched = || std::mem::take(&mut *machine.store.block_reads.lock());
+    let is_cached = |name: &&str| {
+        fs::metadata(machine.cache_dir().join("g0/history").join(name))
+            .unwrap()
+            .len()
+            > 0
+    };
+
+    history.prefetch(&[("a", 0..300), ("b", 0..300), ("b", 0..10), ("gone", 0..10)]);
+    assert_eq!(fetched(), 6);
+    let _open = history.open("a").unwrap();
+    history.open("b").unwrap().write_at(0, b"b").unwrap();
+    for name in names.repeat(2) {
+        assert_eq!(read(&*history, name), name.repeat(300).as_bytes());
+    }
+    assert_eq!(fetched(), 2 * 4 * 3);
+    assert_eq!(
+        Vec::from_iter(names.into_iter().filter(is_cached)),
+        ["a", "b", "f"]
     );
 }
 

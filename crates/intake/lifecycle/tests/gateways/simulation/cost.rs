@@ -36,11 +36,15 @@ impl Requests {
 }
 
 fn with_fleet(test: impl AsyncFnOnce(&Arc<Fleet>)) {
+    with_fleet_of(config::Config::default(), test);
+}
+
+pub(super) fn with_fleet_of(config: config::Config, test: impl AsyncFnOnce(&Arc<Fleet>)) {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     with_mistakes(&[], || {
         runtime.block_on(async {
-            let fleet = Fleet::start(1, config::Config::default()).await.unwrap();
+            let fleet = Fleet::start(1, config).await.unwrap();
             sleep(Duration::from_secs(20)).await;
             test(&fleet).await;
         });

@@ -127,7 +127,9 @@ impl World {
             ..self.config.clone()
         };
         config.fleet.pod_name = Some(journal_name(index));
-        config.journal.history_bytes = config::Bytes(1 << 30);
+        if config.journal.history_bytes.0 == 0 {
+            config.journal.history_bytes = config::Bytes(1 << 30);
+        }
         config.store.url = Some("s3://memory/fleet".to_owned());
         config
     }
