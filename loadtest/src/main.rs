@@ -50,6 +50,9 @@ struct Cli {
     /// MiB of backlog or history in the rows store-loss, store-rolling and store-memory
     #[arg(long, default_value_t = 1_024)]
     store_mib: u64,
+    /// Events in the larger history of the row search; the smaller one has a tenth
+    #[arg(long, default_value_t = 2_000_000, value_parser = clap::value_parser!(u64).range(20_000..))]
+    search_events: u64,
     /// Only write the report again, from the stored results
     #[arg(long)]
     render: bool,
@@ -172,6 +175,7 @@ async fn run(cli: &Cli) -> Result<bool> {
         ring_events: cli.ring_events,
         store_events: cli.store_events,
         store_mib: cli.store_mib,
+        search_events: cli.search_events,
     };
     if cli.train {
         return Box::pin(rows::train(&bench)).await.map(|()| true);

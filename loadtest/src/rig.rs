@@ -11,7 +11,7 @@ use harness::{
     judge::tallies,
     ledger::Dedup,
     objects::{INGESTORS, Objects, eventually, text},
-    process::{Node, flag},
+    process::{Node, flag, memory_of},
     sender::HttpClient,
 };
 use http::StatusCode;
@@ -22,7 +22,10 @@ use tempfile::TempDir;
 use zen_fabric::{
     journal::Tally,
     kube::client::from_kubeconfig,
-    testing::cluster::{EtcdSync, Options, RealCluster, User},
+    testing::{
+        cluster::{EtcdSync, Options, RealCluster, User},
+        store,
+    },
 };
 
 use crate::generator::{Requests, Sender};
@@ -48,6 +51,8 @@ pub(crate) struct Bench {
     pub(crate) store_events: u64,
     /// Size of the backlog or of the history in the benchmarks of journals that move.
     pub(crate) store_mib: u64,
+    /// Number of events in the larger history that is searched.
+    pub(crate) search_events: u64,
 }
 
 /// Kubernetes API that the measured process uses.
@@ -118,7 +123,9 @@ impl Bench {
         } else {
             args.push("--api-port=0".into());
         }
-        let mut node = Node::new(cluster.as_ref(), &self.binary, dir.path(), "dev", args)?;
+        // With the credentials for a store, which the flags may name.
+        let args = [store::variables(), vec![self.binary.clone().into()], args].concat();
+        let mut node = Node::new(cluster.as_ref(), "env".as_ref(), dir.path(), "dev", args)?;
         let start = Moment::now();
         node.start()?;
         node.ready().await?;
@@ -159,9 +166,31 @@ impl Rig {
         [self.node.children(), self.node.pid().into_iter().collect()].concat()
     }
 
+    /// Returns a counter of the gateway's `/proc/PID/io`.
+    pub(crate) fn io_counter(&self, name: &str) -> Result<u64> {
+        let path = format!("/proc/{}/io", self.node.pid().unwrap_or_default());
+        let counters = std::fs::read_to_string(path).attempt("read the gateway's I/O")?;
+        let found = counters
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")?.parse().ok());
+        found.ok_or_else(|| Error::new(format!("find {name} among the gateway's I/O")))
+    }
+
+    /// Returns the gateway's resident memory, which is its peak from now on.
+    pub(crate) fn reset_peak_memory(&self) -> Result<u64> {
+        let pid = self.node.pid().unwrap_or_default();
+        std::fs::write(format!("/proc/{pid}/clear_refs"), "5")
+            .attempt("reset the peak of memory")?;
+        Ok(memory_of(pid).current)
+    }
+
     /// Stops the process and starts it again, on other ports. The API server must be the real one.
     pub(crate) async fn restart(&mut self) -> Result<()> {
         self.node.drain(TIMEOUT).await?;
+        self.start_again().await
+    }
+
+    pub(crate) async fn start_again(&mut self) -> Result<()> {
         let start = Moment::now();
         self.node.start()?;
         self.node.ready().await?;

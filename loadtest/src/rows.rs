@@ -62,6 +62,8 @@ pub(crate) enum Row {
     Sharing,
     /// The history: CPU for an event, what 500 MiB of it cost a gateway, and how a search grows with it
     History,
+    /// Searches by id, type, outcome and text in 200,000 and 2,000,000 events, also from the bucket alone; needs 15 GB
+    Search,
     /// Forwarding to Kafka: CPU and events a second, and a backlog beside Kafka's Java producer
     Kafka,
     /// Forwarding to NATS: CPU and events a second
@@ -115,6 +117,7 @@ impl Row {
             Self::Replies => forward::replies::measure(bench, results).await,
             Self::Sharing => forward::sharing::measure(bench, results).await,
             Self::History => forward::history::measure(bench, results).await,
+            Self::Search => Box::pin(forward::search::measure(bench, results)).await,
             Self::Kafka => forward::brokers::measure(bench, Kind::Kafka, results).await,
             Self::Nats => forward::brokers::measure(bench, Kind::Nats, results).await,
             Self::Gateways => Box::pin(gateways::cost::scaling(bench, results)).await,

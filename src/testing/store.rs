@@ -94,6 +94,19 @@ impl Store {
         Link::start(self.address).await
     }
 
+    /// Returns the bucket that [`Store::flags`] names, without a link in between.
+    pub fn bucket(&self, prefix: &str) -> Result<store::Bucket> {
+        let location = store::Location {
+            url: format!("s3://zen/{prefix}"),
+            endpoint: Some(format!("http://{}", self.address)),
+            ca_files: Vec::new(),
+            proxy: None,
+            proxy_login: None,
+        };
+        store::Bucket::open_for_test(&location, &self.dir.path().join("keys"), &ENVIRONMENT)
+            .map_err(Error::other)
+    }
+
     /// Returns the flags of a gateway that keeps its journals below `prefix`, and reaches the server through `link`.
     #[must_use]
     pub fn flags(&self, link: &Link, prefix: &str) -> Vec<String> {

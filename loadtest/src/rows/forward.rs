@@ -6,6 +6,7 @@ pub(super) mod init;
 mod latency;
 mod paced;
 pub(super) mod replies;
+pub(super) mod search;
 mod shaped;
 pub(super) mod sharing;
 pub(super) mod training;

@@ -52,6 +52,17 @@ impl Link {
         self.requests.traffic.lock().clone()
     }
 
+    /// Returns the bytes that have passed in both directions.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.proxy.bytes() as u64
+    }
+
+    /// Lets everything through, as a distant store does.
+    pub fn set_round_trip(&self, time: Duration) {
+        self.proxy.set_mode(Mode::Delay(time / 2));
+    }
+
     /// Lets nothing through, and closes no connection. What was sent meanwhile arrives late, after [`Link::mend`].
     pub fn silence(&self) {
         self.proxy.set_mode(Mode::Drop);

@@ -166,7 +166,7 @@ async fn footprint(bench: &Bench, keeps: bool) -> Result<(Footprint, Vec<Search>
         memory_mib = memory_mib.min(mib(memory_of(pid(&rig)).current));
     }
     let mut other = rig.create_endpoint(&dropping("other"), CONNECTIONS).await?;
-    let written_before = written_bytes(&rig)?;
+    let written_before = rig.io_counter("write_bytes")?;
     send(&rig, &mut other, 2 * EVENTS).await?;
     let files = fs::read_dir(rig.data.join("history")).attempt("list the history")?;
     let history_bytes: u64 = files
@@ -178,7 +178,7 @@ async fn footprint(bench: &Bench, keeps: bool) -> Result<(Footprint, Vec<Search>
         history_mib: history_bytes >> 20,
         start_ms,
         memory_mib,
-        written_mib: mib(written_bytes(&rig)? - written_before),
+        written_mib: mib(rig.io_counter("write_bytes")? - written_before),
     };
     Ok((footprint, searches))
 }
@@ -198,8 +198,8 @@ fn search(bench: &Bench, rig: &Rig) -> Result<Search> {
         "--where=body.ref == ''",
     ]);
     command.arg(flag("data-dir", &rig.data));
-    fs::write(format!("/proc/{}/clear_refs", pid(rig)), "5").attempt("reset the peak of memory")?;
-    let (before, mut ms) = (memory_of(pid(rig)).current, f64::MAX);
+    let before = rig.reset_peak_memory()?;
+    let mut ms = f64::MAX;
     for _ in 0..REPEATS {
         let start = Moment::now();
         let output = command.output().attempt("run history list")?;
@@ -221,13 +221,4 @@ fn pid(rig: &Rig) -> u32 {
 
 fn mib(bytes: u64) -> f64 {
     float(bytes) / float(1 << 20)
-}
-
-/// Returns the bytes that the gateway has written to its disk.
-fn written_bytes(rig: &Rig) -> Result<u64> {
-    let counters =
-        fs::read_to_string(format!("/proc/{}/io", pid(rig))).attempt("read the gateway's I/O")?;
-    let mut lines = counters.lines();
-    let written = lines.find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok());
-    written.ok_or_else(|| Error::new("find write_bytes among the gateway's I/O"))
 }
