@@ -63,6 +63,9 @@ pub trait FanOutLog: Send + Sync + fmt::Debug + 'static {
     /// Returns the bytes that a queue's Ingestor holds beyond three quarters of its share.
     fn excess_bytes(&self, queue: &QueueId) -> u64;
 
+    /// Returns the part of a share that senders have left when its excess begins.
+    fn headroom_bytes(&self) -> u64;
+
     /// Returns the time for which a dead letter is kept.
     fn letter_age(&self) -> Duration;
 

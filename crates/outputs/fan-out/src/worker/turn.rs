@@ -20,6 +20,9 @@ use crate::{
 use base::Millis;
 use journal::{AppendError, SubscriptionError};
 
+/// Nothing gives way during a turn, in which senders add about as much as it hands over.
+const TURNS_IN_HEADROOM: u64 = 8;
+
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TurnError {
     #[error(transparent)]
@@ -84,7 +87,13 @@ impl Worker<'_> {
         let fan_out = self.fan_out;
         let mut offer = self.cast(turn, feeds);
         let recipients = offer.recipients.len();
-        let limits = Limits::new(turn.max_events, recipients, offer.members.len());
+        let mut limits = Limits::new(turn.max_events, recipients, offer.members.len());
+        if !turn.gives_way() && self.lanes.0.contains_key(&Lane::GivesWay) {
+            let bytes = fan_out.log.headroom_bytes() / TURNS_IN_HEADROOM;
+            limits.bytes = limits
+                .bytes
+                .min(usize::try_from(bytes).unwrap_or(usize::MAX));
+        }
         let mut batch = Batch::choose(&*fan_out.queues, turn.spans.clone(), limits);
         let Some(first) = batch.events.first() else {
             return Ok(());

@@ -159,7 +159,11 @@ impl FanOutLog for WalFanOut {
         let state = self.0.state();
         let id = state.index.ingestor_id(queue);
         let used = id.map_or(0, |id| state.share_bytes(id));
-        used.saturating_sub(self.0.options.share_bytes / 4 * 3)
+        used.saturating_sub(self.0.options.share_bytes - self.headroom_bytes())
+    }
+
+    fn headroom_bytes(&self) -> u64 {
+        self.0.options.share_bytes / 4
     }
 
     fn letter_age(&self) -> Duration {
