@@ -29,6 +29,8 @@ const PREFETCHED_FILES: usize = 64;
 /// Identifies an event in lines, by its time of acceptance and its id.
 pub(crate) type EventKey = (Millis, String);
 
+pub(crate) type WebhookIds = BTreeMap<EventKey, BTreeSet<String>>;
+
 pub(crate) fn key_of(event: &Event) -> EventKey {
     (event.accepted_at, stored_event_id(event).to_owned())
 }
@@ -183,14 +185,19 @@ pub(crate) fn resent_as(
     folder: &Folder,
     file: &FileView,
     is_wanted: impl Fn(&str) -> bool,
-) -> BTreeSet<EventKey> {
-    let mut events = BTreeSet::new();
+) -> WebhookIds {
+    let mut events = WebhookIds::new();
     for_each_line(folder, &file.companions, |line| {
         let line = webhook_id_in(line)
             .is_some_and(&is_wanted)
             .then(|| AttemptLine::parse(line))
             .flatten();
-        events.extend(line.map(|line| (Millis(line.accepted_at), line.event_id)));
+        if let Some(line) = line {
+            events
+                .entry((Millis(line.accepted_at), line.event_id))
+                .or_default()
+                .insert(line.webhook_id);
+        }
     });
     events
 }

@@ -1,10 +1,13 @@
 //! Decides which events a selection chooses, as far as the events themselves tell. It does no I/O.
 
-use std::{collections::BTreeSet, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use crate::{
     KeptEvent, Refusal,
-    attempts::{EventKey, key_of},
+    attempts::{WebhookIds, key_of},
     store::FileView,
     without_payloads,
 };
@@ -39,8 +42,9 @@ pub(crate) struct Filter {
     searches_payloads: bool,
     pub(crate) is_for_erasure: bool,
     pub(crate) event_type: Option<String>,
-    /// Empty: any.
-    pub(crate) whole_ids: BTreeSet<String>,
+    /// Each form of an id, with the one that was asked for. Empty: any.
+    pub(crate) whole_ids: BTreeMap<String, String>,
+    asked_ids: usize,
     /// True if one of those may be a `webhook-id`.
     pub(crate) has_uuid: bool,
     /// Sorted. `None`: any.
@@ -50,8 +54,8 @@ pub(crate) struct Filter {
 /// The events of which an attempt has a wanted `webhook-id`.
 #[derive(Default)]
 pub(crate) struct Resent {
-    pub(crate) with_text: BTreeSet<EventKey>,
-    pub(crate) with_whole_id: BTreeSet<EventKey>,
+    pub(crate) with_text: WebhookIds,
+    pub(crate) with_whole_id: WebhookIds,
 }
 
 fn is_uuid(text: &str) -> bool {
@@ -107,6 +111,13 @@ impl Filter {
         }
         positions.sort_unstable();
         let uuids = selection.any_id.iter().filter(|it| is_uuid(it));
+        let other_cases = uuids.flat_map(|id| {
+            [
+                (id.to_lowercase(), id.clone()),
+                (id.to_uppercase(), id.clone()),
+            ]
+        });
+        let as_asked = selection.any_id.iter().map(|id| (id.clone(), id.clone()));
         let millis = |time: jiff::Timestamp| Millis(time.as_millisecond());
         let since = selection
             .since
@@ -123,11 +134,9 @@ impl Filter {
             searches_payloads: true,
             is_for_erasure: false,
             event_type: selection.event_type.clone(),
-            has_uuid: uuids.clone().next().is_some(),
-            whole_ids: uuids
-                .map(|it| it.to_lowercase())
-                .chain(selection.any_id.clone())
-                .collect(),
+            has_uuid: selection.any_id.iter().any(|it| is_uuid(it)),
+            whole_ids: other_cases.chain(as_asked).collect(),
+            asked_ids: selection.any_id.len(),
             positions: (!selection.ids.is_empty()).then_some(positions),
         })
     }
@@ -169,29 +178,43 @@ impl Filter {
         positions.is_none_or(|wanted| wanted.binary_search(&position).is_ok())
     }
 
-    fn had_webhook_id(
-        &self,
-        kept: &KeptEvent,
-        resent: &BTreeSet<EventKey>,
-        is_wanted: impl Fn(&str) -> bool,
-    ) -> bool {
+    fn webhook_ids(&self, kept: &KeptEvent, resent: &WebhookIds) -> Vec<String> {
         let first_id = |destination: &String| {
             webhook_id(&kept.event, &self.namespace, &self.source, destination)
         };
-        let mut first_ids = kept.destinations.iter().map(first_id);
-        first_ids.any(|id| is_wanted(&id))
-            || !resent.is_empty() && resent.contains(&key_of(&kept.event))
+        let later = (!resent.is_empty())
+            .then(|| resent.get(&key_of(&kept.event)))
+            .flatten();
+        kept.destinations
+            .iter()
+            .map(first_id)
+            .chain(later.into_iter().flatten().cloned())
+            .collect()
     }
 
-    fn has_whole_id(&self, kept: &KeptEvent, resent: &Resent) -> bool {
-        let is_wanted = |id: &str| self.whole_ids.contains(id);
+    fn has_whole_id(&self, kept: &KeptEvent, resent: &Resent, progress: &mut Progress) -> bool {
+        if self.whole_ids.is_empty() {
+            return true;
+        }
         let event_id = &*kept.event.event_id;
-        self.whole_ids.is_empty()
-            || [event_id, senders_id(event_id)]
-                .into_iter()
-                .chain(kept.request_id.as_deref())
-                .any(is_wanted)
-            || self.has_uuid && self.had_webhook_id(kept, &resent.with_whole_id, is_wanted)
+        let webhook_ids = self
+            .has_uuid
+            .then(|| self.webhook_ids(kept, &resent.with_whole_id));
+        let others = webhook_ids
+            .iter()
+            .flatten()
+            .map(String::as_str)
+            .chain(kept.request_id.as_deref());
+        let matched: BTreeSet<_> = others
+            .chain([event_id, senders_id(event_id)])
+            .filter_map(|it| self.whole_ids.get(it))
+            .collect();
+        if self.asked_ids > 1 {
+            progress
+                .matched_ids
+                .extend(matched.iter().map(|&id| (kept.id.to_string(), id.clone())));
+        }
+        !matched.is_empty()
     }
 
     pub(crate) fn matches(
@@ -202,7 +225,7 @@ impl Filter {
     ) -> bool {
         let (event, request_id) = (&kept.event, kept.request_id.as_deref());
         let has_text = |text: &String| {
-            if is_uuid(text) && self.had_webhook_id(kept, &resent.with_text, |id| id == text) {
+            if is_uuid(text) && self.webhook_ids(kept, &resent.with_text).contains(text) {
                 return true;
             }
             if !self.searches_payloads {
@@ -215,7 +238,7 @@ impl Filter {
         }
         progress.searched += u64::from(self.is_for_erasure);
         let has_type = || self.event_type.is_none() || self.event_type == kept.event_type();
-        if !(self.has_whole_id(kept, resent)
+        if !(self.has_whole_id(kept, resent, progress)
             && has_type()
             && self.text.as_ref().is_none_or(has_text))
         {

@@ -16,6 +16,7 @@ use futures::future::join_all;
 
 use crate::{
     History, KeptEvent, Refusal,
+    attempts::key_of,
     event::to_timestamp,
     filter::{Filter, Resent},
     without_payloads,
@@ -83,11 +84,8 @@ impl<'a> Undelivered<'a> {
             let why = "`where` and `payloads: true` need the right to use ingestors/payloads";
             return Err(Refusal::Invalid(why.to_owned()));
         }
-        if selection.event_type.is_some()
-            || selection.destination.is_some()
-            || !selection.any_id.is_empty()
-        {
-            let why = "only histories select by `type`, `destination` and `anyId`: use this request's own `destination` and `id`";
+        if selection.event_type.is_some() || selection.destination.is_some() {
+            let why = "only histories select by `type` and `destination`: use this request's own `destination`";
             return Err(Refusal::Invalid(why.to_owned()));
         }
         let filter = Filter::new(selection, self.history.gateway.journal.log(), Millis(0))?;
@@ -203,12 +201,13 @@ fn answer_with_matches(
     for candidate in candidates {
         let (kept, delivery) = (candidate.kept, candidate.delivery);
         filter.set_ingestor(&candidate.ingestor);
-        let texts = delivery.webhook_id.as_ref().zip(filter.webhook_id_text());
-        let has_webhook_id = texts.is_some_and(|(id, text)| id.contains(text));
-        let by_webhook_id = has_webhook_id.then(|| crate::attempts::key_of(&kept.event));
+        let own = delivery
+            .webhook_id
+            .iter()
+            .map(|id| (key_of(&kept.event), BTreeSet::from([id.clone()])));
         let resent = Resent {
-            with_text: BTreeSet::from_iter(by_webhook_id),
-            ..Resent::default()
+            with_text: own.clone().collect(),
+            with_whole_id: own.collect(),
         };
         if filter.matches(&kept, &resent, &mut progress) {
             let id = delivery.id.clone().unwrap_or_default();

@@ -275,12 +275,8 @@ impl<'a> Erasing<'a> {
             if args.ids.is_empty() {
                 team.choose(selection, &outcomes, |_| true, streams).await?;
             }
-            team.finder
-                .locate(args.ids.iter().map(|it| trimmed(it)), streams)
+            team.choose_by_ids(args.ids.iter().map(|it| trimmed(it)), streams)
                 .await?;
-            for id in &args.ids {
-                team.choose_by_id(trimmed(id), streams).await?;
-            }
             self.searched += team.finder.report.searched;
             self.unjudged += team.finder.report.unjudged;
         }

@@ -45,9 +45,9 @@ pub(super) struct Finder {
     /// The time of `--since`.
     pub(super) since: Option<Timestamp>,
     pub(super) report: Report,
-    /// False once an older gateway has refused one.
+    /// False once an older gateway has refused such a list.
     pub(super) takes_lists_of_ids: bool,
-    /// The events that the histories have for some ids, each with its journal.
+    /// The events that have some ids, each with its journal.
     pub(super) located: BTreeMap<String, Vec<(usize, KeptRequest)>>,
 }
 
@@ -60,6 +60,8 @@ pub(super) struct Report {
     /// Numbers of the copies that an erasure has looked at, and on which `--where` has failed.
     pub(super) searched: u64,
     pub(super) unjudged: u64,
+    /// For events of histories, by their `id`: which of a list of ids they have.
+    pub(super) matched_ids: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Report {

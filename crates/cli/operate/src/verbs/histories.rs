@@ -236,7 +236,7 @@ impl Finder {
         streams: &mut Streams<'_>,
     ) -> Result<Vec<KeptRequest>, Failure> {
         let ingestor = format!("{}/{}", self.namespace.name, source.name);
-        let answer = match page {
+        let mut answer = match page {
             FirstPage::Found(answer) => answer,
             FirstPage::NotFound(why) => {
                 let why = if source.has_history {
@@ -249,6 +249,9 @@ impl Finder {
                 return Ok(Vec::new());
             }
         };
+        for (event, id) in answer.progress.matched_ids.drain(..) {
+            self.report.matched_ids.entry(event).or_default().insert(id);
+        }
         source.cursor = answer.progress.next;
         source.reached = answer.progress.reached.unwrap_or(source.reached);
         // A search by outcome only repeats a part of the whole one.

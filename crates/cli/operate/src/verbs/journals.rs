@@ -57,13 +57,11 @@ impl Finder {
         streams: &mut Streams<'_>,
         mut each: impl FnMut(usize, KeptRequest),
     ) -> Result<(), Failure> {
-        // A journal's copy lacks the type that `eventTypeFrom` has found.
+        // A journal's copy lacks the type that `eventTypeFrom` has found. An erasure takes whole events from the history.
+        let needs_types =
+            self.event_type.is_some() && !self.journals.clients.iter().any(|it| it.lists_erasable);
         let mut of_type = BTreeSet::new();
-        for outcome in outcomes
-            .iter()
-            .filter(|_| self.event_type.is_some())
-            .collect::<Vec<_>>()
-        {
+        for outcome in outcomes.iter().filter(|_| needs_types) {
             let mut query = query.clone();
             (query.selection.outcome, query.payloads) = (Some(*outcome), false);
             let note = |_, event: KeptRequest| of_type.extend([(event.ingestor, event.event_id)]);

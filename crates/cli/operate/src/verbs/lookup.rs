@@ -113,7 +113,7 @@ impl Finder {
         Ok(events)
     }
 
-    /// Searches the histories for many ids at once, so that [`Self::candidates`] needn't search for each.
+    /// Searches for many ids at once, so that [`Self::candidates`] needn't search for each.
     pub(super) async fn locate(
         &mut self,
         ids: impl Iterator<Item = &str>,
@@ -137,22 +137,43 @@ impl Finder {
             .filter(|it| it.len() > 1)
         {
             query.selection.any_id = ids.to_vec();
-            let mut located: BTreeMap<_, _> =
-                ids.iter().map(|it| (it.clone(), Vec::new())).collect();
-            let add = |journal, event: KeptRequest| {
-                let own = [&*event.event_id, senders_id(&event.event_id)];
-                for id in own.into_iter().chain(event.request_id.as_deref()) {
-                    if let Some(events) = located.get_mut(id) {
-                        events.push((journal, event.clone()));
-                    }
-                }
-            };
-            self.in_histories(&query, streams, add).await?;
-            if !self.takes_lists_of_ids {
+            let mut found = Vec::new();
+            self.in_histories(&query, streams, |journal, event| {
+                found.push((journal, event));
+            })
+            .await?;
+            // Without any history, nothing has shown whether the gateways take lists.
+            if !self.takes_lists_of_ids || self.webhook_ingestors(&self.ingestor).next().is_none() {
                 break;
             }
-            // A list doesn't show which `webhook-id` an event has had.
-            located.retain(|id, events| !events.is_empty() || uuid::Uuid::try_parse(id).is_err());
+            self.in_journals(&query, &UNDELIVERED, streams, |journal, event| {
+                found.push((journal, event));
+            })
+            .await?;
+            let mut located: BTreeMap<_, _> =
+                ids.iter().map(|it| (it.clone(), Vec::new())).collect();
+            for (journal, event) in found {
+                let mut own = self
+                    .report
+                    .matched_ids
+                    .remove(&event.id)
+                    .unwrap_or_default();
+                own.extend([
+                    event.event_id.clone(),
+                    senders_id(&event.event_id).to_owned(),
+                ]);
+                own.extend(
+                    event
+                        .deliveries
+                        .iter()
+                        .filter_map(|it| it.webhook_id.clone()),
+                );
+                for id in own {
+                    located
+                        .entry(id)
+                        .and_modify(|it| it.push((journal, event.clone())));
+                }
+            }
             self.located.append(&mut located);
         }
         Ok(())
@@ -174,7 +195,9 @@ impl Finder {
             for (journal, event) in located {
                 found.add(journal, event);
             }
-        } else if id.parse::<LetterName>().is_err() {
+            return Ok(found);
+        }
+        if id.parse::<LetterName>().is_err() {
             let add_if_whole = |journal, event| {
                 if has_whole_id(&event, id) {
                     found.add(journal, event);

@@ -53,7 +53,7 @@ impl<'a> Planner<'a> {
         let hasher = folder.hasher;
         let ids = filter
             .whole_ids
-            .iter()
+            .keys()
             .flat_map(|it| [hasher.of(it), hasher.of_event_id(it)]);
         let failures_in = |lines: &Vec<u8>| {
             let failed = failed_in(hasher, |each| {
@@ -196,8 +196,8 @@ impl<'a> Planner<'a> {
                 tail,
                 Reuse::Likely,
                 &mut |line| {
-                    hints.has_wanted_webhook_id |=
-                        webhook_id_in(line).is_some_and(|it| self.filter.whole_ids.contains(it));
+                    hints.has_wanted_webhook_id |= webhook_id_in(line)
+                        .is_some_and(|it| self.filter.whole_ids.contains_key(it));
                     each(line);
                 },
             )

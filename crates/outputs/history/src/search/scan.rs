@@ -254,8 +254,9 @@ impl Scan<'_> {
             resent.with_text = resent_as(self.folder, file, |id| id.contains(text));
         }
         if self.filter.has_uuid {
-            resent.with_whole_id =
-                resent_as(self.folder, file, |id| self.filter.whole_ids.contains(id));
+            resent.with_whole_id = resent_as(self.folder, file, |id| {
+                self.filter.whole_ids.contains_key(id)
+            });
         }
         resent
     }

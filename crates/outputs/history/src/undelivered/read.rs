@@ -1,7 +1,7 @@
 //! Reads the next waiting events or dead letters of a namespace, a bounded part at a time.
 
 use std::{
-    collections::{BTreeMap, BinaryHeap, HashMap},
+    collections::{BTreeMap, HashMap},
     str::FromStr,
 };
 
@@ -150,7 +150,8 @@ impl Undelivered<'_> {
         let mut chosen: BTreeMap<QueueId, Vec<Position>> = BTreeMap::new();
         let (mut lookups, mut count, mut bytes) = (0, 0, 0);
         // A search by content drops most of what it reads.
-        let is_search = request.id.is_some() || request.searches_payloads();
+        let is_search =
+            request.id.is_some() || !filter.whole_ids.is_empty() || request.searches_payloads();
         while lookups < MAX_LOOKUPS
             && (is_search || count < MAX_EVENTS)
             && bytes < MAX_BYTES
@@ -190,6 +191,18 @@ impl Undelivered<'_> {
         let gateway = &self.history.gateway;
         let deadline = gateway.clock.instant() + TIME_SLICE;
         let mut after = parse_cursor::<LetterName>(request)?.map(|name| name.0);
+        let is_of_letter = request
+            .id
+            .as_ref()
+            .is_some_and(|it| it.parse::<LetterName>().is_ok());
+        // The index lists no replayed ones, and finds the few of a span of time without reading the others.
+        if request.selection.until.is_some() && !is_of_letter && !self.scope.is_for_erasure {
+            let mut letters = self.indexed_letters(request, filter);
+            letters.retain(|(_, id)| Some(*id) > after);
+            return Ok(self
+                .read_indexed(request, &letters, MAX_EVENTS, |_, name| name.to_string())
+                .await);
+        }
         let (mut candidates, mut bytes) = (Vec::new(), 0);
         loop {
             let (is_wanted, since) = (self.owner_filter(request), self.scope.namespace_created_at);
@@ -228,46 +241,59 @@ impl Undelivered<'_> {
         filter: &Filter,
         count: usize,
     ) -> Result<Part, Refusal> {
+        let before = parse_cursor(request)?.map(|LetterCursor(at, id)| (at, id));
+        let mut letters = self.indexed_letters(request, filter);
+        letters.retain(|letter| before.is_none_or(|it| *letter < it));
+        // They are nearly sorted, which this sort makes use of.
+        letters.sort_by_key(|(at, _)| *at);
+        letters.reverse();
+        let cursor = |at: Millis, name| format!("{}@{name}", at.0);
+        Ok(self
+            .read_indexed(request, &letters, count.min(MAX_EVENTS), cursor)
+            .await)
+    }
+
+    /// Returns the unreplayed dead letters of a request's queues and times, by their ids.
+    fn indexed_letters(&self, request: &ListRequest, filter: &Filter) -> Vec<(Millis, LetterId)> {
+        let queues = &self.history.gateway.queues;
+        let all = queues.letter_counts().into_iter().map(|(queue, _)| queue);
+        let wanted: Vec<_> = all.filter(self.owner_filter(request)).collect();
+        let mut letters = queues.unreplayed_letters(&wanted);
+        letters.retain(|(at, _)| filter.includes_time(*at));
+        letters.sort_by_key(|(_, id)| *id);
+        letters
+    }
+
+    async fn read_indexed(
+        &self,
+        request: &ListRequest,
+        mut unread: &[(Millis, LetterId)],
+        count: usize,
+        cursor_of: fn(Millis, LetterName) -> String,
+    ) -> Part {
         let gateway = &self.history.gateway;
         let deadline = gateway.clock.instant() + TIME_SLICE;
-        let before = parse_cursor(request)?.map(|LetterCursor(at, id)| (at, id));
-        let with_ingestor = |(queue, _): (QueueId, _)| {
-            let ingestor = wanted_ingestor(&queue, self.letters, self.scope, request)?;
-            Some((queue, ingestor))
-        };
-        let wanted: BTreeMap<_, _> = gateway
-            .queues
-            .letter_counts()
-            .into_iter()
-            .filter_map(with_ingestor)
-            .collect();
-        let mut unread = gateway
-            .queues
-            .unreplayed_letters(&wanted.keys().cloned().collect::<Vec<_>>());
-        unread.retain(|letter| {
-            filter.includes_time(letter.0) && before.is_none_or(|it| *letter < it)
-        });
-        let mut unread = BinaryHeap::from(unread);
         let mut candidates = Vec::new();
         let mut bytes = 0;
-        while let Some((accepted_at, id)) = unread.pop() {
-            let cursor = format!("{}@{}", accepted_at.0, LetterName(id));
+        while let Some(&(accepted_at, id)) = unread.split_off_first() {
+            let cursor = cursor_of(accepted_at, LetterName(id));
             if let Some(letter) = gateway.journal.letter(id).await
-                && let Some(ingestor) = wanted.get(&letter.event.ingestor)
+                && let Some(ingestor) =
+                    wanted_ingestor(&letter.event.ingestor, self.letters, self.scope, request)
             {
                 let candidate = Candidate {
                     cursor: cursor.clone(),
-                    ..Candidate::failed(letter, ingestor.clone())
+                    ..Candidate::failed(letter, ingestor)
                 };
                 bytes += candidate.kept.size();
                 candidates.push(candidate);
             }
-            let is_full = candidates.len() >= count.min(MAX_EVENTS) || bytes >= MAX_BYTES;
+            let is_full = candidates.len() >= count || bytes >= MAX_BYTES;
             if !unread.is_empty() && (is_full || gateway.clock.instant() >= deadline) {
-                return Ok((candidates, Some(cursor)));
+                return (candidates, Some(cursor));
             }
         }
-        Ok((candidates, None))
+        (candidates, None)
     }
 
     pub(super) fn owner_filter(&self, request: &ListRequest) -> journal::forward::OwnerFilter {

@@ -127,6 +127,10 @@ pub struct Progress {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "is_zero")]
     pub searched: u64,
+    /// With several ids in `anyId`: pairs of an event's `id`, and one of those that it has.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub matched_ids: Vec<(String, String)>,
 }
 
 #[expect(

@@ -164,6 +164,31 @@ async fn lists_have_the_newest_dead_letters_and_gateways_select_by_whole_ids() {
         let with_letter = with_letter.map(|it| text(it, "eventId").split_once('/').unwrap().1);
         assert_eq!(Vec::from_iter(with_letter), ids[300 - limit..]);
     }
+
+    let [one, other] = &json_lines(&team.run("get events -o json --limit 2").await.ok())[..] else {
+        panic!()
+    };
+    let mixed = [
+        "bad_005",
+        text(one, "requestId"),
+        text(&other["deliveries"][0], "webhookId"),
+    ]
+    .join(" ");
+    let erased = team
+        .run(&format!("erase --undelivered --yes -o json {mixed}"))
+        .await
+        .ok();
+    let record: Value = serde_json::from_str(&erased).unwrap();
+    // One pass over the history and the dead letters, of which two were retried.
+    assert!(record["searched"].as_u64().unwrap() <= 602, "{record}");
+    assert_eq!(
+        team.run("get events -o name --limit 0")
+            .await
+            .ok()
+            .lines()
+            .count(),
+        297
+    );
 }
 
 async fn the_habits_of_kubectl_work(team: &Team) {

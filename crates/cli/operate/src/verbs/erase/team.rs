@@ -170,12 +170,38 @@ impl Team {
         finder.in_histories(&query, streams, add).await
     }
 
-    pub(super) async fn choose_by_id(
+    pub(super) async fn choose_by_ids(
+        &mut self,
+        ids: impl Iterator<Item = &str> + Clone,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        self.finder.locate(ids.clone(), streams).await?;
+        let mut partly_found = BTreeSet::new();
+        for id in ids {
+            partly_found.extend(self.choose_by_id(id, streams).await?);
+        }
+        let searched = std::mem::take(&mut self.finder.report.searched);
+        let event_ids: Vec<_> = partly_found.iter().map(|(_, id)| id.as_str()).collect();
+        self.finder.locate(event_ids.into_iter(), streams).await?;
+        for (ingestor, event_id) in &partly_found {
+            for (key, event) in self.finder.candidates(event_id, streams).await?.by_key {
+                if (&key.ingestor, &key.event_id) == (ingestor, event_id) {
+                    add(&mut self.events, event);
+                }
+            }
+        }
+        // Both searches have looked at the same copies.
+        self.finder.report.searched = searched.max(self.finder.report.searched);
+        Ok(())
+    }
+
+    /// Returns the Ingestor and the event's id, unless `id` is that. Other ids find only one of the times that it came.
+    async fn choose_by_id(
         &mut self,
         id: &str,
         streams: &mut Streams<'_>,
-    ) -> Result<(), Failure> {
-        let mut found = self.finder.candidates(id, streams).await?.by_key;
+    ) -> Result<Option<(String, String)>, Failure> {
+        let found = self.finder.candidates(id, streams).await?.by_key;
         let keys = found
             .keys()
             .map(|it| (it.ingestor.clone(), it.event_id.clone()));
@@ -190,23 +216,19 @@ impl Team {
             )
             .into());
         }
-        let Some((ingestor, event_id)) = names.first() else {
+        if names.is_empty() {
             let namespace = &self.finder.namespace.name;
-            return Ok(writeln!(
+            writeln!(
                 streams.err,
                 "warning: found no event {id} in the namespace {namespace}"
-            )?);
-        };
-        // A `webhook-id` or a request's id has found only one of them.
-        if !is_event_id(event_id, id) {
-            found = self.finder.candidates(event_id, streams).await?.by_key;
+            )?;
         }
-        for (key, event) in found {
-            if (&key.ingestor, &key.event_id) == (ingestor, event_id) {
-                add(&mut self.events, event);
-            }
+        for event in found.into_values() {
+            add(&mut self.events, event);
         }
-        Ok(())
+        Ok(names
+            .into_iter()
+            .find(|(_, event_id)| !is_event_id(event_id, id)))
     }
 
     /// Asks about whole events, since a filter can miss a copy.
