@@ -129,12 +129,13 @@ proptest! {
         }
         drop(log);
         let path = folder.path().join(FILE_NAME);
-        let mut bytes = fs::read(&path).unwrap();
+        let written = fs::read(&path).unwrap();
         let first = usize::try_from(ends[0]).unwrap();
-        let kept = first + cut % (bytes.len() - first + 1);
-        bytes.truncate(kept);
-        bytes.extend_from_slice(&garbage);
+        let kept = first + cut % (written.len() - first + 1);
+        let bytes = [&written[..kept], &garbage].concat();
         fs::write(&path, &bytes).unwrap();
+        // The garbage can begin with the very bytes that were cut off.
+        let kept = bytes.iter().zip(&written).take_while(|(is, was)| is == was).count();
         let whole = ends.iter().skip(1).filter(|end| **end <= u64::try_from(kept).unwrap()).count();
         let (mut log, mut store) = open(folder.path());
         let expected: Vec<String> = (0..whole).map(|number| format!("m{number}")).collect();
