@@ -35,6 +35,18 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
         false
     }
 
+    /// Returns whether changes become durable in their order, across all files. A writer then needs no sync between two.
+    #[doc(hidden)]
+    fn keeps_order(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a journal may write id files: no release that would overlook them opens this disk.
+    #[doc(hidden)]
+    fn allows_id_files(&self) -> bool {
+        false
+    }
+
     /// Says that these bytes of these files are read next, so that a remote disk fetches them side by side. It blocks, and
     /// leaves any failure to the read.
     #[doc(hidden)]

@@ -32,6 +32,16 @@ pub enum Mistake {
     FailedDeletionCountsAsDone,
     PurgeEndsBeforeCheckpoint,
     PurgeIgnoresAge,
+    // Remembered ids
+    FailedIdWriteCountsAsScan,
+    IdFileGoesBeforeCopies,
+    IdsAreCopiedAgain,
+    IdsAreUnsynced,
+    OpensWithoutIdFiles,
+    PurgeSkipsIdFiles,
+    StaleIdFileIsTrusted,
+    SubscribersIdsAreEvicted,
+    UnfinishedIdIsFiled,
     // Summaries of the history
     BuildOutlivesErasure,
     CompanionIsUnsynced,

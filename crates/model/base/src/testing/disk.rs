@@ -45,6 +45,7 @@ struct SimState {
     rng: Seeded,
     faults: Faults,
     has_costly_syncs: bool,
+    allows_id_files: bool,
     operations: u64,
     /// Number of simulated power cuts so far. A file handle that was opened before the last one fails.
     power_cuts: u64,
@@ -144,6 +145,7 @@ impl SimDisk {
             rng: Seeded::new(seed),
             faults: Faults::default(),
             has_costly_syncs: false,
+            allows_id_files: false,
             operations: 0,
             power_cuts: 0,
             file_ids: BTreeMap::new(),
@@ -162,6 +164,14 @@ impl SimDisk {
     #[must_use]
     pub fn with_costly_syncs(self, has_costly_syncs: bool) -> Self {
         self.sim.lock().has_costly_syncs = has_costly_syncs;
+        self
+    }
+
+    /// Lets a journal on this disk write id files, as it does in a store of format 2.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_id_files(self, allows_id_files: bool) -> Self {
+        self.sim.lock().allows_id_files = allows_id_files;
         self
     }
 
@@ -299,6 +309,10 @@ fn to_usize(len: u64) -> usize {
 impl Disk for SimDisk {
     fn has_costly_syncs(&self) -> bool {
         self.sim.lock().has_costly_syncs
+    }
+
+    fn allows_id_files(&self) -> bool {
+        self.sim.lock().allows_id_files
     }
 
     fn free_bytes(&self) -> Option<u64> {
