@@ -228,6 +228,12 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         Vec::new()
     }
 
+    /// Returns the Ingestors that have lost ids of deliveries for lack of room, at or after this time.
+    #[doc(hidden)]
+    fn evicted_ids_since(&self, _since: Millis) -> Vec<IngestorUid> {
+        Vec::new()
+    }
+
     /// Returns the Ingestor or queue that has a dead letter, without reading from disk.
     fn letter_owner(&self, _id: LetterId) -> Option<IngestorUid> {
         None

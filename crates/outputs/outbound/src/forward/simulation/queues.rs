@@ -235,6 +235,10 @@ impl ForwardQueues for Queues {
         self.real.letter_counts()
     }
 
+    fn evicted_ids_since(&self, since: Millis) -> Vec<IngestorUid> {
+        self.real.evicted_ids_since(since)
+    }
+
     fn divide_spare_room(&self, dropping: &[QueueId]) {
         if !Mistake::EachDroppingQueueHasItsOwnRoom.is_planted() {
             self.real.divide_spare_room(dropping);

@@ -1,15 +1,17 @@
 //! Remembers the idempotency keys of events, by hash and by position. They are forgotten in the order of acceptance.
 
+mod eviction;
+
 use std::{
     collections::HashMap,
     hash::{BuildHasher as _, RandomState},
     time::Duration,
 };
 
+use self::eviction::Eviction;
 use super::{
     FastMap,
     table::{ChunkedVec, ShardedTable},
-    tenants::Tenants,
 };
 use crate::{
     ItemCounts, OutcomeKind,
@@ -87,12 +89,9 @@ pub(in crate::wal) struct IdempotencyKeys {
     by_position: ShardedTable,
     hasher: RandomState,
     by_ingestor: FastMap<u32, KeyList>,
-    /// The Ingestor that loses keys now, and how many more it loses before [`IdempotencyKeys::ingestor_to_evict`] searches again.
-    current_victim: Option<(u32, usize)>,
     /// Item counts of events, by position. Events with exactly one item are left out: their own outcome says it.
     item_counts: HashMap<u64, ItemCounts>,
-    max_per_ingestor: usize,
-    max_total: usize,
+    eviction: Eviction,
     pub(in crate::wal) evicted: u64,
 }
 
@@ -105,10 +104,8 @@ impl IdempotencyKeys {
             by_position: ShardedTable::new(),
             hasher: RandomState::new(),
             by_ingestor: FastMap::default(),
-            current_victim: None,
             item_counts: HashMap::new(),
-            max_per_ingestor,
-            max_total,
+            eviction: Eviction::new(max_total, max_per_ingestor),
             evicted: 0,
         }
     }
@@ -206,6 +203,7 @@ impl IdempotencyKeys {
             slot.map_or(0, |slot| position_hash(slot.position))
         });
         self.append_to_list(index, key.ingestor);
+        self.eviction.note_insertion(key);
         if let Some((outcome, items)) = key.outcome {
             self.set_outcome(key.position, outcome, items);
         }
@@ -268,6 +266,7 @@ impl IdempotencyKeys {
                 self.by_ingestor.remove(&slot.ingestor);
             }
         }
+        self.eviction.note_removal(slot.ingestor);
         self.free_slots.push(index);
         Some(slot)
     }
@@ -299,52 +298,6 @@ impl IdempotencyKeys {
         if let Some(slot) = index.and_then(|index| self.slots.get_mut(index)) {
             slot.location = location;
         }
-    }
-
-    /// Removes and returns an idempotency key if a limit is exceeded. If `ingestor` is over its own limit, it loses its
-    /// oldest key. If the total is over the limit, the largest Ingestor of the tenant with the most keys does.
-    pub(in crate::wal) fn pop_excess(
-        &mut self,
-        ingestor: u32,
-        tenants: &Tenants,
-    ) -> Option<KeySlot> {
-        let victim = if self.count_of(ingestor) > self.max_per_ingestor {
-            ingestor
-        } else if self.len() > self.max_total {
-            self.ingestor_to_evict(tenants)?
-        } else {
-            return None;
-        };
-        let evicted = self.pop_oldest(victim)?;
-        self.evicted += 1;
-        Some(evicted)
-    }
-
-    /// Returns the Ingestor with the most idempotency keys, in the tenant with the most keys. The search visits every
-    /// Ingestor, so its result is reused for the next `max_total / 1024` evictions.
-    fn ingestor_to_evict(&mut self, tenants: &Tenants) -> Option<u32> {
-        if let Some((victim, keys_left)) = &mut self.current_victim
-            && *keys_left > 0
-            && self.by_ingestor.contains_key(victim)
-        {
-            *keys_left -= 1;
-            return Some(*victim);
-        }
-        let mut keys_by_tenant: HashMap<&str, u64> = HashMap::new();
-        for (ingestor, list) in &self.by_ingestor {
-            if let Some(tenant) = tenants.tenant_of(*ingestor) {
-                *keys_by_tenant.entry(tenant).or_default() += u64::from(list.count);
-            }
-        }
-        let tenant_keys = |ingestor| keys_by_tenant.get(tenants.tenant_of(ingestor)?).copied();
-        let candidates = self.by_ingestor.iter().map(|(ingestor, list)| {
-            let own_keys = u64::from(list.count);
-            let total_keys = tenant_keys(*ingestor).unwrap_or(own_keys);
-            (total_keys, list.count, *ingestor)
-        });
-        let (_, _, victim) = candidates.max()?;
-        self.current_victim = Some((victim, self.max_total / 1_024));
-        Some(victim)
     }
 
     /// Removes and returns the oldest idempotency key of `ingestor` if it has expired.
@@ -406,6 +359,7 @@ impl IdempotencyKeys {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wal::index::tenants::Tenants;
 
     fn key(position: u64, ingestor: u32, accepted_at: i64) -> NewKey {
         NewKey {
@@ -437,6 +391,18 @@ mod tests {
         let left = keys.pop_excess(3, &tenants);
         assert_eq!(left.map(|slot| slot.ingestor), Some(3));
         assert_eq!(keys.pop_excess(3, &tenants), None);
+    }
+
+    #[test]
+    fn a_burst_takes_no_ids_of_a_small_team_among_many() {
+        let mut keys = IdempotencyKeys::new(10_000, 10_000);
+        let owners = (0..10_000).map(|it| it / 10).chain([7; 100]);
+        for (position, ingestor) in (1..).zip(owners) {
+            keys.insert(&key(position, ingestor, 0));
+            keys.pop_excess(ingestor, &Tenants::default());
+        }
+        assert!((0..1_000).all(|ingestor| keys.count_of(ingestor) == 10));
+        assert_eq!(Vec::from_iter(keys.evicted_since(Millis(0))), [7]);
     }
 
     #[test]

@@ -40,10 +40,6 @@ impl Index {
         self.keys.sort_after_recovery();
         self.drop_noted_letters();
         self.expire(now);
-        // These go first, or they would count towards the limit for all keys.
-        for ingestor_id in self.keys.ingestor_ids() {
-            self.drop_old_subscriber_keys(ingestor_id);
-        }
         for ingestor_id in self.keys.ingestor_ids() {
             self.evict_excess_keys(ingestor_id);
         }

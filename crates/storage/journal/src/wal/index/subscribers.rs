@@ -28,6 +28,7 @@ impl Index {
             return;
         };
         ingestor.is_subscriber = is_subscriber;
+        self.keys.set_subscriber(ingestor_id, is_subscriber);
         if is_subscriber {
             let members = self.subscribers_by_namespace.entry(namespace).or_default();
             if !members.contains(&ingestor_id) {

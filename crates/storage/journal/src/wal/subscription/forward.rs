@@ -415,6 +415,12 @@ impl ForwardQueues for WalForwardQueues {
         self.subscription.engine.state().index.letter_counts()
     }
 
+    fn evicted_ids_since(&self, since: Millis) -> Vec<IngestorUid> {
+        let index = &self.subscription.engine.state().index;
+        let uid = |id| Some(index.ingestor(id)?.uid.clone());
+        index.keys.evicted_since(since).filter_map(uid).collect()
+    }
+
     fn letter_owner(&self, id: LetterId) -> Option<IngestorUid> {
         let (engine, wanted) = (&self.subscription.engine, id.record.position.0);
         let (position, owner) = engine.next_letters(wanted)?;
