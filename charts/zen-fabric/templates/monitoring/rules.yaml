@@ -410,6 +410,12 @@ spec:
           annotations:
             summary: "{{`Dead letters of Ingestor {{ $labels.exported_namespace }}/{{ $labels.ingestor }} were deleted for lack of room, and nobody had replayed them.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdeadlettersevicted
+        - alert: ZenFabricIdsForgotten
+          expr: sum by (pod) (increase(zen_fabric_journal_keys_evicted{ {{- $here -}} }[1h])) > 0
+          labels: { severity: warning, {{ $about }} }
+          annotations:
+            summary: "{{`Gateway {{ $labels.pod }} forgets ids of deliveries early, so a late repeat is delivered again.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricidsforgotten
         {{- /* 14.4 times too fast uses 2 % of a month's error budget in an hour, and as fast as allowed 10 % in 3 days. */}}
         {{- $refused := printf `sum(increase(zen_fabric_gateway_rejected_total{%s,reason=~"blind|draining|journal_unavailable|not_in_sync|overloaded"}[WINDOW]))` $here }}
         {{- $served := printf `sum(increase(zen_fabric_gateway_requests_total{%s}[WINDOW]))` $here }}

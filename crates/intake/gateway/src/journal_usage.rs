@@ -12,7 +12,7 @@ use tracing::warn;
 
 use super::{Error, Surroundings, facts::StatusTable};
 use api::decision::Identity;
-use base::{IngestorUid, QueueId, time::Clock};
+use base::{IngestorUid, Millis, QueueId, time::Clock};
 use journal::{
     Journal,
     facts::{FactSource as _, JournalUsage},
@@ -25,6 +25,9 @@ use ops::{
 use outbound::forward::IngestorTable as _;
 
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
+
+/// Time for which an Ingestor is `Degraded` after an eviction of its ids, as long as the alert fires.
+const EVICTED_IDS_SHOWN_MS: i64 = 60 * 60 * 1_000;
 
 /// Part of a share from which the Ingestor is `Degraded`, and below which that ends. The gap prevents flapping.
 const HALF_FULL_FROM: f64 = 0.5;
@@ -132,6 +135,10 @@ impl UsageReader {
                 let usage = usages.entry(ingestor).or_default();
                 (usage.evicted_dead_letters, usage.last_evicted_at) =
                     (evicted.count, Some(evicted.last_at));
+            }
+            let since = Millis(clock.now().0.saturating_sub(EVICTED_IDS_SHOWN_MS));
+            for ingestor in self.queues.evicted_ids_since(since) {
+                usages.entry(ingestor).or_default().forgets_ids = true;
             }
             before.clone_from(&usages);
             self.statuses.set_journal_usages(usages);

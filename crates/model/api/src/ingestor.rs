@@ -40,7 +40,7 @@ pub use forward::{
 pub use history::{HistoryStatus, history_reasons};
 pub use informer::{Followed, Gap, Informer, Initial, Listed, Missed};
 pub use inside::{ClusterSource, Watched};
-pub use journal_usage::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters};
+pub use journal_usage::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters, IDS_FORGOTTEN};
 pub use journals::{JOURNALS_IN_STATUS, JournalCounts, QueueCounts};
 pub use keys::{
     CaSource, Claim, ConfigMapRef, HttpAlgorithm, HttpSignatureAuth, JwtAlgorithm, JwtAuth,

@@ -419,7 +419,9 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if let Some(error) = message_if_recent(inputs.expression) {
         return condition_true(Reason::ExpressionErrors, error);
     }
-    full_history.unwrap_or_else(|| condition_false(Reason::AsExpected, "events are processed"))
+    full_history
+        .or_else(|| journal_usage::forgotten_ids_condition(inputs))
+        .unwrap_or_else(|| condition_false(Reason::AsExpected, "events are processed"))
 }
 
 /// Replaces, adds or removes a condition. It keeps its place, since another order would count as a change.

@@ -210,6 +210,9 @@ pub struct JournalUsage {
     pub last_evicted_at: Option<Millis>,
     /// Number of unreplayed dead letters, of the mapping and of all Destinations.
     pub dead_letters: u64,
+    /// True if ids of deliveries were recently forgotten before their window had ended.
+    #[doc(hidden)]
+    pub forgets_ids: bool,
 }
 
 /// Reasons and messages of the conditions of an Ingestor with `placement`. `None`: the gateway doesn't judge one.

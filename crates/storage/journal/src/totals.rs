@@ -61,6 +61,7 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         merged.serving |= other.serving;
         merged.share_full |= other.share_full;
         let (usage, other_usage) = (&mut merged.journal_usage, other.journal_usage);
+        usage.forgets_ids |= other_usage.forgets_ids;
         usage.is_share_half_full |= other_usage.is_share_half_full;
         usage.evicted_dead_letters = usage
             .evicted_dead_letters

@@ -255,6 +255,12 @@ const INCIDENTS: &[Incident] = &[
         ],
     },
     Incident {
+        name: "a burst evicts ids in minute 5",
+        end: 30,
+        series: &[r#"journal_keys_evicted{pod="gateway-0"} 0x4 900x25"#],
+        alerts: &["IdsForgotten gateway-0 5-30"],
+    },
+    Incident {
         name: "dead letters are evicted, and the gateway restarts",
         end: 70,
         series: &["journal_dead_letter_evicted_timestamp_seconds{STRIPE} _x5 290x9 stale"],

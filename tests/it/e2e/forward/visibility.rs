@@ -121,6 +121,20 @@ async fn a_pause_is_normal_until_half_of_the_share_is_used() {
 }
 
 #[tokio::test]
+async fn one_ingestor_may_have_all_ids_and_says_when_it_loses_some() {
+    let shop = Shop::start_with(&["--journal-keys=8"]).await;
+    let manifest = ingestor_manifest("shop", "hook", json!({}));
+    shop.api::<Ingestor>().await.create_from(manifest).await;
+    shop.until_condition("Ready=True").await;
+    for number in 0..9 {
+        shop.post("", &[("idempotency-key", &number.to_string())], "{}")
+            .await;
+    }
+    shop.until_condition("Degraded=True IdsForgotten").await;
+    shop.until_metric("journal_keys_evicted 1").await;
+}
+
+#[tokio::test]
 async fn dead_letters_of_both_kinds_are_counted_and_evictions_show() {
     let shop = Shop::start_with(&["--journal-letter-bytes=1MiB"]).await;
     shop.destination("billing", json!({ "url": "http://127.0.0.1:1/" }))

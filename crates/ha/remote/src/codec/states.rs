@@ -97,6 +97,7 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
     let mut journal_usage = JournalUsage::default();
     journal_usage.is_share_half_full = state.share_half_full;
     journal_usage.evicted_dead_letters = state.evicted_dead_letters;
+    journal_usage.forgets_ids = state.forgets_ids;
     journal_usage.dead_letters = state.dead_letters;
     journal_usage.last_evicted_at = state.last_evicted_at.map(Millis);
     let mut placement = PlacementReport::default();
@@ -260,6 +261,7 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
         unused: state.unused.iter().map(encode_unused).collect(),
         keys: state.keys.clone(),
         share_full: state.share_full,
+        forgets_ids: state.journal_usage.forgets_ids,
         share_half_full: state.journal_usage.is_share_half_full,
         evicted_dead_letters: state.journal_usage.evicted_dead_letters,
         dead_letters: state.journal_usage.dead_letters,

@@ -129,6 +129,7 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
         journal_usage.is_share_half_full = serving;
         journal_usage.evicted_dead_letters = 6;
         journal_usage.dead_letters = 4;
+        journal_usage.forgets_ids = !serving;
         journal_usage.last_evicted_at = generation.map(Millis);
         IngestorState {
             subscription: Default::default(),

@@ -11,6 +11,10 @@ pub const BACKLOG_GROWING: &str = "BacklogGrowing";
 /// Reason of the condition `Degraded` while `status.evictedDeadLetters` is recent.
 pub const DEAD_LETTERS_EVICTED: &str = "DeadLettersEvicted";
 
+/// Reason of the condition `Degraded` while a gateway forgets ids of deliveries before their window ends.
+#[doc(hidden)]
+pub const IDS_FORGOTTEN: &str = "IdsForgotten";
+
 /// Dead letters that gateways have deleted for lack of room, before anybody replayed them.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{StatusInputs, saturating_i64, to_timestamp};
-use api::ingestor::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters};
+use api::ingestor::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters, IDS_FORGOTTEN};
 use base::Millis;
 use controllers::conditions::{ConditionState, parse_time};
 
@@ -47,6 +47,12 @@ pub(super) fn eviction_condition(inputs: &StatusInputs<'_>) -> Option<ConditionS
         evicted.last_time
     );
     Some(ConditionState::new(true, DEAD_LETTERS_EVICTED, message))
+}
+
+pub(super) fn forgotten_ids_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+    let message = "within the last hour, a gateway has forgotten the oldest ids of deliveries for lack of room, so a late repeat is delivered again. Shorten the idempotency window, or ask the administrator to raise --journal-keys";
+    let forgets_ids = inputs.facts?.journal_usage.forgets_ids;
+    forgets_ids.then(|| ConditionState::new(true, IDS_FORGOTTEN, message))
 }
 
 pub(super) const fn consequence_of_full_share(inputs: &StatusInputs<'_>) -> &'static str {

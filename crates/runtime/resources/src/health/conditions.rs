@@ -25,7 +25,7 @@ const SKIPPED_MS: i64 = 10 * 60 * 1_000;
 const MAX_MESSAGE_BYTES: usize = 1_024;
 
 /// Reasons of `Degraded` with which an Ingestor still works: they are about single events, or the pause is intended.
-const WARNING_REASONS: [&str; 9] = [
+const WARNING_REASONS: [&str; 10] = [
     "ChangesMissed",
     "DeadLetters",
     DEAD_LETTERS_EVICTED,
@@ -33,6 +33,7 @@ const WARNING_REASONS: [&str; 9] = [
     DestinationReason::EventsFailing.as_str(),
     "ExpressionErrors",
     history_reasons::FULL,
+    api::ingestor::IDS_FORGOTTEN,
     "Paused",
     api::ingestor::forward_reasons::SHAPING_WARNING,
 ];
