@@ -9,6 +9,7 @@
 //! - `format` says how segments, batches and entries lie on disk, `entry` what entries contain.
 //! - `scan` and `recover` read a log at start; `base::disk` gives access to the files, real or
 //!   simulated.
+//! - `id_files` keeps the ids of finished events beside the segments, where the disk allows that.
 //! - `port` joins all of this to the traits that an engine implements.
 //! - `history` lends the encoding of events to the history's files, which lie outside the journal.
 //! - `subscription` serves a core the buckets that it has claimed; `claims` moves buckets between
@@ -29,6 +30,7 @@ mod erasure_locks;
 mod fan_out;
 mod format;
 pub mod history;
+mod id_files;
 mod index;
 mod memory;
 mod notes_file;
@@ -63,7 +65,7 @@ use self::{
     engine::{Engine, lock},
     format::EntryKind,
     index::keys::KeySlot,
-    read::{ReadResult, read_entries},
+    read::ReadResult,
     recover::CURRENT_SPEC_FLAG,
     stage::{Effect, EncodedEvent, StageResult},
 };
@@ -285,8 +287,7 @@ impl Wal {
         &self,
         key: &KeySlot,
     ) -> Result<Option<EarlierDelivery>, AppendError> {
-        let source = self.engine.state().entry_source(key.location);
-        let entry = match read_entries(vec![source], self.engine.crc_seed).await.pop() {
+        let entry = match self.engine.read_key_entry(key.location).await {
             Some(ReadResult::Failed(error)) => return Err(AppendError::Disk(error.to_string())),
             None => return Err(AppendError::Disk("reading a key's entry failed".to_owned())),
             Some(entry) => entry,

@@ -6,9 +6,7 @@ use super::{
     entry::OutcomeSummary,
     format::EntryLocation,
     index::{DeadLetters, NewRecord},
-    stage::{
-        Effect, MovedEntry, StagedBatch, StagedCommit, StagedEntry, State, filtered, send_reply,
-    },
+    stage::{Effect, MovedEntry, StagedBatch, StagedEntry, State, filtered, send_reply},
 };
 use crate::{EventOutcome, SubscriptionError};
 use base::{Epoch, Millis};
@@ -182,8 +180,8 @@ impl State {
     }
 
     /// Records the new locations of the entries that were copied out of an old segment.
-    pub(super) fn apply_copies(&mut self, mut copies: StagedCommit) {
-        for (to, entry) in copies.control.take_entries() {
+    pub(super) fn apply_copies(&mut self, mut copies: StagedBatch) {
+        for (to, entry) in copies.take_entries() {
             if let Effect::Moved { from, kind } = entry.effect {
                 self.apply_move(kind, from, to);
             }

@@ -24,7 +24,8 @@ use super::{
     committer::FailOnPanic,
     disk::{Disk, DiskFile},
     erasure_locks::ErasureLocks,
-    format::{BATCH_HEADER_LEN, BatchHeader, CrcSeed, SegmentEnd, SegmentId},
+    format::{BATCH_HEADER_LEN, CrcSeed, SegmentEnd, SegmentId},
+    id_files::IdFileWriter,
     index::to_u64,
     options::{Durability, Options},
     purge::PurgeRequest,
@@ -76,6 +77,7 @@ pub(super) struct WriterState {
     pub(super) previous_end: Option<SegmentEnd>,
     pub(super) next_segment: SegmentId,
     pub(super) trim_progress: Option<TrimProgress>,
+    pub(super) id_files: IdFileWriter,
     /// Time at which a segment could not be read or removed to free disk space. `None`: trimming may go on.
     pub(super) trim_failed_at: Option<Millis>,
     /// True if the last removal of a segment is not durable yet: the file may be back after a power cut.
@@ -146,6 +148,7 @@ impl Engine {
                 previous_end: recovered.previous_end,
                 next_segment: recovered.next_segment,
                 trim_progress: None,
+                id_files: IdFileWriter::new(&recovered.index),
                 trim_failed_at: None,
                 // Recovery may have removed files without syncing the directory.
                 removal_unsynced: true,
@@ -318,17 +321,7 @@ impl Engine {
             if batch.entries.is_empty() {
                 continue;
             }
-            batch.set_location(active.id, write_offset);
-            let header = BatchHeader {
-                len: u32::try_from(batch.bytes.len() - BATCH_HEADER_LEN).unwrap_or(u32::MAX),
-                count: u32::try_from(batch.entry_count()).unwrap_or(u32::MAX),
-                is_snapshot: false,
-                durable_len,
-                written_at: now.0,
-            };
-            if let Some(header_bytes) = batch.bytes.first_chunk_mut() {
-                *header_bytes = header.encode(self.crc_seed, active.id);
-            }
+            batch.seal(self.crc_seed, (active.id, write_offset), durable_len, now);
             result = result.and_then(|()| active.file.write_at(write_offset, &batch.bytes));
             write_offset += to_u64(batch.bytes.len());
         }
@@ -422,7 +415,7 @@ impl Engine {
         now: Millis,
     ) {
         const EVENTS_PER_LOCK: usize = 64;
-        self.state().apply_copies(copies);
+        self.state().apply_copies(copies.control);
         let mut events = std::mem::take(&mut staged.events);
         self.state()
             .apply_control(self, std::mem::take(&mut staged.control), now);

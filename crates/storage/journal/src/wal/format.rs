@@ -27,8 +27,21 @@ const BATCH_MAGIC: u32 = 0x5a46_4254;
 /// Number of a segment, which is a file of the journal. The file is named after it.
 pub(super) type SegmentId = u32;
 
+/// Id files have the framing of segments, and the numbers from this one on. So one location can point into either.
+pub(super) const FIRST_ID_FILE: SegmentId = 1 << 31;
+
+pub(super) const fn is_id_file(id: SegmentId) -> bool {
+    id >= FIRST_ID_FILE
+}
+
 pub(super) fn file_name(id: SegmentId) -> String {
-    format!("{id:08x}.segment")
+    let extension = if is_id_file(id) { "ids" } else { "segment" };
+    format!("{id:08x}.{extension}")
+}
+
+pub(super) fn parse_id_file_name(name: &str) -> Option<SegmentId> {
+    let id = u32::from_str_radix(name.strip_suffix(".ids")?, 16).ok()?;
+    (file_name(id) == name).then_some(id)
 }
 
 pub(super) fn parse_file_name(name: &str) -> Option<SegmentId> {

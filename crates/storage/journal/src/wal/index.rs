@@ -9,7 +9,7 @@ use hashbrown::DefaultHashBuilder;
 
 use super::{
     entry::{self, OutcomeSummary, StoredOrigin},
-    format::{ENTRY_HEADER_LEN, EntryLocation, SegmentId},
+    format::{ENTRY_HEADER_LEN, EntryLocation, SegmentId, is_id_file},
     options::Options,
 };
 use crate::{ItemCounts, OutcomeKind, Tally, changes::Changes};
@@ -18,6 +18,7 @@ use base::{
 };
 
 mod epochs;
+mod id_files;
 pub(super) mod keys;
 pub(super) mod letter_notes;
 mod letter_room;
@@ -31,6 +32,7 @@ mod table;
 mod tally;
 mod tenants;
 
+use id_files::IdFiles;
 use keys::{IdempotencyKeys, KeySlot, NewKey};
 use letter_notes::LetterNotes;
 use letter_room::LetterRoom;
@@ -143,6 +145,7 @@ pub(super) struct Index {
     pub(super) letters_evicted: u64,
     bucket_claims: Vec<Option<(Epoch, Holder)>>,
     pub(super) segments: BTreeMap<SegmentId, Segment>,
+    pub(super) id_files: IdFiles,
     pub(super) live_bytes: u64,
     pub(super) backlog: u64,
     pub(super) damaged_events: u64,
@@ -173,6 +176,7 @@ impl Index {
             letters_evicted: 0,
             bucket_claims: vec![None; usize::from(BUCKETS)],
             segments: BTreeMap::new(),
+            id_files: IdFiles::default(),
             live_bytes: 0,
             backlog: 0,
             damaged_events: 0,
@@ -250,13 +254,20 @@ impl Index {
     /// Counts an entry of `bytes` bytes in `segment` as live (still needed), which keeps the segment on disk.
     fn add_live_bytes(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes += u64::from(bytes);
-        self.segments.entry(segment).or_default().live_entries += 1;
+        if is_id_file(segment) {
+            self.id_files.add_live(segment, bytes.into());
+        } else {
+            self.segments.entry(segment).or_default().live_entries += 1;
+        }
     }
 
     /// Stops counting an entry of `bytes` bytes in `segment` as live (still needed).
     fn remove_live_bytes(&mut self, segment: SegmentId, bytes: u32) {
         self.live_bytes = self.live_bytes.saturating_sub(u64::from(bytes));
-        if let Some(segment) = self.segments.get_mut(&segment) {
+        if is_id_file(segment) {
+            self.id_files.remove_live(segment, bytes.into());
+            self.note_dead_id(segment);
+        } else if let Some(segment) = self.segments.get_mut(&segment) {
             segment.live_entries = segment.live_entries.saturating_sub(1);
         }
     }

@@ -10,7 +10,10 @@ use super::{
     engine::{Engine, WriterState, lock},
     format::SegmentId,
 };
-use base::Millis;
+use base::{
+    Millis,
+    mistakes::{Mistake, is_planted},
+};
 
 /// Bytes of old segments that one step reads, unless an entry is larger.
 const STEP_BYTES: u64 = 1_024 * 1_024;
@@ -34,6 +37,15 @@ pub enum PurgeLimit {
     Segment(u32),
 }
 
+impl PurgeLimit {
+    fn reaches(self, (segment, begun_at): (SegmentId, Millis)) -> bool {
+        match self {
+            Self::BegunBy(time) => begun_at <= time,
+            Self::Segment(last) => segment <= last,
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct PurgeRequest {
     limit: PurgeLimit,
@@ -42,10 +54,14 @@ pub(super) struct PurgeRequest {
 
 impl Wal {
     /// Returns when the oldest segment was begun. No payload was written into the journal's files before that.
+    /// A segment counts as long as an id file has an id that was forgotten in its time.
     #[doc(hidden)]
     #[must_use]
     pub fn oldest_segment_begun_at(&self) -> Option<Millis> {
-        self.engine.oldest_segment().map(|(_, begun_at)| begun_at)
+        let oldest = self.engine.oldest_segment();
+        let id_files = &self.engine.state().index.id_files;
+        let stale = id_files.iter().filter_map(|(_, file)| file.stale_since);
+        stale.chain(oldest).map(|(_, begun_at)| begun_at).min()
     }
 
     /// Returns the number of the segment that is being written. It stays the same at every gateway.
@@ -60,8 +76,11 @@ impl Wal {
     #[doc(hidden)]
     #[must_use]
     pub fn bytes_up_to(&self, segment: u32) -> u64 {
-        let segments = &self.engine.state().index.segments;
-        segments.range(..=segment).map(|(_, it)| it.bytes).sum()
+        let index = &self.engine.state().index;
+        let id_files = index.id_files.iter().map(|(_, file)| file);
+        let stale = id_files.filter(|it| it.stale_since.is_some_and(|since| since.0 <= segment));
+        let segments = index.segments.range(..=segment).map(|(_, it)| it.bytes);
+        segments.chain(stale.map(|it| it.bytes)).sum()
     }
 
     /// Goes on to remove the segments within a limit. A second caller ends the first one's step undone.
@@ -88,11 +107,18 @@ impl Engine {
     }
 
     fn overdue_segment(&self, request: &PurgeRequest) -> Option<SegmentId> {
-        let (id, begun_at) = self.oldest_segment()?;
-        match request.limit {
-            PurgeLimit::BegunBy(time) => (begun_at <= time).then_some(id),
-            PurgeLimit::Segment(last) => (id <= last).then_some(id),
+        let oldest = self.oldest_segment()?;
+        request.limit.reaches(oldest).then_some(oldest.0)
+    }
+
+    /// Id files come after the segments. Until then, each newly forgotten id would make its file overdue again.
+    pub(super) fn overdue_id_file(&self, request: &PurgeRequest) -> Option<SegmentId> {
+        if self.overdue_segment(request).is_some() || is_planted(Mistake::PurgeSkipsIdFiles) {
+            return None;
         }
+        let state = self.state();
+        let mut files = state.index.id_files.iter();
+        files.find_map(|(id, file)| request.limit.reaches(file.stale_since?).then_some(id))
     }
 
     /// Closes the active segment only if it is the oldest, since each segment takes its full size of the disk.
@@ -119,8 +145,9 @@ impl Engine {
     }
 
     pub(super) fn end_purge_step(&self, writer: &mut WriterState, request: PurgeRequest) {
-        let is_done =
-            self.overdue_segment(&request).is_none() && self.sync_removals(writer).is_ok();
+        let is_done = self.overdue_segment(&request).is_none()
+            && self.overdue_id_file(&request).is_none()
+            && self.sync_removals(writer).is_ok();
         let bytes_read = writer.last_trim_bytes;
         request
             .done

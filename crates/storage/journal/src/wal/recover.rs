@@ -1,6 +1,7 @@
 //! Reads the journal at start: finds its segments and the place where it ends, and builds the index.
 
 mod entries;
+mod id_files;
 
 use std::{collections::BTreeMap, io, sync::Arc};
 
@@ -89,11 +90,21 @@ pub(super) fn recover(
     now: Millis,
     new_identity: (LogId, u64),
 ) -> Result<Recovered, RecoverError> {
-    let found_files = open_segments(disk)?;
+    let names = disk
+        .list()
+        .map_err(disk_error("listing the journal's directory"))?;
+    let found_files = open_segments(disk, &names)?;
     let next_segment = found_files.keys().next_back().map_or(1, |last| last + 1);
     let newest = found_files.values().rev().find_map(|found| found.header);
     let Some(newest) = newest else {
-        return recover_empty(disk, options, found_files, next_segment, new_identity);
+        return recover_empty(
+            disk,
+            options,
+            &names,
+            found_files,
+            next_segment,
+            new_identity,
+        );
     };
     let seed = CrcSeed::for_log(newest.salt);
     check_single_log(&found_files, newest.log)?;
@@ -103,6 +114,7 @@ pub(super) fn recover(
         crc_seed: seed,
         next_position: 1,
         torn_bytes: 0,
+        now,
     };
     let mut previous_end = None;
     let mut files = BTreeMap::new();
@@ -121,6 +133,7 @@ pub(super) fn recover(
         });
         files.insert(segment.id, Arc::clone(&segment.file));
     }
+    reader.read_id_files(disk, &names)?;
     reader.index.letter_notes = super::notes_file::load(disk, newest.log);
     reader.index.finish_recovery(now);
     sync_tails(options, tails)?;
@@ -173,23 +186,26 @@ fn check_single_log(
 }
 
 /// Opens all segment files and reads their headers. Fails if one has a format that this build can't read.
-fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, SegmentFile>, RecoverError> {
+fn open_segments(
+    disk: &dyn Disk,
+    names: &[String],
+) -> Result<BTreeMap<SegmentId, SegmentFile>, RecoverError> {
     let mut found_files = BTreeMap::new();
-    for name in disk
-        .list()
-        .map_err(disk_error("listing the journal's directory"))?
-    {
-        let Some(id) = format::parse_file_name(&name) else {
+    for name in names {
+        let Some(id) = format::parse_file_name(name) else {
             continue;
         };
         let file = disk
-            .open(&name)
+            .open(name)
             .map_err(disk_error(format!("opening {name}")))?;
         let mut bytes = [0; SEGMENT_HEADER_LEN];
         file.read_at(0, &mut bytes)
             .map_err(disk_error(format!("reading {name}")))?;
         if let Some(format) = SegmentHeader::format(&bytes).filter(|format| *format != FORMAT) {
-            return Err(RecoverError::Newer { file: name, format });
+            return Err(RecoverError::Newer {
+                file: name.clone(),
+                format,
+            });
         }
         let header = SegmentHeader::decode(&bytes).filter(|header| header.id == id);
         found_files.insert(id, SegmentFile { file, header });
@@ -202,6 +218,7 @@ fn open_segments(disk: &dyn Disk) -> Result<BTreeMap<SegmentId, SegmentFile>, Re
 fn recover_empty(
     disk: &dyn Disk,
     options: &Options,
+    names: &[String],
     found_files: BTreeMap<SegmentId, SegmentFile>,
     next_segment: SegmentId,
     (log, salt): (LogId, u64),
@@ -219,8 +236,13 @@ fn recover_empty(
         disk.remove(&file)
             .map_err(disk_error(format!("removing {file}")))?;
     }
+    let mut index = Index::new(log, options);
+    // These have no live id, so the first round removes them.
+    for id in id_files::numbers(names) {
+        index.id_files.grow(id, 0);
+    }
     Ok(Recovered {
-        index: Index::new(log, options),
+        index,
         log,
         salt,
         next_position: 1,
@@ -354,6 +376,7 @@ struct LogReader {
     crc_seed: CrcSeed,
     next_position: u64,
     torn_bytes: u64,
+    now: Millis,
 }
 
 impl LogReader {

@@ -188,7 +188,7 @@ impl Engine {
         (out, entry_count, state.next_position)
     }
 
-    /// Removes a segment of which no entry is needed any more. Returns false if that failed and must be retried.
+    /// Removes a segment or id file of which no entry is needed. Returns false if that failed and must be retried.
     ///
     /// A segment is removed only once the previous removal is durable. So a power cut always leaves an unbroken run of
     /// segments, and a gap means that a segment was lost, not trimmed.
@@ -199,12 +199,15 @@ impl Engine {
         now: Millis,
     ) -> bool {
         let name = format::file_name(id);
-        let removed = self
-            .sync_removals(writer)
-            .and_then(|()| match self.disk.remove(&name) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-                _ => Ok(()),
-            });
+        let ordered = if self.disk.keeps_order() {
+            Ok(())
+        } else {
+            self.sync_removals(writer)
+        };
+        let removed = ordered.and_then(|()| match self.disk.remove(&name) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
+        });
         if let Err(error) = removed {
             warn!(%error, %name, "removing a trimmed segment failed; it is tried again");
             writer.trim_failed_at = Some(now);
@@ -214,6 +217,7 @@ impl Engine {
         let mut state = self.state();
         state.files.remove(&id);
         state.index.segments.remove(&id);
+        state.index.id_files.remove(id);
         state.cache.drop_segment(id);
         drop(state);
         self.measure_volume();

@@ -67,6 +67,27 @@ pub(super) struct StagedBatch {
 }
 
 impl StagedBatch {
+    /// Fills in the header, for this offset of a file that is durable up to `durable_len`.
+    pub(super) fn seal(
+        &mut self,
+        seed: format::CrcSeed,
+        (file, offset): (SegmentId, u64),
+        durable_len: u64,
+        now: base::Millis,
+    ) {
+        self.set_location(file, offset);
+        let header = format::BatchHeader {
+            len: u32::try_from(self.bytes.len() - BATCH_HEADER_LEN).unwrap_or(u32::MAX),
+            count: u32::try_from(self.entry_count()).unwrap_or(u32::MAX),
+            is_snapshot: false,
+            durable_len,
+            written_at: now.0,
+        };
+        if let Some(header_bytes) = self.bytes.first_chunk_mut() {
+            *header_bytes = header.encode(seed, file);
+        }
+    }
+
     /// Creates an empty batch in `buffer`, with memory for `entries` entries of `bytes` bytes in all.
     fn with_capacity(mut buffer: Vec<u8>, bytes: usize, entries: usize) -> Self {
         if buffer.capacity() < bytes {
@@ -115,13 +136,13 @@ impl StagedBatch {
     }
 
     /// Returns how many entries `bytes` has.
-    pub(super) fn entry_count(&self) -> usize {
+    fn entry_count(&self) -> usize {
         let ends = self.entries.iter().filter_map(|it| it.filtered_under);
         self.entries.len() + ends.count()
     }
 
     /// Sets the segment and offset at which the batch was written.
-    pub(super) fn set_location(&mut self, segment: SegmentId, offset: u64) {
+    fn set_location(&mut self, segment: SegmentId, offset: u64) {
         self.location = (segment, offset);
     }
 
@@ -166,6 +187,13 @@ pub(super) struct StagedCommit {
 }
 
 impl StagedCommit {
+    pub(super) fn of_copies(control: StagedBatch) -> Self {
+        Self {
+            control,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.control.entries.is_empty() && self.events.entries.is_empty()
     }
@@ -301,7 +329,7 @@ impl State {
 
     pub(super) fn disk_bytes(&self) -> u64 {
         let segments = self.index.segments.values();
-        segments.map(|segment| segment.bytes).sum()
+        segments.map(|segment| segment.bytes).sum::<u64>() + self.index.id_files.bytes
     }
 
     /// Returns the size of all entries that are still needed, including the newest segment's snapshot of counters.

@@ -4,19 +4,22 @@
 //! older than its event, and the run alone tells what is live. Copies are written before the entries that were staged
 //! in the same round, while everything durable is applied. So no outcome of an event precedes its copy.
 
-use std::{borrow::Cow, io, sync::Arc};
+mod copies;
+
+use std::{io, sync::Arc};
 
 use tracing::{debug, warn};
 
+pub(super) use self::copies::Copies;
 use super::{
     commit_result::CommitFailure,
     compaction::COMPACTION_BUDGET,
     engine::{Engine, WriterState},
-    entry::{self, CompactKey, DeadLetterEntry},
-    format::{EntryHeader, EntryKind, EntryLocation, SegmentId},
+    entry,
+    format::{EntryKind, SegmentId},
     purge::PurgeRequest,
     scan::{ScanItem, Scanner},
-    stage::{Effect, MovedEntry, StagedBatch, StagedCommit, State},
+    stage::{Effect, MovedEntry, StagedCommit, State},
 };
 use base::{IngestorUid, Millis};
 
@@ -30,9 +33,6 @@ pub(super) struct TrimProgress {
     /// True if an earlier scan has left live entries behind.
     is_second_scan: bool,
 }
-
-/// Maximum number of bytes of old entries that one group commit copies, so that its callers don't wait long.
-const MAX_COPY_BYTES: usize = 1024 * 1024;
 
 /// Minimum number of bytes of old segments that one attempt reads, so that space is freed even if little is written.
 const MIN_TRIM_BUDGET: u64 = 256 * 1024;
@@ -53,15 +53,18 @@ impl Engine {
         if state.is_compacting() {
             return Some(COMPACTION_BUDGET);
         }
-        let live_bytes = state.live_bytes();
+        let id_file_bytes = state.index.id_files.bytes;
+        let live_bytes = state
+            .live_bytes()
+            .saturating_sub(state.index.id_files.live_bytes);
         let active_bytes = state.index.segment(active.id).bytes;
-        let closed_bytes = state.disk_bytes() - active_bytes;
+        let closed_bytes = state.disk_bytes() - id_file_bytes - active_bytes;
         drop(state);
         // In a nearly full journal, the size limit lowers the goal of 2 × live.
         let options = &self.options;
         let usable = options
             .total_bytes
-            .saturating_sub(2 * options.segment_bytes);
+            .saturating_sub(2 * options.segment_bytes + id_file_bytes);
         let goal = (2 * live_bytes).min(usable).max(live_bytes);
         let threshold = live_bytes + (goal - live_bytes) / 2;
         if closed_bytes <= threshold {
@@ -101,17 +104,34 @@ impl Engine {
         if writer.trim_failed_at.is_none() {
             self.remove_trimmed_segment(writer, now);
             self.remove_dead_segments(writer, now);
+            self.remove_dead_id_files(writer, now);
         }
         let budget_bytes = self
             .trim_budget(writer)
             .or_else(|| self.budget_when_disk_full(writer))
             .max(purge.and_then(|it| self.purge_budget(writer, it)));
         (writer.churn_bytes, writer.last_trim_bytes) = (0, 0);
-        let Some(mut budget_bytes) = budget_bytes else {
-            return StagedCommit::default();
-        };
-        let mut copies = StagedCommit::default();
-        while budget_bytes > 0 && copies.control.bytes.len() < MAX_COPY_BYTES {
+        let mut copies = Copies::new(self.may_file_ids(writer, now));
+        if let Some(budget_bytes) = budget_bytes {
+            self.scan_oldest_segment(writer, budget_bytes, &mut copies, now);
+        }
+        if copies.is_empty() && writer.active.is_some() && writer.trim_failed_at.is_none() {
+            self.retire_id_file(writer, purge, &mut copies, now);
+        }
+        if !copies.for_id_file.entries.is_empty() {
+            self.file_ids(writer, copies.for_id_file, now);
+        }
+        StagedCommit::of_copies(copies.for_segment)
+    }
+
+    fn scan_oldest_segment(
+        &self,
+        writer: &mut WriterState,
+        mut budget_bytes: u64,
+        copies: &mut Copies,
+        now: Millis,
+    ) {
+        while budget_bytes > 0 && !copies.is_full() {
             let Some((id, _)) = self.oldest_closed_segment(writer) else {
                 break;
             };
@@ -129,7 +149,7 @@ impl Engine {
                 break;
             }
             let entry_bytes = &mut writer.last_trim_bytes;
-            match self.copy_live_entries(progress, &mut copies.control, budget_bytes, entry_bytes) {
+            match self.copy_live_entries(progress, copies, budget_bytes, entry_bytes) {
                 Ok((next, bytes_read)) => {
                     writer.trim_progress = Some(next);
                     writer.last_trim_bytes = writer.last_trim_bytes.max(1);
@@ -144,7 +164,6 @@ impl Engine {
                 }
             }
         }
-        copies
     }
 
     /// Removes the oldest segments as long as no entry in them is needed, even if there is enough disk space.
@@ -243,7 +262,7 @@ impl Engine {
     fn copy_live_entries(
         &self,
         trim: TrimProgress,
-        out: &mut StagedBatch,
+        out: &mut Copies,
         budget_bytes: u64,
         entry_bytes: &mut u64,
     ) -> io::Result<(TrimProgress, u64)> {
@@ -272,12 +291,7 @@ impl Engine {
                     payload,
                 }) => {
                     *entry_bytes += u64::from(location.len);
-                    let copy = self.state().copy_if_live(&header, location, payload);
-                    if let Some(entry) = copy {
-                        let (from, kind) = (location, entry.moved);
-                        let effect = Effect::Moved { from, kind };
-                        out.push(self, entry.kind, entry.position, &entry.payload, effect);
-                    }
+                    out.add_if_live(self, &header, location, payload);
                 }
                 Some(ScanItem::Batch(_) | ScanItem::Damage) => {}
                 Some(ScanItem::TornWrite { .. }) | None => {
@@ -287,7 +301,7 @@ impl Engine {
             }
             let scan_position = scanner.progress();
             let bytes_read = scan_position.0.saturating_sub(start_offset);
-            if bytes_read >= budget_bytes || out.bytes.len() >= MAX_COPY_BYTES {
+            if bytes_read >= budget_bytes || out.is_full() {
                 let scan_position = Some(scan_position);
                 return Ok((
                     TrimProgress {
@@ -298,135 +312,5 @@ impl Engine {
                 ));
             }
         }
-    }
-}
-
-/// An old entry of the journal that is written again, so that its segment file can be removed.
-struct EntryCopy<'a> {
-    kind: EntryKind,
-    position: u64,
-    payload: Cow<'a, [u8]>,
-    moved: MovedEntry,
-}
-
-impl State {
-    /// Returns the copy that compaction must write of an old entry. `None`: it isn't needed, or was copied already.
-    fn copy_if_live<'a>(
-        &self,
-        header: &EntryHeader,
-        location: EntryLocation,
-        payload: &'a [u8],
-    ) -> Option<EntryCopy<'a>> {
-        let position = header.position;
-        let verbatim = |kind, position, moved| EntryCopy {
-            kind,
-            position,
-            payload: Cow::Borrowed(payload),
-            moved,
-        };
-        match header.kind {
-            EntryKind::Event | EntryKind::CopiedEvent => {
-                self.copy_event(position, location, payload)
-            }
-            EntryKind::Key => {
-                let is_live = self.is_key_live_at(position, location);
-                is_live.then(|| verbatim(EntryKind::Key, position, MovedEntry::Key { position }))
-            }
-            EntryKind::DeadLetters => self.copy_dead_letters(position, location, payload),
-            EntryKind::Spec => {
-                let (_, text) = entry::read_spec(payload)?;
-                let digest = base::SpecDigest::of(text);
-                let is_live = self.index.spec(&digest)?.location == location;
-                // In a spec entry, `position` is a flag. 0 keeps the copy from replacing the Ingestor's current spec.
-                is_live.then(|| verbatim(EntryKind::Spec, 0, MovedEntry::Spec { digest }))
-            }
-            // These are never copied: the snapshot at the head of every later segment holds what they say.
-            EntryKind::Commit | EntryKind::Claim | EntryKind::Snapshot | EntryKind::Deletion => {
-                None
-            }
-        }
-    }
-
-    /// Returns what compaction must copy of an event before its segment is removed: the whole event until a core has
-    /// processed it, and then only its idempotency key, as long as that is remembered. `None`: nothing.
-    fn copy_event<'a>(
-        &self,
-        position: u64,
-        location: EntryLocation,
-        payload: &'a [u8],
-    ) -> Option<EntryCopy<'a>> {
-        let head = entry::read_event_head(payload)?;
-        let uid = IngestorUid(head.ingestor.into());
-        let ingestor = self.index.ingestor_id(&uid)?;
-        let queued = self.index.queued_event(ingestor, position);
-        if queued.is_some_and(|queued| queued.location == location) {
-            return Some(EntryCopy {
-                kind: EntryKind::CopiedEvent,
-                position,
-                payload: Cow::Borrowed(payload),
-                moved: MovedEntry::Event { ingestor, position },
-            });
-        }
-        if !self.is_key_live_at(position, location) {
-            return None;
-        }
-        let (hash, window_ms) = head.key_and_window_ms?;
-        let key = CompactKey {
-            ingestor: head.ingestor,
-            hash,
-            payload_digest: head.payload_digest,
-            spec_digest: head.spec_digest,
-            accepted_at: head.accepted_at,
-            window_ms,
-            outcome: self.index.keys.outcome_of(position),
-            is_named_by_id: head.is_named_by_id,
-            event_id: head.event_id,
-        };
-        let mut compact = Vec::new();
-        entry::put_key(&mut compact, &key);
-        Some(EntryCopy {
-            kind: EntryKind::Key,
-            position,
-            payload: Cow::Owned(compact),
-            moved: MovedEntry::Key { position },
-        })
-    }
-
-    /// Returns compaction's copy of the entry with an event's dead letters, with their current replay marks. The copy
-    /// has no epoch, so that recovery doesn't count the outcome again. `None`: the entry was dropped or copied already.
-    fn copy_dead_letters(
-        &self,
-        position: u64,
-        location: EntryLocation,
-        payload: &[u8],
-    ) -> Option<EntryCopy<'static>> {
-        let indexed = self.index.dead_letters.get(&position)?;
-        if indexed.location != location {
-            return None;
-        }
-        let entry = entry::read_dead_letters(payload)?;
-        let marked = entry.letters.into_iter().map(|(letter, _)| {
-            let replayed = indexed.replay_marks.contains(&(letter.index, true));
-            (letter, replayed)
-        });
-        let copy = DeadLetterEntry {
-            epoch: None,
-            letters: marked.collect(),
-            ..entry
-        };
-        let mut encoded = Vec::with_capacity(payload.len());
-        entry::put_dead_letters(&mut encoded, &copy);
-        Some(EntryCopy {
-            kind: EntryKind::DeadLetters,
-            position,
-            payload: Cow::Owned(encoded),
-            moved: MovedEntry::DeadLetters { position },
-        })
-    }
-
-    /// Returns whether the entry at `location` is still needed for the idempotency key of a processed event.
-    fn is_key_live_at(&self, position: u64, location: EntryLocation) -> bool {
-        let key = self.index.keys.by_position(position);
-        key.is_some_and(|key| key.has_outcome() && key.location == location)
     }
 }

@@ -43,6 +43,7 @@ impl Index {
         for ingestor_id in self.keys.ingestor_ids() {
             self.evict_excess_keys(ingestor_id);
         }
+        self.id_files.finish_recovery();
         let mut damaged = 0;
         self.changed_counts.note_all();
         for ingestor in &mut self.ingestors {

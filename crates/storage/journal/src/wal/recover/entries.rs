@@ -1,7 +1,7 @@
 //! Applies the journal's entries to the index while the journal is read at start.
 
 use crate::wal::{
-    entry::{self, DeadLetterEntry},
+    entry::{self, CompactKey, DeadLetterEntry},
     format::{EntryHeader, EntryKind, EntryLocation},
     index::{self, DeadLetters, Index, NewRecord, RecordKey, keys::NewKey},
 };
@@ -63,17 +63,7 @@ pub(super) fn apply_entry(
         EntryKind::Key => {
             let key = entry::read_key(payload)?;
             let ingestor = index.intern_uid(key.ingestor);
-            index.add_key(&NewKey {
-                hash: key.hash,
-                digest_prefix: digest_prefix(&key.payload_digest.0),
-                position: header.position,
-                accepted_at: key.accepted_at,
-                window_ms: key.window_ms,
-                ingestor,
-                location,
-                disk_bytes: index::key_disk_bytes(key.ingestor, key.event_id),
-                outcome: key.outcome,
-            });
+            index.add_key(&new_key(&key, header.position, ingestor, location));
         }
         EntryKind::DeadLetters => {
             let dead_letters = entry::read_dead_letters(payload)?;
@@ -86,6 +76,25 @@ pub(super) fn apply_entry(
         }
     }
     Some(())
+}
+
+pub(super) fn new_key(
+    key: &CompactKey<'_>,
+    position: u64,
+    ingestor: u32,
+    location: EntryLocation,
+) -> NewKey {
+    NewKey {
+        hash: key.hash,
+        digest_prefix: digest_prefix(&key.payload_digest.0),
+        position,
+        accepted_at: key.accepted_at,
+        window_ms: key.window_ms,
+        ingestor,
+        location,
+        disk_bytes: index::key_disk_bytes(key.ingestor, key.event_id),
+        outcome: key.outcome,
+    }
 }
 
 /// Value of the otherwise unused `position` in the header of a spec entry that becomes the Ingestor's current spec. A
