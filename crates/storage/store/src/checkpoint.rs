@@ -8,7 +8,7 @@ use std::{
 
 use base::disk::DiskFile;
 use bytes::Bytes;
-use futures::{StreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, stream};
 use tokio::sync::Semaphore;
 
 use crate::{
@@ -32,12 +32,20 @@ const MIN_COMPACTION_GAIN: u64 = 8 << 20;
 /// Part of its blocks that a checkpoint beside commits uploads at once, if that is more than one block: one in so many.
 const BACKGROUND_DIVISOR: u64 = 8;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pace {
+/// Longest time over which a checkpoint spreads its blocks. A takeover must also replay the commits of that time.
+const MAX_SPREAD: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy)]
+pub(crate) enum Pace<'a> {
     /// The journal is closed until the checkpoint is stored.
     Urgent,
     /// Commits go on. Behind all blocks at once, they would wait for the link or the store's CPU.
     Background,
+    /// Like `Background`, with pauses between blocks, until the next checkpoint is due or requested.
+    Spread {
+        previous_interval: Duration,
+        is_requested: &'a (dyn Fn() -> bool + Sync),
+    },
 }
 
 /// The files as they were after one commit. Their bytes are read later, while appends go on.
@@ -69,12 +77,34 @@ impl Snapshot {
         Self { commit, files }
     }
 
-    fn bytes_at_once(&self, pace: Pace) -> u32 {
-        let changed: u64 = self.files.iter().map(|it| it.layout.changed_bytes()).sum();
-        match pace {
-            Pace::Urgent => TRANSFER_BYTES,
-            Pace::Background => to_u32((changed / BACKGROUND_DIVISOR).max(BLOCK_BYTES)),
+    fn changed_bytes(&self) -> u64 {
+        self.files.iter().map(|it| it.layout.changed_bytes()).sum()
+    }
+}
+
+impl Pace<'_> {
+    fn bytes_at_once(self, changed_bytes: u64) -> u32 {
+        match self {
+            Self::Urgent => TRANSFER_BYTES,
+            Self::Background | Self::Spread { .. } => {
+                to_u32((changed_bytes / BACKGROUND_DIVISOR).max(BLOCK_BYTES))
+            }
         }
+    }
+
+    /// Returns the time from the checkpoint's beginning until one of its `turns`.
+    fn delay(self, turn: u64, turns: u64) -> Duration {
+        let Self::Spread {
+            previous_interval, ..
+        } = self
+        else {
+            return Duration::ZERO;
+        };
+        (previous_interval / 2).min(MAX_SPREAD) * to_u32(turn) / to_u32(turns).max(1)
+    }
+
+    fn is_next_requested(self) -> bool {
+        matches!(self, Self::Spread { is_requested, .. } if is_requested())
     }
 }
 
@@ -123,11 +153,17 @@ impl Volume {
     }
 
     /// Uploads the changed blocks, and then the checkpoint that names all blocks.
-    pub(crate) async fn upload_checkpoint(self: &Arc<Self>, pace: Pace) -> Result<Uploaded, Fault> {
+    pub(crate) async fn upload_checkpoint(
+        self: &Arc<Self>,
+        mut pace: Pace<'_>,
+    ) -> Result<Uploaded, Fault> {
         let checkpoint = loop {
             let snapshot = self.snapshot().await?;
             if let Some(checkpoint) = self.upload_blocks(&snapshot, pace).await? {
                 break checkpoint;
+            }
+            if matches!(pace, Pace::Spread { .. }) {
+                pace = Pace::Background;
             }
         };
         let id = CheckpointId {
@@ -162,18 +198,36 @@ impl Volume {
     async fn upload_blocks(
         self: &Arc<Self>,
         snapshot: &Snapshot,
-        pace: Pace,
+        pace: Pace<'_>,
     ) -> Result<Option<Checkpoint>, Fault> {
-        let (volume, files) = (Arc::clone(self), snapshot.files.clone());
-        blocking(move || volume.sync_cache(&files)).await?;
-        let window = &Semaphore::new(snapshot.bytes_at_once(pace) as usize);
+        let context = &self.context;
+        let began_at = context.now();
+        let changed_bytes = snapshot.changed_bytes();
+        // Small blocks share a turn, so a small checkpoint has no pause.
+        let turn_bytes = context.sizes.block_bytes;
+        let turns = changed_bytes.div_ceil(turn_bytes);
+        let window = &Semaphore::new(pace.bytes_at_once(changed_bytes) as usize);
+        let next_is_due = self.wait_until_checkpoint_is_due(move || pace.is_next_requested());
+        let next_is_due = &next_is_due.boxed().shared();
+        let mut bytes_before = 0;
         let mut uploads = Vec::new();
         for (number, file) in snapshot.files.iter().enumerate() {
             for (index, block) in file.layout.blocks().iter().enumerate() {
-                if matches!(block, Block::Changed(_)) {
-                    let upload = Arc::clone(self).upload_block(Arc::clone(file), index, window);
-                    uploads.push(async move { ((number, index), upload.await) });
+                if !matches!(block, Block::Changed(_)) {
+                    continue;
                 }
+                let turn_at = began_at + pace.delay(bytes_before / turn_bytes, turns);
+                let bytes = file.layout.bytes_of(index);
+                bytes_before += bytes.end - bytes.start;
+                let upload = Arc::clone(self).upload_block(Arc::clone(file), index, window);
+                uploads.push(async move {
+                    tokio::select! {
+                        biased;
+                        () = context.sleep_until(turn_at) => {}
+                        () = next_is_due.clone() => {}
+                    }
+                    ((number, index), upload.await)
+                });
             }
         }
         let mut uploads = stream::iter(uploads).buffer_unordered(PARALLEL_REQUESTS);
@@ -199,13 +253,16 @@ impl Volume {
             let length = file.layout.length();
             files.insert(file.path.clone(), StoredFile { length, blocks });
         }
-        let commit = snapshot.commit;
+        let mut commit = snapshot.commit;
+        if planted!(PacedCheckpointClaimsLaterCommits) {
+            commit = self.state.lock().backlog.last_commit;
+        }
         Ok(Some(Checkpoint { commit, files }))
     }
 
-    /// Syncs the changed files. Only that reveals whether the kernel has lost a write, and now reads zeros there.
-    fn sync_cache(&self, files: &[Arc<FileSnapshot>]) -> Result<(), Fault> {
-        for cached in files.iter().filter_map(|it| it.changed_through.as_ref()) {
+    /// Syncs a changed file. Only that reveals whether the kernel has lost a write, and now reads zeros there.
+    fn sync_cache(&self, file: &FileSnapshot) -> Result<(), Fault> {
+        if let Some(cached) = &file.changed_through {
             let _entered = self.enter()?;
             cached.sync().map_err(|error| self.distrust_cache(error))?;
         }
@@ -238,6 +295,7 @@ impl Volume {
         file: &FileSnapshot,
         index: usize,
     ) -> Result<Option<(StoredBlock, Bytes)>, Fault> {
+        self.sync_cache(file)?;
         let plain = {
             let _content = file.node.content.lock();
             let _entered = self.enter()?;

@@ -3,7 +3,15 @@
 mod handover;
 mod renewal;
 
-use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use tokio::{
@@ -58,6 +66,8 @@ pub(crate) struct Tenure {
     running: Mutex<Option<Arc<dyn RunningJournal>>>,
     /// Name of a block that is missing from the store and from the cache.
     lost_block: Mutex<Option<String>>,
+    /// True from a purge's request until a checkpoint begins.
+    is_checkpoint_requested: AtomicBool,
 }
 
 /// Aborts a volume if its tenure is dropped, so that no thread waits for a commit for ever.
@@ -80,6 +90,7 @@ impl Tenure {
             wishes: watch::Sender::default(),
             running: Mutex::default(),
             lost_block: Mutex::default(),
+            is_checkpoint_requested: AtomicBool::new(false),
         })
     }
 
@@ -268,6 +279,8 @@ impl Tenure {
         mut current: Uploaded,
     ) -> Result<Infallible, Fault> {
         let mut purge_mark = 0;
+        let mut began_at = self.context.now();
+        let is_requested = || self.is_checkpoint_requested();
         loop {
             if planted!(ServeBeforeCheckpoint) {
                 volume.wait_until_checkpoint_is_due(|| false).await;
@@ -280,8 +293,17 @@ impl Tenure {
             {
                 running.compact().await;
             }
+            let pace = if self.is_checkpoint_requested.swap(false, Relaxed) {
+                Pace::Background
+            } else {
+                Pace::Spread {
+                    previous_interval: self.context.now().saturating_duration_since(began_at),
+                    is_requested: &is_requested,
+                }
+            };
+            began_at = self.context.now();
             purge_mark = self.running().map_or(0, |it| it.purge_mark());
-            current = volume.upload_checkpoint(Pace::Background).await?;
+            current = volume.upload_checkpoint(pace).await?;
             if planted!(CleanBeforePublish) {
                 volume.keep_up(&current).await?;
             }
@@ -289,6 +311,13 @@ impl Tenure {
             let trimmed = Arc::clone(&volume);
             blocking(move || trimmed.trim_history_cache()).await?;
         }
+    }
+
+    fn is_checkpoint_requested(&self) -> bool {
+        let is_new = self
+            .running()
+            .is_some_and(|it| it.take_checkpoint_request());
+        self.is_checkpoint_requested.fetch_or(is_new, Relaxed) || is_new
     }
 
     async fn keep_up_until_checkpoint_is_due(
@@ -313,10 +342,7 @@ impl Tenure {
             if let (None, Some(problem)) = (previous, self.problem()) {
                 warn!(journal = self.name, problem, "a stored journal is damaged");
             }
-            let is_requested = || {
-                self.running()
-                    .is_some_and(|it| it.take_checkpoint_request())
-            };
+            let is_requested = || self.is_checkpoint_requested();
             let due = timeout(pause, volume.wait_until_checkpoint_is_due(is_requested));
             if undone.needs_checkpoint || due.await.is_ok() {
                 return Ok(());

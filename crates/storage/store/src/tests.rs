@@ -29,6 +29,7 @@ base::with_names! {
         TakeWithoutCondition,
         ServeBeforeCheckpoint,
         CheckpointIgnoresRewrites,
+        PacedCheckpointClaimsLaterCommits,
         CleanSeals,
         CleanBeforePublish,
         CleanLaterEpochs,
