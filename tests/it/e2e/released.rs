@@ -300,6 +300,8 @@ async fn open_bucket(archive: &str, now: Millis) {
         cluster: head["cluster"].as_str().unwrap().to_owned(),
         caches: store::CacheFolders::in_memory(Arc::default(), Arc::default()),
         interval: Duration::from_millis(1),
+        format: None,
+        compresses: true,
         total_bytes: 1 << 30,
         is_retired: false,
         lock_id: None,

@@ -184,6 +184,7 @@ impl RunningJournal for ExternalJournal {
         Usage {
             waiting: self.journal.backlogs().map(|(_, count)| count).sum(),
             bytes: self.journal.wal.live_bytes(),
+            bytes_in_id_files: self.journal.wal.live_bytes_in_id_files(),
         }
     }
 

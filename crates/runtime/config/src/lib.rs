@@ -33,7 +33,7 @@ pub use self::{
         Admin, ApiServer, CORE_ROLE, CORES_DIR, DEV_ROLE, Engine, Fleet, GATEWAY_ROLE, Gateway,
         Journal, Purge, Ring, Roles, SETTINGS, Setting, Store, Telemetry,
     },
-    store::StoreMode,
+    store::{StoreCompression, StoreMode},
     value::{Bytes, HostPorts, SyncMode, Value},
 };
 

@@ -11,7 +11,8 @@ use ipnet::IpNet;
 use secrecy::SecretString;
 
 use super::{
-    Bytes, Config, ENV_PREFIX, HostPorts, LogFormat, Origin, Origins, StoreMode, SyncMode, Value,
+    Bytes, Config, ENV_PREFIX, HostPorts, LogFormat, Origin, Origins, StoreCompression, StoreMode,
+    SyncMode, Value,
 };
 use api::limits::BODY_BYTES;
 use base::with_defaults;
@@ -134,7 +135,7 @@ macro_rules! settings {
         pub struct $name:ident in $part:ident {
             $(
                 $(#[doc = $help:literal])+
-                $flag:literal $roles:ident $form:expr => $field:ident: $type:ty = $default:expr,
+                $flag:literal $roles:ident $form:expr => $(#[$attribute:meta])? $field:ident: $type:ty = $default:expr,
             )+
             $(
                 no flag:
@@ -147,7 +148,7 @@ macro_rules! settings {
             with_defaults! {
                 $(#[$about])*
                 pub struct $name {
-                    $($(#[doc = $help])+ pub $field: $type = $default,)+
+                    $($(#[doc = $help])+ $(#[$attribute])? pub $field: $type = $default,)+
                     $($(#[$about_hidden])+ pub $hidden: $hidden_type = $hidden_default,)*
                 }
             }
@@ -359,6 +360,12 @@ settings! {
         "store-mode" GATEWAY "MODE" => mode: StoreMode = StoreMode::Prefer,
         /// Least time between the starts of two commits to the store, from 1ms to 1s
         "store-interval" GATEWAY "TIME" => interval: Duration = Duration::from_millis(50),
+        /// 1, or 2 for fewer uploads and more ids. Version 0.4.0 can't read 2, and no journal goes back. By default,
+        /// journals keep their format, and a new prefix gets 2
+        "store-format" GATEWAY "NUMBER" => #[doc(hidden)] format: Option<u8> = None,
+        /// lz4 or off, in format 2. The sizes of compressed objects reveal a little about their content
+        "store-compression" GATEWAY "CODEC" =>
+            #[doc(hidden)] compression: StoreCompression = StoreCompression::Lz4,
         /// Name of this gateway's own journal in the store; default: the host's name
         "store-journal" GATEWAY "NAME" => journal: Option<String> = None,
         /// Store of another cluster, from which `zen-fabric recover NAME` can move events. An s3:// URL may have the

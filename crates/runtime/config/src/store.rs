@@ -42,12 +42,48 @@ impl Value for StoreMode {
     }
 }
 
+/// Says how a gateway compresses what it uploads in format 2.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+#[non_exhaustive]
+pub enum StoreCompression {
+    Lz4,
+    Off,
+}
+
+impl Value for StoreCompression {
+    fn set(&mut self, text: &str) -> Result<(), String> {
+        *self = match text {
+            "lz4" => Self::Lz4,
+            "off" => Self::Off,
+            _ => return Err(format!("want `lz4` or `off`, not `{text}`")),
+        };
+        Ok(())
+    }
+
+    fn show(&self) -> String {
+        let name = match self {
+            Self::Lz4 => "lz4",
+            Self::Off => "off",
+        };
+        name.to_owned()
+    }
+}
+
 /// Checks the settings of the store. No message repeats a URL, which may have a password.
 pub(super) fn check(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &mut Problems) {
     let store = &config.store;
     let Some(url) = &store.url else {
         // Without this, `--store-mode require` would promise what nothing keeps.
-        for name in ["endpoint", "key-file", "mode", "interval", "journal"] {
+        for name in [
+            "endpoint",
+            "key-file",
+            "mode",
+            "interval",
+            "format",
+            "compression",
+            "journal",
+        ] {
             let name = format!("store-{name}");
             problems.require(!is_set(&name), &name, "has no effect without --store");
         }
@@ -67,6 +103,8 @@ pub(super) fn check(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &m
     problems.require(store.key_file.is_some(), "store-key-file", message);
     let is_within = INTERVALS.contains(&store.interval);
     problems.require(is_within, "store-interval", "must be from 1ms to 1s");
+    let is_known = matches!(store.format, None | Some(1 | 2));
+    problems.require(is_known, "store-format", "must be 1 or 2");
     let message = "must be a DNS name: lower-case letters, digits, `-` and `.`";
     let is_name = store.journal.as_deref().is_none_or(is_subdomain);
     problems.require(is_name, "store-journal", message);

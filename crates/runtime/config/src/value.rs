@@ -178,6 +178,7 @@ macro_rules! from_str {
 }
 
 from_str! {
+    u8: "a number",
     u16: "a port",
     u32: "a number",
     u64: "a number",

@@ -12,10 +12,12 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use tokio::sync::Semaphore;
 
 use crate::{
+    Usage,
     cache::Area,
+    compression::Encoding,
     context::{PARALLEL_REQUESTS, TRANSFER_BYTES, blocking, random_id},
     file::{Block, Layout},
-    format::{BLOCK_BYTES, Checkpoint, CheckpointId, StoredBlock, StoredFile},
+    format::{BLOCK_BYTES, Checkpoint, CheckpointId, ID_FILE_SUFFIX, StoredBlock, StoredFile},
     volume::{Fault, Node, Volume},
 };
 
@@ -142,11 +144,15 @@ impl Volume {
         }
     }
 
-    /// Returns whether a checkpoint uploads much less if the journal first drops all but its `live_bytes`. Those are
+    /// Returns whether a checkpoint uploads much less if the journal first drops all but its live bytes. Those are
     /// then uploaded twice: in commits, and in blocks.
-    pub(crate) fn does_compaction_pay(&self, live_bytes: u64) -> bool {
+    pub(crate) fn does_compaction_pay(&self, usage: Usage) -> bool {
+        let live_bytes = usage.bytes.saturating_sub(usage.bytes_in_id_files);
         let state = self.state.lock();
-        let files = state.files.iter();
+        let files = state
+            .files
+            .iter()
+            .filter(|(path, _)| !path.ends_with(ID_FILE_SUFFIX));
         let of_journal = files.filter(|(path, _)| Area::Journal.file_at(path).is_some());
         let changed = of_journal.map(|(_, node)| node.meta.lock().layout.changed_bytes());
         changed.sum::<u64>() >= 2 * live_bytes + MIN_COMPACTION_GAIN
@@ -188,7 +194,7 @@ impl Volume {
         let name = self.data.checkpoint(id);
         let object = serde_json::to_vec(checkpoint)
             .map_err(|error| error.to_string())
-            .and_then(|json| self.context.keys().encrypt(&name, &json))
+            .and_then(|json| self.context.keys().encrypt(&name, &json, self.encoding))
             .map_err(Fault::Failed)?;
         self.context.client.overwrite(&name, &object).await;
         Ok(())
@@ -308,13 +314,16 @@ impl Volume {
             Self::read_all(cached, file.layout.bytes_of(index))?
         };
         let keys = self.context.keys();
-        let block = StoredBlock {
+        let mut block = StoredBlock {
             epoch: self.epoch,
             id: random_id(),
             sha256: Self::sha256(&plain),
             key_id: keys.current_id(),
+            stored_bytes: None,
         };
-        let object = keys.encrypt(&self.data.block(&block), &plain);
-        Ok(Some((block, object.map_err(Fault::Failed)?)))
+        let object = keys.encrypt(&self.data.block(&block), &plain, self.encoding);
+        let object = object.map_err(Fault::Failed)?;
+        block.stored_bytes = (self.encoding != Encoding::Format1).then_some(object.len() as u64);
+        Ok(Some((block, object)))
     }
 }

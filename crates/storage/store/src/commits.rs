@@ -13,6 +13,8 @@ use tokio::sync::oneshot;
 use crate::{
     checkpoint::Snapshot,
     client::Written,
+    compression::Encoding,
+    context::blocking,
     format::FileChange,
     keys::Plaintext,
     volume::{Fault, Volume},
@@ -26,6 +28,9 @@ const MAX_WAITING_BYTES: usize = 32 << 20;
 
 /// Most memory of a commit that is kept for a later one. The kernel would have to clear and map new memory each time.
 const MAX_SPARE_BYTES: usize = 4 << 20;
+
+/// Size from which a commit is compressed on another thread. A smaller one takes less time than the change of threads.
+const LARGE_COMMIT_BYTES: usize = 32 << 10;
 
 /// The changes that wait for a commit, and how far the commits have come. Changes are counted from the takeover.
 #[derive(Default)]
@@ -192,9 +197,9 @@ impl Volume {
                 if planted!(AnswerBeforePut) {
                     self.note_stored(taken.number - 1, taken.changes);
                 }
-                let object = self.upload(taken.number, taken.encoded).await?;
+                let memory = self.upload(taken.number, taken.encoded).await?;
                 self.note_stored(taken.number, taken.changes);
-                self.keep_as_spare(object);
+                self.keep_as_spare(memory);
                 self.mark_commit(taken.number).await;
             }
             if let Some((sender, snapshot)) = taken.snapshot {
@@ -246,11 +251,24 @@ impl Volume {
         }
     }
 
+    async fn encrypt(&self, name: String, encoded: Plaintext) -> Result<(Bytes, Bytes), Fault> {
+        let context = Arc::clone(&self.context);
+        let encoding = self.encoding;
+        let takes_long = encoding == Encoding::Lz4 && encoded.len() >= LARGE_COMMIT_BYTES;
+        let encrypt = move || context.keys().encrypt_in_place(&name, encoded, encoding);
+        let encrypted = if takes_long {
+            blocking(encrypt).await
+        } else {
+            encrypt()
+        };
+        encrypted.map_err(Fault::Failed)
+    }
+
+    /// Returns the memory of `encoded`.
     async fn upload(&self, number: u64, encoded: Plaintext) -> Result<Bytes, Fault> {
         let context = &self.context;
         let name = self.data.commit(self.epoch, number);
-        let object = context.keys().encrypt_in_place(&name, encoded);
-        let object = object.map_err(Fault::Failed)?;
+        let (object, memory) = self.encrypt(name.clone(), encoded).await?;
         let began_at = context.now();
         self.lease
             .set_open_commit(Some((began_at, object.len() as u64)));
@@ -269,13 +287,13 @@ impl Volume {
         self.lease.set_open_commit(None);
         let took = context.now().saturating_duration_since(began_at);
         context.metrics.commit_seconds.observe(took.as_secs_f64());
-        Ok(object)
+        Ok(memory)
     }
 
-    fn keep_as_spare(&self, object: Bytes) {
+    fn keep_as_spare(&self, memory: Bytes) {
         // Memory that a commit has hardly used is freed, so a quiet journal keeps little.
-        let max_bytes = MAX_SPARE_BYTES.min(object.len().saturating_mul(16));
-        let spare = Plaintext::reusing(object, max_bytes);
+        let max_bytes = MAX_SPARE_BYTES.min(memory.len().saturating_mul(16));
+        let spare = Plaintext::reusing(memory, max_bytes);
         self.state.lock().backlog.spare = spare;
     }
 

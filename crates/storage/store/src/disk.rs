@@ -6,6 +6,7 @@ use base::disk::{Disk, DiskFile};
 
 use crate::{
     cache::Area,
+    compression::Encoding,
     volume::{OpenFile, Volume},
 };
 
@@ -80,6 +81,14 @@ impl Disk for StoredDisk {
 
     fn free_bytes(&self) -> Option<u64> {
         self.volume.journal_cache.free_bytes()
+    }
+
+    fn keeps_order(&self) -> bool {
+        true
+    }
+
+    fn allows_id_files(&self) -> bool {
+        self.volume.encoding != Encoding::Format1
     }
 
     fn has_costly_syncs(&self) -> bool {

@@ -125,6 +125,8 @@ impl ExternalStore {
                 own_journal: holder.clone(),
                 holder,
                 lock_id: None,
+                // No head says whether its cluster has turned compression off.
+                compresses: false,
                 ..own.clone()
             },
             surroundings,

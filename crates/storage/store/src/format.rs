@@ -6,8 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{keys::OVERHEAD_BYTES, objects::Listed};
 
-/// Version of heads and of all that is in `data/`. A release takes no journal of a format that it doesn't know.
-pub(crate) const FORMAT: u8 = 1;
+/// Versions of heads and of all that is in `data/`. A release takes no journal of a format that it doesn't know.
+pub(crate) const FORMAT_1: u8 = 1;
+/// Adds compression, and the journal's id files. Its checkpoints may name blocks of format 1.
+pub(crate) const FORMAT_2: u8 = 2;
+
+pub(crate) const ID_FILE_SUFFIX: &str = ".ids";
 
 /// Size of each block of a file but the last. A checkpoint uploads a changed block whole, and 1 GiB takes 256 requests.
 pub(crate) const BLOCK_BYTES: u64 = 4 << 20;
@@ -119,6 +123,9 @@ pub(crate) struct StoredBlock {
     /// Of the plain content, by which a cached block is recognized.
     pub(crate) sha256: String,
     pub(crate) key_id: String,
+    /// Size of the object at its first upload. `None`: it has format 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) stored_bytes: Option<u64>,
 }
 
 /// A block of a checkpoint, and the bytes of the file that it has.
@@ -130,8 +137,13 @@ pub(crate) struct PlacedBlock {
 }
 
 impl PlacedBlock {
-    pub(crate) const fn object_bytes(&self) -> u64 {
-        self.bytes.end.saturating_sub(self.bytes.start) + OVERHEAD_BYTES
+    pub(crate) const fn plain_bytes(&self) -> u64 {
+        self.bytes.end.saturating_sub(self.bytes.start)
+    }
+
+    pub(crate) fn object_bytes(&self) -> u64 {
+        let in_format_1 = self.plain_bytes() + OVERHEAD_BYTES;
+        self.block.stored_bytes.unwrap_or(in_format_1)
     }
 }
 

@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::format::{CheckpointId, FORMAT, is_plain_name};
+use crate::format::{CheckpointId, FORMAT_1, FORMAT_2, is_plain_name};
 
 /// Time between two writes of a head, which are most of an idle fleet's bill. It leaves a write 5.5 s of the lease.
 pub(crate) const RENEW_EVERY: Duration = Duration::from_millis(2_500);
@@ -75,7 +75,7 @@ impl Head {
     /// Returns the head of a journal that nobody has taken yet.
     pub(crate) fn unborn(id: String, cluster: String) -> Self {
         Self {
-            format: FORMAT,
+            format: FORMAT_1,
             id,
             cluster,
             ..Self::default()
@@ -88,10 +88,10 @@ impl Head {
             format: u64,
         }
         if let Ok(Versioned { format }) = serde_json::from_slice(json)
-            && format != u64::from(FORMAT)
+            && ![FORMAT_1, FORMAT_2].map(u64::from).contains(&format)
         {
             return Err(format!(
-                "its head has format {format}, and this release knows only {FORMAT}: upgrade the gateway"
+                "its head has format {format}, and this release knows only {FORMAT_1} and {FORMAT_2}: upgrade the gateway"
             ));
         }
         let head = serde_json::from_slice::<Self>(json).ok();

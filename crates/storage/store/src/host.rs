@@ -20,6 +20,10 @@ pub struct Settings {
     pub caches: CacheFolders,
     /// Least time between the starts of two commits of one journal.
     pub interval: Duration,
+    /// Format to which each takeover raises a journal. `None`: journals keep theirs, and a new one follows the others.
+    pub format: Option<u8>,
+    /// False if objects of format 2 are stored uncompressed.
+    pub compresses: bool,
     /// Bytes into which the local journal and all stored ones must fit for one more to be adopted.
     pub total_bytes: u64,
     /// A retired gateway takes no journal, not even its own. It only reports.
@@ -66,6 +70,8 @@ pub struct Usage {
     pub waiting: u64,
     /// Live bytes of the journal, without its history.
     pub bytes: u64,
+    /// The part of these that no compaction copies.
+    pub bytes_in_id_files: u64,
 }
 
 /// A journal that this gateway has taken and restored. Calls of its disks block, also for requests to the store.

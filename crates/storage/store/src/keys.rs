@@ -14,7 +14,10 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use zeroize::Zeroizing;
 
-use crate::format::FORMAT;
+use crate::{
+    compression::{Encoding, Packed, TRAILER_BYTES},
+    format::{FORMAT_1, FORMAT_2},
+};
 use base::text::hex;
 
 const KEY_BYTES: usize = 32;
@@ -23,7 +26,7 @@ const SALT_BYTES: usize = 32;
 const HEADER_BYTES: usize = 1 + ID_BYTES + SALT_BYTES;
 const TAG_BYTES: usize = 16;
 
-/// Bytes by which an object is longer than its content.
+/// Bytes by which an object of format 1 is longer than its content.
 pub(crate) const OVERHEAD_BYTES: u64 = (HEADER_BYTES + TAG_BYTES) as u64;
 
 /// Each object has a key of its own, which encrypts nothing else, so one nonce serves all.
@@ -40,7 +43,8 @@ impl Default for Plaintext {
 
 impl Plaintext {
     fn copy_of(content: &[u8]) -> Self {
-        let mut buffer = Vec::with_capacity(HEADER_BYTES + content.len() + TAG_BYTES);
+        let mut buffer =
+            Vec::with_capacity(HEADER_BYTES + content.len() + TRAILER_BYTES + TAG_BYTES);
         buffer.resize(HEADER_BYTES, 0);
         buffer.extend_from_slice(content);
         Self(buffer)
@@ -51,6 +55,12 @@ impl Plaintext {
         let mut buffer = Vec::from(object.try_into_mut().ok()?);
         buffer.resize(HEADER_BYTES, 0);
         (buffer.capacity() <= max_bytes).then_some(Self(buffer))
+    }
+
+    fn into_raw(mut self, encoding: Encoding) -> Vec<u8> {
+        let len = self.len();
+        encoding.end_raw(&mut self.0, len);
+        self.0
     }
 
     /// Lets `write` add bytes to the end of the content.
@@ -87,13 +97,15 @@ impl Key {
         (secret.len() == KEY_BYTES).then_some(Self { id, secret })
     }
 
-    fn encrypt(&self, name: &str, Plaintext(mut object): Plaintext) -> Result<Bytes, String> {
+    /// `object` has room for the header in front of its content.
+    fn encrypt(&self, name: &str, mut object: Vec<u8>, format: u8) -> Result<Bytes, String> {
         let salt: [u8; SALT_BYTES] = rand::random();
-        object.splice(..HEADER_BYTES, [&[FORMAT][..], &self.id, &salt].concat());
+        object.splice(..HEADER_BYTES, [&[format][..], &self.id, &salt].concat());
         let content = object.get_mut(HEADER_BYTES..).unwrap_or_default();
         let nonce = Nonce::assume_unique_for_key(NONCE);
+        let aad = associated_data(format, name);
         let tag = (self.for_object(&salt))
-            .and_then(|key| key.seal_in_place_separate_tag(nonce, Aad::from(name), content))
+            .and_then(|key| key.seal_in_place_separate_tag(nonce, aad, content))
             .map_err(|Unspecified| format!("{name} can't be encrypted"))?;
         object.extend_from_slice(tag.as_ref());
         Ok(object.into())
@@ -105,6 +117,12 @@ impl Key {
         let derived = extracted.expand(&label, &AES_256_GCM)?;
         Ok(LessSafeKey::new(UnboundKey::from(derived)))
     }
+}
+
+/// From format 2 on it has the format, so that nobody can make an object pass for one of another.
+fn associated_data(format: u8, name: &str) -> Aad<Vec<u8>> {
+    let prefix = (format != FORMAT_1).then_some(format);
+    Aad::from([prefix.as_slice(), name.as_bytes()].concat())
 }
 
 impl Keys {
@@ -137,28 +155,61 @@ impl Keys {
     }
 
     /// Encrypts the content of the object `name`. Under another name it can't be decrypted.
-    pub(crate) fn encrypt(&self, name: &str, plain: &[u8]) -> Result<Bytes, String> {
-        self.encrypt_in_place(name, Plaintext::copy_of(plain))
+    pub(crate) fn encrypt(
+        &self,
+        name: &str,
+        plain: &[u8],
+        encoding: Encoding,
+    ) -> Result<Bytes, String> {
+        let compressed = encoding.compress(plain, HEADER_BYTES);
+        let content = compressed.unwrap_or_else(|| Plaintext::copy_of(plain).into_raw(encoding));
+        self.first.encrypt(name, content, encoding.format())
     }
 
-    pub(crate) fn encrypt_in_place(&self, name: &str, plain: Plaintext) -> Result<Bytes, String> {
-        self.first.encrypt(name, plain)
-    }
-
-    /// Like [`Keys::encrypt`], with the key that a checkpoint names for the object.
-    pub(crate) fn encrypt_with(&self, id: &str, name: &str, plain: &[u8]) -> Result<Bytes, String> {
-        let key = self.all().find(|key| hex(&key.id) == id);
-        let key = key.ok_or_else(|| format!("--store-key-file lacks the key {id}"))?;
-        key.encrypt(name, Plaintext::copy_of(plain))
+    /// Like [`Keys::encrypt`]. It also returns the memory of `plain`, which raw content shares with the object.
+    pub(crate) fn encrypt_in_place(
+        &self,
+        name: &str,
+        plain: Plaintext,
+        encoding: Encoding,
+    ) -> Result<(Bytes, Bytes), String> {
+        let encrypt = |content| self.first.encrypt(name, content, encoding.format());
+        let content = plain.0.get(HEADER_BYTES..).unwrap_or_default();
+        match encoding.compress(content, HEADER_BYTES) {
+            Some(compressed) => Ok((encrypt(compressed)?, plain.0.into())),
+            None => encrypt(plain.into_raw(encoding)).map(|object| (object.clone(), object)),
+        }
     }
 
     pub(crate) fn decrypt(&self, name: &str, object: Bytes) -> Result<Bytes, String> {
+        self.authenticate(name, object)?.unpack(name)
+    }
+
+    /// Like [`Keys::decrypt`], for a block of `len` bytes.
+    pub(crate) fn decrypt_block(
+        &self,
+        name: &str,
+        object: Bytes,
+        len: u64,
+    ) -> Result<Bytes, String> {
+        let packed = self.authenticate(name, object)?;
+        if packed.plain_len as u64 != len {
+            return Err(format!("{name} hasn't the length of its block"));
+        }
+        packed.unpack(name)
+    }
+
+    /// Decrypts an object in place, which takes no more memory.
+    pub(crate) fn authenticate(&self, name: &str, object: Bytes) -> Result<Packed, String> {
         let mut object = Vec::from(object);
         let damaged = || format!("{name} isn't what a gateway has written");
-        let Some(([FORMAT, header @ ..], content)) = object.split_first_chunk_mut::<HEADER_BYTES>()
+        let Some(([format @ (FORMAT_1 | FORMAT_2), header @ ..], content)) =
+            object.split_first_chunk_mut::<HEADER_BYTES>()
         else {
             return Err(damaged());
         };
+        let format = *format;
+        let aad = associated_data(format, name);
         let (id, salt) = header.split_at(ID_BYTES);
         let Some(key) = self.all().find(|key| key.id == id) else {
             let id = hex(id);
@@ -168,9 +219,10 @@ impl Keys {
         };
         let nonce = Nonce::assume_unique_for_key(NONCE);
         let len = (key.for_object(salt))
-            .and_then(|key| Ok(key.open_in_place(nonce, Aad::from(name), content)?.len()))
+            .and_then(|key| Ok(key.open_in_place(nonce, aad, content)?.len()))
             .map_err(|Unspecified| damaged())?;
-        Ok(Bytes::from(object).slice(HEADER_BYTES..HEADER_BYTES + len))
+        let content = Bytes::from(object).slice(HEADER_BYTES..HEADER_BYTES + len);
+        Packed::parse(format, content).ok_or_else(damaged)
     }
 
     fn all(&self) -> impl Iterator<Item = &Key> {

@@ -13,7 +13,8 @@
 //! - `volume` has that journal's files, and the changes that wait for the next commit.
 //! - `inspection` protects a cache from a damaged store, and `upkeep` mends the store from a cache.
 //! - `cloud` makes the connection, and `failure` says why a request has failed.
-//! - `format` and `keys` say what the objects contain, and `client` repeats requests until their outcome is known.
+//! - `format`, `compression` and `keys` say what the objects contain.
+//! - `client` repeats requests until their outcome is known.
 //!
 //! docs/dev/store.md explains the format and the protocol.
 
@@ -36,6 +37,7 @@ mod checkpoint;
 mod client;
 mod cloud;
 mod commits;
+mod compression;
 mod context;
 mod disk;
 mod external;

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Size above which an object can't be ours, and isn't read. The largest commit has 32 MiB and one write of 64 MiB.
-const MAX_OBJECT_BYTES: u64 = 128 << 20;
+pub(crate) const MAX_OBJECT_BYTES: u64 = 128 << 20;
 
 base::with_names! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

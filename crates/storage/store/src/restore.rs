@@ -12,6 +12,7 @@ use futures::future::try_join_all;
 use crate::{
     cache::Area,
     client::Written,
+    compression::Packed,
     context::{Context, PARALLEL_REQUESTS, TRANSFER_BYTES, blocking},
     format::{Checkpoint, CheckpointId, DataFolder, FileChange, PlacedBlock},
     head::Head,
@@ -21,6 +22,9 @@ use crate::{
 
 /// Size for which the download of a checkpoint gets time: that of some 25,000 blocks.
 const CHECKPOINT_BYTES: u64 = 4 << 20;
+
+/// Plain bytes of the commits that are decompressed together, unless one has more. Their blocks load side by side.
+const REPLAY_BYTES: usize = 8 << 20;
 
 impl Context {
     /// Reads an object of about `bytes` that must exist. It is still encrypted.
@@ -42,7 +46,7 @@ impl Context {
             .map_err(|error| Fault::Damaged(format!("{name} isn't a checkpoint: {error}")))
     }
 
-    /// Returns whether the store has an object of the block's size. A listing may lag, so only a read denies that.
+    /// Returns whether the store has the block. A listing may lag, so only a read denies that.
     pub(crate) async fn has_block(
         &self,
         name: &str,
@@ -53,9 +57,18 @@ impl Context {
         if listed_sizes.get(name) == Some(&bytes) {
             return true;
         }
-        let _memory = self.reserve(bytes).await;
-        let found = self.client.get(name, bytes).await;
-        found.is_some_and(|it| it.bytes.len() as u64 == bytes)
+        let len = placed.plain_bytes();
+        let _memory = self.reserve(2 * len).await;
+        let Some(found) = self.client.get(name, len).await else {
+            return false;
+        };
+        if found.bytes.len() as u64 == bytes {
+            return true;
+        }
+        // A holder that compresses differently may have uploaded it again.
+        let plain = self.keys().decrypt_block(name, found.bytes, len);
+        plain.is_ok_and(|it| Volume::sha256(&it) == placed.block.sha256)
+            && !planted!(OtherSizeMeansMissing)
     }
 }
 
@@ -174,16 +187,32 @@ impl Volume {
 
     /// Applies commits, each given by its name and its encrypted content.
     async fn replay(self: &Arc<Self>, objects: Vec<(String, Bytes)>) -> Result<(), Fault> {
-        let mut commits = Vec::new();
-        let mut blocks = BTreeSet::new();
+        let mut group = Vec::new();
+        let mut group_bytes = 0;
         for (name, object) in objects {
-            let commit = self.context.keys().decrypt(&name, object);
-            let commit = commit.map_err(Fault::Damaged)?;
-            for (path, change) in decode(&name, &commit)? {
+            let packed = self.context.keys().authenticate(&name, object);
+            let packed = packed.map_err(Fault::Damaged)?;
+            if group_bytes + packed.plain_len > REPLAY_BYTES {
+                self.replay_group(std::mem::take(&mut group)).await?;
+                group_bytes = 0;
+            }
+            group_bytes += packed.plain_len;
+            group.push((name, packed));
+        }
+        self.replay_group(group).await
+    }
+
+    async fn replay_group(self: &Arc<Self>, group: Vec<(String, Packed)>) -> Result<(), Fault> {
+        let unpack = |(name, packed): (String, Packed)| packed.unpack(&name).map(|it| (name, it));
+        let commits: Result<Vec<_>, _> =
+            blocking(move || group.into_iter().map(unpack).collect()).await;
+        let commits = commits.map_err(Fault::Damaged)?;
+        let mut blocks = BTreeSet::new();
+        for (name, commit) in &commits {
+            for (path, change) in decode(name, commit)? {
                 let indexes = self.unchecked_under(path, change).into_iter();
                 blocks.extend(indexes.map(|index| (path.to_owned(), index)));
             }
-            commits.push((name, commit));
         }
         self.load_all(blocks.into_iter().collect()).await?;
         let volume = Arc::clone(self);

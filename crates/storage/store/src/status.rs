@@ -22,6 +22,8 @@ pub struct JournalStatus {
     /// The gateway that has taken the journal last.
     pub holder: String,
     pub epoch: u64,
+    /// `None`: the head can't be read.
+    pub format: Option<u8>,
     /// Number of events that aren't finished. Of another gateway's journal it is as old as the head.
     pub waiting: u64,
     pub state: JournalState,

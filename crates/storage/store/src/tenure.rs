@@ -57,6 +57,8 @@ pub(crate) const RELEASE_WITHIN: Duration = CLOSE_WITHIN
 pub(crate) struct Tenure {
     context: Arc<Context>,
     name: String,
+    /// The takeover raises the journal to this format.
+    least_format: u8,
     pub(crate) lease: Lease,
     /// Cancelled to make the gateway close and release the journal.
     pub(crate) release: CancellationToken,
@@ -80,10 +82,11 @@ impl Drop for AbortOnDrop {
 }
 
 impl Tenure {
-    pub(crate) fn new(context: &Arc<Context>, name: &str) -> Arc<Self> {
+    pub(crate) fn new(context: &Arc<Context>, name: &str, least_format: u8) -> Arc<Self> {
         Arc::new(Self {
             context: Arc::clone(context),
             name: name.to_owned(),
+            least_format,
             lease: Lease::new(context.pulse.clone()),
             release: context.tasks.token().child_token(),
             written: watch::Sender::default(),
@@ -143,12 +146,17 @@ impl Tenure {
             previous = context.client.get(&head_name(&self.name), 0).await;
         }
         let head = head.unwrap_or_else(|| Head::unborn(random_id(), settings.cluster.clone()));
-        let head = head.taken_by(&settings.holder, random_id(), context.keys().current_id());
+        let mut head = head.taken_by(&settings.holder, random_id(), context.keys().current_id());
+        let format = head.format.max(self.least_format);
+        // This write keeps older releases away, so it precedes every object that they couldn't read.
+        if !planted!(FormatPrecedesHead) {
+            head.format = format;
+        }
         let object = self.write_head(&head, previous.as_ref()).await?;
         context.metrics.takeovers.inc();
         let (journal, epoch) = (&self.name, head.epoch);
         info!(journal, epoch, "took a stored journal, and restores it");
-        Ok((head, object))
+        Ok((Head { format, ..head }, object))
     }
 
     async fn hold(self: &Arc<Self>, head: Head, object: Object, verdict: Verdict) -> Fault {
@@ -289,8 +297,7 @@ impl Tenure {
                     .await?;
             }
             let running = self.running();
-            if let Some(running) = running.filter(|it| volume.does_compaction_pay(it.usage().bytes))
-            {
+            if let Some(running) = running.filter(|it| volume.does_compaction_pay(it.usage())) {
                 running.compact().await;
             }
             let pace = if self.is_checkpoint_requested.swap(false, Relaxed) {

@@ -54,6 +54,9 @@ base::with_names! {
         LaterEpochMeansNewer,
         TakesRenewedExternalHead,
         EncryptsExternalWithOwnKey,
+FormatPrecedesHead,
+RecoveryChangesFormat,
+OtherSizeMeansMissing,
     }
 }
 

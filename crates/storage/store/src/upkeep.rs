@@ -5,13 +5,15 @@ use std::{
     sync::Arc,
 };
 
+use bytes::Bytes;
 use tracing::warn;
 
 use crate::{
     checkpoint::Uploaded,
+    compression::Encoding,
     context::blocking,
     file::Block,
-    format::PlacedBlock,
+    format::{PlacedBlock, StoredBlock},
     objects::Listed,
     volume::{Fault, Volume},
 };
@@ -79,20 +81,31 @@ impl Volume {
         placed: &PlacedBlock,
     ) -> Result<bool, Fault> {
         // The block is in memory twice while it is encrypted.
-        let _memory = self.context.reserve(2 * placed.object_bytes()).await;
+        let _memory = self.context.reserve(2 * placed.plain_bytes()).await;
         let (volume, wanted) = (Arc::clone(self), placed.clone());
-        let read = move || {
+        let pack = move || {
             let file = volume.open_file(&wanted.path).ok()?;
             let _entered = volume.enter().ok()?;
-            Self::read_block(file.cached.as_ref(), &wanted)
+            let plain = Self::read_block(file.cached.as_ref(), &wanted)?;
+            Some(volume.encrypt_again(&wanted.block, &plain))
         };
-        let Some(plain) = blocking(read).await else {
+        let Some(object) = blocking(pack).await else {
             return Ok(false);
         };
-        let object = (self.context.keys()).encrypt_with(&placed.block.key_id, name, &plain);
         let object = object.map_err(Fault::Failed)?;
         self.context.client.overwrite(name, &object).await;
         Ok(true)
+    }
+
+    /// The block keeps the key and the format that its checkpoint names.
+    fn encrypt_again(&self, block: &StoredBlock, plain: &[u8]) -> Result<Bytes, String> {
+        let id = &block.key_id;
+        let keys = self.context.keys().encrypting_with(id);
+        let keys = keys.ok_or_else(|| format!("--store-key-file lacks the key {id}"))?;
+        let encoding = block
+            .stored_bytes
+            .map_or(Encoding::Format1, |_| self.encoding);
+        keys.encrypt(&self.data.block(block), plain, encoding)
     }
 
     fn needs_block(&self, placed: &PlacedBlock) -> bool {

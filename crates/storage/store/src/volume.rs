@@ -22,6 +22,7 @@ use crate::{
     Lease,
     cache::{Area, LOCK_FILE},
     commits::Backlog,
+    compression::Encoding,
     context::{Context, blocking},
     file::Layout,
     format::{DataFolder, FileChange, StoredFile},
@@ -100,6 +101,7 @@ pub(crate) struct Volume {
     pub(crate) context: Arc<Context>,
     pub(crate) data: DataFolder,
     pub(crate) epoch: u64,
+    pub(crate) encoding: Encoding,
     pub(crate) lease: Lease,
     /// Where this epoch begins, and the open mark once the cache is this epoch's.
     pub(crate) start: Position,
@@ -159,6 +161,7 @@ impl Volume {
             context: Arc::clone(context),
             data: DataFolder::of(&head.id),
             epoch: head.epoch,
+            encoding: Encoding::of(head.format, context.settings.compresses),
             lease,
             start: Position {
                 journal_id: head.id.clone(),

@@ -85,7 +85,11 @@ impl StoredJournals {
     async fn open_journal(&self, held: &HeldJournal) -> Result<Arc<Wal>, String> {
         let journals = &self.neighbours.journals;
         let files = JournalFiles::Stored(held.clone());
-        let options = journal_options(&self.environment().config);
+        let mut options = journal_options(&self.environment().config);
+        if !held.journal_disk.allows_id_files() {
+            // In format 1, each remembered id is uploaded again and again.
+            options.keys_per_ingestor = options.keys / 4;
+        }
         let journal = journals.open_another(files, options).await?;
         let local = Arc::clone(&journals.local);
         let (open, name) = (Arc::clone(&self.open), held.name.clone());
@@ -174,6 +178,7 @@ impl RunningJournal for MountedJournal {
         Usage {
             waiting: stats.backlog,
             bytes: stats.live_bytes,
+            bytes_in_id_files: self.journal.wal.live_bytes_in_id_files(),
         }
     }
 

@@ -69,12 +69,18 @@ fn require(holds: bool, rule: &str) -> Verdict {
 }
 
 /// Returns flags with which journals begin, compact and purge their files within a history.
-fn flags(episodes: &[Episode]) -> Config {
+fn flags(seed: u64, episodes: &[Episode]) -> Config {
     let mut config = Config::default();
     config.purge.within = Duration::from_mins(1);
     // A body that is larger than its segment would be copied by one compaction after another.
     if !episodes.contains(&Episode::LargeBodies) {
         config.journal.segment_bytes = Bytes(1 << 20);
+    }
+    // Most histories are uncompressed: their padded bodies would shrink to nothing, and fill no link.
+    match seed % 7 {
+        3 | 4 => config.store.format = Some(1),
+        5 | 6 => {}
+        _ => config.store.compression = config::StoreCompression::Off,
     }
     config
 }
@@ -91,7 +97,7 @@ fn simulate(
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     let history = async {
         repeatable::start_log();
-        let fleet = Fleet::start(seed, flags(episodes)).await?;
+        let fleet = Fleet::start(seed, flags(seed, episodes)).await?;
         for episode in episodes {
             let verdict = Box::pin(episode.play(&fleet)).await;
             verdict.map_err(|rule| format!("{rule}, in {episode:?}"))?;

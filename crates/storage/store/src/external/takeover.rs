@@ -148,10 +148,10 @@ impl Takeover {
     }
 
     fn begin_tenure(&mut self, name: String, head: Head, object: Object) {
-        let (tenure, fault) = (
-            Tenure::new(&self.context, &name),
-            Arc::<OnceLock<_>>::default(),
-        );
+        // The other cluster may return with an older release.
+        let format = head.format + u8::from(planted!(RecoveryChangesFormat));
+        let tenure = Tenure::new(&self.context, &name, format);
+        let fault = Arc::<OnceLock<_>>::default();
         let (running, ended) = (Arc::clone(&tenure), Arc::clone(&fault));
         self.context.tasks.spawn("external journal", async move {
             let fault = Box::pin(running.run(Some((head, object)))).await;

@@ -107,6 +107,7 @@ impl Journal {
             name: name.to_owned(),
             holder: head.holder.clone(),
             epoch: head.epoch,
+            format: Some(head.format).filter(|it| *it > 0),
             waiting: head.waiting,
             state,
             problem,

@@ -13,7 +13,7 @@ use crate::{
     Lease, StartError,
     context::random_id,
     failure::Failure,
-    format::{head_name, is_plain_name},
+    format::{FORMAT_1, FORMAT_2, head_name, is_plain_name},
     head::{
         GatewayRole, Head, RENEW_EVERY, Step, Watch, lack_of_room, next_step, objection_to_creating,
     },
@@ -243,8 +243,9 @@ impl Shared {
             return;
         }
         if round.lacks_own && may_create {
+            let format = view.oldest_format();
             let journal = view.journals.entry(own.clone()).or_default();
-            self.start_tenure(own, journal, None);
+            self.start_tenure(own, journal, None, format);
         }
         // Only in a store that is known to be the right one. The inspection sets such a cache aside.
         for name in round.headless.iter().filter(|_| may_create) {
@@ -298,7 +299,7 @@ impl Shared {
         }
         match step {
             Step::Wait => {}
-            Step::Take => self.start_tenure(name, journal, Some((head, object))),
+            Step::Take => self.start_tenure(name, journal, Some((head, object)), FORMAT_1),
             Step::Prefetch | Step::AskBack => self.start_prefetch(name, journal, head, step),
             Step::Offer => self.start_offer(name, journal, &head),
             Step::DeleteCache => {
@@ -319,6 +320,15 @@ impl Shared {
 }
 
 impl View {
+    /// A head of format 1 shows that the operator hasn't ruled older releases out.
+    fn oldest_format(&self) -> u8 {
+        let heads = self
+            .journals
+            .values()
+            .filter_map(|it| it.sighting.as_ref()?.head.as_ref().ok());
+        heads.map(|head| head.format).min().unwrap_or(FORMAT_2)
+    }
+
     fn own_head(&self, own: &str) -> Option<Head> {
         self.journals.get(own)?.tenure()?.head()
     }

@@ -88,6 +88,8 @@ impl Bucket {
             cluster: cluster.to_owned(),
             caches: CacheFolders::at(cache),
             interval: Duration::ZERO,
+            format: None,
+            compresses: true,
             total_bytes: 1 << 40,
             is_retired: false,
             lock_id: None,

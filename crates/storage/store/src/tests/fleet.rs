@@ -150,6 +150,8 @@ pub(super) fn settings(name: &str, bucket: crate::Bucket) -> Settings {
         cluster: "cluster-1".to_owned(),
         caches: crate::CacheFolders::in_memory(Arc::default(), Arc::default()),
         interval: Duration::from_millis(50),
+        format: None,
+        compresses: true,
         total_bytes: 1 << 20,
         is_retired: false,
         lock_id: None,
@@ -434,7 +436,11 @@ impl RandomJournal {
 impl RunningJournal for RandomJournal {
     fn usage(&self) -> Usage {
         let (waiting, bytes) = (7, 1_000);
-        Usage { waiting, bytes }
+        Usage {
+            waiting,
+            bytes,
+            ..Usage::default()
+        }
     }
 
     /// Its files have no events. The gateways' simulation compacts and purges real journals.

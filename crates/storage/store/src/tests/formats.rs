@@ -10,6 +10,7 @@ use super::{
     wal::{Machine, read},
 };
 use crate::{
+    compression::{Encoding, Packed},
     format::{BLOCK_BYTES, FileChange},
     head::{DiskSpace, lack_of_room},
     keys::Keys,
@@ -40,10 +41,50 @@ fn the_sample_of_format_1_is_restored() {
 
 #[test]
 fn an_object_opens_only_whole_under_its_name_and_with_its_key() {
+    for encoding in [Encoding::Format1, Encoding::Uncompressed, Encoding::Lz4] {
+        assert_sealed(encoding);
+    }
+}
+
+#[test]
+fn only_content_that_shrinks_is_compressed() {
     let keys = Keys::parse(KEY).unwrap();
-    let object = keys.encrypt("data/a", b"a secret event").unwrap();
+    let size = |plain: &[u8], encoding| {
+        let object = keys.encrypt("data/a", plain, encoding).unwrap();
+        assert_eq!(keys.decrypt("data/a", object.clone()).unwrap(), plain);
+        keys.decrypt_block("data/a", object.clone(), 999)
+            .unwrap_err();
+        object.len()
+    };
+    let random = Vec::from_iter((0..1_000).map(|_| rand::random::<u8>()));
+    assert_eq!(size(&random, Encoding::Lz4), 1_062);
+    assert_eq!(size(&[7; 1_000], Encoding::Uncompressed), 1_062);
+    assert!(size(&[7; 1_000], Encoding::Lz4) < 100);
+}
+
+#[test]
+fn content_is_decompressed_only_to_its_stated_length() {
+    let mut content = Encoding::Lz4.compress(&[7; 1_000], 0).unwrap();
+    let at = content.len() - 5;
+    for length in [999, 1_000, 1_001, u32::MAX] {
+        content[at..at + 4].copy_from_slice(&length.to_le_bytes());
+        let packed = Packed::parse(2, content.clone().into());
+        assert_eq!(packed.is_none(), length == u32::MAX);
+        assert_eq!(
+            packed.is_some_and(|it| it.unpack("a").is_ok()),
+            length == 1_000
+        );
+    }
+}
+
+fn assert_sealed(encoding: Encoding) {
+    let keys = Keys::parse(KEY).unwrap();
+    let object = keys.encrypt("data/a", b"a secret event", encoding).unwrap();
     assert!(!object.windows(6).any(|it| it == b"secret"));
-    assert_ne!(object, keys.encrypt("data/a", b"a secret event").unwrap());
+    assert_ne!(
+        object,
+        keys.encrypt("data/a", b"a secret event", encoding).unwrap()
+    );
     let rotated = Keys::parse(&format!("{OTHER_KEY}\r\n{KEY}\r\n")).unwrap();
     assert_eq!(
         rotated.decrypt("data/a", object.clone()).unwrap(),
@@ -56,7 +97,8 @@ fn an_object_opens_only_whole_under_its_name_and_with_its_key() {
     assert!(lacking.unwrap_err().contains("--store-key-file"));
     for index in 0..object.len() {
         let mut changed = object.to_vec();
-        changed[index] ^= 1;
+        // In the first byte, this swaps the two formats.
+        changed[index] ^= 3;
         keys.decrypt("data/a", Bytes::from(changed)).unwrap_err();
         keys.decrypt("data/a", object.slice(..index)).unwrap_err();
     }

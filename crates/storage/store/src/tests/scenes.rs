@@ -246,7 +246,7 @@ async fn a_gateway_never_expects_a_damaged_journal_while_it_retries() {
 #[tokio::test(start_paused = true)]
 async fn a_later_format_is_left_alone() {
     let (fleet, [pod]) = fleet_of(["g0"]).await;
-    let head = Bytes::from(r#"{"format":2}"#);
+    let head = Bytes::from(r#"{"format":3}"#);
     fleet.store.write("heads/g1", head.clone());
     fleet.store.write("joined", "g1".into());
     fleet.run_for(30).await.unwrap();
@@ -397,7 +397,9 @@ async fn a_large_commit_that_is_refused_stalls_as_soon_as_a_small_one() {
     fleet.store.weather.lock().body_limit = Some(1 << 20);
     let running = std::sync::Arc::clone(&pod.gateway.journals.lock()["g0"]);
     let file = running.journal.journal_disk.create("large", 0).unwrap();
-    file.write_at(0, &vec![1; 6 << 20]).unwrap();
+    let mut incompressible = vec![0; 6 << 20];
+    aws_lc_rs::rand::fill(&mut incompressible).unwrap();
+    file.write_at(0, &incompressible).unwrap();
     timeout(Duration::from_secs(3), running.journal.commit())
         .await
         .unwrap_err();

@@ -34,7 +34,13 @@ impl Volume {
     async fn load(self: Arc<Self>, path: String, index: usize) -> Result<(), Fault> {
         let bytes = self.node(&path)?.meta.lock().layout.bytes_of(index);
         let len = bytes.end.saturating_sub(bytes.start);
-        let _memory = self.context.reserve(len).await;
+        let stored = self.node(&path)?.meta.lock().layout.unchecked_at(index);
+        // A compressed object is in memory beside its content.
+        let compressed_len = stored.and_then(|it| it.stored_bytes).filter(|it| *it < len);
+        let _memory = self
+            .context
+            .reserve(len + compressed_len.unwrap_or(0))
+            .await;
         let volume = Arc::clone(&self);
         let check = move || {
             let file = volume.open_file(&path)?;
@@ -124,10 +130,11 @@ impl Volume {
         let Some((block, bytes)) = unchecked_block(file, index) else {
             return Ok(());
         };
-        let plain = self
-            .context
-            .keys()
-            .decrypt(&self.data.block(&block), object);
+        let plain = self.context.keys().decrypt_block(
+            &self.data.block(&block),
+            object,
+            bytes.end - bytes.start,
+        );
         let plain = plain.map_err(Fault::Damaged)?;
         file.cached.write_at(bytes.start, &plain)?;
         self.trust(file, index, block)

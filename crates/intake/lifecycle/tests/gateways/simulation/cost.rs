@@ -36,7 +36,10 @@ impl Requests {
 }
 
 fn with_fleet(test: impl AsyncFnOnce(&Arc<Fleet>)) {
-    with_fleet_of(config::Config::default(), test);
+    let mut config = config::Config::default();
+    // Padded bodies would shrink to nothing.
+    config.store.compression = config::StoreCompression::Off;
+    with_fleet_of(config, test);
 }
 
 pub(super) fn with_fleet_of(config: config::Config, test: impl AsyncFnOnce(&Arc<Fleet>)) {

@@ -1,0 +1,105 @@
+//! Compresses the content of objects in format 2, before it is encrypted. It does no I/O.
+//!
+//! ```text
+//!  data │ plain length (4 bytes) │ codec (1)
+//! ```
+//!
+//! The two fields come last, so that content which doesn't shrink needs no copy.
+
+use bytes::Bytes;
+
+use crate::{
+    format::{FORMAT_1, FORMAT_2},
+    objects::MAX_OBJECT_BYTES,
+};
+
+const RAW: u8 = 0;
+const LZ4: u8 = 1;
+pub(crate) const TRAILER_BYTES: usize = 5;
+
+/// Says how a holder writes objects. It reads all three.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Encoding {
+    Format1,
+    Uncompressed,
+    Lz4,
+}
+
+impl Encoding {
+    pub(crate) const fn of(format: u8, compresses: bool) -> Self {
+        match (format, compresses) {
+            (FORMAT_1, _) => Self::Format1,
+            (_, false) => Self::Uncompressed,
+            (_, true) => Self::Lz4,
+        }
+    }
+
+    pub(crate) const fn format(self) -> u8 {
+        match self {
+            Self::Format1 => FORMAT_1,
+            Self::Uncompressed | Self::Lz4 => FORMAT_2,
+        }
+    }
+
+    /// Returns the compressed content behind `header_bytes` zeros. `None`: the content stays raw.
+    pub(crate) fn compress(self, plain: &[u8], header_bytes: usize) -> Option<Vec<u8>> {
+        if self != Self::Lz4 {
+            return None;
+        }
+        let mut out = vec![0; header_bytes + lz4_flex::block::get_maximum_output_size(plain.len())];
+        let len = lz4_flex::block::compress_into(plain, out.get_mut(header_bytes..)?).ok()?;
+        out.truncate(header_bytes + len);
+        put_trailer(&mut out, plain.len(), LZ4);
+        (len < plain.len()).then_some(out)
+    }
+
+    /// Ends raw content of `plain_len` bytes, with which `out` ends.
+    pub(crate) fn end_raw(self, out: &mut Vec<u8>, plain_len: usize) {
+        if self != Self::Format1 {
+            put_trailer(out, plain_len, RAW);
+        }
+    }
+}
+
+fn put_trailer(out: &mut Vec<u8>, plain_len: usize, codec: u8) {
+    out.extend_from_slice(&u32::try_from(plain_len).unwrap_or(u32::MAX).to_le_bytes());
+    out.push(codec);
+}
+
+/// The authenticated content of an object, which may still be compressed.
+pub(crate) struct Packed {
+    data: Bytes,
+    codec: u8,
+    pub(crate) plain_len: usize,
+}
+
+impl Packed {
+    pub(crate) fn parse(format: u8, content: Bytes) -> Option<Self> {
+        if format == FORMAT_1 {
+            return Some(Self {
+                plain_len: content.len(),
+                data: content,
+                codec: RAW,
+            });
+        }
+        let (data, [length @ .., codec]) = content.split_last_chunk::<TRAILER_BYTES>()?;
+        let plain_len = u32::from_le_bytes(*length);
+        (u64::from(plain_len) <= MAX_OBJECT_BYTES).then(|| Self {
+            data: content.slice_ref(data),
+            codec: *codec,
+            plain_len: plain_len as usize,
+        })
+    }
+
+    pub(crate) fn unpack(self, name: &str) -> Result<Bytes, String> {
+        let plain = match self.codec {
+            RAW => Some(self.data),
+            LZ4 => lz4_flex::block::decompress(&self.data, self.plain_len)
+                .ok()
+                .map(Bytes::from),
+            _ => None,
+        };
+        let plain = plain.filter(|it| it.len() == self.plain_len);
+        plain.ok_or_else(|| format!("{name} can't be decompressed"))
+    }
+}
