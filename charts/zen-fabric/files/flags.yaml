@@ -122,7 +122,9 @@ gateway:
   - --secrets-by-name
   - --shutdown-delay
   - --store
+  - --store-compression
   - --store-endpoint
+  - --store-format
   - --store-interval
   - --store-journal
   - --store-key-file

@@ -27,6 +27,12 @@
 {{- with $store.interval }}
 - --store-interval={{ . }}
 {{- end }}
+{{- with $store.format }}
+- --store-format={{ . }}
+{{- end }}
+{{- if eq (toString $store.compression) "false" }}
+- --store-compression=off
+{{- end }}
 {{- range $name, $url := .Values.gateway.externalStores }}
 {{- if $url }}
 - {{ printf "--external-store=%s=%s" $name $url | quote }}

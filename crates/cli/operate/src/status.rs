@@ -182,10 +182,15 @@ fn print_store(store: &StoreStatus, out: &mut dyn io::Write) -> io::Result<()> {
             journal.holder.clone(),
             journal.epoch.to_string(),
             journal.waiting.to_string(),
+            journal
+                .format
+                .map_or_else(|| "-".to_owned(), |it| it.to_string()),
             journal.problem.clone().unwrap_or_default(),
         ]
     });
-    let head = ["JOURNAL", "STATE", "HOLDER", "EPOCH", "WAITING", ""];
+    let head = [
+        "JOURNAL", "STATE", "HOLDER", "EPOCH", "WAITING", "FORMAT", "",
+    ];
     write!(out, "\n{}", table(head, rows))
 }
 
@@ -313,7 +318,7 @@ journal   1271 events wait, 2 dead letters, 7 of 8 MiB used
             "available": false, "problem": "no answer", "localWaiting": 7,
             "external": [{ "name": "eu", "state": "Stopped", "waiting": 3 }],
             "journals": [
-                { "name": "gw-0", "holder": "gw-0", "epoch": 2, "waiting": 10, "state": "Own" },
+                { "name": "gw-0", "holder": "gw-0", "epoch": 2, "waiting": 10, "state": "Own", "format": 2 },
                 { "name": "gw-1", "holder": "gw-2", "epoch": 5, "waiting": 0, "state": "Unserved", "problem": "no room" },
             ],
         });
@@ -326,9 +331,9 @@ store     can't be used: no answer
 local     7 waiting events and dead letters are only on this gateway's disk
 external  eu is Stopped; its heads count 3 waiting events
 
-JOURNAL  STATE     HOLDER  EPOCH  WAITING
-gw-0     Own       gw-0    2      10
-gw-1     Unserved  gw-2    5      0        no room
+JOURNAL  STATE     HOLDER  EPOCH  WAITING  FORMAT
+gw-0     Own       gw-0    2      10       2
+gw-1     Unserved  gw-2    5      0        -       no room
 "
         );
     }

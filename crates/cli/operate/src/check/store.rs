@@ -73,6 +73,10 @@ pub(super) fn check(
         lists.push(list.ok());
     }
     notes.extend(stopped);
+    let mut journals = lists.iter().flatten().flat_map(|list| &list.journals);
+    if journals.any(|journal| journal.format == Some(1)) {
+        notes.push("the store has journals of format 1. Format 2 uploads less and remembers more ids, but rules out a rollback to 0.4.0: see gateway.store.format".to_owned());
+    }
     let lists = Lists(lists);
     let (names, expected) = (lists.names(), lists.expected(asked).collect());
     let left_out: Vec<_> = names.difference(&expected).copied().collect();

@@ -288,6 +288,7 @@ export interface StoredJournal {
   name: string;
   holder: string;
   epoch: number;
+  format?: number;
   waiting: number;
   state: 'Own' | 'Adopted' | 'Restoring' | 'Elsewhere' | 'Unserved';
   problem?: string;

@@ -87,6 +87,7 @@ fn journal_status(journal: store::JournalStatus) -> JournalStatus {
         store::JournalState::Unserved => JournalState::Unserved,
     };
     let mut status = JournalStatus::new(journal.name, journal.holder, journal.epoch, state);
+    status.format = journal.format;
     (status.waiting, status.problem) = (journal.waiting, journal.problem);
     status
 }

@@ -110,6 +110,10 @@ pub struct JournalStatus {
     pub holder: String,
     /// Rises whenever a gateway takes the journal.
     pub epoch: u64,
+    /// The store format. `None`: the head can't be read, or the gateway is too old to say.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub format: Option<u8>,
     /// Events that wait in the journal, as its holder last reported.
     pub waiting: u64,
     pub state: JournalState,
@@ -153,6 +157,7 @@ impl JournalStatus {
             name,
             holder,
             epoch,
+            format: None,
             waiting: 0,
             state,
             problem: None,
