@@ -114,7 +114,7 @@ impl History {
             ..Options::default()
         };
         Self {
-            disk: SimDisk::new(random.bits()),
+            disk: SimDisk::new(random.bits()).with_id_files(mutant.is_none() && seed % 2 == 1),
             clock: ManualClock::at(Millis(1_790_000_000_000)),
             random,
             options,

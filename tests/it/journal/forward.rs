@@ -7,9 +7,11 @@ mod deferred;
 mod dropping;
 mod erasure;
 mod filtered;
+mod id_files;
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
+use base::{mistakes::Mistake, testing::simulation::with_mistakes};
 use futures::FutureExt as _;
 use zen_fabric::{
     journal::{
@@ -53,6 +55,12 @@ fn group(n: u64, bytes: usize) -> ([Event; 2], Event) {
     });
     let key = Some(delivery_key(n.to_string()));
     (copies, Event { key, ..own })
+}
+
+/// The rule must hold, and fail with the mistake.
+fn assert_holds(mistake: &'static [Mistake], rule: impl Fn() -> bool) {
+    assert!(with_mistakes(&[], &rule));
+    assert!(!with_mistakes(mistake, &rule), "{mistake:?} isn't found");
 }
 
 /// A journal that works only while a call is awaited with [`Stepped::drive`].

@@ -1,6 +1,5 @@
 //! Tests that a waiting event can get other headers, whatever else happens to it in the same commit.
 
-use base::{mistakes::Mistake, testing::simulation::with_mistakes};
 use futures::future::{join, join_all};
 
 use super::*;
@@ -96,12 +95,6 @@ fn a_power_cut_at_any_write_leaves_each_event_once_with_old_or_new_headers() {
             break;
         }
     }
-}
-
-/// The rule must hold, and fail with the mistake.
-fn assert_holds(mistake: &'static [Mistake], rule: impl Fn() -> bool) {
-    assert!(with_mistakes(&[], &rule));
-    assert!(!with_mistakes(mistake, &rule), "{mistake:?} isn't found");
 }
 
 #[test]
