@@ -43,6 +43,17 @@ pub(crate) enum Pace {
     Open(u32),
 }
 
+impl Pace {
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "a rate is positive, and far below the limit"
+    )]
+    pub(crate) const fn per_second(rate: f64) -> Self {
+        Self::Open(rate.round() as u32)
+    }
+}
+
 /// How long events are sent, and how many at most. What is due in the warm-up is not measured.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Window {

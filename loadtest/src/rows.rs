@@ -98,7 +98,7 @@ impl Row {
                 Box::pin(peers::production::measure_large(bench, results)).await
             }
             Self::ProductionSustained => {
-                results.add([Box::pin(peers::production::measure_sustained(bench)).await?])
+                Box::pin(peers::production::lasting::measure(bench, results)).await
             }
             Self::Peers => results.add(peers::burst::measure(bench).await?),
             Self::PeersSustained => peers::sustained::measure(bench, results).await,

@@ -1,6 +1,7 @@
 //! Measures the set-up that the manual recommends: three gateways with ring and store, `sign` and `keepFor`.
 
 mod bill;
+pub(crate) mod lasting;
 
 use std::{rc::Rc, sync::Arc, time::Duration};
 
@@ -17,7 +18,7 @@ use zen_fabric::testing::store::{Link, Traffic};
 use super::{
     Running,
     burst::{REPLICATED, SETTLING, WARM_UP, figures, send_burst, turns},
-    on_jetstream, sustained,
+    on_jetstream,
 };
 use crate::{
     generator::{Pace, Requests, Sender, Window},
@@ -121,7 +122,37 @@ async fn warm(mut running: Running) -> Result<Running> {
     Ok(running)
 }
 
+/// Totals since a system's start.
+struct Counters {
+    cpu: [f64; 2],
+    uploaded_bytes: u64,
+    sent: u64,
+    repeats: u64,
+}
+
 impl Running {
+    fn counters(&self) -> Counters {
+        Counters {
+            cpu: self.cpu(),
+            uploaded_bytes: self.store_traffic().uploaded_bytes,
+            sent: self.sender.ledger.sent(),
+            repeats: self.repeats(),
+        }
+    }
+
+    fn turn_since(&self, before: &Counters, seconds: f64) -> Turn {
+        let now = self.counters();
+        let events = float(now.sent - before.sent);
+        let [own, storage] = [0, 1].map(|it| 1e6 * (now.cpu[it] - before.cpu[it]) / events);
+        Turn {
+            delivered_per_second: events / seconds,
+            cpu_micros: own + storage,
+            storage_cpu_micros: storage,
+            uploaded_bytes: float(now.uploaded_bytes - before.uploaded_bytes) / events,
+            repeats: now.repeats - before.repeats,
+        }
+    }
+
     fn store_traffic(&self) -> Traffic {
         self.traffic.as_ref().map(|it| it()).unwrap_or_default()
     }
@@ -152,8 +183,7 @@ impl Running {
 /// Sends a burst, and counts until its checkpoints are written. If a checkpoint came in its middle, the rest would wait
 /// for a later one, so the burst is sent again.
 async fn take_turn(running: &mut Running, load: Load) -> Result<Turn> {
-    let (cpu_before, uploaded_before) = (running.cpu(), running.store_traffic().uploaded_bytes);
-    let (sent_before, repeats_before) = (running.sender.ledger.sent(), running.repeats());
+    let before = running.counters();
     let mut seconds = 0.0;
     for _ in 0..MAX_BURSTS {
         let start = Moment::now();
@@ -162,19 +192,7 @@ async fn take_turn(running: &mut Running, load: Load) -> Result<Turn> {
         running.until_delivered().await?;
         seconds += start.elapsed().as_secs_f64();
         if running.wait_for_checkpoints().await {
-            let (events, cpu) = (
-                float(running.sender.ledger.sent() - sent_before),
-                running.cpu(),
-            );
-            let [own, storage] = [0, 1].map(|it| 1e6 * (cpu[it] - cpu_before[it]) / events);
-            let uploaded = running.store_traffic().uploaded_bytes - uploaded_before;
-            return Ok(Turn {
-                delivered_per_second: events / seconds,
-                cpu_micros: own + storage,
-                storage_cpu_micros: storage,
-                uploaded_bytes: float(uploaded) / events,
-                repeats: running.repeats() - repeats_before,
-            });
+            return Ok(running.turn_since(&before, seconds));
         }
     }
     Err(Error::new(format!(
@@ -245,14 +263,4 @@ pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> 
 pub(crate) async fn measure_large(bench: &Bench, results: &mut Results) -> Result<()> {
     let compared = compare(bench, ("production-8k", LARGE), [Bar::NONE; 2], results);
     compared.await.map(drop)
-}
-
-pub(crate) async fn measure_sustained(bench: &Bench) -> Result<Measured> {
-    let mut running = start_ours(bench, SMALL).await?;
-    // Unlike a burst, a minute has checkpoints in its middle.
-    let first_rate = 0.8 * take_turn(&mut running, SMALL).await?.delivered_per_second;
-    // An open loop needs a connection for each request that waits for a commit.
-    running.sender.connections = 3 * CONNECTIONS;
-    let found = sustained::highest_rate(&mut running, first_rate, ("production-sustained", OURS));
-    Ok(found.await?.1)
 }

@@ -25,9 +25,6 @@ const PART: Window = Window::seconds(0, 10);
 /// Longest time from the last request of a part that was due until its answer, in seconds. It is 1 % of the part.
 const MAX_LATENESS: f64 = 0.1;
 
-/// Seconds that a store adds to that: a sender waits for two commits, however low the rate is.
-const COMMITS_WAIT: f64 = 0.1;
-
 /// Largest backlog at the end of a part, in seconds of the rate. It is 1 % of the minute.
 const MAX_BACKLOG: f64 = 0.6;
 
@@ -48,7 +45,7 @@ pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> 
         let (system, what) = systems[index];
         let mut running = start_warm(bench, system).await?;
         let first_rate = FIRST_RATE * send_burst(&mut running, BURST).await?.delivered_per_second;
-        rounds[index].push(highest_rate(&mut running, first_rate, (ROW, what)).await?);
+        rounds[index].push(highest_rate(&mut running, first_rate, what).await?);
     }
     let [own, bento, argo] = &rounds;
     let all = own.iter().zip(bento).zip(argo);
@@ -63,18 +60,14 @@ pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> 
 }
 
 /// Lowers a rate that is too high, and raises one that isn't, until it has two neighbours of which only one passes.
-pub(super) async fn highest_rate(
-    running: &mut Running,
-    mut rate: f64,
-    (row, what): (&str, &str),
-) -> Result<(f64, Measured)> {
+async fn highest_rate(running: &mut Running, mut rate: f64, what: &str) -> Result<(f64, Measured)> {
     let (mut passed, mut too_high) = (None, None);
     for _ in 0..MAX_TRIES {
         let first = running.sender.ledger.sent();
         let failure = try_rate(running, rate)?;
         running.until_delivered().await?;
         if let Some(failure) = failure {
-            program::print(&format!("{row}: {what}: {rate:.0}/s fails {failure}"))?;
+            program::print(&format!("{ROW}: {what}: {rate:.0}/s fails {failure}"))?;
             too_high = Some(rate);
             rate *= STEP;
         } else {
@@ -84,7 +77,7 @@ pub(super) async fn highest_rate(
         if let (Some((rate, delays)), Some(too_high)) = (&passed, too_high) {
             let [p50, p99] = [50, 99].map(|percent| format_number(percentile(delays, percent)));
             let measured = Measured {
-                row: row.to_owned(),
+                row: ROW.to_owned(),
                 what: what.to_owned(),
                 result: format!("sustains {rate:.0}/s; p50 {p50} ms, p99 {p99} ms to the service"),
                 ..Measured::default()
@@ -100,18 +93,12 @@ pub(super) async fn highest_rate(
 
 /// Sends at a rate for a minute. If requests fail or are answered late, or a backlog grows, it stops and says so.
 fn try_rate(running: &mut Running, rate: f64) -> Result<Option<String>> {
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "a rate is positive, and far below the limit"
-    )]
-    let pace = Pace::Open(rate.round() as u32);
+    let pace = Pace::per_second(rate);
     for part in 1..=PARTS {
         let outcome = running.sender.send(pace, PART)?;
         let lateness = outcome.elapsed.saturating_sub(PART.measure).as_secs_f64();
-        let max_lateness = MAX_LATENESS + running.traffic.as_ref().map_or(0.0, |_| COMMITS_WAIT);
         let backlog = float(running.backlog()) / rate;
-        if !outcome.errors.is_empty() || lateness > max_lateness || backlog > MAX_BACKLOG {
+        if !outcome.errors.is_empty() || lateness > MAX_LATENESS || backlog > MAX_BACKLOG {
             return Ok(Some(format!(
                 "in part {part}: the last response is {lateness:.2} s late, the backlog is {backlog:.2} s, errors: {:?}",
                 outcome.errors
