@@ -5,15 +5,15 @@
 //! afterwards, and the next sync succeeds without them. A failed directory sync may have made the first changes
 //! durable.
 
+mod changes;
+
 use std::{collections::BTreeMap, io, sync::Arc};
 
 use parking_lot::Mutex;
 
+use self::changes::{DirChange, File, PendingWrite};
 use super::seeded::Seeded;
 use crate::disk::{Disk, DiskFile};
-
-/// Number of bytes that a disk writes atomically.
-const SECTOR: usize = 512;
 
 /// Faults that a [`SimDisk`] simulates.
 #[derive(Clone, Copy, Debug, Default)]
@@ -55,86 +55,6 @@ struct SimState {
     unsynced_dir_changes: Vec<DirChange>,
     files: BTreeMap<u64, File>,
     next_file: u64,
-}
-
-/// A change of the simulated directory that may not be synced yet.
-#[derive(Clone, Debug)]
-enum DirChange {
-    Created(String, u64),
-    Removed(String),
-    Renamed(String, String, u64),
-}
-
-impl DirChange {
-    fn apply(self, target: &mut BTreeMap<String, u64>) {
-        match self {
-            Self::Created(name, file) => drop(target.insert(name, file)),
-            Self::Removed(name) => drop(target.remove(&name)),
-            Self::Renamed(from, name, file) => {
-                target.remove(&from);
-                target.insert(name, file);
-            }
-        }
-    }
-}
-
-#[derive(Clone, Debug, Default)]
-struct File {
-    visible: Vec<u8>,
-    durable: Vec<u8>,
-    unsynced: Vec<PendingWrite>,
-}
-
-#[derive(Clone, Debug)]
-enum PendingWrite {
-    Write { offset: usize, bytes: Vec<u8> },
-    Truncate { len: usize },
-}
-
-/// Writes `bytes` at `offset`, and extends `content` with zeros if it is too short.
-fn overwrite(content: &mut Vec<u8>, offset: usize, bytes: &[u8]) {
-    let end = offset + bytes.len();
-    content.resize(content.len().max(end), 0);
-    if let Some(target) = content.get_mut(offset..end) {
-        target.copy_from_slice(bytes);
-    }
-}
-
-impl File {
-    /// Shows a change to readers at once. The change becomes durable with the next sync.
-    fn record_change(&mut self, change: PendingWrite) {
-        change.apply(&mut self.visible);
-        self.unsynced.push(change);
-    }
-}
-
-impl PendingWrite {
-    fn apply(&self, target: &mut Vec<u8>) {
-        match self {
-            Self::Write { offset, bytes } => overwrite(target, *offset, bytes),
-            Self::Truncate { len } => target.resize(*len, 0),
-        }
-    }
-
-    /// Applies this unsynced change as a power cut would: wholly, not at all, or only in some sectors.
-    fn apply_partly(&self, rng: &mut Seeded, content: &mut Vec<u8>) {
-        match (self, rng.below(4)) {
-            (_, 0) => {}
-            (Self::Write { offset, bytes }, 1 | 2) => {
-                let mut start = *offset;
-                let end = offset + bytes.len();
-                while start < end {
-                    let sector_end = ((start / SECTOR + 1) * SECTOR).min(end);
-                    let sector = bytes.get(start - offset..sector_end - offset);
-                    if rng.chance(60) {
-                        overwrite(content, start, sector.unwrap_or_default());
-                    }
-                    start = sector_end;
-                }
-            }
-            _ => self.apply(content),
-        }
-    }
 }
 
 impl SimDisk {
