@@ -1,12 +1,19 @@
-//! Tests the encryption, the encoding of commits, and that objects of format 1 stay readable.
+//! Tests the encryption, the encoding of commits, the choice of a format, and that each format stays readable.
 
-use std::{collections::BTreeMap, fs, path::PathBuf};
+use std::{collections::BTreeMap, fs, path::PathBuf, sync::Arc};
 
+use base::{Millis, testing::clock::ManualClock};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use journal::{
+    Journal as _,
+    wal::{Options, Wal},
+};
 
 use super::{
     KEY, OTHER_KEY,
+    fleet::Fleet,
+    scenes::{empty, write_for},
     wal::{Machine, read},
 };
 use crate::{
@@ -17,19 +24,55 @@ use crate::{
 };
 
 /// Objects by name, in base64. Never write it again: a new format gets a new sample.
-fn sample_file() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/tests/format-1.json")
+fn sample_file(format: u8) -> PathBuf {
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("src/tests/format-{format}.json"))
 }
 
-#[test]
-fn the_sample_of_format_1_is_restored() {
-    let sample = fs::read(sample_file()).unwrap();
+fn machine_with_sample(format: u8) -> Machine {
+    let sample = fs::read(sample_file(format)).unwrap();
     let machine = Machine::new(BLOCK_BYTES);
     for (name, text) in serde_json::from_slice::<BTreeMap<String, String>>(&sample).unwrap() {
         machine
             .store
             .write(&name, STANDARD.decode(text).unwrap().into());
     }
+    machine
+}
+
+/// The sample has compressed and raw objects, and twenty ids in an id file.
+#[test]
+fn the_sample_of_format_2_is_restored() {
+    let machine = machine_with_sample(2);
+    let held = machine.start();
+    assert_eq!(
+        read(held.history_disk.as_ref(), "events"),
+        b"from a block, and from a commit"
+    );
+    assert!(!read(held.journal_disk.as_ref(), "80000000.ids").is_empty());
+    let clock = Arc::new(ManualClock::at(Millis(0)));
+    let wal = Wal::open_disk(Arc::clone(&held.journal_disk), Options::default(), clock).unwrap();
+    assert_eq!((wal.stats().keys, wal.stats().backlog), (21, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_operator_changes_the_format_of_a_fleet() {
+    let fleet = Fleet::new(1);
+    let formats_after_start = async |name: &str, format| {
+        let pod = fleet.start_with(name, empty(), KEY, |it| it.format = format);
+        write_for(&fleet, 30).await;
+        pod.kill();
+        let journals = pod.keeper.status().journals;
+        Vec::from_iter(journals.iter().filter_map(|it| it.format))
+    };
+    assert_eq!(formats_after_start("g0", None).await, [2]);
+    assert_eq!(formats_after_start("g1", Some(1)).await, [2, 1]);
+    assert_eq!(formats_after_start("g2", None).await, [2, 1, 1]);
+    assert_eq!(formats_after_start("g2", Some(2)).await, [2, 2, 2]);
+}
+
+#[test]
+fn the_sample_of_format_1_is_restored() {
+    let machine = machine_with_sample(1);
     let journal = machine.start();
     assert_eq!((journal.epoch, journal.is_new), (3, false));
     let disk = journal.journal_disk.as_ref();

@@ -164,7 +164,17 @@ impl Store {
             if let Some((old, _)) = self.heads.lock().insert(journal.to_owned(), written) {
                 let rise = u64::from(old.incarnation != head.incarnation);
                 self.require(head.epoch == old.epoch + rise, "an epoch has two holders");
+                self.require(head.format >= old.format, "a format goes back");
+                let may_change = rise == 1 && head.holder.starts_with("pod-");
+                self.require(
+                    head.format == old.format || may_change,
+                    "a format changes, and not by a takeover of its own fleet",
+                );
             }
+        } else if bytes.first() == Some(&2) {
+            let is_old = |(head, _): &(Head, _)| head.format == 1 && name.contains(&head.id);
+            let misleads = self.heads.lock().values().any(is_old);
+            self.require(!misleads, "release 0.4 would meet an object of format 2");
         }
         let version = version_of(&bytes);
         self.write(name, bytes);

@@ -5,11 +5,12 @@
 use std::time::Duration;
 
 use super::{
-    Mistake, PLANTED,
+    KEY, Mistake, PLANTED,
     external::Rescuer,
     fleet::{Fleet, MemoryCaches, Pod},
     network::Weather,
 };
+use crate::{compression::Encoding, keys::Keys};
 
 const NAMES: [&str; 3] = ["g0", "g1", "g2"];
 
@@ -20,12 +21,12 @@ const SEEDS_FOR_A_MISTAKE: u64 = 300;
 /// test prints the seeds that find them now.
 const fn first_seed(mistake: Mistake) -> u64 {
     match mistake {
-        Mistake::NoSeal | Mistake::LaggingHeadMeansOlder | Mistake::AnybodyTakesReturned => 2,
+        Mistake::NoSeal | Mistake::LaggingHeadMeansOlder | Mistake::OtherSizeMeansMissing => 2,
         Mistake::CommitOverwrites | Mistake::CleanSeals => 3,
-        Mistake::RefusalMeansStored => 6,
-        Mistake::TakeWithoutCondition => 10,
+        Mistake::AnybodyTakesReturned => 6,
+        Mistake::TakeWithoutCondition | Mistake::RefusalMeansStored => 10,
         Mistake::RefusalMeansSealed => 29,
-        Mistake::CleanLaterEpochs => 35,
+        Mistake::CleanLaterEpochs => 55,
         Mistake::SealOverwrites => 56,
         Mistake::CheckpointIgnoresRewrites => 75,
         _ => 0,
@@ -41,6 +42,29 @@ fn require(holds: bool, rule: &str) -> Verdict {
 struct History {
     fleet: Fleet,
     pods: [Pod; 3],
+    formats: Formats,
+}
+
+#[derive(Clone, Copy)]
+enum Formats {
+    /// The fleet begins in format 1, and restarted gateways have different settings.
+    Mixed,
+    Old,
+    New,
+}
+
+impl Formats {
+    fn start(self, fleet: &Fleet, index: usize, caches: MemoryCaches) -> Pod {
+        let takeovers = fleet.takeovers();
+        fleet.start_with(NAMES[index], caches, KEY, |settings| {
+            settings.compresses = index > 0;
+            settings.format = match self {
+                Self::Mixed if takeovers > 0 => [Some(1), Some(2), None][index],
+                Self::Mixed | Self::Old => Some(1),
+                Self::New => None,
+            };
+        })
+    }
 }
 
 impl History {
@@ -54,7 +78,7 @@ impl History {
 
     fn restart(&mut self, index: usize, caches: MemoryCaches) {
         self.require_no_alarm(&self.pods[index]);
-        self.pods[index] = self.fleet.start(NAMES[index], caches);
+        self.pods[index] = self.formats.start(&self.fleet, index, caches);
     }
 
     fn require_no_alarm(&self, pod: &Pod) {
@@ -121,6 +145,20 @@ impl History {
         set_hanging(&self.pods, false);
         fleet.run_for(20).await?;
         require(fleet.takeovers() == takeovers + 2, "a journal wanders")
+    }
+
+    /// An earlier holder with other settings has uploaded each block again.
+    async fn recompression(&self) -> Verdict {
+        let store = &self.fleet.store;
+        let keys = Keys::parse(KEY)?;
+        for name in store.names_with("/block-") {
+            if let Some(object) = store.read(&name).filter(|it| it[0] == 2) {
+                let plain = keys.decrypt(&name, object)?;
+                store.write(&name, keys.encrypt(&name, &plain, Encoding::Uncompressed)?);
+            }
+        }
+        self.fleet.ledger.lock().is_busy = true;
+        self.fleet.run_for(15).await
     }
 
     /// A holder replaces lost blocks, and a cache outlasts a bucket that goes back.
@@ -347,9 +385,12 @@ const fn plot_for(mistake: Mistake) -> Plot {
         | Mistake::StuckOwnerTakesBack
         | Mistake::OfferWithoutProbe
         | Mistake::NeverUploadsAgain
+        | Mistake::OtherSizeMeansMissing
         | Mistake::TrimsWithoutInspection
         | Mistake::LaterEpochMeansNewer => Plot::BadDay,
-        Mistake::TakesRenewedExternalHead | Mistake::EncryptsExternalWithOwnKey => Plot::Recoveries,
+        Mistake::TakesRenewedExternalHead
+        | Mistake::EncryptsExternalWithOwnKey
+        | Mistake::RecoveryChangesFormat => Plot::Recoveries,
         _ => Plot::Faults,
     }
 }
@@ -361,8 +402,13 @@ fn simulate(seed: u64, plot: Plot, mistake: Option<Mistake>) -> Result<(usize, u
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
         let fleet = Fleet::new(seed);
-        let pods = NAMES.map(|name| fleet.start(name, MemoryCaches::default()));
-        let mut history = History { fleet, pods };
+        let formats = [Formats::Mixed, Formats::Old, Formats::New][seed as usize % 3];
+        let pods = [0, 1, 2].map(|index| formats.start(&fleet, index, MemoryCaches::default()));
+        let mut history = History {
+            fleet,
+            pods,
+            formats,
+        };
         match plot {
             Plot::Faults => {
                 history.outages().await?;
@@ -378,6 +424,7 @@ fn simulate(seed: u64, plot: Plot, mistake: Option<Mistake>) -> Result<(usize, u
                 history.fleet.run_for(10).await?;
                 history.throttling().await?;
                 history.hanging_commits().await?;
+                history.recompression().await?;
                 history.damage().await?;
             }
             Plot::Recoveries => {
