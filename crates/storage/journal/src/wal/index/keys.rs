@@ -406,6 +406,20 @@ mod tests {
     }
 
     #[test]
+    fn a_team_whose_ids_have_expired_pays_for_no_later_burst() {
+        let mut keys = IdempotencyKeys::new(2_000, 4_000);
+        let mut positions = 1..;
+        for (ingestor, count, at) in [(0, 2_001, 0), (0, 3, 500), (1, 2_000, 500)] {
+            while keys.pop_expired(0, Millis(at)).is_some() {}
+            for position in positions.by_ref().take(count) {
+                keys.insert(&key(position, ingestor, at));
+                keys.pop_excess(ingestor, &Tenants::default());
+            }
+        }
+        assert_eq!(keys.count_of(0), 3);
+    }
+
+    #[test]
     fn key_expires_after_its_window() {
         let mut keys = IdempotencyKeys::new(10, 10);
         keys.insert(&key(1, 0, 1000));

@@ -40,7 +40,12 @@ impl Eviction {
     }
 
     pub(super) fn note_removal(&mut self, ingestor: u32) {
-        self.keys_of_subscribers -= usize::from(self.subscribers.contains(&ingestor));
+        if self.subscribers.contains(&ingestor) {
+            self.keys_of_subscribers -= 1;
+        } else {
+            // After an expiry or a deletion, another tenant may be the largest.
+            self.current_victim = None;
+        }
     }
 }
 
@@ -75,7 +80,9 @@ impl IdempotencyKeys {
         } else {
             return None;
         };
+        let current_victim = self.eviction.current_victim;
         let evicted = self.pop_oldest(victim)?;
+        self.eviction.current_victim = current_victim;
         self.evicted += 1;
         let now = self.eviction.newest_accepted_at;
         self.eviction.last_evicted_at.insert(victim, now);
