@@ -17,6 +17,7 @@ use crate::{
     compression::Encoding,
     context::{PARALLEL_REQUESTS, TRANSFER_BYTES, blocking, random_id},
     file::{Block, Layout},
+    fingerprint::Fingerprint,
     format::{BLOCK_BYTES, Checkpoint, CheckpointId, ID_FILE_SUFFIX, StoredBlock, StoredFile},
     volume::{Fault, Node, Volume},
 };
@@ -314,16 +315,17 @@ impl Volume {
             Self::read_all(cached, file.layout.bytes_of(index))?
         };
         let keys = self.context.keys();
+        let is_format_2 = self.encoding != Encoding::Format1;
         let mut block = StoredBlock {
             epoch: self.epoch,
             id: random_id(),
-            sha256: Self::sha256(&plain),
+            fingerprint: Fingerprint::of(&plain, is_format_2.then(rand::random)),
             key_id: keys.current_id(),
             stored_bytes: None,
         };
         let object = keys.encrypt(&self.data.block(&block), &plain, self.encoding);
         let object = object.map_err(Fault::Failed)?;
-        block.stored_bytes = (self.encoding != Encoding::Format1).then_some(object.len() as u64);
+        block.stored_bytes = is_format_2.then_some(object.len() as u64);
         Ok(Some((block, object)))
     }
 }

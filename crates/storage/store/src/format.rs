@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{keys::OVERHEAD_BYTES, objects::Listed};
+use crate::{fingerprint::Fingerprint, keys::OVERHEAD_BYTES, objects::Listed};
 
 /// Versions of heads and of all that is in `data/`. A release takes no journal of a format that it doesn't know.
 pub(crate) const FORMAT_1: u8 = 1;
@@ -120,8 +120,8 @@ pub(crate) struct StoredFile {
 pub(crate) struct StoredBlock {
     pub(crate) epoch: u64,
     pub(crate) id: String,
-    /// Of the plain content, by which a cached block is recognized.
-    pub(crate) sha256: String,
+    #[serde(flatten)]
+    pub(crate) fingerprint: Fingerprint,
     pub(crate) key_id: String,
     /// Size of the object at its first upload. `None`: it has format 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -43,6 +43,7 @@ mod disk;
 mod external;
 mod failure;
 mod file;
+mod fingerprint;
 mod folders;
 mod format;
 mod head;

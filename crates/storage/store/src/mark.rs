@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     cache::Area,
     context::{Context, blocking},
+    fingerprint::sha256,
     volume::{Fault, Volume},
 };
 
@@ -46,14 +47,14 @@ impl Mark {
         cache.open(MARK_FILE).ok()?.read_at(0, &mut bytes).ok()?;
         let mut lines = bytes.split(|byte| *byte == b'\n');
         let (json, hash) = (lines.next()?, lines.next()?);
-        let is_whole = Volume::sha256(json).as_bytes() == hash;
+        let is_whole = sha256(json).as_bytes() == hash;
         serde_json::from_slice(json).ok().filter(|_| is_whole)
     }
 
     /// The rest of a longer mark may stay behind it.
     fn write(&self, file: &dyn DiskFile) -> io::Result<()> {
         let json = serde_json::to_string(self)?;
-        let hash = Volume::sha256(json.as_bytes());
+        let hash = sha256(json.as_bytes());
         file.write_at(0, format!("{json}\n{hash}\n").as_bytes())
     }
 

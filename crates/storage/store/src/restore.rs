@@ -67,7 +67,7 @@ impl Context {
         }
         // A holder that compresses differently may have uploaded it again.
         let plain = self.keys().decrypt_block(name, found.bytes, len);
-        plain.is_ok_and(|it| Volume::sha256(&it) == placed.block.sha256)
+        plain.is_ok_and(|it| placed.block.fingerprint.matches(&it))
             && !planted!(OtherSizeMeansMissing)
     }
 }

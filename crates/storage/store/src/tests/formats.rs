@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     compression::{Encoding, Packed},
-    format::{BLOCK_BYTES, FileChange},
+    format::{BLOCK_BYTES, FileChange, StoredBlock},
     head::{DiskSpace, lack_of_room},
     keys::Keys,
 };
@@ -86,6 +86,20 @@ fn the_sample_of_format_1_is_restored() {
 fn an_object_opens_only_whole_under_its_name_and_with_its_key() {
     for encoding in [Encoding::Format1, Encoding::Uncompressed, Encoding::Lz4] {
         assert_sealed(encoding);
+    }
+}
+
+/// Both fingerprints are OpenSSL's.
+#[test]
+fn blocks_of_both_formats_keep_their_json_and_recognize_their_content() {
+    for json in [
+        r#"{"epoch":1,"id":"a","sha256":"92c89d9853a2f5716d2a23633e86835afaa5d4213580dbee0844f53767d293c8","keyId":"k"}"#,
+        r#"{"epoch":1,"id":"a","gmac":{"key":"000102030405060708090a0b0c0d0e0f","tag":"b1de2c8e61a474b16b2b62c02944c44e"},"keyId":"k","storedBytes":69}"#,
+    ] {
+        let block: StoredBlock = serde_json::from_str(json).unwrap();
+        assert_eq!(serde_json::to_string(&block).unwrap(), json);
+        assert!(block.fingerprint.matches(b"a block"));
+        assert!(!block.fingerprint.matches(b"a block\0"));
     }
 }
 

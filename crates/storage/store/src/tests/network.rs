@@ -17,11 +17,11 @@ use tokio::time::sleep;
 use crate::{
     Bucket,
     failure::Failure,
+    fingerprint::sha256,
     format::{DataFolder, head_name},
     head::Head,
     keys::Keys,
     objects::{Listed, Object, Objects, Prefixed, Request},
-    volume::Volume,
 };
 
 /// Faults of the store, which all gateways see.
@@ -63,7 +63,7 @@ pub(super) struct Store {
 /// As on S3, equal bytes have an equal `ETag`.
 fn version_of(bytes: &[u8]) -> UpdateVersion {
     UpdateVersion {
-        e_tag: Some(format!("\"{}\"", Volume::sha256(bytes))),
+        e_tag: Some(format!("\"{}\"", sha256(bytes))),
         version: None,
     }
 }

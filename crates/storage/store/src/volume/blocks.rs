@@ -6,7 +6,6 @@ use std::{
     sync::{Arc, mpsc},
 };
 
-use aws_lc_rs::digest::{SHA256, digest};
 use base::disk::DiskFile;
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -114,7 +113,9 @@ impl Volume {
             return Ok(None);
         };
         let is_cached = file.cached.len()? >= bytes.end
-            && (Self::sha256(&Self::read_all(file.cached.as_ref(), bytes)?) == block.sha256
+            && (block
+                .fingerprint
+                .matches(&Self::read_all(file.cached.as_ref(), bytes)?)
                 || planted!(CacheWithoutHash));
         if !is_cached {
             return Ok(Some(block));
@@ -160,11 +161,11 @@ impl Volume {
     /// Returns the content of a checkpoint's block, if a cached file still has it.
     pub(crate) fn read_block(cached: &dyn DiskFile, placed: &PlacedBlock) -> Option<Vec<u8>> {
         let content = Self::read_all(cached, placed.bytes.clone()).ok()?;
-        (Self::sha256(&content) == placed.block.sha256).then_some(content)
-    }
-
-    pub(crate) fn sha256(content: &[u8]) -> String {
-        base::text::hex(digest(&SHA256, content).as_ref())
+        placed
+            .block
+            .fingerprint
+            .matches(&content)
+            .then_some(content)
     }
 }
 

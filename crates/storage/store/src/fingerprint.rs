@@ -1,0 +1,53 @@
+//! Recognizes the plain content of a block, so that a cached one needn't be fetched. It does no I/O.
+
+use aws_lc_rs::{
+    aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey},
+    digest::{SHA256, digest},
+};
+use base::text::hex;
+use serde::{Deserialize, Serialize};
+
+/// Its texts are in hex.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Fingerprint {
+    Sha256(String),
+    /// Since format 2, because it takes far less CPU. No sender can aim at a collision: the key is random, serves one
+    /// block, and is only in the encrypted checkpoint.
+    Gmac {
+        key: String,
+        tag: String,
+    },
+}
+
+impl Fingerprint {
+    /// Only format 2 may have a `key`.
+    pub(crate) fn of(content: &[u8], key: Option<u128>) -> Self {
+        match key.and_then(|key| Some((key, gmac(key, content)?))) {
+            Some((key, tag)) => Self::Gmac {
+                key: format!("{key:032x}"),
+                tag,
+            },
+            None => Self::Sha256(sha256(content)),
+        }
+    }
+
+    pub(crate) fn matches(&self, content: &[u8]) -> bool {
+        let key = match self {
+            Self::Sha256(_) => None,
+            Self::Gmac { key, .. } => u128::from_str_radix(key, 16).ok(),
+        };
+        *self == Self::of(content, key)
+    }
+}
+
+pub(crate) fn sha256(content: &[u8]) -> String {
+    hex(digest(&SHA256, content).as_ref())
+}
+
+fn gmac(key: u128, content: &[u8]) -> Option<String> {
+    let key = LessSafeKey::new(UnboundKey::new(&AES_128_GCM, &key.to_be_bytes()).ok()?);
+    let nonce = Nonce::assume_unique_for_key([0; 12]);
+    let tag = key.seal_in_place_separate_tag(nonce, Aad::from(content), &mut []);
+    Some(hex(tag.ok()?.as_ref()))
+}
