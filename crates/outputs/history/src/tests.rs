@@ -354,6 +354,8 @@ fn a_flipped_bit_costs_one_event_and_is_named() {
     let (name, len) = bench.event_files().remove(0);
     for offset in 0..len {
         bench.disk.damage(&name, offset);
+        // The last search has left the file in the cache.
+        bench.restart(LOG, MIB);
         let (positions, damage) = bench.all("a-x");
         let lost = (offset / (len / 3)) as u64;
         assert_eq!(positions, Vec::from_iter((0..3).filter(|it| *it != lost)));

@@ -289,7 +289,10 @@ async fn damage_is_named_by_the_commands_the_status_and_check() {
     bytes[40] ^= 1;
     bytes.pop();
     fs::write(&file, bytes).unwrap();
-    let listed = shop.history("list --payloads").await;
+    let listed = found("the file has left the searches' cache", async || {
+        Some(shop.history("list --payloads").await).filter(|it| !it.err.is_empty())
+    })
+    .await;
     listed.complains(0, file.file_name().unwrap().to_str().unwrap());
     let bodies: Vec<_> = json_lines(&listed.out)
         .iter()
