@@ -123,7 +123,11 @@ async fn lists_have_the_newest_dead_letters_and_gateways_select_by_whole_ids() {
     let team = Team::start().await;
     let ids: Vec<_> = (0..300).map(|it| format!("bad_{it:03}")).collect();
     for id in &ids {
-        team.post("hook", id).await;
+        // A loop fails at once. A service's rejections would stop making dead letters after five.
+        let headers = [("idempotency-key", id.as_str()), ("zen-hops", "3")];
+        team.shop
+            .post("", &headers, &json!({ "id": id }).to_string())
+            .await;
     }
     assert_eq!(team.delivered().await, []);
     let count = async |mut selection: Value| {
