@@ -95,6 +95,7 @@ impl Store {
     }
 
     /// Returns the bucket that [`Store::flags`] names, without a link in between.
+    #[doc(hidden)]
     pub fn bucket(&self, prefix: &str) -> Result<store::Bucket> {
         let location = store::Location {
             url: format!("s3://zen/{prefix}"),

@@ -53,12 +53,14 @@ impl Link {
     }
 
     /// Returns the bytes that have passed in both directions.
+    #[doc(hidden)]
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.proxy.bytes() as u64
     }
 
     /// Lets everything through, as a distant store does.
+    #[doc(hidden)]
     pub fn set_round_trip(&self, time: Duration) {
         self.proxy.set_mode(Mode::Delay(time / 2));
     }
