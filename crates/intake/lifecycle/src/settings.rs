@@ -4,7 +4,7 @@ use config::{Config, SyncMode};
 use journal::wal;
 
 /// Returns the journal's limits from the configuration. `share_bytes` is the quota of one Ingestor, and `letter_*`
-/// limit the dead letters. `keys` counts idempotency keys.
+/// limit the dead letters. `keys` counts idempotency keys, of which one Ingestor may use a quarter.
 pub(crate) fn journal_options(config: &Config) -> wal::Options {
     let keys = usize::try_from(config.journal.keys).unwrap_or(usize::MAX);
     wal::Options {
@@ -13,7 +13,7 @@ pub(crate) fn journal_options(config: &Config) -> wal::Options {
         share_bytes: config.journal_share().0,
         record_bytes: config.largest_record().as_usize(),
         keys,
-        keys_per_ingestor: keys,
+        keys_per_ingestor: keys / 4,
         letter_bytes: config.journal.letter_bytes.0,
         letter_age: config.journal.letter_age,
         durability: match config.journal.sync {
@@ -58,7 +58,6 @@ mod tests {
         assert_eq!(options.validate(), Ok(()));
         let options = wal::Options {
             record_bytes: defaults.record_bytes,
-            keys_per_ingestor: defaults.keys_per_ingestor,
             ..options
         };
         assert_eq!(options, defaults);

@@ -121,8 +121,8 @@ async fn a_pause_is_normal_until_half_of_the_share_is_used() {
 }
 
 #[tokio::test]
-async fn one_ingestor_may_have_all_ids_and_says_when_it_loses_some() {
-    let shop = Shop::start_with(&["--journal-keys=8"]).await;
+async fn an_ingestor_says_when_it_loses_ids() {
+    let shop = Shop::start_with(&["--journal-keys=32"]).await;
     let manifest = ingestor_manifest("shop", "hook", json!({}));
     shop.api::<Ingestor>().await.create_from(manifest).await;
     shop.until_condition("Ready=True").await;
