@@ -14,7 +14,7 @@ const MAX_PARTS: usize = 512;
 const KEPT_FOR: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
-struct Part {
+struct CachedRange {
     file: String,
     bytes: Range<u64>,
     content: Bytes,
@@ -24,7 +24,7 @@ struct Part {
 #[derive(Debug, Default)]
 pub(super) struct ReadCache {
     /// The one that was used longest ago comes first.
-    parts: VecDeque<Part>,
+    parts: VecDeque<CachedRange>,
     /// Number of times that a file was removed or rewritten.
     changes: u64,
     now: Millis,
@@ -58,7 +58,7 @@ impl ReadCache {
         // A file that grows is read up to another end each time.
         self.parts
             .retain(|it| it.bytes.start != bytes.start || it.file != file);
-        self.parts.push_back(Part {
+        self.parts.push_back(CachedRange {
             file: file.to_owned(),
             bytes,
             content,
