@@ -17,6 +17,7 @@ mod ids;
 pub mod locks;
 pub mod mistakes;
 pub mod pace;
+pub mod permits;
 pub mod pool;
 pub mod replica;
 pub mod secret;
