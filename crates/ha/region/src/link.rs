@@ -152,7 +152,7 @@ impl RegionLink {
                 Some(connection) => connection,
                 None => self.connect().await?,
             };
-            let response = connection.client.stand(pb::StandRequest {}).await?;
+            let response = connection.client.stand(pb::StandRequest::default()).await?;
             let response = response.into_inner();
             connection.uptime_millis = response.served;
             Ok::<_, AnyError>((connection, response))

@@ -15,11 +15,18 @@ mod connection;
 mod dialer;
 mod event;
 mod peer;
+mod permits;
 mod server;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeMap, fmt, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    net::SocketAddr,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use arc_swap::ArcSwap;
 use futures::future::BoxFuture;
@@ -38,7 +45,7 @@ pub use self::{
 };
 use super::{Dependencies, health::PROBE_INTERVAL};
 use ::peer::{Bounds, ExpectedPeer, Role};
-use base::{KeyHash, LogId, pool::FairPool, tasks::Tasks, time::Clock};
+use base::{KeyHash, LogId, permits::PermitRules, pool::FairPool, tasks::Tasks, time::Clock};
 use ops::metrics::Registrar;
 pub use proto::region::{SenderAnswer, SenderReply};
 use remote::{
@@ -64,6 +71,11 @@ pub trait RingHost: Send + Sync + fmt::Debug + 'static {
     /// Returns whether the gateway's store stalls. `None`: it has none.
     fn is_stalled(&self) -> Option<bool>;
 
+    /// `None`: the gateway has no store, or hasn't begun to watch it.
+    fn permit_rules(&self) -> Option<&dyn PermitRules> {
+        None
+    }
+
     /// Stores an event that this gateway owns, even if the future is dropped meanwhile.
     fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome>;
 }
@@ -86,6 +98,8 @@ pub struct Ring {
     name: String,
     /// Random, so that the gateway recognises its own address.
     process: u64,
+    /// Weak, since the gateway has the ring.
+    host: Weak<dyn RingHost>,
     dialer: Arc<dyn Dialer>,
     clock: Arc<dyn Clock>,
     tasks: Tasks,
@@ -153,6 +167,7 @@ impl Ring {
         let ring = Arc::new(Self {
             name,
             process: rand::random(),
+            host: Arc::downgrade(&host),
             dialer,
             clock,
             tasks: tasks.clone(),

@@ -38,9 +38,9 @@ impl Connection {
         }
     }
 
-    pub(super) async fn stand(&self) -> Result<pb::Membership, Status> {
+    pub(super) async fn stand(&self, request: pb::StandRequest) -> Result<pb::Membership, Status> {
         let mut client = RingClient::new(self.transport.clone());
-        Ok(client.stand(pb::StandRequest {}).await?.into_inner())
+        Ok(client.stand(request).await?.into_inner())
     }
 
     /// Returns a future that must be polled for events to get their outcomes, and that ends when the stream does.

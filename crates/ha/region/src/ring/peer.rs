@@ -10,9 +10,14 @@ use std::{
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
+use tonic::Status;
 use tracing::warn;
 
-use super::{OwnerOutcome, Ring, RingEvent, STORE_TIMEOUT, connection::Connection};
+use super::{
+    OwnerOutcome, Ring, RingEvent, STORE_TIMEOUT,
+    connection::Connection,
+    permits::{decode_receipt, encode_probe},
+};
 use crate::{
     codec::printable,
     health::{PROBE_INTERVAL, PROBE_TIMEOUT},
@@ -22,6 +27,7 @@ use crate::{
 use base::{
     LogId,
     mistakes::{Mistake, is_planted},
+    permits::PermitSender,
 };
 
 /// Time for which a gateway without a store is no member after `Store` has timed out. With a slow disk it still answers
@@ -41,6 +47,7 @@ const STALL_POLL: Duration = Duration::from_millis(50);
 pub struct Peer {
     address: SocketAddr,
     state: Mutex<PeerState>,
+    permits: Mutex<PermitSender>,
     /// Ends the probes.
     pub(super) stop: CancellationToken,
 }
@@ -69,6 +76,7 @@ impl Peer {
                 stored_at: None,
                 suspended_until: None,
             }),
+            permits: Mutex::new(PermitSender::new(ring.process)),
             stop: tasks.token().child_token(),
         });
         let (probed, ring) = (Arc::clone(&peer), Arc::clone(ring));
@@ -98,6 +106,7 @@ impl Peer {
     async fn probe_regularly(self: &Arc<Self>, ring: &Arc<Ring>) -> ! {
         loop {
             if let Err(error) = self.probe_until_silent(ring).await {
+                self.permits.lock().note_failure();
                 self.disconnect(&describe_failure(&error));
             }
             ring.update_members();
@@ -123,7 +132,7 @@ impl Peer {
         let existing = self.state.lock().connection.clone();
         let (connection, answer) = match existing {
             Ok(connection) => {
-                let answer = connection.stand().await?;
+                let answer = self.stand(ring, &connection).await?;
                 (connection, answer)
             }
             Err(_) => self.connect(ring).await?,
@@ -135,6 +144,22 @@ impl Peer {
         Ok(())
     }
 
+    /// Sends one probe, with the store's permits.
+    async fn stand(&self, ring: &Ring, connection: &Connection) -> Result<pb::Membership, Status> {
+        let host = ring.host.upgrade();
+        let Some(rules) = host.as_ref().and_then(|it| it.permit_rules()) else {
+            return connection.stand(pb::StandRequest::default()).await;
+        };
+        let sent_at = ring.clock.instant();
+        let probe = self.permits.lock().next_probe(rules);
+        let answer = connection.stand(encode_probe(probe)).await?;
+        let receipt = decode_receipt(&answer);
+        self.permits
+            .lock()
+            .note_answer(rules, answer.process, sent_at, &receipt);
+        Ok(answer)
+    }
+
     /// Returns a new connection, and the answer to its first probe.
     async fn connect(
         self: &Arc<Self>,
@@ -142,7 +167,7 @@ impl Peer {
     ) -> Result<(Arc<Connection>, pb::Membership), AnyError> {
         let transport = ring.dialer.dial(self.address).await?;
         let mut connection = Connection::new(transport, self.stop.child_token());
-        let answer = connection.stand().await?;
+        let answer = self.stand(ring, &connection).await?;
         if let Some(receiving) = connection.open_stream(answer.is_stalled.is_some()).await? {
             let (peer, lost) = (Arc::clone(self), connection.lost.clone());
             let members = Arc::clone(ring);

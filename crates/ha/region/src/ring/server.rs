@@ -12,6 +12,7 @@ use tonic::{Request, Response, Status, Streaming, service::Routes};
 use super::{
     MAX_PENDING_BYTES, OwnerOutcome, Ring, RingEvent, RingHost, STORE_TIMEOUT,
     event::MAX_MESSAGE_BYTES,
+    permits::{decode_probe, encode_receipt},
 };
 use crate::{
     health::PROBE_INTERVAL,
@@ -21,7 +22,7 @@ use crate::{
     },
     server::{TOO_LATE, Uptime, malformed},
 };
-use base::{pool::FairPool, tasks::Tasks};
+use base::{permits::Receipt, pool::FairPool, tasks::Tasks};
 
 /// Number of outcomes in one message, which then has less than 1 MiB.
 const MAX_OUTCOMES: usize = 1_024;
@@ -107,15 +108,21 @@ impl pb::ring_server::Ring for RingService {
 
     async fn stand(
         &self,
-        _: Request<pb::StandRequest>,
+        request: Request<pb::StandRequest>,
     ) -> Result<Response<pb::Membership>, Status> {
         let shared = &self.0;
         let membership = shared.host.membership();
+        let probe = decode_probe(request.into_inner());
+        let rules = shared.host.permit_rules();
+        let receipt = rules.map_or(Receipt::Ignored, |it| probe.answer(shared.process, it));
+        let (watches, confirmed) = encode_receipt(receipt);
         Ok(Response::new(pb::Membership {
             name: shared.name.clone(),
             process: shared.process,
             served: shared.uptime.millis(),
             is_stalled: shared.host.is_stalled(),
+            watches,
+            confirmed,
             state: Some(
                 membership.map_or_else(State::Problem, |journal| State::Journal(journal.0)),
             ),
