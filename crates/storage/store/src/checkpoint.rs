@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
@@ -197,8 +197,16 @@ impl Volume {
             .map_err(|error| error.to_string())
             .and_then(|json| self.context.keys().encrypt(&name, &json, self.encoding))
             .map_err(Fault::Failed)?;
-        self.context.client.overwrite(&name, &object).await;
+        self.upload_under_lease(&name, &object).await;
         Ok(())
+    }
+
+    /// Writes a block or a checkpoint. Without the lease, that could put back bytes which a successor has erased.
+    pub(crate) async fn upload_under_lease(&self, name: &str, object: &Bytes) {
+        let client = &self.context.client;
+        client.overwrite_under(&self.lease, name, object).await;
+        self.checkpoint_bytes
+            .fetch_add(object.len() as u64, Relaxed);
     }
 
     /// `None`: bytes of the snapshot were overwritten or cut off before they were read.
@@ -293,7 +301,7 @@ impl Volume {
             return Ok(None);
         };
         let name = self.data.block(&block);
-        self.context.client.overwrite(&name, &object).await;
+        self.upload_under_lease(&name, &object).await;
         Ok(Some(block))
     }
 

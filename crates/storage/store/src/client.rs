@@ -28,7 +28,7 @@ use self::{
     waits::{SMALL_BYTES, Waits},
 };
 use crate::{
-    Bucket,
+    Bucket, Lease,
     failure::Failure,
     objects::{Listed, Object, Objects, Operation, Request},
     pulse::Pulse,
@@ -170,12 +170,13 @@ impl Client {
     /// Reads an object of about `bytes`, however many attempts that takes.
     pub(crate) async fn get(&self, name: &str, bytes: u64) -> Option<Object> {
         let request = || self.objects.get(name);
-        self.insist(Operation::Get, name, bytes, request).await
+        self.insist(Operation::Get, name, bytes, None, request)
+            .await
     }
 
     pub(crate) async fn list(&self, folder: &str) -> Vec<Listed> {
         let request = || self.objects.list(folder);
-        self.insist(Operation::List, folder, LISTING_BYTES, request)
+        self.insist(Operation::List, folder, LISTING_BYTES, None, request)
             .await
     }
 
@@ -195,13 +196,30 @@ impl Client {
             tag.retain(|it| it != '"');
         }
         let request = || self.objects.put(name, bytes.clone(), mode.clone());
-        self.insist(Operation::Put, name, bytes.len() as u64, request)
+        self.insist(Operation::Put, name, bytes.len() as u64, None, request)
             .await
     }
 
     /// Writes an object, whatever is there.
     pub(crate) async fn overwrite(&self, name: &str, bytes: &Bytes) {
         while self.put(name, bytes, &PutMode::Overwrite).await.is_none() {
+            sleep(LONGEST_PAUSE).await;
+        }
+    }
+
+    /// Like [`Client::overwrite`], but each attempt waits until the `lease` is valid.
+    pub(crate) async fn overwrite_under(&self, lease: &Lease, name: &str, bytes: &Bytes) {
+        let request = || self.objects.put(name, bytes.clone(), PutMode::Overwrite);
+        let write = || {
+            self.insist(
+                Operation::Put,
+                name,
+                bytes.len() as u64,
+                Some(lease),
+                request,
+            )
+        };
+        while write().await.is_none() {
             sleep(LONGEST_PAUSE).await;
         }
     }
@@ -344,11 +362,15 @@ impl Client {
         operation: Operation,
         name: &str,
         bytes: u64,
+        lease: Option<&Lease>,
         request: impl Fn() -> Request<'a, T>,
     ) -> T {
         let open = self.begin(bytes, (operation == Operation::Put).then_some(name));
         let mut failures = 0;
         loop {
+            while lease.is_some_and(|it| !it.is_valid()) && !planted!(UploadsWithoutLease) {
+                sleep(FIRST_PAUSE).await;
+            }
             let limit = time_limit(bytes, failures);
             let pause = match self
                 .attempt((operation, name), Some(&open), limit, request())

@@ -65,6 +65,8 @@ pub(crate) struct Context {
     /// Cancelled when the gateway is about to stop or retire.
     pub(crate) leaving: CancellationToken,
     pub(crate) transfers: Semaphore,
+    /// When another gateway has last taken a journal that this one held.
+    pub(crate) fenced_at: Mutex<Option<Instant>>,
     pub(crate) upload_probe: UploadProbe,
     pub(crate) set_aside: Mutex<Vec<SetAsideCache>>,
 }
@@ -92,6 +94,7 @@ impl Context {
             leaving: tasks.token().child_token(),
             transfers: Semaphore::new(TRANSFER_BYTES as usize),
             upload_probe: UploadProbe::default(),
+            fenced_at: Mutex::default(),
             set_aside: Mutex::default(),
         })
     }

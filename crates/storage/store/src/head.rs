@@ -7,7 +7,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::format::{CheckpointId, FORMAT_1, FORMAT_2, is_plain_name};
+use crate::{
+    TakeoverCause,
+    format::{CheckpointId, FORMAT_1, FORMAT_2, is_plain_name},
+};
 
 /// Time between two writes of a head, which are most of an idle fleet's bill. It leaves a write 5.5 s of the lease.
 pub(crate) const RENEW_EVERY: Duration = Duration::from_millis(2_500);
@@ -22,6 +25,9 @@ pub(crate) const SILENCE: Duration = Duration::from_secs(10);
 /// Longest time between two reads of a gateway that runs: a pause of 1 s, and two requests of 2 s. After a longer one
 /// it was frozen, perhaps together with the holder.
 const LONGEST_GAP: Duration = Duration::from_secs(6);
+
+/// Longest time between two successful reads across which missing probes count against a holder.
+const LONGEST_STEADY_GAP: Duration = Duration::from_secs(2);
 
 /// Number of journals below one prefix. One gateway must have the memory to serve them all.
 pub(crate) const MAX_JOURNALS: usize = 8;
@@ -176,6 +182,7 @@ pub(crate) struct Watch {
     /// Since when silence counts against the holder. `None`: this gateway has trouble with the store itself.
     blamed_since: Option<Instant>,
     has_seen_change: bool,
+    steady_since: Instant,
 }
 
 impl Watch {
@@ -186,18 +193,21 @@ impl Watch {
             changed_at: now,
             blamed_since: None,
             has_seen_change: false,
+            steady_since: now,
         }
     }
 
     /// Notes that a read, which has ended at `now`, found other bytes than the one before.
     pub(crate) const fn note_change(&mut self, now: Instant) {
-        *self = Self::new(now);
+        self.changed_at = now;
+        self.blamed_since = None;
         self.has_seen_change = true;
     }
 
     /// Notes that a read has ended at `now`. That is later than the holder's lease began.
     pub(crate) fn note_read(&mut self, now: Instant) {
         self.note_attempt(now);
+        self.steady_since = self.read_steadily_since(now).unwrap_or(now);
         self.read_at = now;
         self.blamed_since.get_or_insert(now);
     }
@@ -215,6 +225,16 @@ impl Watch {
         if !planted!(OutageCountsAsSilence) {
             self.blamed_since = None;
         }
+    }
+
+    /// `None`: this gateway was frozen or cut off just now, perhaps together with the holder.
+    pub(crate) fn read_steadily_since(&self, now: Instant) -> Option<Instant> {
+        let is_steady = now <= self.read_at + LONGEST_STEADY_GAP;
+        (is_steady || planted!(CommonFreezeCountsAsSilence)).then_some(self.steady_since)
+    }
+
+    pub(crate) const fn changed_at(&self) -> Instant {
+        self.changed_at
     }
 
     /// Returns whether the head was seen unchanged for so long that its holder has no lease.
@@ -245,7 +265,7 @@ pub(crate) enum GatewayRole {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
     Wait,
-    Take,
+    Take(TakeoverCause),
     /// Fetch the blocks, in order to take the journal soon.
     Prefetch,
     /// Fetch the blocks, and then ask the adopter for the journal.
@@ -255,16 +275,41 @@ pub(crate) enum Step {
     DeleteCache,
 }
 
-/// Decides what to do about a head that was just read. `has_ended`: its holder is known to run no more.
-pub(crate) fn next_step(head: &Head, watch: &Watch, role: GatewayRole, has_ended: bool) -> Step {
+/// A gateway's knowledge of a head's holder, beyond what the head shows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HolderState {
+    Unknown,
+    /// It was this gateway's previous process.
+    Ended,
+    /// Its permit has become usable.
+    SilentInRing,
+}
+
+/// Decides what to do about a head that was just read.
+pub(crate) fn next_step(
+    head: &Head,
+    watch: &Watch,
+    role: GatewayRole,
+    holder: HolderState,
+) -> Step {
+    let take_released = Step::Take(TakeoverCause::Released);
     match (role, head.phase) {
-        (GatewayRole::Owner | GatewayRole::Adopter, Phase::Held | Phase::Leaving) if has_ended => {
-            Step::Take
+        (GatewayRole::Owner | GatewayRole::Adopter, Phase::Held | Phase::Leaving)
+            if holder == HolderState::Ended =>
+        {
+            Step::Take(TakeoverCause::Restart)
         }
-        (GatewayRole::Owner, phase) if phase.is_closed() || planted!(TakeBackAtOnce) => Step::Take,
-        (GatewayRole::Adopter, Phase::Released) if !planted!(ReleasedWaits) => Step::Take,
-        (GatewayRole::Adopter, Phase::Returned) if planted!(AnybodyTakesReturned) => Step::Take,
-        (GatewayRole::Owner | GatewayRole::Adopter, _) if watch.is_abandoned() => Step::Take,
+        (GatewayRole::Owner, phase) if phase.is_closed() || planted!(TakeBackAtOnce) => {
+            take_released
+        }
+        (GatewayRole::Adopter, Phase::Released) if !planted!(ReleasedWaits) => take_released,
+        (GatewayRole::Adopter, Phase::Returned) if planted!(AnybodyTakesReturned) => take_released,
+        (GatewayRole::Owner | GatewayRole::Adopter, _) if watch.is_abandoned() => {
+            Step::Take(TakeoverCause::HeadSilence)
+        }
+        (GatewayRole::Owner | GatewayRole::Adopter, _) if holder == HolderState::SilentInRing => {
+            Step::Take(TakeoverCause::RingSilence)
+        }
         (GatewayRole::Owner, _) => Step::AskBack,
         (GatewayRole::Adopter, Phase::Leaving) => Step::Prefetch,
         (GatewayRole::Adopter, Phase::Held) if head.stuck_at_beat.is_some() => Step::Offer,

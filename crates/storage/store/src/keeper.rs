@@ -3,6 +3,7 @@
 mod departure;
 mod discovery;
 mod jobs;
+mod probes;
 mod report;
 mod round;
 
@@ -30,6 +31,7 @@ use crate::{
     head::{Head, Watch},
     metrics::Metrics,
     objects::Object,
+    permits::ReceivedPermits,
     pulse::Pulse,
     tenure::{RELEASE_WITHIN, Tenure},
 };
@@ -50,6 +52,8 @@ struct Shared {
     spare_lease: Lease,
     refusal: watch::Sender<Option<StartError>>,
     view: Mutex<View>,
+    /// Locked after `view`, never before it.
+    permits: Mutex<ReceivedPermits>,
 }
 
 /// What this gateway knows of the store.
@@ -133,6 +137,7 @@ impl Keeper {
             context: Context::new((caches, sizes), settings, host, pulse, metrics, tasks),
             refusal: watch::Sender::default(),
             view: Mutex::default(),
+            permits: Mutex::default(),
         });
         shared.context.settings.bucket.renew_credentials(tasks);
         let (watching, stop) = (Arc::clone(&shared), tasks.token());

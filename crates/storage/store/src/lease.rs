@@ -5,11 +5,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use base::permits::{Permit, ProcessId, Receipt};
 use parking_lot::Mutex;
+use prometheus::IntCounter;
 
 use crate::{
     client::{SMALL_OVERDUE_AFTER, overdue_after},
-    head::{LEASE, RENEW_EVERY},
+    head::{Head, LEASE, RENEW_EVERY},
+    permits::Watchers,
     pulse::Pulse,
 };
 
@@ -21,6 +24,7 @@ const SLOW_HEAD: Duration = Duration::from_millis(1_500);
 pub struct Lease {
     pulse: Pulse,
     times: Arc<Mutex<Times>>,
+    lapses: Option<IntCounter>,
 }
 
 #[derive(Debug, Default)]
@@ -31,17 +35,46 @@ struct Times {
     /// Start and bytes of the commit that is being uploaded.
     open_commit: Option<(Instant, u64)>,
     has_ended: bool,
+    watchers: Watchers,
+    /// True if the lease was valid after its last change.
+    was_valid: bool,
+}
+
+impl Times {
+    fn is_younger_than(&self, limit: Duration, now: Instant) -> bool {
+        !self.has_ended && self.renewed_at.is_some_and(|at| now < at + limit)
+    }
+
+    fn is_valid(&self, now: Instant) -> bool {
+        self.is_younger_than(LEASE, now) && self.watchers.have_confirmed(now)
+    }
 }
 
 impl Lease {
     pub(crate) fn new(pulse: Pulse) -> Self {
         let times = Arc::default();
-        Self { pulse, times }
+        Self {
+            pulse,
+            times,
+            lapses: None,
+        }
+    }
+
+    pub(crate) fn counting_lapses(pulse: Pulse, lapses: IntCounter) -> Self {
+        Self {
+            lapses: Some(lapses),
+            ..Self::new(pulse)
+        }
     }
 
     /// Returns whether the holder may begin a request to a receiver.
     pub fn is_valid(&self) -> bool {
-        self.is_younger_than(LEASE)
+        self.times.lock().is_valid(self.now())
+    }
+
+    /// Like [`Lease::is_valid`], but without regard to watchers: a dead peer says nothing about the store.
+    pub(crate) fn is_renewed(&self) -> bool {
+        self.times.lock().is_younger_than(LEASE, self.now())
     }
 
     /// Returns whether the journal should get new events: the lease is valid, and the store doesn't stall.
@@ -66,7 +99,9 @@ impl Lease {
 
     /// Returns whether no renewal is overdue, which shows that the store takes writes.
     pub(crate) fn is_fresh(&self) -> bool {
-        self.is_younger_than(2 * RENEW_EVERY)
+        self.times
+            .lock()
+            .is_younger_than(2 * RENEW_EVERY, self.now())
     }
 
     pub(crate) fn renewed_at(&self) -> Option<Instant> {
@@ -78,8 +113,31 @@ impl Lease {
     }
 
     pub(crate) fn renew(&self, first_attempt: Instant) {
-        let mut times = self.times.lock();
-        (times.renewed_at, times.renewing_since) = (Some(first_attempt), None);
+        self.change(|times| {
+            times.renewed_at = Some(first_attempt);
+            times.renewing_since = None;
+        });
+    }
+
+    pub(crate) fn note_stored(&self, head: &Head, gives_permits: bool) {
+        self.change(|times| times.watchers.note_stored(head, gives_permits));
+    }
+
+    pub(crate) fn issue_permit(&self, watcher: ProcessId) -> Option<Permit> {
+        self.change(|times| times.watchers.issue(watcher, self.now()))
+    }
+
+    pub(crate) fn note_receipt(&self, watcher: ProcessId, sent_at: Instant, receipt: &Receipt) {
+        self.change(|times| times.watchers.note_receipt(watcher, sent_at, receipt));
+    }
+
+    pub(crate) fn revocation_due_at(&self) -> Option<Instant> {
+        self.times.lock().watchers.revocation_due_at()
+    }
+
+    pub(crate) fn revoking_beat(&self, stored_beat: u64, gives_permits: bool) -> Option<u64> {
+        let watchers = &self.times.lock().watchers;
+        watchers.revoking_beat(stored_beat, gives_permits, self.now())
     }
 
     pub(crate) fn set_open_commit(&self, start_and_bytes: Option<(Instant, u64)>) {
@@ -88,12 +146,25 @@ impl Lease {
 
     /// Ends the lease for good, whatever renewal succeeds later.
     pub(crate) fn end(&self) {
-        self.times.lock().has_ended = true;
+        self.change(|times| times.has_ended = true);
     }
 
-    fn is_younger_than(&self, limit: Duration) -> bool {
-        let times = self.times.lock();
-        let is_young = |at| self.pulse.clock.instant() < at + limit;
-        !times.has_ended && times.renewed_at.is_some_and(is_young)
+    /// Only a change ends a lapse, so none goes uncounted.
+    fn change<T>(&self, change: impl FnOnce(&mut Times) -> T) -> T {
+        let mut times = self.times.lock();
+        let now = self.now();
+        if let Some(lapses) = &self.lapses
+            && times.was_valid
+            && !times.is_valid(now)
+        {
+            lapses.inc();
+        }
+        let result = change(&mut times);
+        times.was_valid = times.is_valid(now);
+        result
+    }
+
+    fn now(&self) -> Instant {
+        self.pulse.clock.instant()
     }
 }

@@ -8,6 +8,7 @@
 //! ```
 //!
 //! - `keeper` watches the heads of all journals, and `head` decides which of them to take.
+//! - `permits` lets a peer in the ring take one sooner.
 //! - `tenure` is one gateway's time with one journal, from the takeover to the release.
 //! - `external` watches the prefix of another cluster, and takes its journals for a recovery.
 //! - `volume` has that journal's files, and the changes that wait for the next commit.
@@ -55,6 +56,7 @@ mod lease;
 mod mark;
 mod metrics;
 mod objects;
+mod permits;
 mod probe;
 mod pulse;
 mod restore;
@@ -73,4 +75,6 @@ pub use folders::{CacheFolders, Leftover};
 pub use host::{HeldJournal, Host, JournalFiles, RunningJournal, Settings, Usage};
 pub use keeper::Keeper;
 pub use lease::Lease;
-pub use status::{JournalState, JournalStatus, SetAsideCache, StartError, Status};
+pub use status::{
+    JournalState, JournalStatus, SetAsideCache, StartError, Status, TakeoverCause, TakeoverReport,
+};

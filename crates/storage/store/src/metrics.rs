@@ -4,7 +4,7 @@ use prometheus::{
     Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
 
-use crate::{JournalState, Status};
+use crate::{JournalState, Status, TakeoverCause};
 
 /// Upper bounds in seconds: from a server on the same machine to the 3 s for which a sender waits in a stall, and
 /// beyond. An alert compares the median with 0.1.
@@ -19,7 +19,10 @@ pub(crate) struct Metrics {
     set_aside: IntGauge,
     pub(crate) commit_seconds: Histogram,
     pub(crate) requests: IntCounterVec,
-    pub(crate) takeovers: IntCounter,
+    takeovers: IntCounter,
+    takeover_causes: IntCounterVec,
+    pub(crate) revocations: IntCounter,
+    pub(crate) lapses: IntCounter,
     pub(crate) uploaded_again: IntCounter,
 }
 
@@ -34,6 +37,10 @@ impl Metrics {
             "Time until a commit was in the store, with all its attempts",
         );
         let requests = Opts::new("store_requests_total", "Requests to the store");
+        let takeover_causes = Opts::new(
+            "store_takeover_causes_total",
+            "Times that this gateway has taken a stored journal, by cause",
+        );
         let metrics = Self {
             journals: IntGaugeVec::new(journals, &["state"])?,
             commit_seconds: Histogram::with_opts(commit_seconds.buckets(COMMIT_BUCKETS.to_vec()))?,
@@ -41,6 +48,15 @@ impl Metrics {
             takeovers: IntCounter::new(
                 "store_takeovers_total",
                 "Times that this gateway has taken a stored journal, its own included",
+            )?,
+            takeover_causes: IntCounterVec::new(takeover_causes, &["cause"])?,
+            revocations: IntCounter::new(
+                "store_permit_revocations_total",
+                "Writes of a head that have withdrawn the peers' permits to take the journal early",
+            )?,
+            lapses: IntCounter::new(
+                "store_lease_lapses_total",
+                "Times that the lease of a held journal has run out, which pauses its deliveries",
             )?,
             problems: IntGauge::new(
                 "store_problems",
@@ -62,8 +78,21 @@ impl Metrics {
         registry.register(Box::new(metrics.problems.clone()))?;
         registry.register(Box::new(metrics.set_aside.clone()))?;
         registry.register(Box::new(metrics.uploaded_again.clone()))?;
+        registry.register(Box::new(metrics.takeover_causes.clone()))?;
+        registry.register(Box::new(metrics.revocations.clone()))?;
+        registry.register(Box::new(metrics.lapses.clone()))?;
+        for cause in TakeoverCause::ALL {
+            metrics.takeover_causes.with_label_values(&[cause.name()]);
+        }
         metrics.show(&Status::default());
         Ok(metrics)
+    }
+
+    pub(crate) fn count_takeover(&self, cause: TakeoverCause) {
+        self.takeovers.inc();
+        self.takeover_causes
+            .with_label_values(&[cause.name()])
+            .inc();
     }
 
     pub(crate) fn show(&self, status: &Status) {

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
 };
 
 use bytes::Bytes;
@@ -190,6 +190,8 @@ impl Volume {
         let mut group = Vec::new();
         let mut group_bytes = 0;
         for (name, object) in objects {
+            self.downloaded_bytes
+                .fetch_add(object.len() as u64, Relaxed);
             let packed = self.context.keys().authenticate(&name, object);
             let packed = packed.map_err(Fault::Damaged)?;
             if group_bytes + packed.plain_len > REPLAY_BYTES {

@@ -1,5 +1,7 @@
 //! Defines what the keeper tells people: the state of each journal, and why a gateway can't start.
 
+use std::time::Duration;
+
 /// Reason why a gateway must not start with this store. No journal was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
@@ -29,6 +31,35 @@ pub struct JournalStatus {
     pub state: JournalState,
     /// Why this gateway doesn't serve a journal that nobody serves, or what is wrong with one that is served.
     pub problem: Option<String>,
+    /// `None`: this gateway doesn't serve the journal.
+    pub takeover: Option<TakeoverReport>,
+}
+
+base::with_names! {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+    pub enum TakeoverCause: name {
+        Created,
+        /// The holder has closed the journal.
+        Released,
+        /// The holder was this gateway's previous process.
+        Restart,
+        /// The holder has sent no probe for 4 s.
+        RingSilence,
+        /// The head was unchanged for 10 s.
+        HeadSilence,
+        /// The journal is another cluster's.
+        Recovery,
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TakeoverReport {
+    pub cause: TakeoverCause,
+    /// From the previous holder's last sign of life, as this gateway saw it, to the decision.
+    pub silence: Duration,
+    /// From the decision until the journal was open.
+    pub restore: Duration,
 }
 
 /// A cache that may be the only good copy of its journal. It stays until a person removes it.

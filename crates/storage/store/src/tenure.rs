@@ -2,6 +2,7 @@
 
 mod handover;
 mod renewal;
+mod timing;
 
 use std::{
     convert::Infallible,
@@ -22,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use self::renewal::Wishes;
+pub(crate) use self::timing::TakeoverTimes;
 use crate::{
     HeldJournal, Lease, RunningJournal,
     cache::Area,
@@ -59,6 +61,7 @@ pub(crate) struct Tenure {
     name: String,
     /// The takeover raises the journal to this format.
     least_format: u8,
+    times: Mutex<TakeoverTimes>,
     pub(crate) lease: Lease,
     /// Cancelled to make the gateway close and release the journal.
     pub(crate) release: CancellationToken,
@@ -82,12 +85,18 @@ impl Drop for AbortOnDrop {
 }
 
 impl Tenure {
-    pub(crate) fn new(context: &Arc<Context>, name: &str, least_format: u8) -> Arc<Self> {
+    pub(crate) fn new(
+        context: &Arc<Context>,
+        name: &str,
+        least_format: u8,
+        times: TakeoverTimes,
+    ) -> Arc<Self> {
         Arc::new(Self {
             context: Arc::clone(context),
             name: name.to_owned(),
             least_format,
-            lease: Lease::new(context.pulse.clone()),
+            times: Mutex::new(times),
+            lease: Lease::counting_lapses(context.pulse.clone(), context.metrics.lapses.clone()),
             release: context.tasks.token().child_token(),
             written: watch::Sender::default(),
             wishes: watch::Sender::default(),
@@ -152,8 +161,12 @@ impl Tenure {
         if !planted!(FormatPrecedesHead) {
             head.format = format;
         }
-        let object = self.write_head(&head, previous.as_ref()).await?;
-        context.metrics.takeovers.inc();
+        let gives_permits = self.gives_permits(&head);
+        let object = self
+            .write_head(&head, previous.as_ref(), gives_permits)
+            .await?;
+        self.times.lock().taken_at = context.now();
+        context.metrics.count_takeover(self.times.lock().cause);
         let (journal, epoch) = (&self.name, head.epoch);
         info!(journal, epoch, "took a stored journal, and restores it");
         Ok((Head { format, ..head }, object))
@@ -208,8 +221,7 @@ impl Tenure {
             Ok(running) => running,
             Err(fault) => return (volume.abort(fault) == Fault::Closed).then_some(Phase::Released),
         };
-        let (journal, epoch) = (&self.name, head.epoch);
-        info!(journal, epoch, "serves a stored journal");
+
         let (phase, panic) = tokio::select! {
             biased;
             _ = volume.aborted() => (None, None),
@@ -227,7 +239,10 @@ impl Tenure {
         };
         let close = abort_if_slow(volume, async {}, close);
         if timeout(2 * CLOSE_WITHIN, close).await.is_err() {
-            warn!(journal, "the tasks of a stored journal don't end");
+            warn!(
+                journal = self.name,
+                "the tasks of a stored journal don't end"
+            );
         }
         match volume.abort(panic.unwrap_or(Fault::Closed)) {
             Fault::Fenced => None,
@@ -244,6 +259,7 @@ impl Tenure {
             client.overwrite(JOINED, &random_id().into()).await;
         }
         volume.restore(head).await?;
+        self.times.lock().restored_at = self.context.now();
         let committing = Arc::clone(volume);
         self.spawn_for(volume, "store commits", async move {
             committing.run_commits().await
@@ -254,6 +270,7 @@ impl Tenure {
             self.publish(&first).await;
             volume.mark_as_held().await?;
         }
+        self.times.lock().checkpointed_at = self.context.now();
         let checkpoints = Arc::clone(self).run_checkpoints(Arc::clone(volume), first);
         self.spawn_for(volume, "store checkpoints", checkpoints);
         Ok(())
@@ -277,6 +294,7 @@ impl Tenure {
         });
         let opened = abort_if_slow(volume, self.release.cancelled(), opening).await;
         let running = opened.map_err(Fault::Failed)?;
+        self.note_opened(volume);
         *self.running.lock() = Some(Arc::clone(&running));
         Ok(running)
     }

@@ -7,10 +7,14 @@ mod fleet;
 mod formats;
 mod identities;
 mod messages;
+mod mistakes;
 mod mock;
 mod network;
+mod permits;
+mod ring;
 mod scenes;
 mod simulation;
+mod takeovers;
 mod wal;
 
 use std::cell::Cell;
@@ -54,9 +58,21 @@ base::with_names! {
         LaterEpochMeansNewer,
         TakesRenewedExternalHead,
         EncryptsExternalWithOwnKey,
-FormatPrecedesHead,
-RecoveryChangesFormat,
-OtherSizeMeansMissing,
+        FormatPrecedesHead,
+        RecoveryChangesFormat,
+        OtherSizeMeansMissing,
+        UploadsWithoutLease,
+        CommonFreezeCountsAsSilence,
+        ConfirmationCountsFromAnswer,
+        OneConfirmationSuffices,
+        WatcherRecordedOnAnswer,
+        WatcherForgottenWithAddress,
+        WatcherForgottenBeforeWrite,
+        ConfirmsAfterClaim,
+        ClaimsWithoutCheck,
+        IgnoresLimit,
+        ClaimEndsWithTenure,
+        ResignsDespiteClaim,
     }
 }
 

@@ -93,7 +93,7 @@ impl Volume {
             return Ok(false);
         };
         let object = object.map_err(Fault::Failed)?;
-        self.context.client.overwrite(name, &object).await;
+        self.upload_under_lease(name, &object).await;
         Ok(true)
     }
 

@@ -9,7 +9,7 @@ mod eviction;
 use std::{
     collections::BTreeMap,
     fmt, io,
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, atomic::AtomicU64},
     time::Instant,
 };
 
@@ -103,6 +103,9 @@ pub(crate) struct Volume {
     pub(crate) epoch: u64,
     pub(crate) encoding: Encoding,
     pub(crate) lease: Lease,
+    /// Bytes of all blocks and commits that were read, and of all blocks and checkpoints that were written.
+    pub(crate) downloaded_bytes: AtomicU64,
+    pub(crate) checkpoint_bytes: AtomicU64,
     /// Where this epoch begins, and the open mark once the cache is this epoch's.
     pub(crate) start: Position,
     pub(crate) mark: OnceLock<Arc<dyn DiskFile>>,
@@ -163,6 +166,8 @@ impl Volume {
             epoch: head.epoch,
             encoding: Encoding::of(head.format, context.settings.compresses),
             lease,
+            downloaded_bytes: AtomicU64::default(),
+            checkpoint_bytes: AtomicU64::default(),
             start: Position {
                 journal_id: head.id.clone(),
                 epoch: head.epoch,

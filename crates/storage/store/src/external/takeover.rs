@@ -11,12 +11,12 @@ use tracing::warn;
 
 use super::{ExternalStore, StoppedJournals, held_by};
 use crate::{
-    Host,
+    Host, TakeoverCause,
     context::{Context, blocking},
     format::head_name,
     head::{Head, lack_of_disk},
     objects::Object,
-    tenure::{RELEASE_WITHIN, Tenure},
+    tenure::{RELEASE_WITHIN, TakeoverTimes, Tenure},
     volume::Fault,
 };
 
@@ -150,7 +150,9 @@ impl Takeover {
     fn begin_tenure(&mut self, name: String, head: Head, object: Object) {
         // The other cluster may return with an older release.
         let format = head.format + u8::from(planted!(RecoveryChangesFormat));
-        let tenure = Tenure::new(&self.context, &name, format);
+        let times =
+            TakeoverTimes::begin(TakeoverCause::Recovery, Duration::ZERO, self.context.now());
+        let tenure = Tenure::new(&self.context, &name, format, times);
         let fault = Arc::<OnceLock<_>>::default();
         let (running, ended) = (Arc::clone(&tenure), Arc::clone(&fault));
         self.context.tasks.spawn("external journal", async move {

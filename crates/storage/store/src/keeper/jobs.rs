@@ -13,7 +13,7 @@ use crate::{
     head::{Head, SILENCE, Step, Watch},
     inspection::Verdict,
     objects::Object,
-    tenure::Tenure,
+    tenure::{TakeoverTimes, Tenure},
     volume::{Fault, Volume},
 };
 
@@ -32,9 +32,10 @@ impl Shared {
         journal: &mut Journal,
         found: Option<(Head, Object)>,
         default_format: u8,
+        times: TakeoverTimes,
     ) {
         let format = self.context.settings.format.unwrap_or(default_format);
-        let tenure = Tenure::new(&self.context, name, format);
+        let tenure = Tenure::new(&self.context, name, format, times);
         journal.prefetched = None;
         let (shared, owned_name, held) = (Arc::clone(self), name.to_owned(), Arc::clone(&tenure));
         let work = async move {
@@ -53,6 +54,7 @@ impl Shared {
         if fault == Fault::Closed {
             info!(journal = name, epoch, "has closed a stored journal");
         } else if fault == Fault::Fenced {
+            *self.context.fenced_at.lock() = Some(self.context.now());
             warn!(
                 journal = name,
                 epoch, "lost a stored journal to another gateway"

@@ -111,6 +111,7 @@ impl Journal {
             waiting: head.waiting,
             state,
             problem,
+            takeover: self.tenure().and_then(|it| it.takeover_report()),
         };
         if let Some(tenure) = self.tenure()
             && let Some(head) = tenure.head()

@@ -10,7 +10,7 @@ use futures::future::join_all;
 
 use super::{Journal, Shared, Sighting, View, discovery::Discovery};
 use crate::{
-    Lease, StartError,
+    Lease, StartError, TakeoverCause,
     context::random_id,
     failure::Failure,
     format::{FORMAT_1, FORMAT_2, head_name, is_plain_name},
@@ -19,6 +19,7 @@ use crate::{
     },
     objects::Object,
     probe::check_conditions,
+    tenure::TakeoverTimes,
 };
 
 /// Pause between two reads of each head while the gateway waits for its own journal.
@@ -75,12 +76,18 @@ impl Shared {
                 is_probed = true;
                 continue;
             }
+            let acted_at = context.now();
             if may_act {
                 let may_create = objection.is_none() && discovery.is_fresh(context.now());
                 self.act(&round, may_create);
             }
             context.metrics.show(&self.status());
-            self.pause().await;
+            let permit_at = self.next_usable_permit(acted_at);
+            tokio::select! {
+                biased;
+                () = self.pause() => {}
+                () = base::wait::sleep_until(context.clock.as_ref(), permit_at) => {}
+            }
         }
     }
 
@@ -175,7 +182,7 @@ impl Shared {
         let (now, mut view) = (self.context.now(), self.view.lock());
         view.own_head_read
             .take_if(|_| name == own && result.is_ok());
-        let is_well = name == own || self.has_lease(&view, Lease::is_valid);
+        let is_well = name == own || self.has_lease(&view, Lease::is_renewed);
         let journal = view.journals.entry(name.to_owned()).or_default();
         if matches!(result, Ok(None))
             && let Some(Sighting { head: Ok(head), .. }) = &journal.sighting
@@ -245,7 +252,8 @@ impl Shared {
         if round.lacks_own && may_create {
             let format = view.oldest_format();
             let journal = view.journals.entry(own.clone()).or_default();
-            self.start_tenure(own, journal, None, format);
+            let times = TakeoverTimes::begin(TakeoverCause::Created, Duration::ZERO, context.now());
+            self.start_tenure(own, journal, None, format, times);
         }
         // Only in a store that is known to be the right one. The inspection sets such a cache aside.
         for name in round.headless.iter().filter(|_| may_create) {
@@ -281,9 +289,8 @@ impl Shared {
         else {
             return;
         };
-        let ended = self.ended_incarnations.get();
-        let has_ended = ended.is_some_and(|it| it.contains(&head.incarnation));
-        let step = next_step(head, watch, role, has_ended);
+        let watch = *watch;
+        let step = next_step(head, &watch, role, self.holder_state(head, &watch));
         let (head, object) = (head.clone(), object.clone());
         if let Some(objection) = self.objection(name, &head) {
             return journal.note_problem(name, objection);
@@ -292,14 +299,18 @@ impl Shared {
             return;
         }
         if role != GatewayRole::Owner
-            && matches!(step, Step::Take | Step::Prefetch | Step::Offer)
+            && matches!(step, Step::Take(_) | Step::Prefetch | Step::Offer)
             && let Some(problem) = self.lack_of_room(name, &head, used)
         {
             return journal.note_problem(name, problem);
         }
         match step {
             Step::Wait => {}
-            Step::Take => self.start_tenure(name, journal, Some((head, object)), FORMAT_1),
+            Step::Take(cause) => {
+                if let Some(times) = self.begin_takeover(cause, &head, &watch) {
+                    self.start_tenure(name, journal, Some((head, object)), FORMAT_1, times);
+                }
+            }
             Step::Prefetch | Step::AskBack => self.start_prefetch(name, journal, head, step),
             Step::Offer => self.start_offer(name, journal, &head),
             Step::DeleteCache => {
@@ -307,6 +318,23 @@ impl Shared {
                 self.start_deletion(name, journal);
             }
         }
+    }
+
+    /// `None`: a probe of the holder has come since the decision.
+    fn begin_takeover(
+        &self,
+        cause: TakeoverCause,
+        head: &Head,
+        watch: &Watch,
+    ) -> Option<TakeoverTimes> {
+        let mut permits = self.permits.lock();
+        let now = self.context.now();
+        let last_sign_at = if cause == TakeoverCause::RingSilence {
+            permits.claim(head, watch, now)?
+        } else {
+            watch.changed_at()
+        };
+        Some(TakeoverTimes::begin(cause, now - last_sign_at, now))
     }
 
     fn lack_of_room(&self, name: &str, head: &Head, used: u64) -> Option<String> {

@@ -9,6 +9,7 @@ use crate::{
     format::{CheckpointId, head_name},
     head::{Head, Phase, RENEW_EVERY},
     objects::Object,
+    permits,
     volume::{Fault, Volume},
 };
 
@@ -42,11 +43,14 @@ impl Tenure {
                 _ = wishes.changed() => {}
                 () = context.leaving.cancelled(), if head.phase == Phase::Held => {}
                 () = context.sleep_until(due_at) => {}
+                () = self.until_revocation_is_due() => {}
             }
             due_at = context.now() + RENEW_EVERY;
             let wished = wishes.borrow_and_update().clone();
+            let gives_permits = self.gives_permits(&head);
+            head.beat = self.next_beat(head.beat, gives_permits);
             self.update(&mut head, wished, &volume);
-            match self.write_head(&head, Some(&object)).await {
+            match self.write_head(&head, Some(&object), gives_permits).await {
                 Ok(written) => object = written,
                 Err(fault) => {
                     volume.abort(fault);
@@ -56,10 +60,42 @@ impl Tenure {
         }
     }
 
-    fn update(&self, head: &mut Head, wishes: Wishes, volume: &Volume) {
-        if !planted!(RenewalWithoutBeat) {
-            head.beat = head.beat.wrapping_add(1);
+    async fn until_revocation_is_due(&self) {
+        loop {
+            let now = self.context.now();
+            // A watcher that is added meanwhile is due no sooner.
+            let due_at = self
+                .lease
+                .revocation_due_at()
+                .unwrap_or(now + permits::REVOKE_AFTER);
+            if due_at <= now {
+                return;
+            }
+            self.context.sleep_until(due_at).await;
         }
+    }
+
+    pub(super) fn gives_permits(&self, head: &Head) -> bool {
+        let usage = self.running().map(|it| it.usage());
+        let backlog_bytes = usage.map_or(head.bytes, |it| {
+            it.bytes.saturating_sub(it.bytes_in_id_files)
+        });
+        permits::gives_permits(
+            backlog_bytes,
+            *self.context.fenced_at.lock(),
+            self.context.now(),
+        )
+    }
+
+    fn next_beat(&self, stored_beat: u64, gives_permits: bool) -> u64 {
+        if let Some(beat) = self.lease.revoking_beat(stored_beat, gives_permits) {
+            self.context.metrics.revocations.inc();
+            return beat;
+        }
+        stored_beat.wrapping_add(u64::from(!planted!(RenewalWithoutBeat)))
+    }
+
+    fn update(&self, head: &mut Head, wishes: Wishes, volume: &Volume) {
         if self.context.leaving.is_cancelled() {
             head.phase = Phase::Leaving;
         }
@@ -81,6 +117,7 @@ impl Tenure {
         &self,
         head: &Head,
         previous: Option<&Object>,
+        gives_permits: bool,
     ) -> Result<Object, Fault> {
         let json = serde_json::to_vec(head).map_err(|error| Fault::Failed(error.to_string()))?;
         // The others may count silence from the moment at which any attempt has arrived.
@@ -94,6 +131,7 @@ impl Tenure {
             first_attempt = self.context.now();
         }
         self.lease.renew(first_attempt);
+        self.lease.note_stored(head, gives_permits);
         self.written.send_replace(Some(head.clone()));
         Ok(object)
     }

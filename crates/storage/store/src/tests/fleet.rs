@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     KEY,
     network::{Link, Store},
+    ring::Ring,
 };
 pub(super) use crate::testing::MemoryCaches;
 use crate::{
@@ -39,6 +40,8 @@ type Files = BTreeMap<String, Vec<u8>>;
 pub(super) struct Ledger {
     /// Whether senders send and journals write.
     pub(super) is_busy: bool,
+    /// Each journal reports so many more live bytes.
+    pub(super) extra_backlog_bytes: u64,
     /// The files but the log, after each entry. An entry is its index here.
     files_after: Vec<Files>,
     /// By journal: the entries whose commit has returned, each with its epoch.
@@ -53,11 +56,13 @@ pub(super) struct Ledger {
 
 pub(super) struct Fleet {
     pub(super) store: Arc<Store>,
+    pub(super) ring: Arc<Ring>,
     pub(super) ledger: Arc<Mutex<Ledger>>,
 }
 
 pub(super) struct Pod {
     pub(super) keeper: Keeper,
+    pub(super) registry: Registry,
     pub(super) gateway: Arc<Gateway>,
     pub(super) caches: Arc<MemoryCaches>,
 }
@@ -74,6 +79,7 @@ impl Fleet {
     pub(super) fn new(seed: u64) -> Self {
         Self {
             store: Store::new(seed, Arc::new(RuntimeClock::at(Millis(0)))),
+            ring: Arc::default(),
             ledger: Arc::default(),
         }
     }
@@ -99,10 +105,12 @@ impl Fleet {
             Arc::clone(&self.store.clock),
         );
         let tasks = &gateway.tasks;
-        let keeper = Keeper::start_in(surroundings, settings, host, clock, &Registry::new(), tasks);
+        let registry = Registry::new();
+        let keeper = Keeper::start_in(surroundings, settings, host, clock, &registry, tasks);
         gateway.spawn(Arc::clone(&gateway).take_requests(name.to_owned()));
         Pod {
             keeper: keeper.unwrap(),
+            registry,
             gateway,
             caches,
         }
@@ -249,6 +257,12 @@ impl Host for Arc<Gateway> {
                 panicked: CancellationToken::new(),
             });
             running.recover().await.map_err(|error| error.to_string())?;
+            let held = &running.journal;
+            self.link
+                .store
+                .leases
+                .lock()
+                .insert((held.name.clone(), held.epoch), held.lease.clone());
             self.spawn(Arc::clone(&running).deliver());
             self.spawn(Arc::clone(&running).write_outcomes());
             let name = running.journal.name.clone();
@@ -435,10 +449,9 @@ impl RandomJournal {
 
 impl RunningJournal for RandomJournal {
     fn usage(&self) -> Usage {
-        let (waiting, bytes) = (7, 1_000);
         Usage {
-            waiting,
-            bytes,
+            waiting: 7,
+            bytes: 1_000 + self.ledger.lock().extra_backlog_bytes,
             ..Usage::default()
         }
     }

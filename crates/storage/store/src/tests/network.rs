@@ -1,7 +1,7 @@
 //! Puts faults between gateways and a store in memory, and checks what they do to it.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     future::pending,
     sync::Arc,
     time::{Duration, Instant},
@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::{
-    Bucket,
+    Bucket, Lease,
     failure::Failure,
     fingerprint::sha256,
     format::{DataFolder, head_name},
@@ -30,6 +30,8 @@ pub(super) struct Weather {
     /// Requests take no time, for tests on the real clock.
     pub(super) is_instant: bool,
     pub(super) is_down: bool,
+    /// Time that each write takes before it arrives.
+    pub(super) write_delay: Duration,
     /// Reads work, and writes fail.
     pub(super) is_full: bool,
     /// Percentage of answers that are lost, and of conditional writes that get a 409 and write nothing.
@@ -55,6 +57,8 @@ pub(super) struct Store {
     pub(super) random: Mutex<Seeded>,
     /// Each head as it was last written, and when.
     pub(super) heads: Mutex<BTreeMap<String, (Head, Instant)>>,
+    /// By journal and epoch, once the journal is open.
+    pub(super) leases: Mutex<BTreeMap<(String, u64), Lease>>,
     pub(super) block_reads: Mutex<u64>,
     /// The first rule that was broken.
     pub(super) broken: Mutex<Option<String>>,
@@ -81,6 +85,7 @@ impl Store {
             weather: Mutex::default(),
             random: Mutex::new(Seeded::new(seed)),
             heads: Mutex::default(),
+            leases: Mutex::default(),
             block_reads: Mutex::default(),
             broken: Mutex::default(),
         })
@@ -164,6 +169,13 @@ impl Store {
             if let Some((old, _)) = self.heads.lock().insert(journal.to_owned(), written) {
                 let rise = u64::from(old.incarnation != head.incarnation);
                 self.require(head.epoch == old.epoch + rise, "an epoch has two holders");
+                if rise == 1 && !old.phase.is_closed() && head.holder != old.holder {
+                    let lease = self.leases.lock().remove(&(journal.to_owned(), old.epoch));
+                    self.require(
+                        !lease.is_some_and(|it| it.is_valid()),
+                        "a head is taken during its lease",
+                    );
+                }
                 self.require(head.format >= old.format, "a format goes back");
                 let may_change = rise == 1 && head.holder.starts_with("pod-");
                 self.require(
@@ -213,6 +225,8 @@ pub(super) struct Trouble {
 pub(super) struct Link {
     pub(super) store: Arc<Store>,
     pub(super) trouble: Arc<Mutex<Trouble>>,
+    /// Those of all heads that the gateway has tried to write.
+    incarnations: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl Link {
@@ -220,6 +234,7 @@ impl Link {
         Self {
             store: Arc::clone(store),
             trouble: Arc::default(),
+            incarnations: Arc::default(),
         }
     }
 
@@ -240,6 +255,22 @@ impl Link {
         }
         if self.trouble.lock().is_dead {
             pending::<()>().await;
+        }
+    }
+
+    fn check_holder(&self, name: &str, bytes: &[u8]) {
+        let mut own = self.incarnations.lock();
+        if name.starts_with("heads/") {
+            own.extend(Head::parse(bytes).map(|it| it.incarnation));
+        } else if name.contains("/block-") || name.contains("/checkpoint-") {
+            let is_taken =
+                |(head, _): &(Head, _)| name.contains(&head.id) && !own.contains(&head.incarnation);
+            let is_stale =
+                self.store.heads.lock().values().any(is_taken) && !self.trouble.lock().is_dead;
+            self.store.require(
+                !is_stale,
+                "a replaced holder begins to upload a block or checkpoint",
+            );
         }
     }
 
@@ -281,6 +312,9 @@ impl Link {
                 });
                 return pending().await;
             }
+            if is_write && !weather.write_delay.is_zero() {
+                sleep(weather.write_delay).await;
+            }
             self.travel(weather).await;
             let answer = effect(&store);
             self.travel(weather).await;
@@ -296,6 +330,7 @@ impl Link {
 
 impl Objects for Link {
     fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> Request<'_, Option<UpdateVersion>> {
+        self.check_holder(name, &bytes);
         if name.starts_with("data/") && self.trouble.lock().drops_data {
             return pending().boxed();
         }

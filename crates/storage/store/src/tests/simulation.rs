@@ -2,40 +2,22 @@
 //!
 //! `ZEN_STORE_SEEDS` is the number of histories, and `ZEN_STORE_SEED` the first one.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use super::{
-    KEY, Mistake, PLANTED,
+    KEY,
     external::Rescuer,
     fleet::{Fleet, MemoryCaches, Pod},
     network::Weather,
+    ring::Release,
 };
 use crate::{compression::Encoding, keys::Keys};
 
-const NAMES: [&str; 3] = ["g0", "g1", "g2"];
+pub(super) const NAMES: [&str; 3] = ["g0", "g1", "g2"];
 
-/// Number of histories within which each planted mistake must show.
-const SEEDS_FOR_A_MISTAKE: u64 = 300;
+pub(super) type Verdict = Result<(), String>;
 
-/// Returns the seed at which the search for a mistake begins. It only saves time: after a change of the code, the
-/// test prints the seeds that find them now.
-const fn first_seed(mistake: Mistake) -> u64 {
-    match mistake {
-        Mistake::NoSeal | Mistake::LaggingHeadMeansOlder | Mistake::OtherSizeMeansMissing => 2,
-        Mistake::CommitOverwrites | Mistake::CleanSeals => 3,
-        Mistake::AnybodyTakesReturned => 6,
-        Mistake::TakeWithoutCondition | Mistake::RefusalMeansStored => 10,
-        Mistake::RefusalMeansSealed => 29,
-        Mistake::CleanLaterEpochs => 55,
-        Mistake::SealOverwrites => 56,
-        Mistake::CheckpointIgnoresRewrites => 75,
-        _ => 0,
-    }
-}
-
-type Verdict = Result<(), String>;
-
-fn require(holds: bool, rule: &str) -> Verdict {
+pub(super) fn require(holds: bool, rule: &str) -> Verdict {
     if holds { Ok(()) } else { Err(rule.to_owned()) }
 }
 
@@ -43,6 +25,7 @@ struct History {
     fleet: Fleet,
     pods: [Pod; 3],
     formats: Formats,
+    has_ring: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -79,6 +62,30 @@ impl History {
     fn restart(&mut self, index: usize, caches: MemoryCaches) {
         self.require_no_alarm(&self.pods[index]);
         self.pods[index] = self.formats.start(&self.fleet, index, caches);
+        self.join_ring(index);
+    }
+
+    fn join_ring(&self, index: usize) {
+        if self.has_ring {
+            let is_old = self.fleet.store.below(6) == 0;
+            let release = if is_old {
+                Release::WithoutPermits
+            } else {
+                Release::Current
+            };
+            self.fleet.ring.join(index, &self.pods[index], release);
+        }
+    }
+
+    fn disturb_ring(&self, from: usize) {
+        let Fleet { ring, store, .. } = &self.fleet;
+        let link = [(from, store.below(3) as usize)];
+        match store.below(6) {
+            0 => ring.cuts.lock().extend(link),
+            1 => ring.unlisted.lock().extend(link),
+            2 => ring.cut_all(),
+            _ => ring.mend(),
+        }
     }
 
     fn require_no_alarm(&self, pod: &Pod) {
@@ -244,6 +251,9 @@ impl History {
     async fn random_fault(&mut self) -> Verdict {
         let store = std::sync::Arc::clone(&self.fleet.store);
         let (index, fault) = (store.below(3) as usize, store.below(14));
+        if self.has_ring {
+            self.disturb_ring(index);
+        }
         let (pod, now) = (&self.pods[index], store.clock.instant());
         let until = Some(now + store.millis(1_000, 40_000));
         let trouble = &pod.gateway.link.trouble;
@@ -369,7 +379,7 @@ impl History {
 }
 
 #[derive(Clone, Copy)]
-enum Plot {
+pub(super) enum Plot {
     /// Outages, moves, and random faults of gateways and requests.
     Faults,
     /// Throttling, commits that hang, and damage to the bucket.
@@ -378,29 +388,9 @@ enum Plot {
     Recoveries,
 }
 
-const fn plot_for(mistake: Mistake) -> Plot {
-    match mistake {
-        Mistake::FailedReadRestartsSilence
-        | Mistake::StuckHolderKeeps
-        | Mistake::StuckOwnerTakesBack
-        | Mistake::OfferWithoutProbe
-        | Mistake::NeverUploadsAgain
-        | Mistake::OtherSizeMeansMissing
-        | Mistake::TrimsWithoutInspection
-        | Mistake::LaterEpochMeansNewer => Plot::BadDay,
-        Mistake::TakesRenewedExternalHead
-        | Mistake::EncryptsExternalWithOwnKey
-        | Mistake::RecoveryChangesFormat => Plot::Recoveries,
-        _ => Plot::Faults,
-    }
-}
-
 /// Returns the numbers of acknowledged entries and of takeovers.
-fn simulate(seed: u64, plot: Plot, mistake: Option<Mistake>) -> Result<(usize, u64), String> {
-    PLANTED.set(mistake);
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
-    runtime.block_on(async {
+pub(super) fn simulate(seed: u64, plot: Plot) -> Result<(usize, u64), String> {
+    paused(async {
         let fleet = Fleet::new(seed);
         let formats = [Formats::Mixed, Formats::Old, Formats::New][seed as usize % 3];
         let pods = [0, 1, 2].map(|index| formats.start(&fleet, index, MemoryCaches::default()));
@@ -408,7 +398,9 @@ fn simulate(seed: u64, plot: Plot, mistake: Option<Mistake>) -> Result<(usize, u
             fleet,
             pods,
             formats,
+            has_ring: seed % 2 == 1,
         };
+        (0..3).for_each(|index| history.join_ring(index));
         match plot {
             Plot::Faults => {
                 history.outages().await?;
@@ -444,6 +436,18 @@ fn simulate(seed: u64, plot: Plot, mistake: Option<Mistake>) -> Result<(usize, u
     })
 }
 
+pub(super) fn paused<T>(history: impl Future<Output = T>) -> T {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
+    runtime.block_on(history)
+}
+
+/// Returns one in so many of the seeds that are asked for.
+pub(super) fn seeds(divisor: u64) -> Range<u64> {
+    let first = variable("ZEN_STORE_SEED").unwrap_or(0);
+    first..first + variable("ZEN_STORE_SEEDS").unwrap_or(5).div_ceil(divisor)
+}
+
 fn variable(name: &str) -> Option<u64> {
     Some(std::env::var_os(name)?.to_str()?.parse().unwrap())
 }
@@ -465,32 +469,12 @@ fn recoveries_by_other_clusters_lose_and_fork_nothing() {
 }
 
 fn simulate_seeds(plot: Plot, divisor: u64) {
-    let first = variable("ZEN_STORE_SEED").unwrap_or(0);
     let (mut entries, mut takeovers) = (0, 0);
-    for seed in first..first + variable("ZEN_STORE_SEEDS").unwrap_or(5).div_ceil(divisor) {
-        let counts = simulate(seed, plot, None).unwrap_or_else(|rule| {
+    for seed in seeds(divisor) {
+        let counts = simulate(seed, plot).unwrap_or_else(|rule| {
             panic!("{rule}. Repeat it with ZEN_STORE_SEED={seed} ZEN_STORE_SEEDS=1")
         });
         (entries, takeovers) = (entries + counts.0, takeovers + counts.1);
     }
     eprintln!("{entries} acknowledged entries, {takeovers} takeovers");
-}
-
-#[test]
-fn every_planted_mistake_is_found() {
-    let mut missed = Vec::new();
-    for mistake in Mistake::ALL {
-        let find = |seed| {
-            Some((
-                seed,
-                simulate(seed, plot_for(mistake), Some(mistake)).err()?,
-            ))
-        };
-        let first = first_seed(mistake);
-        match (first..first + SEEDS_FOR_A_MISTAKE).find_map(find) {
-            Some((seed, rule)) => eprintln!("{}: seed {seed}: {rule}", mistake.name()),
-            None => missed.push(mistake),
-        }
-    }
-    assert_eq!(missed, []);
 }

@@ -3,7 +3,7 @@
 use std::{
     io,
     ops::Range,
-    sync::{Arc, mpsc},
+    sync::{Arc, atomic::Ordering::Relaxed, mpsc},
 };
 
 use base::disk::DiskFile;
@@ -126,6 +126,8 @@ impl Volume {
 
     /// Writes a fetched block to the cache, unless another caller was faster.
     fn install(&self, file: &OpenFile, index: usize, object: Bytes) -> Result<(), Fault> {
+        self.downloaded_bytes
+            .fetch_add(object.len() as u64, Relaxed);
         let _content = file.node.content.lock();
         let _entered = self.enter()?;
         let Some((block, bytes)) = unchecked_block(file, index) else {

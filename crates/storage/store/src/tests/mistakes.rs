@@ -1,0 +1,72 @@
+//! Plants each mistake, and requires that a simulation finds it.
+
+use super::{
+    Mistake, PLANTED, permits,
+    simulation::{Plot, Verdict, paused, simulate},
+    takeovers::RingFleet,
+};
+
+/// Number of histories within which each planted mistake must show.
+const SEEDS_FOR_A_MISTAKE: u64 = 300;
+
+/// Returns the seed at which the search for a mistake begins. It only saves time: after a change of the code, the
+/// test prints the seeds that find them now.
+const fn first_seed(mistake: Mistake) -> u64 {
+    match mistake {
+        Mistake::NoSeal | Mistake::LaggingHeadMeansOlder | Mistake::OtherSizeMeansMissing => 2,
+        Mistake::CommitOverwrites | Mistake::CleanSeals => 3,
+        Mistake::AnybodyTakesReturned => 6,
+        Mistake::TakeWithoutCondition | Mistake::RefusalMeansStored => 10,
+        Mistake::RefusalMeansSealed => 29,
+        Mistake::CleanLaterEpochs => 55,
+        Mistake::SealOverwrites => 56,
+        Mistake::CheckpointIgnoresRewrites => 75,
+        _ => 0,
+    }
+}
+
+fn simulate_with(mistake: Mistake, seed: u64) -> Verdict {
+    PLANTED.set(Some(mistake));
+    let play = |plot| simulate(seed, plot).map(drop);
+    match mistake {
+        Mistake::FailedReadRestartsSilence
+        | Mistake::StuckHolderKeeps
+        | Mistake::StuckOwnerTakesBack
+        | Mistake::OfferWithoutProbe
+        | Mistake::NeverUploadsAgain
+        | Mistake::OtherSizeMeansMissing
+        | Mistake::TrimsWithoutInspection
+        | Mistake::LaterEpochMeansNewer => play(Plot::BadDay),
+        Mistake::TakesRenewedExternalHead
+        | Mistake::EncryptsExternalWithOwnKey
+        | Mistake::RecoveryChangesFormat => play(Plot::Recoveries),
+        Mistake::CommonFreezeCountsAsSilence => {
+            paused(async { RingFleet::start(seed).await?.common_faults().await })
+        }
+        Mistake::ConfirmationCountsFromAnswer
+        | Mistake::OneConfirmationSuffices
+        | Mistake::WatcherRecordedOnAnswer
+        | Mistake::WatcherForgottenWithAddress
+        | Mistake::WatcherForgottenBeforeWrite
+        | Mistake::ConfirmsAfterClaim
+        | Mistake::ClaimsWithoutCheck
+        | Mistake::IgnoresLimit
+        | Mistake::ClaimEndsWithTenure
+        | Mistake::ResignsDespiteClaim => paused(permits::simulate(seed)).map(drop),
+        _ => play(Plot::Faults),
+    }
+}
+
+#[test]
+fn every_planted_mistake_is_found() {
+    let mut missed = Vec::new();
+    for mistake in Mistake::ALL {
+        let find = |seed| Some((seed, simulate_with(mistake, seed).err()?));
+        let first = first_seed(mistake);
+        match (first..first + SEEDS_FOR_A_MISTAKE).find_map(find) {
+            Some((seed, rule)) => eprintln!("{}: seed {seed}: {rule}", mistake.name()),
+            None => missed.push(mistake),
+        }
+    }
+    assert_eq!(missed, []);
+}
