@@ -1,6 +1,6 @@
 //! Says how a gateway stands with the store: for `/gateway`, `/journals`, `/readyz` and the metrics.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use prometheus::{PullingGauge, Registry};
 
@@ -8,7 +8,7 @@ use super::StoredJournals;
 use crate::own_journal_name;
 use journal::{Journal as _, wal::Wal};
 use ops::{
-    admin::journals::{JournalState, JournalStatus, SetAsideCache, StoreStatus},
+    admin::journals::{JournalState, JournalStatus, SetAsideCache, StoreStatus, TakeoverStatus},
     metrics::to_f64,
 };
 
@@ -88,6 +88,16 @@ fn journal_status(journal: store::JournalStatus) -> JournalStatus {
     };
     let mut status = JournalStatus::new(journal.name, journal.holder, journal.epoch, state);
     status.format = journal.format;
+    status.takeover = journal.takeover.map(takeover_status);
     (status.waiting, status.problem) = (journal.waiting, journal.problem);
+    status
+}
+
+fn takeover_status(report: store::TakeoverReport) -> TakeoverStatus {
+    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+    let mut status = TakeoverStatus::default();
+    status.cause = report.cause.name().into();
+    status.silence_millis = millis(report.silence);
+    status.restore_millis = millis(report.restore);
     status
 }

@@ -120,6 +120,24 @@ pub struct JournalStatus {
     /// Why the journal isn't served, or why some of its events wait although it is.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub problem: Option<String>,
+    /// `None`: this gateway doesn't serve the journal, or is too old to say.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub takeover: Option<TakeoverStatus>,
+}
+
+/// Why a gateway took a journal, and for how long nobody served it.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct TakeoverStatus {
+    /// As in the metric `store_takeover_causes_total`.
+    pub cause: String,
+    /// From the previous holder's last sign of life to the decision.
+    pub silence_millis: u64,
+    /// From the decision until the journal was open.
+    pub restore_millis: u64,
 }
 
 /// Who serves a stored journal.
@@ -158,6 +176,7 @@ impl JournalStatus {
             holder,
             epoch,
             format: None,
+            takeover: None,
             waiting: 0,
             state,
             problem: None,
