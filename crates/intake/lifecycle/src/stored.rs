@@ -198,6 +198,7 @@ impl StoredJournals {
             "store: volume",
             async move { noting.note_used_volume().await },
         );
+        self.choice.set_permit_rules(Box::new(keeper.clone()));
         let expecting = keeper.clone();
         self.choice
             .wait_while(Condition::new(move || expecting.expects_own_journal()));

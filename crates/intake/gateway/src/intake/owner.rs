@@ -16,7 +16,7 @@ use super::{
     store::{NotStored, Reach, Stored, Submission, open_spec},
 };
 use crate::{answer::Answer, journals::OpenJournal};
-use base::LogId;
+use base::{LogId, permits::PermitRules};
 use endpoint::{problem::Problem, routes::Route};
 use ops::ready::Readiness;
 use region::ring::{LaterAnswer, OwnerOutcome, RingEvent, RingHost, SenderAnswer};
@@ -42,6 +42,10 @@ impl RingHost for RingOwner {
     fn is_stalled(&self) -> Option<bool> {
         let choice = &self.intake.choice;
         choice.has_store().then(|| choice.is_stalled())
+    }
+
+    fn permit_rules(&self) -> Option<&dyn PermitRules> {
+        self.intake.choice.permit_rules()
     }
 
     fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome> {

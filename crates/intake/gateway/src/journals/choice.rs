@@ -12,6 +12,7 @@ use super::OpenJournal;
 use base::{
     condition::Condition,
     mistakes::{Mistake, is_planted},
+    permits::PermitRules,
 };
 use config::StoreMode;
 
@@ -27,6 +28,7 @@ pub struct JournalChoice {
     /// Wakes the control loop, which gives a new journal its specs.
     pub(crate) journal_added: Notify,
     expects_own_journal: OnceLock<Condition>,
+    permit_rules: OnceLock<Box<dyn PermitRules>>,
 }
 
 impl JournalChoice {
@@ -42,6 +44,16 @@ impl JournalChoice {
     /// back. They would be only as safe as the disk, although the store works.
     pub fn wait_while(&self, expects_own_journal: Condition) {
         self.expects_own_journal.get_or_init(|| expects_own_journal);
+    }
+
+    /// Lets the ring's probes carry permits for the stored journals.
+    #[doc(hidden)]
+    pub fn set_permit_rules(&self, rules: Box<dyn PermitRules>) {
+        self.permit_rules.get_or_init(|| rules);
+    }
+
+    pub(crate) fn permit_rules(&self) -> Option<&dyn PermitRules> {
+        self.permit_rules.get().map(AsRef::as_ref)
     }
 
     /// Stops waiting for the stored journal: from now on the local one takes events in an outage.

@@ -10,7 +10,7 @@
 //! | `network` | the way to the store, with its latency and bandwidth, and the way between gateways |
 //! | `fleet`, `pod`, `volume` | the StatefulSet, and the process and the disk of each gateway |
 //! | `traffic` | senders and receivers |
-//! | `episodes` | faults and load, each with the rules that must hold meanwhile |
+//! | `episodes`, `ring_faults` | faults and load, each with the rules that must hold meanwhile |
 //! | `steps`, `commands` | what people do, between further faults |
 //! | `ledger`, `repeats`, `payloads` | the rules for every event, and for its bytes |
 //! | `absence` | a gateway that stays away for long |
@@ -36,6 +36,7 @@ mod payloads;
 mod pod;
 mod repeatable;
 mod repeats;
+mod ring_faults;
 mod steps;
 mod traffic;
 mod volume;

@@ -16,6 +16,7 @@ use super::{
     network::upload_time,
     pod::{PODS, Pod, journal_name},
     require,
+    ring_faults::cut_then_freeze,
     traffic::{SMALL, ServiceState, event_id, path},
 };
 use journal::wal::COMMIT_SHARE_BYTES;
@@ -58,6 +59,7 @@ pub(super) enum Episode {
     ManyHistories,
     /// A team cancels its backlog, and retries it.
     Commands,
+    RingFaults,
 }
 
 /// The rules of an episode. In every one, an acknowledged event arrives.
@@ -70,7 +72,7 @@ struct Rules {
 }
 
 impl Episode {
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::SlowPuts,
         Self::SlowStore,
         Self::Burst,
@@ -82,6 +84,7 @@ impl Episode {
         Self::StaleCatalog,
         Self::ManyHistories,
         Self::Commands,
+        Self::RingFaults,
     ];
 
     fn rules(self) -> Rules {
@@ -95,7 +98,7 @@ impl Episode {
             Self::LargeBodies => (Some(1), Some(upload_time(COPIES * LARGE_BODY) + CALM_WAIT)),
             Self::Outage => (Some(2), Some(STALL_WAIT)),
             Self::SlowStore | Self::Restart => (Some(1), None),
-            Self::Freeze | Self::Loss | Self::StaleCatalog => (None, None),
+            Self::Freeze | Self::Loss | Self::StaleCatalog | Self::RingFaults => (None, None),
         };
         Rules {
             max_arrivals,
@@ -160,6 +163,7 @@ impl Episode {
             Self::StaleCatalog => stale_catalog(fleet, index).await,
             Self::ManyHistories => many_histories(fleet).await,
             Self::Commands => commands(fleet, index).await,
+            Self::RingFaults => cut_then_freeze(fleet, index).await,
         }
     }
 }

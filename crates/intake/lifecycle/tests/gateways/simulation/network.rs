@@ -2,8 +2,12 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
+    future::{pending, ready},
     net::SocketAddr,
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -123,24 +127,44 @@ impl Network for StoreLink {
     }
 }
 
-/// The ring's servers, by address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RingFault {
+    Rejects,
+    DropsRequests,
+    DropsResponses,
+}
+
 #[derive(Debug, Default)]
-pub(super) struct RingNetwork(pub(super) Mutex<BTreeMap<SocketAddr, (Routes, Process)>>);
+pub(super) struct RingNetwork {
+    pub(super) servers: Mutex<BTreeMap<SocketAddr, (Routes, Process)>>,
+    /// By the server's address. Its own calls to the others go on.
+    pub(super) faults: Arc<Mutex<BTreeMap<SocketAddr, RingFault>>>,
+}
 
 impl Dialer for RingNetwork {
     fn dial(&self, address: SocketAddr) -> BoxFuture<'_, Result<Transport, BoxError>> {
-        let server = self.0.lock().get(&address).cloned();
-        let connected =
-            server
-                .ok_or_else(|| "connection refused".into())
-                .map(|(routes, process)| {
-                    Transport::new(tower::service_fn(move |request| {
-                        // In a task of its own, since a request that was sent arrives whatever becomes of its caller.
-                        let serving = process.run(routes.clone().oneshot(request));
-                        let sent = tokio::spawn(sleep(Duration::from_millis(1)).then(|()| serving));
-                        sent.map(|response| Ok::<_, Status>(response.unwrap().unwrap()))
-                    }))
-                });
-        std::future::ready(connected).boxed()
+        let Some((routes, process)) = self.servers.lock().get(&address).cloned() else {
+            return ready(Err("connection refused".into())).boxed();
+        };
+        let faults = Arc::clone(&self.faults);
+        let call = move |request| {
+            let send = || {
+                // In a task of its own, since a request that was sent arrives whatever becomes of its caller.
+                let serving = process.run(routes.clone().oneshot(request));
+                tokio::spawn(sleep(Duration::from_millis(1)).then(|()| serving))
+            };
+            let fault = faults.lock().get(&address).copied();
+            match fault {
+                None => send()
+                    .map(|response| Ok(response.unwrap().unwrap()))
+                    .boxed(),
+                Some(RingFault::Rejects) => {
+                    ready(Err(Status::unavailable("connection reset"))).boxed()
+                }
+                Some(RingFault::DropsRequests) => pending().boxed(),
+                Some(RingFault::DropsResponses) => send().then(|_| pending()).boxed(),
+            }
+        };
+        ready(Ok(Transport::new(tower::service_fn(call)))).boxed()
     }
 }

@@ -116,7 +116,7 @@ pub(super) fn journal_name(index: usize) -> String {
     format!("gateway-{index}")
 }
 
-fn ring_address(index: usize) -> SocketAddr {
+pub(super) fn ring_address(index: usize) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 1 + index as u16))
 }
 
@@ -197,7 +197,7 @@ impl Pod {
             let (ring, routes) =
                 Ring::without_peers(name.clone(), host, dialer, clock, &tasks, &ring_registry)?;
             let server = (routes, process.clone());
-            world.ring.0.lock().insert(address, server);
+            world.ring.servers.lock().insert(address, server);
             (0..MAX_PODS).for_each(|other| ring.add_peer(ring_address(other)));
             Ok(ring)
         });
