@@ -22,7 +22,10 @@ use command::{
     cluster::{self, text_at},
 };
 use locate::{fleet::FleetClient, http::excerpt, journals::LOCAL_SUFFIX};
-use ops::admin::{gateway::Status, journals::JournalState};
+use ops::admin::{
+    gateway::Status,
+    journals::{JournalState, TakeoverStatus},
+};
 
 pub(super) const PLAN: &str = "The fleet is healthy, and no disruption budget forbids an eviction. The drill kills the first gateway that has a backlog of its events, and keeps its volume. Until it is back or its journal is adopted, real ordered events pause. Its open deliveries may repeat.";
 
@@ -63,7 +66,10 @@ enum Adoption {
     Unknown(String),
     NoStore,
     NotSeen,
-    By(String),
+    By {
+        gateway: String,
+        pause: Option<String>,
+    },
 }
 
 /// A gateway that is to be killed, now that events wait in it.
@@ -181,7 +187,7 @@ impl<'a> GatewayLoss<'a> {
     }
 
     async fn watch_adoption(&self) -> Infallible {
-        while !matches!(*self.adoption.borrow(), Adoption::By(_)) {
+        while !matches!(*self.adoption.borrow(), Adoption::By { .. }) {
             for other in &self.others {
                 let seen = self.ask(other).await;
                 let seen = seen.unwrap_or_else(|failure| Adoption::Unknown(failure.in_one_line()));
@@ -205,19 +211,25 @@ impl<'a> GatewayLoss<'a> {
             return Ok(Adoption::NoStore);
         };
         let mut journals = store.journals.iter();
-        Ok(
-            if journals.any(|it| it.name == self.target.name && it.state == JournalState::Adopted) {
-                Adoption::By(other.name().to_owned())
-            } else {
-                Adoption::NotSeen
-            },
-        )
+        let adopted =
+            journals.find(|it| it.name == self.target.name && it.state == JournalState::Adopted);
+        Ok(adopted.map_or(Adoption::NotSeen, |journal| Adoption::By {
+            gateway: other.name().to_owned(),
+            pause: journal.takeover.as_ref().map(describe_pause),
+        }))
     }
 
     /// Says what was done to the gateway, and what became of its journal.
     pub(super) fn summary(&self) -> String {
         let journal = match &*self.adoption.borrow() {
-            Adoption::By(other) => format!("Its journal was adopted by {other}"),
+            Adoption::By {
+                gateway,
+                pause: None,
+            } => format!("Its journal was adopted by {gateway}"),
+            Adoption::By {
+                gateway,
+                pause: Some(pause),
+            } => format!("Its journal was adopted by {gateway} after {pause}"),
             Adoption::NotSeen => "Its journal was not adopted, and waited for the Pod".to_owned(),
             Adoption::NoStore => {
                 "Its journal was not adopted, because there is no store".to_owned()
@@ -232,6 +244,21 @@ impl<'a> GatewayLoss<'a> {
             "The gateway {name} was evicted with {waiting} waiting events, and killed {grace} s later. {journal}."
         )
     }
+}
+
+fn describe_pause(takeover: &TakeoverStatus) -> String {
+    let silence = Duration::from_millis(takeover.silence_millis).as_secs_f64();
+    let restore = Duration::from_millis(takeover.restore_millis).as_secs_f64();
+    let cause = match takeover.cause.as_str() {
+        "RingSilence" => "without its probes in the ring",
+        "HeadSilence" => {
+            "until its lease had ended, since the ring had brought no permit to take it sooner"
+        }
+        "Released" => "after it had released the journal",
+        _ => "until the takeover",
+    };
+    let pause = silence + restore;
+    format!("a pause of {pause:.1} s: {silence:.1} s {cause}, and {restore:.1} s for the restore")
 }
 
 /// Returns the name of a gateway in which `needed` events wait, and their number.
@@ -278,6 +305,16 @@ mod tests {
             std::future::ready(Ok((200, json!({ "items": items }).to_string())))
         });
         check_guards(&fleet).await.err().map(|it| it.in_one_line())
+    }
+
+    #[test]
+    fn a_pause_is_told_with_its_cause() {
+        let status =
+            json!({ "cause": "RingSilence", "silenceMillis": 4_020, "restoreMillis": 610 });
+        assert_eq!(
+            describe_pause(&serde_json::from_value(status).unwrap()),
+            "a pause of 4.6 s: 4.0 s without its probes in the ring, and 0.6 s for the restore"
+        );
     }
 
     #[tokio::test]
