@@ -10,7 +10,8 @@ set -m
 tools=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 program=$(realpath "$1") dir=$2 port=${3:-8280}
 gateways=(0 1 2)
-journal_port=$((port + 3)) api_port=$((port + 9)) store_port=$((port + 20))
+journal_port=$((port + 3)) ring_port=$((port + 6)) api_port=$((port + 9)) store_port=$((port + 20))
+ring=127.0.0.1:$ring_port,127.0.0.1:$((ring_port + 1)),127.0.0.1:$((ring_port + 2))
 mkdir -p "$dir"
 dir=$(realpath "$dir")
 
@@ -52,6 +53,7 @@ start_peer() { # name role [flags]
 
 start_gateway() { # number
     start_peer "gateway-$1" gateway --gateway-port $((port + $1)) --journal-port $((journal_port + $1)) \
+        --ring "$ring" --ring-port $((ring_port + $1)) \
         --store s3://zen/failover --store-endpoint "http://127.0.0.1:$store_port" --store-key-file "$dir/keys" \
         --store-journal "gateway-$1" --history-bytes 64MiB --receiver-networks 127.0.0.1/32 --shutdown-delay 0s
 }
@@ -109,8 +111,8 @@ for name in "${gateways[@]/#/gateway-}" core; do wait_for "$name" "$dir/$name.js
 instructions() {
     cat <<TEXT
 
-Three gateways keep their journals in SeaweedFS. The Ingestor demo/orders forwards to a service, in order, and only
-one event a second.
+Three gateways form a ring, and keep their journals in SeaweedFS. The Ingestor demo/orders forwards to a service, in
+order, and only one event a second.
 
 Watch the events arrive, in a terminal of its own:
 
@@ -120,9 +122,13 @@ Build a backlog of 90 events in gateway-1:
 
   for n in \$(seq 90); do curl -so /dev/null -H 'Content-Type: application/json' -d "{\\"order\\":\$n}" http://127.0.0.1:$((port + 1))/hooks/demo/orders; done
 
-Destroy that gateway with its data. After 10 to 20 seconds, the remaining events arrive, still one a second:
+Destroy that gateway with its data. After about 5 seconds, the remaining events arrive, still one a second:
 
   kill -9 ${pid[gateway-1]}; rm -r $dir/gateway-1
+
+See how long each step of the takeover took:
+
+  grep -h RingSilence $dir/gateway-*.log
 
 See who serves its journal now, which events still wait, and that all is well. Leave out the directory of a gateway that is gone:
 

@@ -22,6 +22,9 @@ const PAUSE_AFTER_RETURN: &str = "longest pause of delivery after the gateway is
 
 const GATEWAYS: usize = 3;
 
+/// As with a cloud's store in the same region. A takeover makes a dozen requests in a row.
+const STORE_ROUND_TRIP: Duration = Duration::from_millis(30);
+
 /// The Destination's limit, in requests a second.
 pub(super) const RATE: usize = 100;
 
@@ -98,6 +101,10 @@ impl World {
 
     /// Starts the load, and destroys or freezes one gateway after the other, until delivery doesn't go on.
     async fn lose_in_turn(&mut self, rounds: usize) -> Result<()> {
+        // A fleet without a store has no link.
+        if let Ok(link) = self.forwarding.link() {
+            link.set_round_trip(STORE_ROUND_TRIP);
+        }
         self.start_loads(STEADY)?;
         self.catches_up().await;
         for round in 0..rounds {
