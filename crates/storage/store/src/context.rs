@@ -15,8 +15,8 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Host, SetAsideCache, Settings, cache::Caches, client::Client, format::BLOCK_BYTES, keys::Keys,
-    metrics::Metrics, probe::UploadProbe, pulse::Pulse,
+    Host, SetAsideCache, Settings, buffers::SpareBuffers, cache::Caches, client::Client,
+    format::BLOCK_BYTES, keys::Keys, metrics::Metrics, probe::UploadProbe, pulse::Pulse,
 };
 
 /// Number of requests that one restore or checkpoint has open. 500 commits then take 16 round trips.
@@ -65,6 +65,7 @@ pub(crate) struct Context {
     /// Cancelled when the gateway is about to stop or retire.
     pub(crate) leaving: CancellationToken,
     pub(crate) transfers: Semaphore,
+    pub(crate) spares: SpareBuffers,
     /// When another gateway has last taken a journal that this one held.
     pub(crate) fenced_at: Mutex<Option<Instant>>,
     pub(crate) upload_probe: UploadProbe,
@@ -93,6 +94,7 @@ impl Context {
             runtime: Handle::current(),
             leaving: tasks.token().child_token(),
             transfers: Semaphore::new(TRANSFER_BYTES as usize),
+            spares: SpareBuffers::default(),
             upload_probe: UploadProbe::default(),
             fenced_at: Mutex::default(),
             set_aside: Mutex::default(),

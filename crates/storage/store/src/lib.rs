@@ -33,6 +33,7 @@ macro_rules! planted {
 }
 
 mod bucket;
+mod buffers;
 mod cache;
 mod checkpoint;
 mod client;
