@@ -113,44 +113,52 @@ fn start<C: From<RemoteChange> + Send + 'static>(
 ) -> mpsc::Receiver<C> {
     let (changes, receiver) = mpsc::channel(CHANGE_QUEUE_LENGTH);
     let stop = tasks.token();
+    let clients = Arc::<Clients>::default();
     let resolver = Resolver {
         names: GatewayNames::new(entries),
         network,
         tasks: tasks.clone(),
+        gateways: BTreeMap::new(),
+        clients: Arc::clone(&clients),
+    };
+    let publisher = RoutePublisher {
         changes,
         journals: JournalRoutes::default(),
-        gateways: BTreeMap::new(),
-        clients: Arc::default(),
+        clients,
     };
     tasks.spawn("gateways", async move {
-        stop.run_until_cancelled(resolver.run()).await;
+        // Side by side, since a lost node can take a DNS server with it just when its journal moves.
+        tokio::select! {
+            biased;
+            () = stop.cancelled() => {}
+            never = resolver.run() => never,
+            () = publisher.run() => {}
+        }
     });
     receiver
 }
 
-struct Resolver<C> {
+fn lookup_ticks() -> tokio::time::Interval {
+    let mut ticks = tokio::time::interval(LOOKUP_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    ticks
+}
+
+struct Resolver {
     names: GatewayNames,
     network: Arc<dyn Network>,
     tasks: Tasks,
-    changes: mpsc::Sender<C>,
-    journals: JournalRoutes,
     /// Dropping an entry ends the tasks of its address, which take their clients away.
     gateways: BTreeMap<SocketAddr, DropGuard>,
     clients: Arc<Clients>,
 }
 
-impl<C: From<RemoteChange> + Send> Resolver<C> {
-    async fn run(mut self) {
-        let mut ticks = tokio::time::interval(LOOKUP_INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (changes, clients) = (self.changes.clone(), Arc::clone(&self.clients));
+impl Resolver {
+    async fn run(mut self) -> ! {
+        let mut ticks = lookup_ticks();
         loop {
-            tokio::select! {
-                () = changes.closed() => return,
-                _ = ticks.tick() => self.resolve_addresses().await,
-                () = clients.changed.notified() => {}
-            }
-            self.publish_routes().await;
+            ticks.tick().await;
+            self.resolve_addresses().await;
         }
     }
 
@@ -169,7 +177,29 @@ impl<C: From<RemoteChange> + Send> Resolver<C> {
                 clients: Arc::clone(&self.clients),
                 tasks: self.tasks.clone(),
             };
-            self.gateways.insert(address, gateway.start());
+            self.gateways
+                .insert(address, gateway.start(Arc::clone(&self.network)));
+        }
+    }
+}
+
+struct RoutePublisher<C> {
+    changes: mpsc::Sender<C>,
+    journals: JournalRoutes,
+    clients: Arc<Clients>,
+}
+
+impl<C: From<RemoteChange> + Send> RoutePublisher<C> {
+    async fn run(mut self) {
+        // A client that loses its connection doesn't report that.
+        let mut ticks = lookup_ticks();
+        loop {
+            tokio::select! {
+                () = self.changes.closed() => return,
+                _ = ticks.tick() => {}
+                () = self.clients.changed.notified() => {}
+            }
+            self.publish_routes().await;
         }
     }
 

@@ -99,10 +99,18 @@ struct FollowedJournal {
 
 impl Gateway {
     /// Offers the journals at this address to the core, until the result is dropped.
-    pub(super) fn start(self) -> DropGuard {
-        self.spawn("gateway's journals", async |gateway| {
-            let (sender, lists) = watch::channel(List::new());
-            tokio::join!(gateway.receive_lists(sender), gateway.follow_lists(lists));
+    pub(super) fn start(self, network: Arc<dyn super::Network>) -> DropGuard {
+        self.spawn("gateway's journals", async move |mut gateway| {
+            loop {
+                let (sender, lists) = watch::channel(List::new());
+                tokio::select! {
+                    biased;
+                    () = gateway.receive_lists(sender) => {}
+                    () = gateway.follow_lists(lists) => {}
+                }
+                // After lost packets, TCP would hold the next list back for as long again as the silence has lasted.
+                gateway.channel = network.channel(gateway.address);
+            }
         })
     }
 
@@ -155,7 +163,7 @@ impl Gateway {
         }
     }
 
-    /// Keeps a task running for each journal of the last list.
+    /// Keeps a task running for each journal of the last list, until a gateway with a store falls silent.
     ///
     /// A silent gateway with a store loses its journals: others adopt the stored ones, nobody need wait for an idle
     /// one, and none may keep the memory that they all share. The only journal of any other gateway stays.
@@ -168,7 +176,7 @@ impl Gateway {
                 Err(_elapsed) => {
                     if followed.keys().any(|key| key.has_store) {
                         warn!(address = %self.address, "a gateway has sent no list for {SILENCE:?}; its journals are read again when a gateway lists them");
-                        followed.clear();
+                        return;
                     }
                     continue;
                 }
