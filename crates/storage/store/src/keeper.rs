@@ -52,6 +52,8 @@ struct Shared {
     spare_lease: Lease,
     refusal: watch::Sender<Option<StartError>>,
     view: Mutex<View>,
+    /// Those of all tenures, by journal. Probes must not wait for `view`, which is held during calls to the disk.
+    leases: Mutex<BTreeMap<String, Lease>>,
     /// Locked after `view`, never before it.
     permits: Mutex<ReceivedPermits>,
 }
@@ -137,6 +139,7 @@ impl Keeper {
             context: Context::new((caches, sizes), settings, host, pulse, metrics, tasks),
             refusal: watch::Sender::default(),
             view: Mutex::default(),
+            leases: Mutex::default(),
             permits: Mutex::default(),
         });
         shared.context.settings.bucket.renew_credentials(tasks);

@@ -41,8 +41,16 @@ const fn limit_of(beat: u64) -> u64 {
     beat.saturating_add(SPARE_BEATS)
 }
 
-pub(crate) fn gives_permits(backlog_bytes: u64, fenced_at: Option<Instant>, now: Instant) -> bool {
-    backlog_bytes <= MAX_BACKLOG_BYTES && fenced_at.is_none_or(|at| now >= at + PAUSE_AFTER_FENCING)
+pub(crate) fn reason_to_withhold(
+    backlog_bytes: u64,
+    fenced_at: Option<Instant>,
+    now: Instant,
+) -> Option<&'static str> {
+    if backlog_bytes > MAX_BACKLOG_BYTES {
+        return Some("its waiting events and dead letters exceed 256 MiB");
+    }
+    let was_fenced = fenced_at.is_some_and(|at| now < at + PAUSE_AFTER_FENCING);
+    was_fenced.then_some("another gateway has replaced this one within the last 10 minutes")
 }
 
 /// The holder's side: all processes that may have a permit for one head.

@@ -73,6 +73,7 @@ pub(crate) struct Tenure {
     lost_block: Mutex<Option<String>>,
     /// True from a purge's request until a checkpoint begins.
     is_checkpoint_requested: AtomicBool,
+    withholds_permits: AtomicBool,
 }
 
 /// Aborts a volume if its tenure is dropped, so that no thread waits for a commit for ever.
@@ -103,6 +104,7 @@ impl Tenure {
             running: Mutex::default(),
             lost_block: Mutex::default(),
             is_checkpoint_requested: AtomicBool::new(false),
+            withholds_permits: AtomicBool::new(false),
         })
     }
 

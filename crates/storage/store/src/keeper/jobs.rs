@@ -39,7 +39,12 @@ impl Shared {
         journal.prefetched = None;
         let (shared, owned_name, held) = (Arc::clone(self), name.to_owned(), Arc::clone(&tenure));
         let work = async move {
+            shared
+                .leases
+                .lock()
+                .insert(owned_name.clone(), held.lease.clone());
             let fault = held.run(found).await;
+            shared.leases.lock().remove(&owned_name);
             shared.end_tenure(&owned_name, &held, fault).await;
         };
         self.start_job(name, journal, tenure.release.clone(), Some(tenure), work);

@@ -5,19 +5,19 @@ use std::time::Instant;
 use base::permits::{Permit, PermitRules, ProcessId, Receipt};
 
 use super::{Journal, Keeper, Shared};
-use crate::{
-    Lease,
-    head::{Head, HolderState, Watch},
-};
+use crate::head::{Head, HolderState, Watch};
 
 impl PermitRules for Keeper {
     fn issue(&self, watcher: ProcessId) -> Vec<Permit> {
-        let leases = self.0.leases().into_iter();
-        leases.filter_map(|it| it.issue_permit(watcher)).collect()
+        let leases = self.0.leases.lock();
+        leases
+            .values()
+            .filter_map(|it| it.issue_permit(watcher))
+            .collect()
     }
 
     fn note_receipt(&self, watcher: ProcessId, sent_at: Instant, receipt: &Receipt) {
-        for lease in self.0.leases() {
+        for lease in self.0.leases.lock().values() {
             lease.note_receipt(watcher, sent_at, receipt);
         }
     }
@@ -40,12 +40,6 @@ impl PermitRules for Keeper {
 }
 
 impl Shared {
-    fn leases(&self) -> Vec<Lease> {
-        let view = self.view.lock();
-        let tenures = view.journals.values().filter_map(Journal::tenure);
-        tenures.map(|it| it.lease.clone()).collect()
-    }
-
     pub(super) fn holder_state(&self, head: &Head, watch: &Watch) -> HolderState {
         let now = self.context.now();
         let ended = self.ended_incarnations.get();

@@ -1,6 +1,11 @@
 //! Writes the head of a held journal. One task does that, so that each write knows the version before it.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use tracing::info;
 
 use super::Tenure;
 use crate::{
@@ -80,11 +85,17 @@ impl Tenure {
         let backlog_bytes = usage.map_or(head.bytes, |it| {
             it.bytes.saturating_sub(it.bytes_in_id_files)
         });
-        permits::gives_permits(
-            backlog_bytes,
-            *self.context.fenced_at.lock(),
-            self.context.now(),
-        )
+        let fenced_at = *self.context.fenced_at.lock();
+        let reason = permits::reason_to_withhold(backlog_bytes, fenced_at, self.context.now());
+        let did_withhold = self.withholds_permits.swap(reason.is_some(), Relaxed);
+        if let Some(reason) = reason.filter(|_| !did_withhold) {
+            info!(
+                journal = self.name,
+                reason,
+                "a loss of this gateway would pause the journal for 10 s, even with the ring"
+            );
+        }
+        reason.is_none()
     }
 
     fn next_beat(&self, stored_beat: u64, gives_permits: bool) -> u64 {

@@ -32,6 +32,7 @@ pub(super) struct Weather {
     pub(super) is_down: bool,
     /// Time that each write takes before it arrives.
     pub(super) write_delay: Duration,
+    pub(super) drops_tenth_head_write: bool,
     /// Reads work, and writes fail.
     pub(super) is_full: bool,
     /// Percentage of answers that are lost, and of conditional writes that get a 409 and write nothing.
@@ -208,6 +209,7 @@ impl Store {
 #[derive(Clone, Copy, Default)]
 pub(super) struct Trouble {
     pub(super) is_dead: bool,
+    head_writes: u64,
     /// Makes each deletion fail.
     pub(super) deletion: Option<fn() -> Failure>,
     pub(super) frozen: Option<Instant>,
@@ -331,6 +333,13 @@ impl Link {
 impl Objects for Link {
     fn put(&self, name: &str, bytes: Bytes, mode: PutMode) -> Request<'_, Option<UpdateVersion>> {
         self.check_holder(name, &bytes);
+        if name.starts_with("heads/") && self.store.weather.lock().drops_tenth_head_write {
+            let count = &mut self.trouble.lock().head_writes;
+            *count += 1;
+            if count.is_multiple_of(10) {
+                return pending().boxed();
+            }
+        }
         if name.starts_with("data/") && self.trouble.lock().drops_data {
             return pending().boxed();
         }

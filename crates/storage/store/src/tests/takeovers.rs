@@ -197,6 +197,15 @@ fn a_cut_ring_ends_no_lease() {
 }
 
 #[test]
+fn a_timeout_of_every_tenth_renewal_ends_no_lease() {
+    check(20, async |ring| {
+        ring.fleet.store.weather.lock().drops_tenth_head_write = true;
+        ring.fleet.run_for(120).await?;
+        ring.require_no_lapse("a single timeout ends a lease")
+    });
+}
+
+#[test]
 fn slow_writes_end_no_lease_even_in_a_rolling_update() {
     check(8, async |mut ring| {
         let store = Arc::clone(&ring.fleet.store);
