@@ -15,11 +15,12 @@ const fn first_seed(mistake: Mistake) -> u64 {
     match mistake {
         Mistake::NoSeal | Mistake::LaggingHeadMeansOlder | Mistake::OtherSizeMeansMissing => 2,
         Mistake::CommitOverwrites | Mistake::CleanSeals => 3,
-        Mistake::AnybodyTakesReturned => 6,
-        Mistake::TakeWithoutCondition | Mistake::RefusalMeansStored => 10,
-        Mistake::RefusalMeansSealed => 29,
-        Mistake::CleanLaterEpochs => 55,
-        Mistake::SealOverwrites => 56,
+        Mistake::AnybodyTakesReturned => 7,
+        Mistake::RefusalMeansStored => 12,
+        Mistake::TakeWithoutCondition => 15,
+        Mistake::RefusalMeansSealed => 46,
+        Mistake::CleanLaterEpochs => 116,
+        Mistake::SealOverwrites => 57,
         Mistake::CheckpointIgnoresRewrites => 75,
         _ => 0,
     }

@@ -104,10 +104,13 @@ impl RingFleet {
         self.freeze(&self.pods[0], 2);
         self.require_no_move("a short freeze moves a journal")
             .await?;
-        self.pods.iter().for_each(|pod| self.freeze(pod, 5));
-        self.require_no_move("a common freeze moves a journal")
-            .await?;
-        for (seconds, cuts_ring) in [(20, false), (5, true)] {
+        // After 5 s, an adopter's own overdue renewal stops it as well.
+        for seconds in [4, 5] {
+            self.pods.iter().for_each(|pod| self.freeze(pod, seconds));
+            self.require_no_move("a common freeze moves a journal")
+                .await?;
+        }
+        for (seconds, cuts_ring) in [(20, false), (3, true), (4, true), (5, true)] {
             set_down(true);
             if cuts_ring {
                 self.fleet.ring.cut_all();
@@ -157,7 +160,7 @@ fn a_dead_gateway_is_replaced_within_5_seconds_for_one_write_of_each_peer() {
 
 #[test]
 fn faults_that_all_share_move_nothing() {
-    check(4, async |ring| ring.common_faults().await);
+    check(8, async |ring| ring.common_faults().await);
 }
 
 #[test]
