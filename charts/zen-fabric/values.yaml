@@ -334,11 +334,10 @@ networkPolicy:
   # GKE and AKS. They may reach the port for teams and the metrics. []: only `apiServer`.
   apiServerPeers:
     - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
-  # Peers that answer DNS queries. For a cache on each node, add its address as {ipBlock: {cidr: …}}.
-  dns:
-    - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: kube-system } }
-  # Ports of DNS: of the Service and of the Pods behind it (OpenShift: 5353).
-  dnsPorts: [53]
+  # NetworkPolicy peers that answer DNS queries. Empty: any address, since many clusters resolve names on the node.
+  dns: []
+  # Ports of DNS: of the Service and of the Pods behind it, which have 5353 on OpenShift.
+  dnsPorts: [53, 5353]
   # NetworkPolicy peers that may send events. Empty: all.
   senders: []
   # NetworkPolicy peers that may read metrics. Empty: every Pod of the cluster.

@@ -42,6 +42,8 @@ const FLOWS: &[(End, End, u16, bool)] = &[
     (CORE, GATEWAY, 8080, false),
     (CORE, PROMETHEUS, 9090, false),
     (GATEWAY, DNS, 53, true),
+    // A resolver on the node is no Pod.
+    (GATEWAY, OUTSIDE, 53, true),
     (GATEWAY, API, 6443, true),
     (GATEWAY, OUTSIDE, 443, false),
     (GATEWAY, CORE, 8083, false),

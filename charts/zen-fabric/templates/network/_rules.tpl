@@ -5,12 +5,14 @@
 {{- if not $network.apiServer -}}
 {{- fail (printf "networkPolicy.apiServer is needed with network policies: the addresses of the API server, such as 10.0.0.10/32. These commands show them: %s" $found) -}}
 {{- end -}}
-- to: {{- toYaml $network.dns | nindent 4 }}
-  ports:
+- ports:
     {{- range $network.dnsPorts }}
     - { protocol: UDP, port: {{ . }} }
     - { protocol: TCP, port: {{ . }} }
     {{- end }}
+  {{- with $network.dns }}
+  to: {{- toYaml . | nindent 4 }}
+  {{- end }}
 - to:
     {{- range $network.apiServer }}
     - ipBlock: { cidr: {{ . | quote }} }
