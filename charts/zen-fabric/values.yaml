@@ -170,7 +170,7 @@ gateway:
     host: ""
     # Secret with the certificate. Empty: plain HTTP, or the controller's default certificate.
     tlsSecretName: ""
-    # With a className that has "nginx", the chart adds proxy-body-size: 25m, unless you set it here.
+    # The chart adds a body limit of 25m for ingress-nginx and for F5's controller, unless you set it here.
     annotations: {}
   httpRoute:
     enabled: false

@@ -149,6 +149,7 @@ fn each_route_serves_the_urls_and_sizes_that_senders_are_given() {
     );
     let route = "gateway.httpRoute.enabled=true,gateway.httpRoute.parentRefs[0].name=public";
     assert_contains(&render(&[&format!("{url},{route}")]), "\"/webhooks/hooks\"");
-    let nginx = format!("--set={ingress},gateway.ingress.className=nginx");
-    assert_contains(&render(&[&nginx]), "proxy-body-size: 25m");
+    let of_default_class = render(&[&format!("--set={ingress}")]);
+    assert_contains(&of_default_class, "proxy-body-size: 25m");
+    assert_contains(&of_default_class, "client-max-body-size: 25m");
 }

@@ -7,10 +7,8 @@
 {{- fail "gateway.publicUrl has a path, which an Ingress can't remove: give senders a host of their own, or use gateway.httpRoute" }}
 {{- end }}
 {{- $annotations := deepCopy ($ingress.annotations | default dict) }}
-{{- if contains "nginx" ($ingress.className | default "") }}
-{{- /* ingress-nginx refuses bodies above 1 MiB, and an Ingestor may take 25. */}}
-{{- $annotations = merge $annotations (dict "nginx.ingress.kubernetes.io/proxy-body-size" "25m") }}
-{{- end }}
+{{- /* Both controllers for nginx refuse bodies above 1 MiB, and an Ingestor may take 25. Either may be the default class. */}}
+{{- $annotations = merge $annotations (dict "nginx.ingress.kubernetes.io/proxy-body-size" "25m" "nginx.org/client-max-body-size" "25m") }}
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
