@@ -228,6 +228,15 @@ fn programs_have_their_rights(world: &World) {
     assert!(!answer.contains("note: certificates"), "{answer}");
 }
 
+fn only_a_draining_store_can_be_removed(world: &World, upgrade: &str) {
+    let store = "--set=gateway.store.url=s3://zen/eu,gateway.store.keySecret=keys";
+    world.helm(&format!("{upgrade} {store}")).unwrap();
+    let drain = "gateway.store.mode=drain";
+    assert_contains(&world.helm(upgrade).unwrap_err(), drain);
+    world.helm(&format!("{upgrade} {store},{drain}")).unwrap();
+    world.helm(upgrade).unwrap();
+}
+
 fn life_of_a_release(world: &World) {
     // Somebody has opened the Secrets of a namespace by hand before the chart does.
     world.kubectl_ok("create namespace demo", "");
@@ -271,6 +280,7 @@ fn life_of_a_release(world: &World) {
         .helm(&format!("{upgrade} --set=gateway.secretsByName=true"))
         .unwrap();
     world.helm(upgrade).unwrap();
+    only_a_draining_store_can_be_removed(world, upgrade);
 
     let example = read("examples/quickstart.yaml");
     world.create(&example.replace("namespace: demo", "namespace: zen-system"));

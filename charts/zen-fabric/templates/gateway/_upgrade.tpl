@@ -13,3 +13,16 @@ its command lacks values-ha.yaml, and would also remove gateways with their even
 {{- end -}}
 {{- end -}}
 {{- end }}
+
+{{/* Refuses an upgrade that removes a store which still takes events. Nobody would deliver those that wait in it. */}}
+{{- define "zen-fabric.checkStoreRemoval" -}}
+{{- if not (.Values.gateway.store).url -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
+{{- $running := toJson .spec.template.spec.containers -}}
+{{- $stays := contains "\"--store=" (toJson $.Values.gateway.extraArgs) -}}
+{{- if and (contains "\"--store=" $running) (not $stays) (not (contains "--store-mode=drain" $running)) -}}
+{{- fail "the gateways keep events in a store, which this upgrade would remove with the events that wait there: add the values with gateway.store.url. To remove it on purpose, first upgrade with gateway.store.mode=drain, as docs/store-maintenance.md says. If the bucket is gone, that upgrade needn't become ready" -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
