@@ -7,11 +7,12 @@ permissions: { contents: read }
 jobs:
   chaos:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
       # The runner's Miniconda fetches SeaweedFS from conda-forge.
       - run: echo "$CONDA/condabin" >>"$GITHUB_PATH"
-      - run: make chaos ARGS=--short
+      # The short scenarios judge no figures.
+      - run: make chaos PGO=off ARGS=--short
         env: { ZEN_TOOLS: source }

@@ -13,7 +13,8 @@ permissions: { contents: read }
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    # Caches are saved only after a success, so a cold run on two CPUs must fit.
+    timeout-minutes: 180
     env:
       ZEN_TOOLS: ${{ inputs.tools || 'binaries' }}
     steps:
