@@ -164,7 +164,7 @@ fn faults_that_all_share_move_nothing() {
 }
 
 #[test]
-fn a_quick_restart_causes_no_adoption() {
+fn a_quick_restart_causes_no_early_adoption() {
     check(8, async |mut ring| {
         ring.pods[0].kill();
         ring.fleet.run(ring.fleet.store.millis(0, 2_900)).await?;
@@ -173,10 +173,20 @@ fn a_quick_restart_causes_no_adoption() {
         let until = ring.fleet.store.clock.instant() + Duration::from_secs(2);
         ring.pods[0].gateway.link.trouble.lock().cut = Some(until);
         ring.rest().await?;
+        // A store that answers this late can still cost it the lease.
+        let families = ring.pods.iter().flat_map(|it| it.registry.gather());
+        let series = families.flat_map(|it| it.get_metric().to_vec());
+        let early = series.filter(|it| {
+            it.get_label()
+                .iter()
+                .any(|label| label.value() == "RingSilence")
+        });
+        let counts: Vec<_> = early.map(|it| it.get_counter().get_value()).collect();
         require(
-            ring.fleet.store.head(NAMES[0]).epoch == 2,
-            "a peer has adopted the journal",
-        )
+            counts == vec![0.0; ring.pods.len()],
+            "a peer has adopted the journal early",
+        )?;
+        require(ring.pods[0].serves(NAMES[0]), "the journal doesn't return")
     });
 }
 
