@@ -164,29 +164,19 @@ fn faults_that_all_share_move_nothing() {
 }
 
 #[test]
-fn a_quick_restart_causes_no_early_adoption() {
+fn a_quick_restart_causes_no_adoption() {
     check(8, async |mut ring| {
         ring.pods[0].kill();
         ring.fleet.run(ring.fleet.store.millis(0, 2_900)).await?;
         ring.restart(0, Release::Current);
         // It answers in the ring well before it has taken its journal back.
         let until = ring.fleet.store.clock.instant() + Duration::from_secs(2);
-        ring.pods[0].gateway.link.trouble.lock().cut = Some(until);
+        ring.pods[0].gateway.link.trouble.lock().heads_refused = Some(until);
         ring.rest().await?;
-        // A store that answers this late can still cost it the lease.
-        let families = ring.pods.iter().flat_map(|it| it.registry.gather());
-        let series = families.flat_map(|it| it.get_metric().to_vec());
-        let early = series.filter(|it| {
-            it.get_label()
-                .iter()
-                .any(|label| label.value() == "RingSilence")
-        });
-        let counts: Vec<_> = early.map(|it| it.get_counter().get_value()).collect();
         require(
-            counts == vec![0.0; ring.pods.len()],
-            "a peer has adopted the journal early",
-        )?;
-        require(ring.pods[0].serves(NAMES[0]), "the journal doesn't return")
+            ring.fleet.store.head(NAMES[0]).epoch == 2,
+            "a peer has adopted the journal",
+        )
     });
 }
 
