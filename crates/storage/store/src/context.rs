@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Host, SetAsideCache, Settings, buffers::SpareBuffers, cache::Caches, client::Client,
     format::BLOCK_BYTES, keys::Keys, metrics::Metrics, probe::UploadProbe, pulse::Pulse,
+    read_ahead::ReadAhead,
 };
 
 /// Number of requests that one restore or checkpoint has open. 500 commits then take 16 round trips.
@@ -66,6 +67,7 @@ pub(crate) struct Context {
     pub(crate) leaving: CancellationToken,
     pub(crate) transfers: Semaphore,
     pub(crate) spares: SpareBuffers,
+    pub(crate) read_ahead: ReadAhead,
     /// When another gateway has last taken a journal that this one held.
     pub(crate) fenced_at: Mutex<Option<Instant>>,
     pub(crate) upload_probe: UploadProbe,
@@ -95,6 +97,7 @@ impl Context {
             leaving: tasks.token().child_token(),
             transfers: Semaphore::new(TRANSFER_BYTES as usize),
             spares: SpareBuffers::default(),
+            read_ahead: ReadAhead::default(),
             upload_probe: UploadProbe::default(),
             fenced_at: Mutex::default(),
             set_aside: Mutex::default(),

@@ -268,6 +268,8 @@ pub(crate) enum Step {
     Take(TakeoverCause),
     /// Fetch the blocks, in order to take the journal soon.
     Prefetch,
+    /// Fetch the commits, in case the holder stays silent.
+    ReadAhead,
     /// Fetch the blocks, and then ask the adopter for the journal.
     AskBack,
     /// Show a holder that can't commit that this gateway can.
@@ -281,6 +283,8 @@ pub(crate) enum HolderState {
     Unknown,
     /// It was this gateway's previous process.
     Ended,
+    /// Its permit is about to become usable.
+    LateInRing,
     /// Its permit has become usable.
     SilentInRing,
 }
@@ -311,6 +315,7 @@ pub(crate) fn next_step(
             Step::Take(TakeoverCause::RingSilence)
         }
         (GatewayRole::Owner, _) => Step::AskBack,
+        (GatewayRole::Adopter, _) if holder == HolderState::LateInRing => Step::ReadAhead,
         (GatewayRole::Adopter, Phase::Leaving) => Step::Prefetch,
         (GatewayRole::Adopter, Phase::Held) if head.stuck_at_beat.is_some() => Step::Offer,
         (_, Phase::Held) if watch.is_renewed() && head.is_restored() => Step::DeleteCache,

@@ -60,6 +60,7 @@ mod objects;
 mod permits;
 mod probe;
 mod pulse;
+mod read_ahead;
 mod restore;
 mod status;
 mod tenure;

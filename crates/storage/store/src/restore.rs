@@ -154,7 +154,10 @@ impl Volume {
                 let bytes = sizes.get(&next).copied().unwrap_or(0);
                 let name = self.data.commit(epoch, next);
                 downloads.push(async move {
-                    let object = self.context.download(&name, bytes).await?;
+                    let object = match self.context.read_ahead.take(&name) {
+                        Some(object) => object,
+                        None => self.context.download(&name, bytes).await?,
+                    };
                     Ok::<_, Fault>((name, object))
                 });
                 (next, total_bytes) = (next + 1, total_bytes + bytes);

@@ -5,7 +5,10 @@ use std::time::Instant;
 use base::permits::{Permit, PermitRules, ProcessId, Receipt};
 
 use super::{Journal, Keeper, Shared};
-use crate::head::{Head, HolderState, Watch};
+use crate::{
+    head::{Head, HolderState, Watch},
+    read_ahead::READ_AHEAD_BY,
+};
 
 impl PermitRules for Keeper {
     fn issue(&self, watcher: ProcessId) -> Vec<Permit> {
@@ -48,6 +51,8 @@ impl Shared {
             HolderState::Ended
         } else if usable_at.is_some_and(|at| now >= at) {
             HolderState::SilentInRing
+        } else if usable_at.is_some_and(|at| now + READ_AHEAD_BY >= at) {
+            HolderState::LateInRing
         } else {
             HolderState::Unknown
         }

@@ -299,7 +299,10 @@ impl Shared {
             return;
         }
         if role != GatewayRole::Owner
-            && matches!(step, Step::Take(_) | Step::Prefetch | Step::Offer)
+            && matches!(
+                step,
+                Step::Take(_) | Step::ReadAhead | Step::Prefetch | Step::Offer
+            )
             && let Some(problem) = self.lack_of_room(name, &head, used)
         {
             return journal.note_problem(name, problem);
@@ -312,6 +315,7 @@ impl Shared {
                 }
             }
             Step::Prefetch | Step::AskBack => self.start_prefetch(name, journal, head, step),
+            Step::ReadAhead => self.context.start_read_ahead(head),
             Step::Offer => self.start_offer(name, journal, &head),
             Step::DeleteCache => {
                 journal.problem = None;

@@ -61,6 +61,7 @@ pub(super) struct Store {
     /// By journal and epoch, once the journal is open.
     pub(super) leases: Mutex<BTreeMap<(String, u64), Lease>>,
     pub(super) block_reads: Mutex<u64>,
+    pub(super) commit_reads: Mutex<u64>,
     /// The first rule that was broken.
     pub(super) broken: Mutex<Option<String>>,
 }
@@ -88,6 +89,7 @@ impl Store {
             heads: Mutex::default(),
             leases: Mutex::default(),
             block_reads: Mutex::default(),
+            commit_reads: Mutex::default(),
             broken: Mutex::default(),
         })
     }
@@ -363,6 +365,7 @@ impl Objects for Link {
         let name = name.to_owned();
         self.request(false, move |store| {
             *store.block_reads.lock() += u64::from(name.contains("/block-"));
+            *store.commit_reads.lock() += u64::from(name.contains("/commit-"));
             let bytes = store.read(&name)?;
             let version = version_of(&bytes);
             Some(Object { bytes, version })

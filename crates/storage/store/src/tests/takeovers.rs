@@ -159,6 +159,27 @@ fn a_dead_gateway_is_replaced_within_5_seconds_for_one_write_of_each_peer() {
 }
 
 #[test]
+fn commits_are_read_during_the_silence_and_only_once() {
+    check(200, async |ring| {
+        let store = &ring.fleet.store;
+        let journal = Arc::clone(&ring.pods[0].gateway.journals.lock()[NAMES[0]]);
+        for _ in 0..10 {
+            journal.append().await.unwrap();
+        }
+        ring.pods[0].kill();
+        ring.fleet.run_for(3).await?;
+        let early_reads = *store.commit_reads.lock();
+        require(early_reads >= 10, "the commits aren't read ahead")?;
+        ring.fleet.run_for(2).await?;
+        require(ring.adoption().is_some(), "no early adoption")?;
+        require(
+            *store.commit_reads.lock() == early_reads,
+            "the restore reads them again",
+        )
+    });
+}
+
+#[test]
 fn faults_that_all_share_move_nothing() {
     check(8, async |ring| ring.common_faults().await);
 }
