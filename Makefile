@@ -27,7 +27,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-programs test-docs public-api test-it test-rest test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -96,6 +96,9 @@ lint-rival:
 test: test-programs ## Test the whole product; needs Rust and a C compiler alone. T=filter: the tests with that in their name
 	@# Side by side, because most tests wait.
 	@$(MAKE) --jobs=2 --keep-going test-it test-rest
+
+test-one: crates ## Build and run one test program: IN=it (default) or another of tests/, or a crate such as IN=store; T=filter
+	$(if $(wildcard crates/*/$(IN)/Cargo.toml),$(CARGO) test -p zen-fabric-$(IN) --lib,$(TEST) --test $(or $(IN),it)) -- $(T)
 
 test-programs: crates
 	$(TEST) --tests --no-run

@@ -18,7 +18,7 @@ mark=$built/.crates
 
 key() {
     {
-        cat "$root/Cargo.lock" "$root/Cargo.toml" "$root"/*/Cargo.toml "$root"/crates/*/*/Cargo.toml
+        cat "$root/Cargo.lock" "$root/Cargo.toml" "$root"/*/Cargo.toml "$root"/support/*/Cargo.toml "$root"/crates/*/*/Cargo.toml
         rustc -vV
         printf '%s\n' "${RUSTFLAGS:-}" "${CARGO_BUILD_TARGET:-}"
     } | cksum | tr ' ' -
