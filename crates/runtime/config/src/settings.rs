@@ -328,7 +328,7 @@ settings! {
         /// Time after which a dead letter is removed
         "journal-letter-age" GATEWAY "TIME" => letter_age: Duration = Duration::from_hours(7 * 24),
         /// Maximum size of the requests that are kept for Ingestors with output.keepFor; 0: none, and kept ones are
-        /// deleted. With `dev` the default is 256MiB
+        /// deleted. Unset, `gateway` keeps its last limit or takes a twentieth of the journal's, and `dev` takes 256MiB
         "history-bytes" GATEWAY "SIZE" => history_bytes: Bytes = Bytes(0),
         no flag:
         /// Durability of accepted events. Anything but [`SyncMode::Durable`] loses events.
@@ -368,8 +368,8 @@ settings! {
             #[doc(hidden)] compression: StoreCompression = StoreCompression::Lz4,
         /// Name of this gateway's own journal in the store; default: the host's name
         "store-journal" GATEWAY "NAME" => journal: Option<String> = None,
-        /// Store of another cluster, from which `zen-fabric recover NAME` can move events. An s3:// URL may have the
-        /// parameters region and endpoint. Repeat the flag, or separate entries by commas
+        /// Store of another cluster, from which `zen-fabric recover NAME` can move events. The URL may have parameters,
+        /// such as region, endpoint and account. Repeat the flag, or separate entries by commas
         "external-store" GATEWAY "NAME=URL" => external: Option<String> = None,
     }
 

@@ -1,5 +1,7 @@
 //! Turns the flags into a connection to the store and its keys, without using the network.
 
+mod external;
+
 use std::{
     fmt, fs,
     path::{Path, PathBuf},
@@ -33,13 +35,6 @@ pub struct Location {
     pub proxy: Option<String>,
     /// Has the form `user:password`.
     pub proxy_login: Option<Zeroizing<String>>,
-}
-
-impl Location {
-    fn place(&self) -> (&str, Option<&str>) {
-        let endpoint = self.endpoint.as_deref().map(|it| it.trim_end_matches('/'));
-        (self.url.trim_end_matches('/'), endpoint)
-    }
 }
 
 /// Leaves the URLs out: nobody has checked yet that they have no password.
@@ -80,53 +75,6 @@ impl Bucket {
             tracing::warn!("{warning}");
         }
         Ok(bucket)
-    }
-
-    /// Opens the prefix of another cluster, whose `url` may have the parameters `region` and `endpoint`. All else is as
-    /// for the gateway's `own` store. `None`: it is that store.
-    ///
-    /// # Errors
-    /// As for [`Bucket::open`].
-    pub fn open_external(
-        url: &str,
-        own: &Location,
-        key_file: &Path,
-    ) -> Result<Option<Self>, StartError> {
-        Self::open_external_with(url, own, key_file, Variables::of_process())
-    }
-
-    pub(crate) fn open_external_with(
-        url: &str,
-        own: &Location,
-        key_file: &Path,
-        mut variables: Variables,
-    ) -> Result<Option<Self>, StartError> {
-        let (url, query) = url.split_once('?').unwrap_or((url, ""));
-        let is_s3 = url.starts_with("s3://");
-        let mut location = Location {
-            url: url.to_owned(),
-            endpoint: own.endpoint.clone().filter(|_| is_s3),
-            ..own.clone()
-        };
-        for (name, value) in url::form_urlencoded::parse(query.as_bytes()) {
-            match &*name {
-                "region" if is_s3 => variables.set("AWS_REGION", value.into_owned()),
-                "endpoint" if is_s3 => location.endpoint = Some(value.into_owned()),
-                _ => {
-                    let why =
-                        "only an s3:// URL has parameters, and those are `region` and `endpoint`";
-                    return Err(StartError(why.to_owned()));
-                }
-            }
-        }
-        if location.place() == own.place() {
-            return Ok(None);
-        }
-        let opened = Self::open_with(&location, key_file, variables);
-        opened.map(Some).map_err(|StartError(why)| {
-            let why = why.replace("--store-endpoint", "the parameter `endpoint`");
-            StartError(why.replace("--store ", "its URL "))
-        })
     }
 
     pub(crate) fn renew_credentials(&self, tasks: &Tasks) {

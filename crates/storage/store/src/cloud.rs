@@ -8,7 +8,7 @@
 //! | `http` | connects with the gateway's trust and proxy |
 
 mod amazon;
-mod azure;
+pub(crate) mod azure;
 pub(crate) mod credentials;
 mod google;
 pub(crate) mod http;

@@ -12,9 +12,9 @@ use super::{
 };
 use crate::StartError;
 
-const ACCOUNT: &str = "AZURE_STORAGE_ACCOUNT_NAME";
+pub(crate) const ACCOUNT: &str = "AZURE_STORAGE_ACCOUNT_NAME";
 const ACCOUNT_KEY: &str = "AZURE_STORAGE_ACCOUNT_KEY";
-const ENDPOINT: &str = "AZURE_STORAGE_ENDPOINT";
+pub(crate) const ENDPOINT: &str = "AZURE_STORAGE_ENDPOINT";
 const TOKEN_FILE: &str = "AZURE_FEDERATED_TOKEN_FILE";
 const SECRET: &str = "AZURE_CLIENT_SECRET";
 
@@ -100,7 +100,7 @@ fn choose_source(variables: &mut Variables) -> Source {
     }
 }
 
-fn translate_cli_variables(variables: &mut Variables) {
+pub(crate) fn translate_cli_variables(variables: &mut Variables) {
     variables.alias("IDENTITY_ENDPOINT", "AZURE_MSI_ENDPOINT");
     let mut credentials = CREDENTIALS.into_iter();
     if variables.has(ACCOUNT)
