@@ -90,7 +90,7 @@ async fn the_comments_have_the_steps_that_remain() {
     }
     let twitch = zen_fabric("init --sender twitch").await.quiet();
     assert!(twitch.find("create secret").unwrap() < twitch.find("At Twitch").unwrap());
-    assert_contains(&twitch, "gateway.historyBytes");
+    assert_contains(&twitch, "--rbac");
     let public = zen_fabric("init --sender stripe --to https://example.com/")
         .await
         .quiet();
@@ -108,6 +108,29 @@ fn specs(manifest: &str) -> [Value; 2] {
 }
 
 #[tokio::test]
+async fn rbac_opens_only_the_keys_that_the_manifest_names() {
+    let line = "init sendgrid --name mail -n shop --to http://a.shop.svc/ --rbac=hooks:gateway";
+    let manifest = zen_fabric(line).await.quiet();
+    assert!(!manifest.contains("secrets.yaml"), "{manifest}");
+    let objects: Vec<Value> = serde_saphyr::from_multiple(&manifest).unwrap();
+    let rules = objects[0]["rules"].as_array().unwrap().iter();
+    let granted: Value = rules
+        .map(|it| json!([it["resources"], it["resourceNames"]]))
+        .collect();
+    let keys = json!([
+        [["secrets"], ["mail-signing"]],
+        [["configmaps"], ["mail-webhook"]]
+    ]);
+    assert_eq!(granted, keys);
+    assert_eq!(
+        objects[1]["roleRef"]["name"],
+        objects[0]["metadata"]["name"]
+    );
+    let account = json!([{ "kind": "ServiceAccount", "namespace": "hooks", "name": "gateway" }]);
+    assert_eq!(objects[1]["subjects"], account);
+}
+
+#[tokio::test]
 async fn a_forwarding_manifest_keeps_a_history_and_survives_a_new_key() {
     for (sender, flags, keep_for, signing_key) in [
         ("github", "", "72h", json!("secret")),
@@ -116,7 +139,6 @@ async fn a_forwarding_manifest_keeps_a_history_and_survives_a_new_key() {
     ] {
         let line = format!("init {sender} --to https://example.com/ {flags}");
         let manifest = zen_fabric(&line).await.quiet();
-        assert_contains(&manifest, "gateway.historyBytes");
         assert_eq!(
             manifest.contains("a second Destination"),
             sender == "github"

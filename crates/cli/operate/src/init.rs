@@ -1,5 +1,6 @@
 //! `zen-fabric init`: prints the manifest for a sender of the catalogue, headed by the steps that remain. Does no I/O.
 
+mod grant;
 mod service_url;
 mod sharing;
 
@@ -63,6 +64,11 @@ pub struct Args {
     /// Time for which the history keeps each request, 1m to 720h; default: 72h
     #[arg(long, value_name = "DURATION", requires = "subject", value_parser = parse_keep_for)]
     keep_for: Option<String>,
+    /// Also print the Role and its binding that let gateways read the Secrets. The value is their account; default:
+    /// zen-system:zen-fabric-gateway
+    #[arg(long, value_name = "NAMESPACE:NAME", requires = "subject", value_parser = grant::parse_account)]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "zen-system:zen-fabric-gateway")]
+    rbac: Option<grant::Account>,
 }
 
 /// Returns the time as the CRD takes it, which is as typed where possible.
@@ -101,6 +107,7 @@ pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
         namespace,
         to: None,
         keep_for: args.keep_for.as_deref().unwrap_or(KEEP_FOR),
+        rbac: args.rbac.as_ref(),
     };
     let (to, name) = (to.transpose()?, args.name.as_deref());
     let manifest = match (named, &args.subscribe) {
@@ -165,6 +172,7 @@ struct Choices<'a> {
     namespace: Option<&'a str>,
     to: Option<Uri>,
     keep_for: &'a str,
+    rbac: Option<&'a grant::Account>,
 }
 
 struct Setup<'a> {
@@ -201,12 +209,17 @@ impl Choices<'_> {
         self.object("Destination", &json!({ "http": http }))
     }
 
-    fn object(&self, kind: &str, spec: &Value) -> Value {
-        let mut metadata = Map::from_iter([("name".to_owned(), self.name.into())]);
+    fn metadata(&self, name: &str) -> Map<String, Value> {
+        let mut metadata = Map::from_iter([("name".to_owned(), name.into())]);
         metadata.extend(
             self.namespace
                 .map(|namespace| ("namespace".to_owned(), namespace.into())),
         );
+        metadata
+    }
+
+    fn object(&self, kind: &str, spec: &Value) -> Value {
+        let metadata = self.metadata(self.name);
         json!({ "apiVersion": format!("{}/v1", api::GROUP), "kind": kind, "metadata": metadata, "spec": spec })
     }
 
@@ -215,11 +228,12 @@ impl Choices<'_> {
             .map_or_else(|| "kubectl".to_owned(), |name| format!("kubectl -n {name}"))
     }
 
-    fn administrator_step(&self, reads_keys: bool, needs_reply: bool) -> Step {
+    fn permission_step(&self, reads_keys: bool, needs_reply: bool) -> Option<Step> {
         let mut details = Vec::new();
-        if reads_keys {
+        if reads_keys && self.rbac.is_none() {
+            details.push("Let gateways read the keys: with gateway.secretsByName, as in production, run init with --rbac. Otherwise:".to_owned());
             details.push(format!(
-                "{} apply -f deploy/rbac/secrets.yaml   # opens all its Secrets; in production, grant them by name, as the Ingestor's status says",
+                "{} apply -f deploy/rbac/secrets.yaml   # opens all its Secrets",
                 self.kubectl()
             ));
         }
@@ -227,30 +241,28 @@ impl Choices<'_> {
             && let Some(host) = service_url::host_to_allow(url)
         {
             let namespace = self.namespace.unwrap_or("NAMESPACE");
-            let annotations = [
-                service_url::looks_private(url).then_some(DELIVER_TO),
-                needs_reply.then_some(REPLY_FROM),
-            ];
-            for annotation in annotations.into_iter().flatten() {
-                details.push(format!("kubectl annotate namespace {namespace} '{annotation}={host}'   # or add it to that list"));
+            let annotate = |annotation| {
+                format!(
+                    "kubectl annotate namespace {namespace} '{annotation}={host}'   # or add it to that list"
+                )
+            };
+            details.extend(needs_reply.then(|| annotate(REPLY_FROM)));
+            if host.contains(&format!(".{namespace}.svc")) {
+                details.push("Unless the chart has gateway.deliverToOwnServices:".to_owned());
             }
+            details.extend(service_url::looks_private(url).then(|| annotate(DELIVER_TO)));
         }
-        details.push(
-            "Set gateway.historyBytes in the chart's values, such as 2Gi, or keepFor keeps nothing.".to_owned(),
-        );
         let heading = "Once, by an administrator (not needed with `zen-fabric dev`):".to_owned();
-        Step { heading, details }
+        (!details.is_empty()).then_some(Step { heading, details })
     }
 }
 
 impl Setup<'_> {
     fn manifest(&self) -> Manifest {
+        let objects = std::iter::once(self.ingestor()).chain(self.destination());
         Manifest {
             comments: self.comments(),
-            objects: [Some(self.ingestor()), self.destination()]
-                .into_iter()
-                .flatten()
-                .collect(),
+            objects: self.choices.with_grant(objects.collect()),
         }
     }
 
@@ -357,10 +369,11 @@ impl Setup<'_> {
     fn steps(&self) -> Vec<Step> {
         let (sender, kubectl) = (self.sender, self.choices.kubectl());
         let reads_keys = sender.key.is_some() || self.signing_secret().is_some();
-        let mut steps = vec![
+        let mut steps = Vec::new();
+        steps.extend(
             self.choices
-                .administrator_step(reads_keys, sender.needs_reply()),
-        ];
+                .permission_step(reads_keys, sender.needs_reply()),
+        );
         steps.extend(self.signing_secret().map(|secret| Step::new(
             "Create the Secret with which your service verifies the gateway, by Standard Webhooks:",
             format!("{kubectl} create secret generic {secret} --from-literal=secret=\"whsec_$(openssl rand -base64 24)\""),

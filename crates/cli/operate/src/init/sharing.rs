@@ -65,7 +65,7 @@ impl Setup<'_> {
         ]);
         Ok(Manifest {
             comments,
-            objects: vec![ingestor, destination],
+            objects: self.choices.with_grant(vec![ingestor, destination]),
         })
     }
 }
@@ -99,15 +99,13 @@ impl Choices<'_> {
         };
         let spec = json!({ "source": { "subscription": subscription }, "output": output });
         let mut objects = vec![self.object("Ingestor", &spec)];
-        let mut steps = vec![
-            Step {
-                heading: format!(
-                    "Ask the owner of the Destination {namespace}/{destination} to admit your namespace."
-                ),
-                details: Vec::new(),
-            },
-            self.administrator_step(self.to.is_some(), false),
-        ];
+        let mut steps = vec![Step {
+            heading: format!(
+                "Ask the owner of the Destination {namespace}/{destination} to admit your namespace."
+            ),
+            details: Vec::new(),
+        }];
+        steps.extend(self.permission_step(self.to.is_some(), false));
         if let Some(url) = &self.to {
             let (sign, step) = self.own_signature(sender, streams)?;
             objects.push(self.service(url.to_string(), sender, sign));
@@ -123,7 +121,7 @@ impl Choices<'_> {
                 format!("Events that {namespace}/{destination} shares"),
                 &steps,
             ),
-            objects,
+            objects: self.with_grant(objects),
         })
     }
 
