@@ -164,7 +164,10 @@ fn dispatch(
             serve::run(Roles::DEV, flags, environment, streams, roles::dev::run)
         }
         Command::Gateway(args) => {
-            let run = |loaded: LoadedConfig, printer| roles::gateway::run(loaded.config, printer);
+            let domain = args
+                .deliver_to_own_services
+                .then_some(&*args.cluster_domain);
+            let run = |loaded, printer| roles::gateway::run_command(loaded, domain, printer);
             serve::run(Roles::GATEWAY, &args.flags.0, environment, streams, run)
         }
         Command::Core(args) => {

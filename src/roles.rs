@@ -15,8 +15,10 @@ pub mod core;
 pub mod dev;
 mod error;
 pub mod gateway;
+mod history_limit;
 mod ingress;
 mod journal_routes;
+mod left_store;
 mod map;
 mod open_files;
 mod process;
@@ -26,6 +28,7 @@ mod retirement;
 mod ring;
 mod stored;
 mod teams;
+mod volume_notes;
 
 use std::{fs, io, net::SocketAddr, path::Path};
 

@@ -8,6 +8,7 @@ use super::{
     base::ProcessContext,
     clock,
     error::Error,
+    history_limit::{self, LimitSource},
     ingress::{self, AdminTokens, Ingress},
     process, regions,
     retirement::{self, GatewayRetirement},
@@ -15,7 +16,7 @@ use super::{
     stored::{self, MountedStore, Neighbours},
     teams,
 };
-use config::Config;
+use config::{Config, LoadedConfig};
 use lifecycle::PreparedStore;
 use ops::{
     admin::{self, retire::Retiring as _, token::Token},
@@ -63,19 +64,49 @@ struct Running {
 /// The gateway could not be started, an essential part of it has failed, or it was ended before its work was
 /// finished.
 pub async fn run(config: Config, printer: Printer) -> Result<(), Error> {
+    serve(config, LimitSource::Flag, None, printer).await
+}
+
+/// Runs the command `gateway`. With the cluster's domain, each namespace may deliver to its own Services.
+pub(crate) async fn run_command(
+    mut loaded: LoadedConfig,
+    own_services_domain: Option<&str>,
+    printer: Printer,
+) -> Result<(), Error> {
+    let limit_source = if loaded.is_set("history-bytes") {
+        LimitSource::Flag
+    } else {
+        history_limit::fill_in(&mut loaded.config)
+    };
+    serve(loaded.config, limit_source, own_services_domain, printer).await
+}
+
+async fn serve(
+    config: Config,
+    limit_source: LimitSource,
+    own_services_domain: Option<&str>,
+    printer: Printer,
+) -> Result<(), Error> {
     // This validates the gateway's settings, so it comes before anything is started or written.
     let options = gateway::Options::from_config(&config.gateway);
     let gateway = gateway::PreparedGateway::of(options).await?;
-    let gateway = gateway.with_history(lifecycle::history_options(&config));
+    let mut gateway = gateway.with_history(lifecycle::history_options(&config));
+    if limit_source == LimitSource::Default {
+        gateway = gateway.with_default_history_limit();
+    }
+    if let Some(domain) = own_services_domain {
+        gateway = gateway.allowing_own_services(domain, &config.fleet.namespace);
+    }
     let (gateway, store) = stored::prepare(&config, gateway)?;
     let connections = config.gateway.max_connections;
-    let starting = Box::pin(start(&config, gateway, store));
+    let starting = Box::pin(start(&config, limit_source, gateway, store));
     process::run(&config, connections, starting, &printer).await
 }
 
 /// Starts the parts of a gateway in the order in which they need each other.
 async fn start(
     config: &Config,
+    limit_source: LimitSource,
     gateway: gateway::PreparedGateway,
     store: Option<PreparedStore>,
 ) -> Result<Running, Error> {
@@ -84,6 +115,7 @@ async fn start(
     clock::monitor_skew(config, &base).await?;
     let journals = ingress::open_journal(config, &base).await?;
     // The journal is locked: no other process uses this data directory.
+    history_limit::remember(config, limit_source);
     let reuse_old_token = false;
     let tokens = AdminTokens {
         admin: base.write_token(config)?,

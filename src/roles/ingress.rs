@@ -4,13 +4,12 @@ use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use kube::Client;
 use tokio::sync::watch;
-use tracing::warn;
 
 use super::{
     base::ProcessContext,
     error::{Error, peer_failed, write_failed},
     journal_routes::JournalRoutes,
-    listen,
+    left_store, listen,
     map::{self, BucketOwners, MapWatch},
 };
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
@@ -69,9 +68,6 @@ pub(super) async fn open_journal(
     let path = config.journal_dir();
     make_dir(&path).map_err(write_failed(&path))?;
     require_volume_size(&path, config)?;
-    if config.store.url.is_none() {
-        warn_of_abandoned_store(config);
-    }
     let opening = lifecycle::Journals::open(Environment {
         config: config.clone(),
         opener: Box::new(ThreadOpener),
@@ -81,21 +77,13 @@ pub(super) async fn open_journal(
         readiness: base.readiness.clone(),
         tasks: base.tasks.clone(),
     });
-    opening.await.map_err(|error| match error {
+    let journals = opening.await.map_err(|error| match error {
         OpenError::Journal(source) => Error::Journal { path, source },
         OpenError::Panicked(panic) => Error::Io(std::io::Error::other(panic)),
         OpenError::Metrics(error) => Error::Metrics(error),
-    })
-}
-
-fn warn_of_abandoned_store(config: &Config) {
-    let caches = config.store_cache_dir();
-    if caches.exists() {
-        warn!(
-            path = %caches.display(),
-            "this gateway has used a store, and has no --store now: events that wait there aren't delivered. Run it with --store-mode drain until none waits, and then delete this folder"
-        );
-    }
+    })?;
+    left_store::note_start(config, &base.registry)?;
+    Ok(journals)
 }
 
 /// Loads the certificate by which other gateways and cores know this process.

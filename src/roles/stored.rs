@@ -9,6 +9,7 @@ use super::{
     error::{Error, store_failed},
     ingress::{AdminTokens, Ingress, JournalPort},
     journal_routes::JournalRoutes,
+    left_store,
 };
 use config::Config;
 use gateway::{PreparedGateway, journals::JournalChoice};
@@ -173,7 +174,10 @@ pub(super) async fn drain(
     draining: impl Future<Output = ()>,
 ) {
     match stored {
-        Some(stored) => stored.journals.hand_over(delay, draining).await,
+        Some(stored) => {
+            left_store::note_stop(&stored.ports.config, &stored.journals.status());
+            stored.journals.hand_over(delay, draining).await;
+        }
         None => draining.await,
     }
 }

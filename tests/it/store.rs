@@ -9,6 +9,7 @@ mod fleet;
 mod local_events;
 mod loss;
 mod moves;
+mod omitted_flags;
 mod outage;
 mod recovery;
 mod ring;

@@ -124,7 +124,8 @@ async fn helm_fails_on_faults_and_passes_a_pause() {
     cluster.kubectl("create namespace zen-system");
     cluster.kubectl("create namespace shop");
     let installation = Installation::new(cluster.server.kubeconfig(&User::admin())).await;
-    let mut gateway = installation.gateway("--receiver-networks=127.0.0.1/32", &[]);
+    let mut gateway =
+        installation.gateway("--receiver-networks=127.0.0.1/32 --history-bytes=0", &[]);
     let ready: Value = gateway.ready().await;
     let journal = ready["journal"].as_str().unwrap();
     let flags = format!("--pod-name=core-0 --pod-uid=uid --peer-port=0 --gateways={journal}");

@@ -231,6 +231,9 @@ async fn check_processes(
             journal_lists.push((url.as_str(), list));
         }
         replaced.add(answer.as_deref().unwrap_or_default());
+        if let Some(note) = metrics::left_store_note(url, &answer) {
+            writeln!(streams.err, "note: {note}")?;
+        }
         findings.extend(metrics::check(url, answer, args.certificates));
     }
     if !args.metrics_url.is_empty() {
@@ -275,6 +278,9 @@ async fn check_processes(
             journal_lists.push((pod.name.as_str(), get(pod, journals::PATH).await));
         }
         replaced.add(answer.as_deref().unwrap_or_default());
+        if let Some(note) = metrics::left_store_note(&pod.name, &answer) {
+            writeln!(streams.err, "note: {note}")?;
+        }
         findings.extend(metrics::check(&pod.name, answer, args.certificates));
     }
     let of_store = store::check(

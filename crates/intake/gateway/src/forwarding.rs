@@ -46,6 +46,7 @@ pub(super) fn start(
         fetch: shared.options.fetch.clone(),
         allowed_networks: shared.options.receivers.clone(),
         allows_loopback_replies: shared.allows_loopback_replies,
+        own_services: shared.own_services.clone(),
         allowed_brokers: shared.options.allowed_brokers.clone(),
         drill_sink: shared.drill_sink,
         pools: journal.pools.forwarding.clone(),
@@ -99,6 +100,7 @@ pub(super) fn start_history(
         return Ok(None);
     };
     placement.limit = journal.pools.history.clone();
+    placement.has_default_limit = shared.has_default_history_limit;
     let gateway = history::Surroundings {
         journal: Arc::clone(&process.journal),
         queues,
@@ -126,6 +128,22 @@ impl PreparedGateway {
     #[must_use]
     pub const fn allowing_loopback_replies(mut self) -> Self {
         self.allows_loopback_replies = true;
+        self
+    }
+
+    /// Lets each namespace but the fleet's deliver to its own Services.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allowing_own_services(mut self, cluster_domain: &str, fleet_namespace: &str) -> Self {
+        self.own_services = Some(outbound::OwnServices::new(cluster_domain, fleet_namespace));
+        self
+    }
+
+    /// Says that nobody chose the history's limit, so that it shrinks no history.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_default_history_limit(mut self) -> Self {
+        self.has_default_history_limit = true;
         self
     }
 

@@ -62,7 +62,10 @@ impl Handle {
                 Arc::clone(&process.clock),
                 tasks.clone(),
                 &options.fetch,
-                options.receivers.clone(),
+                outbound::AllowedReceivers {
+                    networks: options.receivers.clone(),
+                    own_services: shared.own_services.clone(),
+                },
                 Arc::clone(&shared.intake.regions.own_name),
             ),
             local,

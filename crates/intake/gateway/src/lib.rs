@@ -167,6 +167,8 @@ pub struct PreparedGateway {
     history: Option<history::Options>,
     is_draining: bool,
     allows_loopback_replies: bool,
+    has_default_history_limit: bool,
+    own_services: Option<outbound::OwnServices>,
     choice: Arc<JournalChoice>,
 }
 
@@ -191,6 +193,8 @@ impl PreparedGateway {
             history: None,
             is_draining: false,
             allows_loopback_replies: false,
+            has_default_history_limit: false,
+            own_services: None,
             choice: Arc::default(),
         })
     }
@@ -288,6 +292,8 @@ impl PreparedGateway {
             tasks: tasks.clone(),
             readiness: process.readiness.clone(),
             allows_loopback_replies: self.allows_loopback_replies,
+            has_default_history_limit: self.has_default_history_limit,
+            own_services: self.own_services,
             keeps_history: self.history.is_some_and(|history| history.max_bytes > 0),
             options: self.options,
         })

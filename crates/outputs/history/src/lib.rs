@@ -105,6 +105,8 @@ pub struct Placement {
     pub limit: SharedLimit,
     /// Time after the start for which it stays out of that limit.
     pub exempt_for: Duration,
+    /// True if nobody chose [`Options::max_bytes`]. A history that is larger at the start then keeps its size.
+    pub has_default_limit: bool,
 }
 
 /// The gateway's table of Ingestors, from which cores write their statuses.
@@ -215,7 +217,10 @@ impl History {
             });
             Ok(Arc::new(opened?))
         };
-        let store = Store::new(Box::new(open_dir), gateway.journal.log(), options.max_bytes);
+        let mut store = Store::new(Box::new(open_dir), gateway.journal.log(), options.max_bytes);
+        if placement.has_default_limit {
+            store.keep_found_size();
+        }
         let store = store.with_removal(if is_off { Removal::AtOnce } else { removal });
         let history = Arc::new(Self {
             options,

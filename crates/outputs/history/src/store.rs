@@ -66,6 +66,8 @@ pub(crate) struct Store {
     max_bytes: u64,
     /// The part of `max_bytes` that the histories of other journals leave to this one.
     allowance: u64,
+    /// `None`: it is the size at which the folder will be found.
+    min_allowance: Option<u64>,
     /// `Err`: why the folder can't be used. It is tried again in each round.
     folder: Result<Folder, String>,
     ingestors: HashMap<IngestorUid, IngestorFiles>,
@@ -95,6 +97,7 @@ impl Store {
             log,
             max_bytes,
             allowance: max_bytes,
+            min_allowance: Some(0),
             folder: Err("it isn't open yet".to_owned()),
             ingestors: HashMap::new(),
             attempts_since: Millis(i64::MAX),
@@ -112,7 +115,7 @@ impl Store {
 
     /// Sets the size that the files may have beside other histories, and deletes the oldest beyond it.
     pub(crate) fn set_allowance(&mut self, allowance: u64) {
-        self.allowance = allowance;
+        self.allowance = allowance.max(self.min_allowance.unwrap_or(0));
         let Ok(folder) = self.folder.clone() else {
             return;
         };
@@ -193,6 +196,7 @@ impl Store {
             files.end_listing(now);
         }
         self.folder = Ok(folder);
+        self.note_found_size();
     }
 
     /// Takes note of the Ingestors whose events are kept. Deletes their files whose time is over, and those of others

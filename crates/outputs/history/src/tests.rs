@@ -509,6 +509,24 @@ fn files_go_with_their_ingestor_their_journal_or_the_flag() {
 }
 
 #[test]
+fn a_default_limit_shrinks_no_history() {
+    let mut bench = Bench::new(8 * MIB, &["a-x"]);
+    for _ in 0..25 {
+        bench.keep("a-x", 1, 100_000);
+    }
+    bench.store = store_on(&bench.disk, LOG, MIB);
+    bench.store.keep_found_size();
+    bench.review();
+    bench.store.set_allowance(MIB / 2);
+    bench.keep("a-x", 1, 0);
+    assert_eq!(bench.all("a-x"), whole(0..26));
+    for _ in 0..25 {
+        bench.keep("a-x", 1, 100_000);
+    }
+    assert!(bench.store.bytes() <= 3 * MIB);
+}
+
+#[test]
 fn a_later_format_is_left_alone() {
     let mut bench = Bench::new(MIB, &["a-x"]);
     bench.keep("a-x", 1, 0);

@@ -7,6 +7,7 @@
 //!
 //! The pure `delivery::schedule` decides what is sent when.
 
+mod address;
 mod broker;
 mod budget;
 mod health;
@@ -175,6 +176,8 @@ pub struct Forwarder {
     pub fetch: fetch::Options,
     /// Networks in which every namespace's receivers may be although they aren't public.
     pub allowed_networks: Vec<IpNet>,
+    /// `None`: a namespace must list its own Services too.
+    pub own_services: Option<crate::OwnServices>,
     /// True for `dev`: a Namespace without `zen.io/reply-from` allows the replies of services on this machine.
     pub allows_loopback_replies: bool,
     /// Kafka brokers and NATS servers that Destinations may name, each as `host:port`.

@@ -21,4 +21,7 @@ pub mod testing;
 
 use base::pool;
 
-pub use self::notify::Outbound;
+pub use self::{
+    notify::{AllowedReceivers, Outbound},
+    target::own_service::OwnServices,
+};

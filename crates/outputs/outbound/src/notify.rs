@@ -21,7 +21,7 @@ use fetch::{KeepAlive, SsrfGuard};
 use futures::{FutureExt as _, future::BoxFuture};
 use http::Response;
 use ipnet::IpNet;
-use k8s_openapi::api::core::v1::{Namespace, Secret};
+use k8s_openapi::api::core::v1::{Namespace, Secret, Service};
 use kube::Client;
 use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::sleep};
@@ -31,6 +31,7 @@ use self::{accepted::AcceptedCache, rate_limit::RateLimit};
 use crate::target::{
     RELOAD_EVERY, SignedRequest, Target,
     errors::{destination_read_error, not_sent, secret_read_error},
+    own_service::OwnServices,
     secrets::{check_secret_type, referenced_secret},
     send::{RESPONSE_LIMITS, redacted_answer},
 };
@@ -67,12 +68,19 @@ struct Dispatcher {
     tasks: Tasks,
     http_client: SsrfGuard,
     region: Arc<str>,
-    allowed_networks: Vec<IpNet>,
+    allowed: AllowedReceivers,
     rate_limit: RateLimit,
     requests: FairPool,
     message_memory: FairPool,
     /// For each Destination: when it was last used, its receiver, and what was sent.
     delivery_states: Mutex<HashMap<DestinationUid, (Instant, SharedDeliveryState)>>,
+}
+
+/// The private receivers that a namespace may reach without listing them.
+#[derive(Debug)]
+pub struct AllowedReceivers {
+    pub networks: Vec<IpNet>,
+    pub own_services: Option<OwnServices>,
 }
 
 type SharedDeliveryState = Arc<tokio::sync::Mutex<DeliveryState>>;
@@ -126,7 +134,7 @@ impl Outbound {
         clock: Arc<dyn Clock>,
         tasks: Tasks,
         fetch: &fetch::Options,
-        allowed_networks: Vec<IpNet>,
+        allowed: AllowedReceivers,
         region: Arc<str>,
     ) -> Self {
         let options = fetch::Options {
@@ -141,7 +149,7 @@ impl Outbound {
             tasks,
             http_client: SsrfGuard::with_max_requests(options, MAX_REQUESTS.into()),
             region,
-            allowed_networks,
+            allowed,
             requests: FairPool::new(MAX_REQUESTS.into()),
             message_memory: FairPool::new(MAX_MESSAGES_BYTES),
             delivery_states: Mutex::default(),
@@ -329,7 +337,13 @@ impl Dispatcher {
         let loaded = call::get::<Namespace>(&self.client, None, namespace).await;
         let loaded = loaded
             .map_err(|failure| not_sent(DestinationReason::ReadFailed, &failure.to_string()))?;
-        target.allow_networks(&self.allowed_networks, &loaded)?;
+        target.allow_networks(&self.allowed.networks, &loaded)?;
+        if let Some(rule) = &self.allowed.own_services
+            && let Some(name) = rule.name_in(&target.uri, namespace)
+        {
+            let service = call::get::<Service>(&self.client, Some(namespace), &name).await;
+            target.allow_own_service(rule, service.as_ref())?;
+        }
         Ok((target, destination.metadata.generation.unwrap_or_default()))
     }
 }

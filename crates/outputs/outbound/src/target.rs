@@ -1,6 +1,7 @@
 //! The HTTP receiver of a Destination: its address, the networks in which it may be, and its signature. Does no I/O.
 
 pub(crate) mod errors;
+pub(crate) mod own_service;
 pub(crate) mod secrets;
 pub(crate) mod send;
 mod sign;
@@ -69,6 +70,8 @@ pub(crate) struct Target {
     pub(crate) allowed_networks: Vec<IpNet>,
     /// True if the Namespace's annotation lists the receiver. It is then reached without a proxy.
     pub(crate) is_listed: bool,
+    /// True if `allowed_networks` are the cluster IPs of a Service, and no other address may be used.
+    is_own_service: bool,
     /// The gateway's own listener, if the receiver is the sink of drills.
     drill_sink: Option<SocketAddr>,
 }
@@ -136,6 +139,7 @@ impl Target {
             other_keys: keys.collect(),
             allowed_networks: Vec::new(),
             is_listed: false,
+            is_own_service: false,
             drill_sink: None,
         })
     }
@@ -241,10 +245,13 @@ impl Target {
 
     /// Returns the receiver as a Namespace's annotation names it, which is always with its port.
     pub(crate) fn host_and_port(&self) -> String {
+        format!("{}:{}", self.uri.host().unwrap_or_default(), self.port())
+    }
+
+    fn port(&self) -> u16 {
         let is_http = self.uri.scheme_str() == Some("http");
         let default_port = if is_http { 80 } else { 443 };
-        let port = self.uri.port_u16().unwrap_or(default_port);
-        format!("{}:{port}", self.uri.host().unwrap_or_default())
+        self.uri.port_u16().unwrap_or(default_port)
     }
 
     /// Returns whether `hosts` names the receiver's host and port. This annotation of the Destination's namespace

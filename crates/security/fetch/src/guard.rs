@@ -47,6 +47,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct SsrfGuard {
     inner: Arc<Inner>,
     may_use_proxy: bool,
+    /// True if requests reach only the networks that come with them, and no public address.
+    is_confined: bool,
     /// Settings for TLS instead of those of the trust store.
     tls: Option<Arc<ClientConfig>>,
     /// A listener of this process that gets every request, whatever its host.
@@ -93,6 +95,7 @@ impl SsrfGuard {
                 options,
             }),
             may_use_proxy: true,
+            is_confined: false,
             tls: None,
             own_listener: None,
             namespace: Arc::default(),
@@ -114,6 +117,16 @@ impl SsrfGuard {
         Self {
             may_use_proxy: false,
             ..self.clone()
+        }
+    }
+
+    /// Returns a direct client that shares this one's limits, and reaches only each request's `extra_networks`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn confined(&self) -> Self {
+        Self {
+            is_confined: true,
+            ..self.direct()
         }
     }
 
@@ -414,8 +427,12 @@ impl SsrfGuard {
             let range = "a link-local";
             return Err(Error::Refused { host, range });
         }
-        if target.is_http {
+        if target.is_http || self.is_confined {
             addresses.retain(|address| address::is_in_networks(address.ip(), networks));
+            if addresses.is_empty() && self.is_confined {
+                let range = "an unexpected";
+                return Err(Error::Refused { host, range });
+            }
             if addresses.is_empty() {
                 return Err(Error::Url("must begin with https://"));
             }

@@ -52,6 +52,25 @@ fn overdue_purge(name: &str, text: &str) -> Option<Finding> {
     )))
 }
 
+/// Returns the URL of a store that a gateway has left without seeing it drained. Version 0.4.0 noted neither.
+fn left_store(text: &str) -> Option<&str> {
+    let (_, rest) = text.split_once("\nzen_fabric_store_left{url=\"")?;
+    rest.split('"').next()
+}
+
+fn left_store_message(name: &str, store: &str) -> String {
+    format!(
+        "{name} runs without {store}, which it hasn't seen drained: events that wait there aren't delivered. Set the store again, and drain it as docs/store-maintenance.md says. If it is empty or gone, delete the folder `store` on the gateway's volume, and restart the gateway"
+    )
+}
+
+/// A store that version 0.4.0 has left may well have been drained, so it fails no check.
+pub(super) fn left_store_note(name: &str, answer: &Result<Bytes, String>) -> Option<String> {
+    let text = String::from_utf8_lossy(answer.as_ref().ok()?);
+    let is_unknown = left_store(&text)?.is_empty();
+    is_unknown.then(|| left_store_message(name, "its earlier store"))
+}
+
 /// Returns the value of a metric without labels from the text of `/metrics`.
 fn metric_value(text: &str, name: &str) -> Option<f64> {
     let line = text.lines().find_map(|line| {
@@ -93,6 +112,9 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
         findings.push(finding(ratio < FULL_RATIO, summary, why));
     }
     findings.extend(overdue_purge(name, text));
+    if let Some(url) = left_store(text).filter(|it| !it.is_empty()) {
+        findings.push(Finding::failed(left_store_message(name, url)));
+    }
     let observations = value("engine_observations").zip(value("engine_observations_limit"));
     if let Some((stored, limit)) = observations {
         let summary = format!("{name}: the cluster has {stored} of at most {limit} Observations");

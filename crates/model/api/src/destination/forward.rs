@@ -36,7 +36,7 @@ const MAX_TOKEN_PARAMETER: usize = 1_024;
     ),
 ]))]
 pub struct Http {
-    /// URL of the endpoint. The namespace's annotation `zen.io/deliver-to` must list a host with a private address, and only such a host may have `http://`.
+    /// URL of the endpoint. The namespace's annotation `zen.io/deliver-to` must list a host with a private address, and only such a host may have `http://`. With `gateway.deliverToOwnServices`, the namespace's own Services need no entry.
     #[schemars(
         length(min = 1, max = MAX_URL),
         regex(pattern = "^https?://[^/?# ]+([/?][^# ]*)?$"),

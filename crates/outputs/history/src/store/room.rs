@@ -33,6 +33,25 @@ fn largest<K: Ord>(sizes: impl Iterator<Item = (K, u64)>) -> Option<K> {
 }
 
 impl Store {
+    pub(crate) const fn keep_found_size(&mut self) {
+        self.min_allowance = None;
+    }
+
+    pub(super) fn note_found_size(&mut self) {
+        let mut found = self.bytes();
+        if found > self.max_bytes {
+            // Files are evicted whole, so the exact size would shrink with each restart.
+            found = found.next_multiple_of(self.max_bytes.max(1));
+        }
+        if self.min_allowance.is_none() && found > self.max_bytes {
+            tracing::warn!(
+                history_bytes = found,
+                "a history is larger than the default limit and keeps its size, so the volume can fill up: set --history-bytes (gateway.historyBytes)"
+            );
+        }
+        self.allowance = self.allowance.max(*self.min_allowance.get_or_insert(found));
+    }
+
     /// Deletes the oldest files until `needed` more bytes of `writer` fit.
     pub(super) fn make_room(
         &mut self,

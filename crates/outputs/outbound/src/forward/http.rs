@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use self::settings::{Rejection, Settings, SettingsCache};
 use super::{
     Shared,
+    address::Address,
     budget::MAX_REQUESTS,
     health::{problem, problem_of},
     large_bodies::LargeBodyLock,
@@ -61,7 +62,7 @@ pub(super) const MAX_IDLE_CONNECTIONS: u32 = 1_024;
 
 /// State that all `http` Destinations of a gateway share.
 pub(super) struct HttpClient {
-    guard: SsrfGuard,
+    pub(super) guard: SsrfGuard,
     idle_connections: FairPool,
     pub(super) large_body_lock: LargeBodyLock,
     settings: SettingsCache,
@@ -142,11 +143,9 @@ impl HttpReceiver {
         mut self,
         shared: &Shared,
         namespace: Arc<Namespace>,
-    ) -> Result<Self, ForwardProblem> {
-        let allowed = self
-            .target
-            .allow_networks(&shared.gateway.allowed_networks, &namespace);
-        allowed.map_err(|error| problem_of(&error))?;
+        address: &Address,
+    ) -> Result<Self, NoReceiver> {
+        address.allow(shared, &namespace, &mut self.target)?;
         let listener = shared.gateway.drill_sink;
         let routed = self.target.route_drill_sink(listener, &namespace);
         routed.map_err(|error| problem_of(&error))?;

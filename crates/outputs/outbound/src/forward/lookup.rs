@@ -7,6 +7,7 @@ use kube::ResourceExt as _;
 
 use super::{
     Shared,
+    address::Address,
     broker::{BrokerReceiver, settings::SettingsReader},
     health::{problem, problem_of},
     http::HttpReceiver,
@@ -63,6 +64,7 @@ pub(super) async fn look_up(
         let subscribers = api::destination::Subscribers::of(it)?;
         Some(Arc::new(Rules::new(subscribers, it.status.as_ref())))
     });
+    let address = Address::read(shared, &mut objects, destination.as_deref().ok()).await;
     let unchecked = async {
         let receiver = read_receiver(shared, &mut objects, &*destination?).await?;
         check_sharing(shared, link, sharing.as_deref()).map(|()| receiver)
@@ -71,7 +73,11 @@ pub(super) async fn look_up(
     let namespace = read_namespace(shared, &mut objects, link).await;
     let destination_uid = destination_uid.filter(|_| namespace.is_ok());
     let sharing = sharing.filter(|_| namespace.is_ok());
-    let receiver = async { open(shared, namespace?, unchecked?, current.as_ref()).await }.await;
+    let receiver = match (namespace, unchecked) {
+        (Ok(namespace), Ok(it)) => open(shared, namespace, &address, it, current.as_ref()).await,
+        (Ok(namespace), Err(fault)) => Err(address.add_refusal(shared, &namespace, fault).await),
+        (Err(fault), _) => Err(fault),
+    };
     if let (Err(NoReceiver { cause, .. }), Some(Receiver::Http(current))) = (&receiver, current)
         && *cause == NoReceiverCause::ApiServerFails
     {
@@ -148,12 +154,13 @@ fn check_sharing(
 async fn open(
     shared: &Shared,
     namespace: Arc<Namespace>,
+    address: &Address,
     receiver: UncheckedReceiver,
     current: Option<&Receiver>,
 ) -> Result<Receiver, NoReceiver> {
     match receiver {
         UncheckedReceiver::Http(http) => {
-            let http = http.open(shared, namespace).await?;
+            let http = http.open(shared, namespace, address).await?;
             // A queue that works mustn't wait for DNS at each reading.
             if !matches!(current, Some(Receiver::Http(current)) if current.has_address_of(&http)) {
                 http.check_address().await?;

@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use k8s_openapi::api::core::v1::{Namespace, Secret};
+use k8s_openapi::api::core::v1::{Namespace, Secret, Service};
 use kube::{Client, Resource, api::ObjectMeta};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -46,6 +46,7 @@ pub struct ObjectCache {
     destinations: Slots<Destination>,
     namespaces: Slots<Namespace>,
     secrets: Slots<Secret>,
+    services: Slots<Service>,
     /// The namespaces whose Destinations a watch covers. `None` stands for all.
     watched_scopes: Mutex<BTreeSet<Option<String>>>,
     secrets_to_watch: watch::Sender<BTreeSet<ObjectName>>,
@@ -199,6 +200,7 @@ impl ObjectCache {
         self.first_uses.lock().retain(|_, it| it.strong_count() > 0);
         self.destinations.in_use();
         self.namespaces.in_use();
+        self.services.in_use();
         let secrets = self.secrets.in_use();
         self.secrets_to_watch.send_if_modified(|watched| {
             let readable = secrets.into_iter().filter(|(name, slot)| {
@@ -280,6 +282,19 @@ impl<'a> ObjectReader<'a> {
         let is_watched = self.cache.secrets_to_watch.borrow().contains(&name);
         self.read(&self.cache.secrets, name, is_watched, self.not_before)
             .await
+    }
+
+    pub(super) async fn service(&mut self, name: String) -> Result<Arc<Service>, Failure> {
+        let name = (self.namespace.to_owned(), name);
+        let is_watched = false;
+        let service = self
+            .read(&self.cache.services, name, is_watched, self.not_before)
+            .await?;
+        // Controllers annotate Services, which is no reason to retry all events at once.
+        if let Some(version) = self.versions.last_mut() {
+            *version = service.metadata.uid.clone().unwrap_or_default();
+        }
+        Ok(service)
     }
 
     /// Returns the Namespace as it was after the other objects were read. So its UID proves whose they are, however

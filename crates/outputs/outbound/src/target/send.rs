@@ -7,9 +7,12 @@ use fetch::{Bounds, KeepAlive, SsrfGuard};
 use http::{HeaderValue, Request, Response};
 use http_body_util::Full;
 
-use super::{Target, errors::request_error};
+use super::{
+    Target,
+    errors::{not_sent, request_error},
+};
 use crate::stated_time::retry_after;
-use api::destination::ANSWER;
+use api::destination::{ANSWER, DestinationReason};
 use base::Millis;
 use journal::outgoing::{Answer, NotSent};
 use ops::escaped::is_terminal_control;
@@ -19,6 +22,8 @@ pub(crate) const RESPONSE_LIMITS: Bounds = Bounds {
     bytes: 8 * 1_024,
     time: Duration::from_secs(15),
 };
+
+const SERVICE_ADVICE: &str = ". With network policies, it also needs a rule in networkPolicy.gatewayEgress. For Services of this namespace, the chart's gateway.deliverToOwnServices replaces both";
 
 impl Target {
     /// Sends a request to the receiver, on the way that its Namespace allows.
@@ -47,6 +52,7 @@ impl Target {
         }
         let direct = match self.drill_sink {
             Some(listener) => Some(guard.to_own_listener(listener)),
+            None if self.is_own_service => Some(guard.confined()),
             None => self.is_listed.then(|| guard.direct()),
         };
         let guard = direct.as_ref().unwrap_or(guard);
@@ -79,7 +85,27 @@ impl Target {
     }
 
     pub(crate) fn explain(&self, error: &fetch::Error) -> NotSent {
-        request_error(error, &self.spec)
+        if let fetch::Error::Refused { host, .. } = error
+            && self.is_own_service
+        {
+            let message = format!(
+                "DNS leads {host} to an address that is no cluster IP of this Service. If the Service is new, that ends within a minute"
+            );
+            return not_sent(DestinationReason::AddressRefused, &message);
+        }
+        let mut explained = request_error(error, &self.spec);
+        if let (fetch::Error::Refused { .. } | fetch::Error::Url(_), NotSent::Held { message, .. }) =
+            (error, &mut explained)
+            && self.names_service()
+        {
+            message.push_str(SERVICE_ADVICE);
+        }
+        explained
+    }
+
+    pub(crate) fn names_service(&self) -> bool {
+        let host = self.uri.host().unwrap_or_default();
+        host.split('.').any(|label| label == "svc")
     }
 }
 

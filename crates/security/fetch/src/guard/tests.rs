@@ -374,3 +374,18 @@ async fn a_5xx_closes_the_connection_and_puts_its_address_last() {
         );
     }
 }
+
+#[tokio::test]
+async fn a_confined_client_reaches_only_the_networks_of_the_request() {
+    let world = World::new().await;
+    let guard = world.guard(&["127.0.0.0/8"]).confined();
+    for (network, connections) in [("127.0.0.2/32", 0), ("127.0.0.1/32", 1)] {
+        let request = Request::get(format!("https://{HOST}/keys"));
+        let request = request.body(Full::default()).unwrap();
+        let networks = [network.parse().unwrap()];
+        let keep_alive = &mut KeepAlive::default();
+        let response = guard.send(request, BOUNDS, &networks, keep_alive).await;
+        assert_eq!(response.is_ok(), connections == 1, "{response:?}");
+        assert_eq!(world.connections.load(Ordering::Relaxed), connections);
+    }
+}

@@ -153,6 +153,7 @@ impl Gateway {
             tasks: tasks.clone(),
             fetch: fetch::Options::default(),
             allowed_networks: Vec::new(),
+            own_services: None,
             allows_loopback_replies: false,
             drill_sink: None,
             allowed_brokers: Vec::new(),

@@ -1,0 +1,180 @@
+//! Decides whether a receiver is a Service of its Destination's namespace, and at which addresses. Does no I/O.
+
+use std::net::IpAddr;
+
+use http::Uri;
+use ipnet::IpNet;
+use k8s_openapi::api::core::v1::Service;
+use kube::ResourceExt as _;
+
+use super::{Target, errors::not_sent};
+use api::{annotations::DELIVER_TO, destination::DestinationReason, names::is_subdomain};
+use journal::outgoing::NotSent;
+use ops::kube::failure::Failure;
+
+/// The permission of each namespace to deliver to its own Services.
+#[derive(Clone, Debug)]
+pub struct OwnServices {
+    cluster_domain: String,
+    fleet_namespace: String,
+}
+
+impl OwnServices {
+    #[must_use]
+    pub fn new(cluster_domain: &str, fleet_namespace: &str) -> Self {
+        Self {
+            cluster_domain: cluster_domain.trim_matches('.').to_ascii_lowercase(),
+            fleet_namespace: fleet_namespace.to_owned(),
+        }
+    }
+
+    /// Returns `NAME` if the host is `NAME.NAMESPACE.svc`, with or without the cluster's domain.
+    pub(crate) fn name_in(&self, url: &Uri, namespace: &str) -> Option<String> {
+        let host = url.host()?.to_ascii_lowercase();
+        let (name, rest) = host.split_once('.')?;
+        let domain = rest.strip_prefix(namespace)?.strip_prefix(".svc")?;
+        let is_in_cluster = domain.is_empty()
+            || domain.strip_prefix('.')?.trim_end_matches('.') == self.cluster_domain;
+        (is_in_cluster && is_subdomain(name)).then(|| name.to_owned())
+    }
+
+    /// The error ends a sentence about the Service.
+    fn cluster_ips(&self, service: &Service, port: u16) -> Result<Vec<IpNet>, String> {
+        let needs_listing = |what| {
+            format!(
+                "{what}, so an administrator must list it in the annotation {DELIVER_TO} of the Namespace"
+            )
+        };
+        let namespace = service.namespace().unwrap_or_default();
+        if namespace == self.fleet_namespace {
+            return Err(needs_listing("is in Zen Fabric's own namespace"));
+        }
+        if namespace == "default" && service.name_any() == "kubernetes" {
+            return Err("is the API server: name another one".to_owned());
+        }
+        let spec = service.spec.clone().unwrap_or_default();
+        if spec.type_.as_deref() == Some("ExternalName") {
+            return Err(needs_listing("has the type ExternalName"));
+        }
+        let addresses = spec.cluster_ips.iter().flatten();
+        let addresses = addresses.filter_map(|it| it.parse::<IpAddr>().ok());
+        let networks: Vec<_> = addresses.map(IpNet::from).collect();
+        if networks.is_empty() {
+            return Err(needs_listing("is headless"));
+        }
+        // With IPVS, the other ports of a cluster IP lead to the gateway's node.
+        let has_port = spec.ports.iter().flatten().any(|it| {
+            it.port == i32::from(port) && it.protocol.as_deref().is_none_or(|it| it == "TCP")
+        });
+        if !has_port {
+            return Err(format!(
+                "has no TCP port {port}: put one of its ports into the URL"
+            ));
+        }
+        Ok(networks)
+    }
+}
+
+impl Target {
+    /// Confines the receiver to the cluster IPs of the Service that its URL names. Call it after `allow_networks`.
+    pub(crate) fn allow_own_service(
+        &mut self,
+        rule: &OwnServices,
+        service: Result<&Service, &Failure>,
+    ) -> Result<(), NotSent> {
+        if self.is_listed {
+            return Ok(());
+        }
+        let refused = |why: &str| {
+            let message = format!("the Service {} {why}", self.uri.host().unwrap_or_default());
+            not_sent(DestinationReason::AddressRefused, &message)
+        };
+        let networks = match service {
+            Ok(service) => rule
+                .cluster_ips(service, self.port())
+                .map_err(|why| refused(&why)),
+            Err(failure) if failure.cause.is_object_missing() => {
+                Err(refused("doesn't exist: create it, or correct the URL"))
+            }
+            // This tells nothing about the Service, so a working receiver must stay.
+            Err(failure) => {
+                return Err(not_sent(
+                    DestinationReason::ReadFailed,
+                    &failure.to_string(),
+                ));
+            }
+        };
+        // What `--receiver-networks` allows stays allowed.
+        if networks.is_ok() || self.allowed_networks.is_empty() {
+            self.allowed_networks = networks?;
+            self.is_own_service = true;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn rule() -> OwnServices {
+        OwnServices::new("cluster.local", "zen-system")
+    }
+
+    #[test]
+    fn only_whole_names_in_the_own_namespace_count() {
+        for (host, is_own) in [
+            ("ci.shop.svc", true),
+            ("CI.shop.svc.cluster.local:8080", true),
+            ("ci.shop.svc.cluster.local.", true),
+            ("ci.shop", false),
+            ("ci.shop2.svc", false),
+            ("ci.other.svc", false),
+            ("pod.ci.shop.svc", false),
+            ("ci.shop.svc.example.test", false),
+            ("ci.shop.svccluster.local", false),
+            (".shop.svc", false),
+        ] {
+            let url = format!("http://{host}/").parse().unwrap();
+            let name = rule().name_in(&url, "shop");
+            assert_eq!(name.as_deref(), is_own.then_some("ci"), "{host}");
+        }
+    }
+
+    fn allow(namespace: &str, name: &str, spec: &Value, listed: &str) -> Result<Target, NotSent> {
+        let mut target = Target::of_url(&format!("http://{name}.{namespace}.svc/"))?;
+        let team = json!({ "metadata": { "annotations": { DELIVER_TO: listed } } });
+        target.allow_networks(&[], &serde_json::from_value(team).unwrap())?;
+        let service = json!({ "metadata": { "namespace": namespace, "name": name }, "spec": spec });
+        target.allow_own_service(&rule(), Ok(&serde_json::from_value(service).unwrap()))?;
+        Ok(target)
+    }
+
+    #[test]
+    fn a_service_is_reached_at_its_cluster_ips_or_refused_by_name() {
+        let usual = json!({ "clusterIPs": ["10.0.0.7", "fd00::7"], "ports": [{ "port": 80 }] });
+        let target = allow("shop", "ci", &usual, "").unwrap();
+        let networks = ["10.0.0.7/32", "fd00::7/128"].map(|it| it.parse::<IpNet>().unwrap());
+        assert_eq!(target.allowed_networks, networks);
+        assert!(target.is_own_service);
+
+        let headless = json!({ "clusterIPs": ["None"] });
+        let alias = json!({ "type": "ExternalName" });
+        let udp =
+            json!({ "clusterIPs": ["10.0.0.7"], "ports": [{ "port": 80, "protocol": "UDP" }] });
+        for (namespace, name, spec, why) in [
+            ("shop", "ci", &headless, "ci.shop.svc is headless"),
+            ("shop", "ci", &alias, "ExternalName"),
+            ("shop", "ci", &udp, "no TCP port 80"),
+            ("default", "kubernetes", &usual, "the API server"),
+            ("zen-system", "zen-fabric-gateway", &usual, "own namespace"),
+        ] {
+            let refusal = allow(namespace, name, spec, "").err().unwrap();
+            assert!(refusal.to_string().contains(why), "{refusal}");
+        }
+        let listed = allow("shop", "ci", &headless, "ci.shop.svc:80").unwrap();
+        assert!(!listed.is_own_service);
+    }
+}
