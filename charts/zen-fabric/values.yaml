@@ -1,6 +1,6 @@
 # Values of Zen Fabric. The defaults are for a first try; values-ha.yaml is for production, and values-store.yaml adds
 # object storage to it.
-# docs/install.md explains certificates and upgrades, docs/production.md sizing.
+# docs/install.md explains certificates and upgrades, docs/sizing.md sizing.
 
 image:
   # Where the image is, with its registry: `global.imageRegistry` of a parent chart isn't read. A published chart names
@@ -129,6 +129,9 @@ gateway:
   # Read and watch only the Secrets and ConfigMaps that objects name, each by itself. A team's own Role with
   # resourceNames is then enough, in place of secretNamespaces: the object's status has the command.
   secretsByName: false
+  # Let each namespace deliver to its own Services, as NAME.NAMESPACE.svc, without an administrator. Gateways may then
+  # read Services, and the network policy lets them reach the Pods of teams. See docs/security.md.
+  deliverToOwnServices: false
   # Whether gateways may read Destinations. False: nothing is sent to chats, PagerDuty or webhooks.
   deliveries: true
   # Default limits of a namespace, which its annotations override (docs/tenants.md).
@@ -185,8 +188,9 @@ gateway:
     # Default: the cluster's default class.
     storageClass: ""
   # Part of each gateway's volume for the requests of Ingestors with output.keepFor, in Mi, Gi or Ti, such as 2Gi. The
-  # journal gets that much less. 0: no history, and gateways delete the one that they have. See docs/history.md.
-  historyBytes: 0
+  # journal gets that much less. 0: no history, and gateways delete the one that they have. Empty: they keep their last
+  # limit, or take 1/24 of the volume beside the journal. See docs/history.md.
+  historyBytes: ""
   # Time after its last delivery within which a payload leaves the journal's files, such as 24h. At least 10s, or 10m
   # with a store. Empty: 7d. All waiting events are copied twice in that time.
   purgeWithin: ""
@@ -237,11 +241,11 @@ core:
     initialReplicas: null
     # In percent of the requested CPU.
     targetCPUUtilization: 70
-    # Additional metrics as in autoscaling/v2, such as the number of waiting events (docs/production.md).
+    # Additional metrics as in autoscaling/v2, such as the number of waiting events (docs/sizing.md).
     extraMetrics: []
   # Seconds in which a core hands its work to others and ends.
   gracePeriodSeconds: 40
-  # docs/production.md has what an event costs a core. Set no CPU limit: other cores take a throttled one for dead, and
+  # docs/sizing.md has what an event costs a core. Set no CPU limit: other cores take a throttled one for dead, and
   # take over its work.
   resources:
     requests: { cpu: 100m, memory: 96Mi }
@@ -269,7 +273,7 @@ priorityClass:
 observations:
   # How many the cluster may have, of all namespaces together; a large one counts once for each 2 KiB. Beyond it the
   # events of namespaces with the most of them wait. One takes about 2 KB in etcd, and 24 KB of memory in each API
-  # server (docs/production.md). null: 100000, or 500000 in a cluster that had more than that when it was upgraded.
+  # server (docs/sizing.md). null: 100000, or 500000 in a cluster that had more than that when it was upgraded.
   max: null
 
 # What the Ingestors of a namespace may follow, objects or logs (pods, pods/log), in their namespace or, with

@@ -94,6 +94,24 @@ https://{{ first $gateway.httpRoute.hostnames }}
 {{- end }}
 
 {{/*
+The history's size: the value, or else that of the running gateways. Empty if the gateways decide, or get it in
+another way.
+*/}}
+{{- define "zen-fabric.historySize" -}}
+{{- $gateway := .Values.gateway -}}
+{{- $size := toString $gateway.historyBytes | trimSuffix "<nil>" -}}
+{{- if regexMatch "--history-bytes|ZEN_FABRIC_HISTORY_BYTES" (toJson (list $gateway.extraArgs $gateway.extraEnv)) -}}
+{{- trimPrefix "0" $size -}}
+{{- else if $size -}}
+{{- $size -}}
+{{- else -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
+{{- toJson .spec.template.spec.containers | regexFind "--history-bytes=[0-9]+Mi" | trimPrefix "--history-bytes=" -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/*
 The journal's size in MiB: 5/6 of the volume, less the history. The rest is for what lies beside them, and for
 segments that are written while others are trimmed.
 */}}
@@ -103,7 +121,7 @@ segments that are written while others are trimmed.
 {{- if lt $all 1024 -}}
 {{- fail (printf "gateway.persistence.size is %s: a journal needs a volume of at least 1Gi" $size) -}}
 {{- end -}}
-{{- $history := .Values.gateway.historyBytes | default 0 -}}
+{{- $history := include "zen-fabric.historySize" . | default 0 -}}
 {{- $journal := sub (div (mul $all 5) 6) (include "zen-fabric.toMiB" $history | int64) -}}
 {{- /* As much as on the smallest volume. */ -}}
 {{- if lt $journal 853 -}}

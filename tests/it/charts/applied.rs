@@ -237,6 +237,22 @@ fn only_a_draining_store_can_be_removed(world: &World, upgrade: &str) {
     world.helm(upgrade).unwrap();
 }
 
+fn an_omitted_history_size_stays(world: &World, upgrade: &str) {
+    let flags_after = |values: &str| {
+        world.helm(&format!("{upgrade}{values}")).unwrap();
+        let get = "get statefulset zen-fabric-gateway -n zen-system -o jsonpath={..args}";
+        world.kubectl_ok(get, "")
+    };
+    for (size, flag) in [
+        ("2Gi", "--history-bytes=2048MiB"),
+        ("0", "--history-bytes=0"),
+    ] {
+        let flags = flags_after(&format!(" --set=gateway.historyBytes={size}"));
+        assert_contains(&flags, flag);
+        assert_eq!(flags_after(""), flags);
+    }
+}
+
 fn life_of_a_release(world: &World) {
     // Somebody has opened the Secrets of a namespace by hand before the chart does.
     world.kubectl_ok("create namespace demo", "");
@@ -281,6 +297,7 @@ fn life_of_a_release(world: &World) {
         .unwrap();
     world.helm(upgrade).unwrap();
     only_a_draining_store_can_be_removed(world, upgrade);
+    an_omitted_history_size_stays(world, upgrade);
 
     let example = read("examples/quickstart.yaml");
     world.create(&example.replace("namespace: demo", "namespace: zen-system"));

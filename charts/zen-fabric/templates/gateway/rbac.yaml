@@ -33,6 +33,12 @@ rules:
   - apiGroups: [""]
     resources: [namespaces]
     verbs: [get, list, watch]
+  {{- if .Values.gateway.deliverToOwnServices }}
+  # For their cluster IPs.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [get]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

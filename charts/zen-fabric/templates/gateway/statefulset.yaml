@@ -78,8 +78,12 @@ spec:
             - "--gateway-bind={{ .Values.bindAddress }}"
             - "--journal-bind={{ .Values.bindAddress }}"
             - --journal-total-bytes={{ include "zen-fabric.journalMiB" . }}MiB
-            {{- with include "zen-fabric.toMiB" ($gateway.historyBytes | default 0) | int64 }}
-            - --history-bytes={{ . }}MiB
+            {{- with include "zen-fabric.historySize" . }}
+            - --history-bytes={{ include "zen-fabric.toMiB" . }}MiB
+            {{- end }}
+            {{- if $gateway.deliverToOwnServices }}
+            - --deliver-to-own-services
+            - --cluster-domain={{ .Values.clusterDomain }}
             {{- end }}
             {{- if $hasStore }}
             {{- include "zen-fabric.storeArgs" . | nindent 12 }}

@@ -76,6 +76,13 @@ spec:
       ports:
         - { protocol: TCP, port: 8088 }
     {{- end }}
+    {{- if .Values.gateway.deliverToOwnServices }}
+    # The Pods behind teams' Services.
+    - to:
+        - namespaceSelector:
+            matchExpressions:
+              - { key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, {{ quote .Release.Namespace }}] }
+    {{- end }}
     {{- with concat (.Values.networkPolicy.extraEgress | default list) (.Values.networkPolicy.gatewayEgress | default list) }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
