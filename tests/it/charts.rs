@@ -11,6 +11,7 @@ mod golden;
 mod metrics;
 mod objects;
 mod platform;
+mod production;
 mod regions;
 mod rights;
 mod rollback;

@@ -1,0 +1,49 @@
+//! Renders the values that `docs/production.md` prints, with those of each cloud.
+
+use std::fs;
+
+use super::render_files;
+use crate::{
+    common::{assert_contains, root},
+    repository::read,
+};
+
+fn yaml_blocks(page: &str) -> Vec<String> {
+    let text = read(page);
+    let blocks = text.split("```yaml\n").skip(1);
+    blocks
+        .map(|it| it.split_once("```").unwrap().0.to_owned())
+        .collect()
+}
+
+#[test]
+#[ignore = "needs helm: make test-all"]
+fn the_guides_values_give_the_recommended_set_up_on_each_cloud() {
+    let [values] = yaml_blocks("docs/production.md").try_into().unwrap();
+    let clouds = yaml_blocks("docs/store.md");
+    assert_eq!(clouds.len(), 5);
+    let dir = tempfile::tempdir().unwrap();
+    let files = [
+        root().join("charts/zen-fabric/values-ha.yaml"),
+        root().join("charts/zen-fabric/values-store.yaml"),
+        dir.path().join("cloud.yaml"),
+        dir.path().join("my.yaml"),
+    ];
+    fs::write(&files[3], values).unwrap();
+    for cloud in clouds {
+        fs::write(&files[2], cloud).unwrap();
+        let rendered = render_files(&files);
+        for part in [
+            "minReplicas: 3",
+            "ZEN_RING",
+            "--store=",
+            "--history-bytes=2048MiB",
+            "--deliver-to-own-services",
+            "--secrets-by-name",
+            "--teams-port=",
+            "--public-url=https://hooks.example.com",
+        ] {
+            assert_contains(&rendered, part);
+        }
+    }
+}
