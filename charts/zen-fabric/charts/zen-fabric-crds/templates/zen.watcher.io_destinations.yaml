@@ -1543,7 +1543,8 @@ spec:
                   url:
                     description: >-
                       URL of the endpoint. The namespace's annotation `zen.io/deliver-to` must list a
-                      host with a private address, and only such a host may have `http://`.
+                      host with a private address, and only such a host may have `http://`. With
+                      `gateway.deliverToOwnServices`, the namespace's own Services need no entry.
                     maxLength: 2048
                     minLength: 1
                     pattern: ^https?://[^/?# ]+([/?][^# ]*)?$
