@@ -65,9 +65,11 @@ gateway:
   - --allowed-brokers
   - --body-timeout
   - --client-cert-header
+  - --cluster-domain
   - --context
   - --core-dumps
   - --data-dir
+  - --deliver-to-own-services
   - --drain-timeout
   - --egress-proxy
   - --external-store
