@@ -128,9 +128,9 @@ Destroy that gateway with its data. After about 5 seconds, the remaining events 
 
 See how long each step of the takeover took:
 
-  grep -h RingSilence $dir/gateway-*.log
+  grep Silence $dir/gateway-*.log
 
-See who serves its journal now, which events still wait, and that all is well. Leave out the directory of a gateway that is gone:
+See who serves its journal now, which events still wait, and that the cores and Ingestors are healthy. Leave out the directory of a gateway that is gone:
 
   $program status --data-dir $dir/gateway-0
   $program get events -n demo --waiting --kubeconfig $dir/api/kubeconfig --data-dir $dir/gateway-0 --data-dir $dir/gateway-2

@@ -163,7 +163,7 @@ impl Trial {
             tokio::time::sleep(Duration::from_secs(30)).await;
             self.kubectl("uncordon node-0").await
         };
-        let drilling = self.drill("--kind=gateway-loss", (0, "Its journal was adopted by"));
+        let drilling = self.drill("--kind=gateway-loss", (0, "without its probes in the ring"));
         Ok(tokio::try_join!(drilling, cordoning)?.0)
     }
 
