@@ -103,7 +103,8 @@ async fn retirement_survives_restart() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let (_, secret) = dev.sample().await;
     let installation = Installation::new(&dev.ready.kubeconfig).await;
-    let mut gateway = installation.gateway("", &[]);
+    // An event's copy for the history would count as waiting too, until it is written.
+    let mut gateway = installation.gateway("--history-bytes=0", &[]);
     let url = gateway.sample_url().await;
     assert_eq!(send(&url, &secret, "one", 1).await, Some(202));
 
