@@ -106,6 +106,7 @@ pub struct Placement {
     /// Time after the start for which it stays out of that limit.
     pub exempt_for: Duration,
     /// True if nobody chose [`Options::max_bytes`]. A history that is larger at the start then keeps its size.
+    #[doc(hidden)]
     pub has_default_limit: bool,
 }
 
