@@ -31,7 +31,7 @@ use crate::{
     context::{Context, blocking, random_id},
     disk::StoredDisk,
     format::{JOINED, head_name},
-    head::{Head, Phase},
+    head::{Head, LEASE, Phase},
     inspection::Verdict,
     objects::Object,
     volume::{Fault, Volume},
@@ -133,14 +133,10 @@ impl Tenure {
             Ok(verdict) => verdict,
             Err(fault) => return fault,
         };
-        let gives_up = async {
-            self.release.cancelled().await;
-            sleep(LAST_WRITE_WITHIN).await;
-        };
         let taken = tokio::select! {
             biased;
             taken = self.take(found) => taken,
-            () = gives_up => Err(Fault::Closed),
+            () = self.until_stop_is_overdue() => Err(Fault::Closed),
         };
         let fault = match taken {
             Ok((head, object)) => self.hold(head, object, verdict).await,
@@ -191,9 +187,7 @@ impl Tenure {
         let phase = self.serve(&volume, &head).await;
         let fault = volume.abort(Fault::Closed);
         if let Some(phase) = phase {
-            self.wishes.send_modify(|wishes| wishes.phase = Some(phase));
-            let written = self.wait_for_head(|head| head.phase == phase);
-            if timeout(LAST_WRITE_WITHIN, written).await.is_err() {
+            if !self.write_last_head(phase).await {
                 let journal = &self.name;
                 warn!(
                     journal,
@@ -205,6 +199,28 @@ impl Tenure {
         blocking(move || drop(running)).await;
         volume.close().await;
         self.blame(fault, &head).await
+    }
+
+    async fn until_stop_is_overdue(&self) {
+        self.release.cancelled().await;
+        sleep(LAST_WRITE_WITHIN).await;
+    }
+
+    /// Returns whether the head got its last phase in time.
+    async fn write_last_head(&self, phase: Phase) -> bool {
+        self.wishes.send_modify(|wishes| wishes.phase = Some(phase));
+        // Only `Returned` keeps other adopters away. Without it, a slow store would move the journal among them.
+        let limit = if phase == Phase::Returned {
+            LEASE
+        } else {
+            LAST_WRITE_WITHIN
+        };
+        let written = self.wait_for_head(|head| head.phase == phase);
+        tokio::select! {
+            biased;
+            written = timeout(limit, written) => written.is_ok(),
+            () = self.until_stop_is_overdue() => false,
+        }
     }
 
     /// Restores and opens the journal, and closes it again. Returns the phase in which to hand it over, if any.

@@ -241,6 +241,10 @@ fn slow_writes_end_no_lease_even_in_a_rolling_update() {
             ring.restart(index, Release::Current);
             ring.fleet.run_for(60).await?;
             require(ring.pods[index].serves(name), "a journal doesn't return")?;
+            require(
+                store.head(name).epoch == 3,
+                "a third gateway takes a returning journal",
+            )?;
         }
         ring.require_no_lapse("a starting peer ends a lease")
     });
