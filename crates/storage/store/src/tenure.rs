@@ -186,14 +186,14 @@ impl Tenure {
         });
         let phase = self.serve(&volume, &head).await;
         let fault = volume.abort(Fault::Closed);
-        if let Some(phase) = phase {
-            if !self.write_last_head(phase).await {
-                let journal = &self.name;
-                warn!(
-                    journal,
-                    "can't release a stored journal, so it moves in 10 s"
-                );
-            }
+        if let Some(phase) = phase
+            && !self.write_last_head(phase).await
+        {
+            let journal = &self.name;
+            warn!(
+                journal,
+                "can't release a stored journal, so it moves in 10 s"
+            );
         }
         let running = self.running.lock().take();
         blocking(move || drop(running)).await;
