@@ -90,12 +90,16 @@ impl UploadProbe {
 
     pub(crate) fn note_given_up(&self, journal: &str, data: &DataFolder) {
         *self.given_up.lock() = Some((journal.to_owned(), data.clone()));
+        self.request_repeat();
+    }
+
+    pub(crate) fn request_repeat(&self) {
         self.repeat.notify_one();
     }
 }
 
 impl Context {
-    /// Probes at the start, after the gateway has given a journal up, and until a probe passes.
+    /// Probes at the start, after the gateway has given a journal up or failed to delete a probe, and until a probe passes.
     pub(crate) async fn run_upload_probes(&self) -> ! {
         let probe = &self.upload_probe;
         loop {

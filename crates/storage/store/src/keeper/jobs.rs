@@ -174,7 +174,10 @@ impl Shared {
                     .overwrite(&wanted, &offer_text(beat).into())
                     .await;
             }
-            context.delete_probe(&data).await;
+            if !context.delete_probe(&data).await {
+                // Only a deletion that works ends the problem, and upkeep may have nothing to delete.
+                context.upload_probe.request_repeat();
+            }
             tokio::time::sleep(SILENCE).await;
         };
         let stop = self.context.leaving.child_token();
