@@ -143,6 +143,20 @@ mod tests {
         }
     }
 
+    #[test]
+    fn a_refusal_says_how_to_name_an_own_service() {
+        for (host, has_advice) in [
+            ("ci.shop", true),
+            ("ci.other.svc", true),
+            ("hooks.example.test", false),
+        ] {
+            let target = Target::of_url(&format!("http://{host}/")).unwrap();
+            let error = fetch::Error::Url("must begin with https://");
+            let refusal = target.explain(&error).to_string();
+            assert_eq!(refusal.contains("NAME.THIS-NAMESPACE.svc"), has_advice);
+        }
+    }
+
     fn allow(namespace: &str, name: &str, spec: &Value, listed: &str) -> Result<Target, NotSent> {
         let mut target = Target::of_url(&format!("http://{name}.{namespace}.svc/"))?;
         let team = json!({ "metadata": { "annotations": { DELIVER_TO: listed } } });

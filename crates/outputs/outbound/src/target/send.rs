@@ -23,7 +23,7 @@ pub(crate) const RESPONSE_LIMITS: Bounds = Bounds {
     time: Duration::from_secs(15),
 };
 
-const SERVICE_ADVICE: &str = ". With network policies, it also needs a rule in networkPolicy.gatewayEgress. For Services of this namespace, the chart's gateway.deliverToOwnServices replaces both";
+const SERVICE_ADVICE: &str = ". With network policies, it also needs a rule in networkPolicy.gatewayEgress. With gateway.deliverToOwnServices, only a host NAME.THIS-NAMESPACE.svc needs neither";
 
 impl Target {
     /// Sends a request to the receiver, on the way that its Namespace allows.
@@ -96,11 +96,17 @@ impl Target {
         let mut explained = request_error(error, &self.spec);
         if let (fetch::Error::Refused { .. } | fetch::Error::Url(_), NotSent::Held { message, .. }) =
             (error, &mut explained)
-            && self.names_service()
+            && self.may_name_service()
         {
             message.push_str(SERVICE_ADVICE);
         }
         explained
+    }
+
+    /// A cluster's DNS also resolves `NAME.NAMESPACE`.
+    fn may_name_service(&self) -> bool {
+        let host = self.uri.host().unwrap_or_default();
+        self.names_service() || host.split('.').count() == 2
     }
 
     pub(crate) fn names_service(&self) -> bool {
