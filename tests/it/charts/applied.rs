@@ -240,7 +240,7 @@ fn only_a_draining_store_can_be_removed(world: &World, upgrade: &str) {
 fn an_omitted_history_size_stays(world: &World, upgrade: &str) {
     let flags_after = |values: &str| {
         world.helm(&format!("{upgrade}{values}")).unwrap();
-        let get = "get statefulset zen-fabric-gateway -n zen-system -o jsonpath={..args}";
+        let get = "get statefulset zen-fabric-gateway -n zen-system -o jsonpath={.spec.template.spec.containers[*].args}";
         world.kubectl_ok(get, "")
     };
     for (size, flag) in [
