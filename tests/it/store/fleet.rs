@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     command::{Output, zen_fabric},
-    common::{api::Cluster, eventually, found},
+    common::{api::Cluster, eventually, found, web::Answer},
     e2e::process::{Installation, Process, reserved_port, send_signal},
 };
 
@@ -124,10 +124,37 @@ impl Fleet {
 
     /// Sends `count` events to these gateways in turn, each after the answer to the last. Returns their numbers.
     pub(super) async fn send(&mut self, ingestor: &str, to: &[usize], count: usize) -> Vec<u64> {
+        self.send_by(to, count, async |url, number| {
+            offer(url, ingestor, number).await
+        })
+        .await
+    }
+
+    /// Like [`Self::send`], but repeats a request that gets 503.
+    pub(super) async fn send_with_retries(
+        &mut self,
+        ingestor: &str,
+        to: &[usize],
+        count: usize,
+    ) -> Vec<u64> {
+        let request = async |url: &str, number| {
+            let attempt =
+                async || Some(offer(url, ingestor, number).await).filter(|it| it.status != 503);
+            found("the store takes the event", attempt).await
+        };
+        self.send_by(to, count, request).await
+    }
+
+    async fn send_by(
+        &mut self,
+        to: &[usize],
+        count: usize,
+        request: impl AsyncFn(&str, u64) -> Answer,
+    ) -> Vec<u64> {
         let mut numbers = Vec::new();
         for &gateway in to.iter().cycle().take(count) {
             self.sent += 1;
-            let answer = offer(self.gateways[gateway].url(), ingestor, self.sent).await;
+            let answer = request(self.gateways[gateway].url(), self.sent).await;
             assert_eq!(answer.status, 202, "{}", answer.text());
             numbers.push(self.sent);
             // Events of two gateways have an order only if they are more than a millisecond apart.

@@ -11,44 +11,53 @@ use crate::common::eventually;
 
 const ALL: &[usize] = &[0, 1, 2];
 
+/// Without it, a store that stalls on a busy machine sends events to the disks that the test destroys.
+const REQUIRE: &str = "--store-mode=require";
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs SeaweedFS: make test-all"]
 async fn events_arrive_in_order_after_the_loss_of_one_gateway_and_of_all() {
-    let mut fleet = Fleet::start("loss", 3, "").await;
+    let mut fleet = Fleet::start("loss", 3, REQUIRE).await;
     fleet.service.go_down();
-    let mut sent = fleet.send(ORDERED, ALL, 12).await;
+    let mut sent = fleet.send_with_retries(ORDERED, ALL, 12).await;
     assert_eq!(fleet.gateways[0].store().await["localWaiting"], 0);
     fleet.gateways[0].destroy();
     fleet.service.come_back();
-    sent.extend(fleet.send(ORDERED, &[1, 2], 4).await);
+    sent.extend(fleet.send_with_retries(ORDERED, &[1, 2], 4).await);
     fleet.until_adopted(0, &[1, 2]).await;
     fleet.service.gets_in_order(&sent).await;
     assert_eq!(fleet.service.requests(), sent.len());
 
     // It returns with an empty disk.
-    fleet.start_gateways(&[0], "").await;
+    fleet.start_gateways(&[0], REQUIRE).await;
     fleet.gateways[0].until_available().await;
-    sent.extend(fleet.send(ORDERED, ALL, 6).await);
+    sent.extend(fleet.send_with_retries(ORDERED, ALL, 6).await);
     fleet.service.gets_in_order(&sent).await;
 
     fleet.service.go_down();
-    sent.extend(fleet.send(ORDERED, ALL, 12).await);
+    sent.extend(fleet.send_with_retries(ORDERED, ALL, 12).await);
     for gateway in &mut fleet.gateways {
         gateway.destroy();
     }
     fleet.service.come_back();
-    fleet.start_gateways(&[1], "").await;
-    sent.extend(fleet.send(ORDERED, &[1], 2).await);
+    fleet.start_gateways(&[1], REQUIRE).await;
+    sent.extend(fleet.send_with_retries(ORDERED, &[1], 2).await);
     fleet.until_adopted(0, &[1]).await;
     fleet.until_adopted(2, &[1]).await;
     fleet.service.gets_in_order(&sent).await;
 
     let ingestors = fleet.cluster.api::<Ingestor>(NAMESPACE);
+    let mut printed = Vec::new();
     eventually("the status counts each event once", async || {
-        let status = ingestors.get(ORDERED).await.unwrap().status;
-        let entries = status.map(|it| it.destinations).unwrap_or_default();
+        let ingestor = ingestors.get(ORDERED).await.unwrap();
+        let status = ingestor.status.unwrap_or_default();
+        if status.journals != printed {
+            eprintln!("{}", serde_json::json!(status));
+            printed = status.journals;
+        }
         let all = sent.len() as i64;
-        entries
+        status
+            .destinations
             .iter()
             .any(|it| (it.queued, it.sent, it.backlog) == (all, all, 0))
     })
