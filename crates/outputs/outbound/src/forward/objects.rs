@@ -37,6 +37,9 @@ const FAILURE_SHARED_FOR: Duration = Duration::from_secs(2);
 /// refused read is a line in the cluster's audit log.
 const MAX_REFUSAL_SHARED_FOR: Duration = Duration::from_secs(30);
 
+/// Longest wait for a Service that was read before. The first event after a pause waits as long.
+const SERVICE_REREAD_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Namespace and name of an object. The first is empty for a Namespace.
 pub type ObjectName = (String, String);
 
@@ -62,6 +65,8 @@ struct Slot<K> {
     read_turn: tokio::sync::Mutex<()>,
     /// `None` during a read that replaces an outdated one.
     last: Mutex<Option<Reading<K>>>,
+    /// Set only for Services. No watch keeps them current, so this serves while the API server fails.
+    last_answer: Mutex<Option<Reading<K>>>,
 }
 
 #[derive(Clone)]
@@ -128,6 +133,7 @@ impl<K> Slots<K> {
                 changes: AtomicU64::new(0),
                 read_turn: tokio::sync::Mutex::default(),
                 last: Mutex::new(None),
+                last_answer: Mutex::new(None),
             });
             *known = Arc::downgrade(&slot);
             slot
@@ -286,10 +292,22 @@ impl<'a> ObjectReader<'a> {
 
     pub(super) async fn service(&mut self, name: String) -> Result<Arc<Service>, Failure> {
         let name = (self.namespace.to_owned(), name);
+        let slot = self.cache.services.get_or_add(name.clone());
+        let earlier = slot.last_answer.lock().clone();
         let is_watched = false;
-        let service = self
-            .read(&self.cache.services, name, is_watched, self.not_before)
-            .await?;
+        let reading = self.current_reading(&slot, &name, is_watched, self.not_before);
+        let reading = match earlier.filter(|it| Some(it.began_at) >= self.not_before) {
+            None => reading.await,
+            Some(earlier) => tokio::time::timeout(SERVICE_REREAD_TIMEOUT, reading)
+                .await
+                .ok()
+                .filter(|it| it.is_answer() || it.forbidden_since.is_some())
+                .unwrap_or(earlier),
+        };
+        if reading.is_answer() {
+            *slot.last_answer.lock() = Some(reading.clone());
+        }
+        let service = self.note_use(slot, reading)?;
         // Controllers annotate Services, which is no reason to retry all events at once.
         if let Some(version) = self.versions.last_mut() {
             *version = service.metadata.uid.clone().unwrap_or_default();
@@ -322,10 +340,16 @@ impl<'a> ObjectReader<'a> {
         K: Resource<DynamicType = ()> + DeserializeOwned + Clone + Send + Sync + 'static,
     {
         let slot = slots.get_or_add(name.clone());
-        let reading = match slot.usable_reading(is_watched, not_before, self.clock.instant()) {
-            Some(known) => known,
-            None => self.read_again(&slot, &name, is_watched, not_before).await,
-        };
+        let reading = self
+            .current_reading(&slot, &name, is_watched, not_before)
+            .await;
+        self.note_use(slot, reading)
+    }
+
+    fn note_use<K>(&mut self, slot: Arc<Slot<K>>, reading: Reading<K>) -> Result<Arc<K>, Failure>
+    where
+        K: Resource + Send + Sync + 'static,
+    {
         if let Ok(object) = &reading.result {
             if object.meta().namespace.is_some() {
                 self.versions.push(settings_version(object.meta()));
@@ -339,7 +363,7 @@ impl<'a> ObjectReader<'a> {
         reading.result
     }
 
-    async fn read_again<K>(
+    async fn current_reading<K>(
         &self,
         slot: &Slot<K>,
         (namespace, name): &ObjectName,
@@ -349,6 +373,9 @@ impl<'a> ObjectReader<'a> {
     where
         K: Resource<DynamicType = ()> + DeserializeOwned + Clone + Send + Sync + 'static,
     {
+        if let Some(known) = slot.usable_reading(is_watched, not_before, self.clock.instant()) {
+            return known;
+        }
         let _turn = slot.read_turn.lock().await;
         let (changes_before, began_at) = (slot.changes.load(Relaxed), self.clock.instant());
         if let Some(known) = slot.usable_reading(is_watched, not_before, began_at) {

@@ -14,6 +14,8 @@ struct Bench {
     clock: ManualClock,
     /// The last part of each request's path.
     requests: Arc<Mutex<Vec<String>>>,
+    /// `None`: the API server doesn't respond.
+    status: Arc<Mutex<Option<u16>>>,
 }
 
 impl Bench {
@@ -21,12 +23,21 @@ impl Bench {
     fn new() -> Self {
         let requests = Arc::<Mutex<Vec<String>>>::default();
         let log = Arc::clone(&requests);
+        let status = Arc::new(Mutex::new(Some(200)));
+        let next_status = Arc::clone(&status);
         let service = tower::service_fn(move |request: Request<Body>| {
             let name = request.uri().path().rsplit('/').next().unwrap().to_owned();
-            let code = if name == "forbidden" { 403 } else { 200 };
+            let code = if name == "forbidden" {
+                Some(403)
+            } else {
+                *next_status.lock()
+            };
             let body = json!({ "metadata": { "name": name }, "spec": {} }).to_string();
             log.lock().push(name);
             async move {
+                let Some(code) = code else {
+                    return std::future::pending().await;
+                };
                 Response::builder()
                     .status(code)
                     .body(Body::from(body.into_bytes()))
@@ -37,20 +48,16 @@ impl Bench {
             client: Client::new(service, "default"),
             clock: ManualClock::at(Millis(0)),
             requests,
+            status,
         }
     }
 
+    fn reader(&self) -> ObjectReader<'_> {
+        ObjectReader::of_cache(&self.cache, &self.client, &self.clock, "shop")
+    }
+
     async fn look_up(&self, destination: &str, secret: &str) -> UsedObjects {
-        let mut reader = ObjectReader {
-            cache: &self.cache,
-            client: &self.client,
-            clock: &self.clock,
-            namespace: "shop",
-            used: UsedObjects::default(),
-            versions: Vec::new(),
-            not_before: None,
-            newest_read_at: None,
-        };
+        let mut reader = self.reader();
         reader.destination(destination).await.unwrap();
         reader.secret(secret).await.ok();
         reader.namespace().await.unwrap();
@@ -122,4 +129,30 @@ async fn secret_that_stays_forbidden_is_read_twice_a_minute() {
             .count();
     }
     assert_eq!(reads, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_adopted_queue_gets_the_last_service_while_the_api_server_fails() {
+    let bench = Bench::new();
+    let mut local_queue = bench.reader();
+    local_queue.service("ci".to_owned()).await.unwrap();
+    local_queue.namespace().await.unwrap();
+    assert_eq!(bench.requests_before(HOUR), "ci shop");
+
+    for status in [Some(500), None] {
+        *bench.status.lock() = status;
+        let mut adopted_queue = bench.reader();
+        adopted_queue.service("ci".to_owned()).await.unwrap();
+        adopted_queue.namespace().await.unwrap();
+        assert!(bench.requests_before(HOUR).starts_with("ci"));
+    }
+
+    *bench.status.lock() = Some(500);
+    let mut of_new_namespace = bench.reader();
+    of_new_namespace.not_before = Some(bench.clock.instant());
+    of_new_namespace.service("ci".to_owned()).await.unwrap_err();
+    bench.clock.advance(HOUR);
+
+    *bench.status.lock() = Some(403);
+    bench.reader().service("ci".to_owned()).await.unwrap_err();
 }
