@@ -14,6 +14,7 @@ mod hooks;
 mod object_health;
 mod open_files;
 mod operations;
+mod own_services;
 pub(crate) mod process;
 mod quickstart;
 mod regions;

@@ -115,9 +115,15 @@ impl Target {
 
 #[cfg(test)]
 mod tests {
+    use std::{io, net::SocketAddr, sync::Arc};
+
+    use fetch::{KeepAlive, Resolve, SsrfGuard};
+    use futures::future::BoxFuture;
+    use http_body_util::Full;
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::target::send::RESPONSE_LIMITS;
 
     fn rule() -> OwnServices {
         OwnServices::new("cluster.local", "zen-system")
@@ -190,5 +196,38 @@ mod tests {
         }
         let listed = allow("shop", "ci", &headless, "ci.shop.svc:80").unwrap();
         assert!(!listed.is_own_service);
+    }
+
+    #[derive(Debug)]
+    struct FixedAddress(SocketAddr);
+
+    impl Resolve for FixedAddress {
+        fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+            Box::pin(async { Ok(vec![self.0]) })
+        }
+    }
+
+    #[tokio::test]
+    async fn no_request_goes_where_dns_and_the_service_disagree() {
+        let spec = json!({ "clusterIPs": ["127.0.0.2"], "ports": [{ "port": 80 }] });
+        let target = allow("shop", "ci", &spec, "").unwrap();
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        // Other targets may reach this network over TLS, as they may reach public addresses.
+        let guard = SsrfGuard::new(fetch::Options {
+            allowed: vec!["127.0.0.0/8".parse().unwrap()],
+            ca: None,
+            resolver: Arc::new(FixedAddress(listener.local_addr().unwrap())),
+        });
+        let request = http::Request::post("https://ci.shop.svc:80/");
+        let request = request.body(Full::default()).unwrap();
+        let connection = &mut KeepAlive::default();
+        let sent = target
+            .send(&guard, request, RESPONSE_LIMITS, connection)
+            .await;
+        let refusal = sent.unwrap_err().to_string();
+        assert!(
+            refusal.contains("no cluster IP of this Service"),
+            "{refusal}"
+        );
     }
 }
