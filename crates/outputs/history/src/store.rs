@@ -208,15 +208,17 @@ impl Store {
             let uid = owner.uid.clone();
             let files = others.remove(&uid);
             let mut files = files.unwrap_or_else(|| IngestorFiles::new(uid.clone(), now));
-            let identity = owner
-                .identity
-                .clone()
-                .filter(|_| self.removal == Removal::WhenExpired);
+            let identity = owner.identity.clone();
+            let is_known_to_keep = owner.keep_for.is_some();
             files.set_owner(owner, now);
             let result = match &self.folder {
                 Ok(folder) => files
                     .expire(folder, now)
-                    .and_then(|()| files.store_identity(folder, identity))
+                    .and_then(|()| match self.removal {
+                        Removal::WhenExpired => files.store_identity(folder, identity),
+                        Removal::AtOnce if is_known_to_keep => files.store_lineage(folder, None),
+                        Removal::AtOnce => Ok(()),
+                    })
                     .map_err(|error| error.to_string()),
                 Err(why) => Err(why.clone()),
             };
@@ -227,12 +229,14 @@ impl Store {
         }
         let Ok(folder) = &self.folder else { return };
         folder.expire_cache(now);
+        let is_off = self.max_bytes == 0;
         for (uid, mut files) in others {
             let awaits_events = std::mem::take(&mut files.awaits_last_events);
             let erasing = match self.removal {
-                Removal::AtOnce => files.erase(folder),
                 Removal::WhenExpired if awaits_events => Ok(()),
-                Removal::WhenExpired => files.expire_removed(folder, now),
+                // With a lineage, it was removed while such histories were kept, and the flag may only be forgotten.
+                Removal::AtOnce if files.lineage.is_none() || is_off => files.erase(folder),
+                Removal::AtOnce | Removal::WhenExpired => files.expire_removed(folder, now),
             };
             if let Err(error) = erasing {
                 if !files.has_failed(now) {

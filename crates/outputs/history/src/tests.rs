@@ -641,6 +641,39 @@ fn a_removed_history_stays_until_it_expires_or_is_erased() {
 }
 
 #[test]
+fn a_start_without_the_flag_keeps_the_histories_that_were_removed_with_it() {
+    for turns_history_off in [false, true] {
+        let mut bench = Bench::new(MIB, &["a-gone", "b-later"]);
+        bench.store = store_on(&bench.disk, LOG, MIB).with_removal(crate::Removal::WhenExpired);
+        bench.review();
+        assert!(bench.keep("a-gone", 3, 0));
+        assert!(bench.keep("b-later", 1, 0));
+        bench.tallies.remove("a-gone");
+        bench.review();
+
+        bench.restart(LOG, MIB);
+        assert_eq!(bench.event_files().len(), 2);
+        let for_erasures = bench.store.identities().unwrap();
+        assert_eq!(
+            for_erasures,
+            [owner("a-gone", Tally::default(), None).identity]
+        );
+
+        bench.tallies.remove("b-later");
+        bench.review();
+        assert_eq!(bench.store.removed(), [uid("a-gone")]);
+        assert_eq!(bench.event_files().len(), 1);
+
+        if turns_history_off {
+            bench.restart(LOG, 0);
+        } else {
+            bench.wait(10 * HOUR);
+        }
+        assert!(bench.event_files().is_empty());
+    }
+}
+
+#[test]
 fn a_removed_history_makes_room_first_and_admits_its_gap_when_it_returns() {
     const LIMIT: u64 = 400_000;
     let mut bench = Bench::new(LIMIT, &["a-gone", "b-kept"]);

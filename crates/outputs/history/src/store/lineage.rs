@@ -28,7 +28,8 @@ impl Store {
 
     /// Returns the Ingestor of each history that may outlive it, if that is known. Of a lineage, a living one comes last.
     pub(crate) fn identities(&mut self) -> Result<Vec<Option<Identity>>, String> {
-        if self.removal == Removal::AtOnce {
+        let has_lineages = self.ingestors.values().any(|it| it.lineage.is_some());
+        if self.removal == Removal::AtOnce && !has_lineages {
             return Ok(Vec::new());
         }
         let folder = self.folder.clone()?;
