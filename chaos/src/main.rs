@@ -63,7 +63,12 @@ const MORE: &str = include_str!("report/more.md");
 
 const HEADLINES: &[Headline] = &[
     Headline {
-        question: "With a store, a gateway is lost with its disk: how long ordered events pause",
+        question: "With ring and store, a gateway is lost with its disk: how long ordered events pause",
+        name: "ring-loss",
+        what: PAUSE_AFTER_LOSS,
+    },
+    Headline {
+        question: "The same without the ring",
         name: "gateway-loss",
         what: PAUSE_AFTER_LOSS,
     },

@@ -109,6 +109,8 @@ pub const ALL: &[Scenario] = scenarios! {
         "While the store is away, every sender gets 2xx within 4 s, and no journal moves"
     "ring" ring::ring:
         "A delivery that reaches all gateways arrives once, and a killed, frozen or retiring gateway causes no refusal or loss"
+    "ring-loss" store::gateway_loss_with_ring:
+        "With a ring and a store, ordered events go on within 6 s after a gateway is lost with its disk or freezes"
     "ring-store" store::with_ring:
         "With a ring and a store, lost gateways lose no event of an ordered and an unordered Ingestor that share a rate limit"
     "upgrade" upgrade::upgrade:

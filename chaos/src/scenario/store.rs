@@ -150,10 +150,24 @@ pub(super) async fn gateway_loss(options: &Options) -> Result<Figures> {
         has_store: !options.too_strong,
         ..Setup::default()
     };
-    let mut world = World::start_limited(options, "gateway-loss", setup, &[]).await?;
+    measure_pauses(options, "gateway-loss", setup, Bar::max(20_000.0)).await
+}
+
+pub(super) async fn gateway_loss_with_ring(options: &Options) -> Result<Figures> {
+    let setup = Setup {
+        has_ring: true,
+        ..Setup::default()
+    };
+    let goal = Bar::max(6_000.0).and_p50(5_000.0);
+    measure_pauses(options, "ring-loss", setup, goal).await
+}
+
+/// All events are ordered, so the receiver gets none while a journal has no holder.
+async fn measure_pauses(options: &Options, name: &str, setup: Setup, goal: Bar) -> Result<Figures> {
+    let mut world = World::start_limited(options, name, setup, &[]).await?;
     world.lose_in_turn(options.pick(20, 2)).await?;
     for what in [PAUSE_AFTER_LOSS, PAUSE_AFTER_FREEZE, PAUSE_AFTER_RETURN] {
-        world.figures.goal(what, "ms", Bar::max(20_000.0));
+        world.figures.goal(what, "ms", goal);
     }
     world.finish().await;
     world.check_order_and_rate();
