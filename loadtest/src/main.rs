@@ -68,12 +68,22 @@ const MORE: &str = include_str!("report/more.md");
 
 const HEADLINES: &[Headline] = &[
     Headline {
-        question: "Events of 1 KiB that three gateways with ring, store, `sign` and `keepFor` deliver for a minute",
+        question: "Events of 1 KiB that three gateways with ring, store, `sign` and `keepFor` deliver lastingly, after 600,000 others",
         name: "production-sustained",
         what: "Zen Fabric",
     },
     Headline {
-        question: "Their CPU in a burst, against Bento on three synced replicas",
+        question: "Their lasting rate, against Bento on three synced replicas",
+        name: "production-sustained",
+        what: "events a second",
+    },
+    Headline {
+        question: "Their CPU at that rate, against the same",
+        name: "production-sustained",
+        what: "CPU of an event",
+    },
+    Headline {
+        question: "Their CPU in a burst on a new fleet, against the same",
         name: "production",
         what: "CPU of an event",
     },

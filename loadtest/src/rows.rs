@@ -26,7 +26,7 @@ pub(crate) enum Row {
     /// The same bursts with bodies of 8 KiB
     #[value(name = "production-8k")]
     ProductionLarge,
-    /// The highest rate that this set-up delivers for a minute without a growing backlog
+    /// The same set-up after 600,000 events, beside Bento: lasting rate, CPU, and latency at fixed rates
     ProductionSustained,
     /// Forwarding by a plain gateway, by Argo Events and by Bento, each with NATS `JetStream`. Argo Events needs user namespaces
     Peers,

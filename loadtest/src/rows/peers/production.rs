@@ -10,7 +10,7 @@ use harness::{
     clock::Moment,
     error::{Attempt as _, Error, Result},
     process::Node,
-    report::{Bar, Measured, Results, percentile},
+    report::{Bar, Measured, Results, format_number, percentile},
 };
 use serde_json::json;
 use zen_fabric::testing::store::{Link, Traffic};
@@ -200,43 +200,42 @@ async fn take_turn(running: &mut Running, load: Load) -> Result<Turn> {
     )))
 }
 
+/// Gives each figure from its lowest turn to its highest.
 fn describe(turns: &[Turn]) -> String {
-    let median = |figure: fn(&Turn) -> f64| percentile(&turns.iter().map(figure).collect(), 50);
-    let uploads = match median(|it| it.uploaded_bytes) {
-        bytes if bytes > 0.0 => format!(", {:.1} KiB of uploads", bytes / 1_024.0),
-        _ => String::new(),
+    let range = |figure: fn(&Turn) -> f64| {
+        let figures = turns.iter().map(figure).collect();
+        let ends = [0, 100].map(|percent| format_number(percentile(&figures, percent)));
+        ends.join(" to ")
+    };
+    let uploads = if turns.iter().any(|it| it.uploaded_bytes > 0.0) {
+        format!(
+            ", {} KiB of uploads",
+            range(|it| it.uploaded_bytes / 1_024.0)
+        )
+    } else {
+        String::new()
     };
     format!(
-        "delivers {:.0}/s, with {:.0} µs of CPU for each ({:.0} in the store or broker){uploads}; {} arrive twice",
-        median(|it| it.delivered_per_second),
-        median(|it| it.cpu_micros),
-        median(|it| it.storage_cpu_micros),
+        "delivers {}/s, with {} µs of CPU for each ({} in the store or broker){uploads}; {} arrive twice",
+        range(|it| it.delivered_per_second),
+        range(|it| it.cpu_micros),
+        range(|it| it.storage_cpu_micros),
         turns.iter().map(|it| it.repeats).sum::<u64>(),
     )
 }
 
-/// Lets both systems take turns, and returns them. The goals are for the ratios of their CPU and their rates.
-async fn compare(
-    bench: &Bench,
-    (row, load): (&str, Load),
+/// Compares the turns of Zen Fabric with Bento's. The goals are for the ratios of their CPU and their rates.
+fn summarize(
+    row: &str,
+    [ours, bento]: &[Vec<Turn>; 2],
     [cpu_goal, rate_goal]: [Bar; 2],
-    results: &mut Results,
-) -> Result<[Running; 2]> {
-    let mut systems = [
-        start_ours(bench, load).await?,
-        start_bento(bench, load).await?,
-    ];
-    let mut taken = [Vec::new(), Vec::new()];
-    for index in turns(systems.len()) {
-        taken[index].push(take_turn(&mut systems[index], load).await?);
-    }
-    let [ours, bento] = &taken;
+) -> [Measured; 4] {
     let ratio = |what, figure: fn(&Turn) -> f64, goal| {
         let rounds = ours.iter().zip(bento);
         let ratios = rounds.map(|(ours, bento)| figure(ours) / figure(bento));
         Measured::from_rounds(row, what, &ratios.collect::<Vec<_>>(), goal)
     };
-    results.add([
+    [
         figures(row, OURS, describe(ours)),
         figures(row, REPLICATED[1].1, describe(bento)),
         ratio(
@@ -249,7 +248,25 @@ async fn compare(
             |it| it.delivered_per_second,
             &rate_goal,
         ),
-    ])?;
+    ]
+}
+
+/// Lets both systems take turns, and returns them.
+async fn compare(
+    bench: &Bench,
+    (row, load): (&str, Load),
+    goals: [Bar; 2],
+    results: &mut Results,
+) -> Result<[Running; 2]> {
+    let mut systems = [
+        start_ours(bench, load).await?,
+        start_bento(bench, load).await?,
+    ];
+    let mut taken = [Vec::new(), Vec::new()];
+    for index in turns(systems.len()) {
+        taken[index].push(take_turn(&mut systems[index], load).await?);
+    }
+    results.add(summarize(row, &taken, goals))?;
     Ok(systems)
 }
 

@@ -1,16 +1,14 @@
-//! Measures an aged fleet beside Bento: at each one's limit, and at a fixed rate.
+//! Measures an aged fleet beside Bento: at each one's limit, and at fixed rates.
 
 use std::time::Duration;
 
 use harness::{
     clock::Moment,
     error::Result,
-    report::{Bar, Measured, Results},
+    report::{Bar, Measured, Results, percentile},
 };
 
-use super::{
-    CONNECTIONS, OURS, REPLICATED, Running, SMALL, Turn, describe, figures, start_bento, start_ours,
-};
+use super::{CONNECTIONS, Running, SMALL, Turn, start_bento, start_ours, summarize, turns};
 use crate::{
     generator::{Pace, Window},
     rig::Bench,
@@ -28,41 +26,48 @@ const PORTION: u64 = 16_384;
 /// Several checkpoints of each journal fall into this time.
 const PHASE: Duration = Duration::from_mins(1);
 
-/// The fixed rate, as a multiple of Bento's limit.
-const FIXED_RATE: f64 = 1.5;
+/// A checkpoint spreads its uploads over at most 10 s. They belong to the phase that caused them.
+const LAST_CHECKPOINT: Duration = Duration::from_secs(12);
+
+/// Multiples of Bento's limit, each with the goal for the response in ms.
+const FIXED_RATES: [(f64, Bar); 2] = [(0.75, Bar::NONE), (1.5, Bar::p99(350.0))];
+
+/// Events a second at which the time to the service is measured, and for how many seconds.
+const LIGHT_RATE: u32 = 200;
+const LIGHT_SECONDS: u64 = 20;
 
 pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
-    let bento = hold_limit(&mut start_bento(bench, SMALL).await?).await?;
-    let mut running = start_ours(bench, SMALL).await?;
-    while running.sender.ledger.sent() < AGE {
-        send_portion(&mut running).await?;
+    let mut aged = start_ours(bench, SMALL).await?;
+    while aged.sender.ledger.sent() < AGE {
+        send_portion(&mut aged).await?;
     }
-    let ours = hold_limit(&mut running).await?;
-    let ratio = |what, value, bar| Measured::from_value(ROW, what, "×", value, &bar);
-    results.add([
-        figures(ROW, OURS, describe(std::slice::from_ref(&ours))),
-        figures(ROW, REPLICATED[1].1, describe(std::slice::from_ref(&bento))),
-        ratio(
-            "CPU of an event, divided by Bento's",
-            ours.cpu_micros / bento.cpu_micros,
-            Bar::max(0.55),
-        ),
-        ratio(
-            "events a second, divided by Bento's",
-            ours.delivered_per_second / bento.delivered_per_second,
-            Bar::min(2.1),
-        ),
-    ])?;
+    tokio::time::sleep(LAST_CHECKPOINT).await;
+    let mut systems = [aged, start_bento(bench, SMALL).await?];
+    let mut taken = [Vec::new(), Vec::new()];
+    for index in turns(systems.len()) {
+        taken[index].push(hold_limit(&mut systems[index]).await?);
+    }
+    results.add(summarize(ROW, &taken, [Bar::max(0.55), Bar::min(2.1)]))?;
+
+    let [mut ours, mut bento] = systems;
+    results.add([time_to_service(&mut bento, "Bento: request").await?])?;
+    drop(bento);
+    results.add([time_to_service(&mut ours, "request").await?])?;
+
+    let bento_rates = taken[1].iter().map(|it| it.delivered_per_second);
+    let bento_limit = percentile(&bento_rates.collect(), 50);
     // An open loop needs a connection for each request that waits for a commit.
-    running.sender.connections = 3 * CONNECTIONS;
-    let pace = Pace::per_second(FIXED_RATE * bento.delivered_per_second);
-    let outcome = running
-        .sender
-        .send(pace, Window::seconds(0, PHASE.as_secs()))?;
-    running.until_delivered().await?;
-    let what = "response at 1.5 times Bento's limit";
-    let response = Measured::from_samples(ROW, what, "ms", &outcome.latencies, &Bar::p99(350.0));
-    results.add([response.without_errors(&outcome.errors)])
+    ours.sender.connections = 3 * CONNECTIONS;
+    for (multiple, goal) in FIXED_RATES {
+        let rate = multiple * bento_limit;
+        let window = Window::seconds(0, PHASE.as_secs());
+        let outcome = ours.sender.send(Pace::per_second(rate), window)?;
+        ours.until_delivered().await?;
+        let what = format!("response at {multiple} times Bento's limit, which is {rate:.0}/s");
+        let response = Measured::from_samples(ROW, &what, "ms", &outcome.latencies, &goal);
+        results.add([response.without_errors(&outcome.errors)])?;
+    }
+    Ok(())
 }
 
 async fn send_portion(running: &mut Running) -> Result<()> {
@@ -76,5 +81,25 @@ async fn hold_limit(running: &mut Running) -> Result<Turn> {
     while start.elapsed() < PHASE {
         send_portion(running).await?;
     }
-    Ok(running.turn_since(&before, start.elapsed().as_secs_f64()))
+    let seconds = start.elapsed().as_secs_f64();
+    if running.traffic.is_some() {
+        tokio::time::sleep(LAST_CHECKPOINT).await;
+    }
+    Ok(running.turn_since(&before, seconds))
+}
+
+async fn time_to_service(running: &mut Running, subject: &str) -> Result<Measured> {
+    let first = running.sender.ledger.sent();
+    let window = Window::seconds(0, LIGHT_SECONDS);
+    require_no_errors(&running.sender.send(Pace::Open(LIGHT_RATE), window)?)?;
+    running.until_delivered().await?;
+    let what = format!("{subject} to its arrival at a service, at {LIGHT_RATE}/s");
+    let delays = running.delays_since(first);
+    Ok(Measured::from_samples(
+        ROW,
+        &what,
+        "ms",
+        &delays,
+        &Bar::NONE,
+    ))
 }
