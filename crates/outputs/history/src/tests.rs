@@ -712,6 +712,10 @@ fn only_a_namesake_in_the_same_namespace_reads_a_removed_history() {
     assert_eq!(later.map(|uid| bench.all(uid).0.len()), [5, 0, 0]);
     assert!(bench.all("a-hook-new").1.is_empty());
 
+    // Without the flag too, or an erasure would miss the old files.
+    bench.restart(LOG, MIB);
+    assert_eq!(later.map(|uid| bench.all(uid).0.len()), [5, 0, 0]);
+
     bench.store.erase_removed().unwrap();
     assert_eq!(bench.all("a-hook-new").0.len(), 2);
     assert!(!bench.disk.list().unwrap().concat().contains("a-hook-old"));

@@ -28,8 +28,7 @@ impl Store {
 
     /// Returns the Ingestor of each history that may outlive it, if that is known. Of a lineage, a living one comes last.
     pub(crate) fn identities(&mut self) -> Result<Vec<Option<Identity>>, String> {
-        let has_lineages = self.ingestors.values().any(|it| it.lineage.is_some());
-        if self.removal == Removal::AtOnce && !has_lineages {
+        if self.max_bytes == 0 {
             return Ok(Vec::new());
         }
         let folder = self.folder.clone()?;
@@ -54,7 +53,7 @@ impl Store {
     pub(super) fn lineage_of(&self, uid: &IngestorUid) -> Vec<(&IngestorUid, &IngestorFiles)> {
         let own = self.ingestors.get_key_value(uid);
         let mut members = Vec::from_iter(own);
-        if let Some(lineage) = own.and_then(|(_, files)| files.lineage) {
+        if let Some(lineage) = own.and_then(|(_, files)| files.readable_lineage()) {
             let others = self.ingestors.iter().filter(|(other, _)| *other != uid);
             members.extend(others.filter(|(_, it)| it.is_removed && it.lineage == Some(lineage)));
         }
@@ -81,7 +80,8 @@ impl Store {
             .filter(|it| it.is_removed)?
             .lineage?;
         let mut all = self.ingestors.iter();
-        let (successor, _) = all.find(|(_, it)| !it.is_removed && it.lineage == Some(lineage))?;
+        let (successor, _) =
+            all.find(|(_, it)| !it.is_removed && it.readable_lineage() == Some(lineage))?;
         Some(successor.clone())
     }
 

@@ -13,6 +13,12 @@ use api::decision::Identity;
 const MAX_BYTES: usize = 1_024;
 
 impl IngestorFiles {
+    /// Returns the lineage whose removed histories the Ingestor reads. Without `--keep-removed-history`, it has no file.
+    pub(in crate::store) fn readable_lineage(&self) -> Option<Lineage> {
+        self.lineage
+            .or_else(|| Lineage::of(self.owner.as_ref()?.identity.as_ref()?))
+    }
+
     /// Replaces or removes the file that names the lineage.
     pub(in crate::store) fn store_lineage(
         &mut self,
