@@ -31,14 +31,14 @@ async fn forward_to(client: &Client, name: &str, http: Value) {
     create::<Ingestor>(client, "shop", ingestor_manifest("shop", name, spec)).await;
 }
 
-/// Waits until a Destination's condition `Ready` has this status, and returns its message.
+/// Waits until a Destination's condition `Ready` has this status by a gateway's report, and returns its message.
 async fn until_ready_is(client: &Client, name: &str, status: &str) -> String {
     let destinations = Api::<Destination>::namespaced(client.clone(), "shop");
     found(&format!("{name} has Ready={status}"), async || {
         let destination = json!(destinations.get(name).await.unwrap());
         let mut conditions = destination["status"]["conditions"].as_array()?.iter();
         let ready = conditions.find(|it| it["type"] == "Ready" && it["status"] == status)?;
-        Some(ready["message"].to_string())
+        (ready["reason"] != "Pending").then(|| ready["message"].to_string())
     })
     .await
 }
