@@ -41,6 +41,16 @@ const UNORDERED: usize = 1;
 /// Time after which every gateway would have adopted a journal: 10 s without a renewal, and 5 s to the next list.
 const PAST_ADOPTION: Duration = Duration::from_secs(15);
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fault {
+    Loss,
+    Freeze,
+}
+
+fn alternating(pairs: usize) -> Vec<Fault> {
+    [Fault::Loss, Fault::Freeze].repeat(pairs)
+}
+
 impl World {
     /// Starts a fleet whose Destination has a rate limit, with an ordered Ingestor and these further ones.
     async fn start_limited(
@@ -100,15 +110,16 @@ impl World {
     }
 
     /// Starts the load, and destroys or freezes one gateway after the other, until delivery doesn't go on.
-    async fn lose_in_turn(&mut self, rounds: usize) -> Result<()> {
+    async fn lose_in_turn(&mut self, faults: &[Fault]) -> Result<()> {
         // A fleet without a store has no link.
         if let Ok(link) = self.forwarding.link() {
             link.set_round_trip(STORE_ROUND_TRIP);
         }
         self.start_loads(STEADY)?;
         self.catches_up().await;
-        for round in 0..rounds {
-            let (gateway, freezes) = (round % GATEWAYS, round % 2 == 1);
+        for (round, fault) in faults.iter().enumerate() {
+            let gateway = round % GATEWAYS;
+            let freezes = *fault == Fault::Freeze;
             let fault = if freezes { "freezes" } else { "is lost" };
             self.figures
                 .note(format!("{round}: gateway-{gateway} {fault}"));
@@ -150,7 +161,8 @@ pub(super) async fn gateway_loss(options: &Options) -> Result<Figures> {
         has_store: !options.too_strong,
         ..Setup::default()
     };
-    measure_pauses(options, "gateway-loss", setup, Bar::max(20_000.0)).await
+    let world = World::start_limited(options, "gateway-loss", setup, &[]).await?;
+    measure_pauses(world, &alternating(options.pick(10, 1)), Bar::max(20_000.0)).await
 }
 
 pub(super) async fn gateway_loss_with_ring(options: &Options) -> Result<Figures> {
@@ -158,14 +170,16 @@ pub(super) async fn gateway_loss_with_ring(options: &Options) -> Result<Figures>
         has_ring: true,
         ..Setup::default()
     };
-    let goal = Bar::max(6_000.0).and_p50(5_000.0);
-    measure_pauses(options, "ring-loss", setup, goal).await
+    let world = World::start_limited(options, "ring-loss", setup, &[]).await?;
+    // For ten minutes after a freeze, a gateway gives no permits. So a freeze is each one's last fault.
+    let mut faults = vec![Fault::Loss; options.pick(9, 1)];
+    faults.extend([Fault::Freeze].repeat(options.pick(GATEWAYS, 1)));
+    measure_pauses(world, &faults, Bar::max(6_000.0).and_p50(5_000.0)).await
 }
 
 /// All events are ordered, so the receiver gets none while a journal has no holder.
-async fn measure_pauses(options: &Options, name: &str, setup: Setup, goal: Bar) -> Result<Figures> {
-    let mut world = World::start_limited(options, name, setup, &[]).await?;
-    world.lose_in_turn(options.pick(20, 2)).await?;
+async fn measure_pauses(mut world: World, faults: &[Fault], goal: Bar) -> Result<Figures> {
+    world.lose_in_turn(faults).await?;
     for what in [PAUSE_AFTER_LOSS, PAUSE_AFTER_FREEZE, PAUSE_AFTER_RETURN] {
         world.figures.goal(what, "ms", goal);
     }
@@ -183,7 +197,7 @@ pub(super) async fn with_ring(options: &Options) -> Result<Figures> {
     let mut world = World::start_limited(options, "ring-store", setup, &more).await?;
     world.start_loads(STEADY)?;
     world.check_ring_is_used().await?;
-    world.lose_in_turn(options.pick(6, 2)).await?;
+    world.lose_in_turn(&alternating(options.pick(3, 1))).await?;
     world.check_ring_is_used().await?;
     for (target, kind) in [(ORDERED, "ordered"), (UNORDERED, "unordered")] {
         let what = format!("delay of an {kind} event while gateways are lost or freeze");
