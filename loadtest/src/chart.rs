@@ -1,4 +1,4 @@
-//! Draws the sustained rates of Zen Fabric and its peers as a bar chart in SVG, for docs/performance.md.
+//! Draws the sustained rates of Zen Fabric and its peers as a bar chart in SVG, for docs/dev/performance.md.
 
 use harness::report::Measured;
 
