@@ -307,7 +307,8 @@ impl<'a> ObjectReader<'a> {
         if reading.is_answer() {
             *slot.last_answer.lock() = Some(reading.clone());
         }
-        let service = self.note_use(slot, reading)?;
+        self.note_use(slot, &reading);
+        let service = reading.result?;
         // Controllers annotate Services, which is no reason to retry all events at once.
         if let Some(version) = self.versions.last_mut() {
             *version = service.metadata.uid.clone().unwrap_or_default();
@@ -343,10 +344,11 @@ impl<'a> ObjectReader<'a> {
         let reading = self
             .current_reading(&slot, &name, is_watched, not_before)
             .await;
-        self.note_use(slot, reading)
+        self.note_use(slot, &reading);
+        reading.result
     }
 
-    fn note_use<K>(&mut self, slot: Arc<Slot<K>>, reading: Reading<K>) -> Result<Arc<K>, Failure>
+    fn note_use<K>(&mut self, slot: Arc<Slot<K>>, reading: &Reading<K>)
     where
         K: Resource + Send + Sync + 'static,
     {
@@ -360,7 +362,6 @@ impl<'a> ObjectReader<'a> {
         self.used
             .0
             .push(Box::new(move || slot.changes.load(Relaxed) != seen));
-        reading.result
     }
 
     async fn current_reading<K>(
