@@ -54,11 +54,7 @@ async fn no_cache_and_no_object_keeps_an_erased_event() {
 
     // A gateway that stops leaves nothing behind.
     fleet.start_gateways(&[1], FLAGS).await;
-    fleet.gateways[1].until_available().await;
-    eventually("the first gateway sees the second", async || {
-        fleet.gateways[0].journal("gateway-1").await["state"] == "Elsewhere"
-    })
-    .await;
+    fleet.until_seen_at_home(1, 0).await;
     fleet.gateways[0].stop().await;
     fleet.until_adopted(0, &[1]).await;
     assert!(!has_text(&fleet.gateways[0].data, &kept));

@@ -230,6 +230,18 @@ impl Fleet {
         })
         .await;
     }
+
+    /// Waits until the gateway `of` serves its own journal, and the gateway `by` knows it. That one reads the
+    /// journal's head only once a second, and may have adopted the journal while both started.
+    pub(super) async fn until_seen_at_home(&self, of: usize, by: usize) {
+        let name = &self.gateways[of].name;
+        let epoch = self.gateways[of].until_available().await;
+        eventually(&format!("{name} is seen with its journal"), async || {
+            let journal = self.gateways[by].journal(name).await;
+            journal["state"] == "Elsewhere" && journal["epoch"].as_u64() >= Some(epoch)
+        })
+        .await;
+    }
 }
 
 impl Gateway {

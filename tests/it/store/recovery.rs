@@ -97,6 +97,8 @@ async fn a_lost_regions_events_join_the_live_queue_in_order_and_its_return_repea
         (eu.service.requests_for(&lost), us.service.requests()),
         (0, 16)
     );
+    eu.until_seen_at_home(0, 1).await;
+    eu.until_seen_at_home(1, 0).await;
     // Its history doesn't know what has become of them.
     let at_source = eu.events(0, &format!("--ingestor {ORDERED}")).await;
     assert!(!at_source.is_empty());
