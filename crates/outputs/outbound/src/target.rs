@@ -72,6 +72,8 @@ pub(crate) struct Target {
     pub(crate) is_listed: bool,
     /// True if `allowed_networks` are the cluster IPs of a Service, and no other address may be used.
     is_own_service: bool,
+    /// Why the Service that the URL names isn't allowed as such. Its address may still be in `allowed_networks`.
+    service_refusal: Option<NotSent>,
     /// The gateway's own listener, if the receiver is the sink of drills.
     drill_sink: Option<SocketAddr>,
 }
@@ -140,6 +142,7 @@ impl Target {
             allowed_networks: Vec::new(),
             is_listed: false,
             is_own_service: false,
+            service_refusal: None,
             drill_sink: None,
         })
     }

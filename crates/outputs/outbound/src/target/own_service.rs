@@ -104,10 +104,14 @@ impl Target {
                 ));
             }
         };
-        // What `--receiver-networks` allows stays allowed.
-        if networks.is_ok() || self.allowed_networks.is_empty() {
-            self.allowed_networks = networks?;
-            self.is_own_service = true;
+        match networks {
+            Ok(networks) => {
+                self.allowed_networks = networks;
+                self.is_own_service = true;
+            }
+            Err(refusal) if self.allowed_networks.is_empty() => return Err(refusal),
+            // What `--receiver-networks` allows stays allowed.
+            Err(refusal) => self.service_refusal = Some(refusal),
         }
         Ok(())
     }
@@ -229,5 +233,33 @@ mod tests {
             refusal.contains("no cluster IP of this Service"),
             "{refusal}"
         );
+    }
+
+    #[tokio::test]
+    async fn a_headless_service_outside_the_gateways_networks_is_refused_by_name() {
+        let networks = ["127.0.0.2/32".parse().unwrap()];
+        let service =
+            json!({ "metadata": { "namespace": "shop" }, "spec": { "clusterIPs": ["None"] } });
+        let service = serde_json::from_value(service).unwrap();
+        let mut target = Target::of_url("http://ci.shop.svc/").unwrap();
+        let team = serde_json::from_value(json!({})).unwrap();
+        target.allow_networks(&networks, &team).unwrap();
+        target.allow_own_service(&rule(), Ok(&service)).unwrap();
+        assert_eq!(target.allowed_networks, networks);
+
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let guard = SsrfGuard::new(fetch::Options {
+            allowed: Vec::new(),
+            ca: None,
+            resolver: Arc::new(FixedAddress(listener.local_addr().unwrap())),
+        });
+        let request = http::Request::post("http://ci.shop.svc/");
+        let request = request.body(Full::default()).unwrap();
+        let connection = &mut KeepAlive::default();
+        let sent = target
+            .send(&guard, request, RESPONSE_LIMITS, connection)
+            .await;
+        let refusal = sent.unwrap_err().to_string();
+        assert!(refusal.contains("ci.shop.svc is headless"), "{refusal}");
     }
 }

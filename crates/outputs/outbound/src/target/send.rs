@@ -93,9 +93,13 @@ impl Target {
             );
             return not_sent(DestinationReason::AddressRefused, &message);
         }
+        let is_refused = matches!(error, fetch::Error::Refused { .. } | fetch::Error::Url(_));
+        if is_refused && let Some(refusal) = &self.service_refusal {
+            return refusal.clone();
+        }
         let mut explained = request_error(error, &self.spec);
-        if let (fetch::Error::Refused { .. } | fetch::Error::Url(_), NotSent::Held { message, .. }) =
-            (error, &mut explained)
+        if let NotSent::Held { message, .. } = &mut explained
+            && is_refused
             && self.may_name_service()
         {
             message.push_str(SERVICE_ADVICE);
