@@ -697,6 +697,14 @@ fn a_removed_history_makes_room_first_and_admits_its_gap_when_it_returns() {
 }
 
 #[test]
+fn a_folder_that_does_not_open_is_not_empty_for_an_erasure() {
+    let open = || Err(std::io::Error::other("the volume is gone"));
+    let mut store = Store::new(Box::new(open), LOG, MIB);
+    store.begin_round(START);
+    assert_eq!(store.identities().unwrap_err(), "the volume is gone");
+}
+
+#[test]
 fn only_a_namesake_in_the_same_namespace_reads_a_removed_history() {
     let mut bench = Bench::new(MIB, &["a-hook-old"]);
     let restart = |bench: &mut Bench| {
