@@ -77,13 +77,11 @@ pub(super) async fn open_journal(
         readiness: base.readiness.clone(),
         tasks: base.tasks.clone(),
     });
-    let journals = opening.await.map_err(|error| match error {
+    opening.await.map_err(|error| match error {
         OpenError::Journal(source) => Error::Journal { path, source },
         OpenError::Panicked(panic) => Error::Io(std::io::Error::other(panic)),
         OpenError::Metrics(error) => Error::Metrics(error),
-    })?;
-    left_store::note_start(config, &base.registry)?;
-    Ok(journals)
+    })
 }
 
 /// Loads the certificate by which other gateways and cores know this process.
@@ -138,6 +136,7 @@ impl Ingress {
         config: &Config,
         base: &ProcessContext,
     ) -> Result<Self, Error> {
+        let left_store = left_store::note_start(config, &base.registry)?;
         let tasks = Tasks::new();
         let health = Arc::<page::HealthReader>::default();
         let (reader, own_client, clock) =
@@ -166,7 +165,7 @@ impl Ingress {
             local_routes: JournalRoutes::start(&local, &base.clock, None),
             local,
             final_marks,
-            fleet_view: Arc::default(),
+            fleet_view: Arc::new(page::Fleet::new(left_store)),
             health,
             observation_count: watch::Sender::default(),
             client,

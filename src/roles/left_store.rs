@@ -39,8 +39,11 @@ pub(super) fn note_stop(config: &Config, status: &StoreStatus) {
     );
 }
 
-/// The caller must hold the journal's lock.
-pub(super) fn note_start(config: &Config, registry: &Registry) -> prometheus::Result<()> {
+/// Returns the URL of a store that was left, which is empty if it is unknown. The caller must hold the journal's lock.
+pub(super) fn note_start(
+    config: &Config,
+    registry: &Registry,
+) -> prometheus::Result<Option<String>> {
     let last = volume_notes::read::<LastStore>(&path(config));
     remember(config, false);
     if let Some(last) = last.as_ref().filter(|it| !it.was_drained)
@@ -53,18 +56,18 @@ pub(super) fn note_start(config: &Config, registry: &Registry) -> prometheus::Re
     }
     let caches = config.store_cache_dir();
     if config.store.url.is_some() || !caches.exists() {
-        return Ok(());
+        return Ok(None);
     }
     let last = last.unwrap_or_default();
     if last.was_drained {
-        return Ok(());
+        return Ok(None);
     }
     warn!(
         path = %caches.display(),
         "this gateway has used a store, and has no --store now: events that wait there aren't delivered. Run it with --store-mode drain until none waits, and then delete this folder"
     );
     let help = "1 if the gateway runs without a store that it hasn't seen drained. The URL is empty if it is unknown";
-    let gauge = IntGauge::with_opts(Opts::new("store_left", help).const_label("url", last.url))?;
+    let gauge = IntGauge::with_opts(Opts::new("store_left", help).const_label("url", &last.url))?;
     Registrar(registry).put(gauge)?.set(1);
-    Ok(())
+    Ok(Some(last.url))
 }

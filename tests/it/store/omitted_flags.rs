@@ -1,12 +1,14 @@
 //! Tests gateways that start without a flag which they had before, as after a slip in a GitOps repository.
 
+use http::Request;
+use http_body_util::Full;
 use serde_json::{Value, json};
 use zen_fabric::api::Ingestor;
 
 use super::{fleet::Fleet, service::PLAIN};
 use crate::{
     command::zen_fabric,
-    common::{assert_contains, eventually},
+    common::{assert_contains, eventually, web::Sender},
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,7 +33,8 @@ async fn a_history_outlives_its_flag_and_its_volume() {
     }
 }
 
-async fn check_without_store(fleet: &mut Fleet) -> String {
+/// Returns what `check` prints, and the store that the page shows as left.
+async fn reports_without_store(fleet: &mut Fleet) -> (String, Value) {
     fleet.gateways[0].stop().await;
     fleet.start_without_store(0).await;
     let ready = std::fs::read(fleet.gateways[0].data.with_extension("ready.json"));
@@ -41,17 +44,24 @@ async fn check_without_store(fleet: &mut Fleet) -> String {
     let line = format!("check --timeout=1s --kubeconfig {kubeconfig} --metrics-url {admin}");
     let out = zen_fabric(&line).await.out;
     assert_contains(&out, "the journal accepts events");
+    let token = std::fs::read_to_string(fleet.gateways[0].data.join("page-token")).unwrap();
+    let request = Request::get(format!("{admin}/page/fleet"))
+        .header("authorization", format!("Bearer {}", token.trim()))
+        .body(Full::default());
+    let mut page = Sender::new().send(request.unwrap()).await.unwrap().json();
     fleet.gateways[0].stop().await;
-    out
+    (out, page["leftStore"].take())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs SeaweedFS: make test-all"]
-async fn check_names_a_store_that_was_left_until_it_is_drained() {
+async fn check_and_the_page_name_a_store_that_was_left_until_it_is_drained() {
     let mut fleet = Fleet::start("left-behind", 1, "").await;
     fleet.service.go_down();
     let sent = fleet.send(PLAIN, &[0], 2).await;
-    assert_contains(&check_without_store(&mut fleet).await, "/left-behind");
+    let (out, on_page) = reports_without_store(&mut fleet).await;
+    assert_contains(&out, "/left-behind");
+    assert_eq!(on_page, "s3://zen/left-behind");
 
     fleet.service.come_back();
     fleet.start_gateways(&[0], "--store-mode=drain").await;
@@ -60,6 +70,7 @@ async fn check_names_a_store_that_was_left_until_it_is_drained() {
         fleet.gateways[0].journal("gateway-0").await["waiting"] == 0
     })
     .await;
-    let out = check_without_store(&mut fleet).await;
+    let (out, on_page) = reports_without_store(&mut fleet).await;
     assert!(!out.contains("left-behind"), "{out}");
+    assert_eq!(on_page, Value::Null);
 }

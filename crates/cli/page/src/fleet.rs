@@ -17,8 +17,11 @@ const HIGHLIGHT_MS: i64 = 60_000;
 const MAX_TAKEOVERS: usize = 50;
 
 /// Cores and their buckets according to the `ShardMap`, as the page shows them.
-#[derive(Debug, Default)]
-pub struct Fleet(Mutex<History>);
+#[derive(Debug)]
+pub struct Fleet {
+    history: Mutex<History>,
+    left_store: Option<String>,
+}
 
 #[derive(Debug, Default)]
 struct History {
@@ -29,10 +32,19 @@ struct History {
 }
 
 impl Fleet {
+    /// `left_store` is the URL of a store that this gateway runs without, and hasn't seen drained. Empty: unknown.
+    #[must_use]
+    pub fn new(left_store: Option<String>) -> Self {
+        Self {
+            history: Mutex::default(),
+            left_store,
+        }
+    }
+
     /// Stores a new `ShardMap`, which grants each shard ("bucket") of the work to a core. Records when a bucket's
     /// owner has changed, so that the web page can highlight it.
     pub fn update_shard_map(&self, map: Arc<ShardMapSpec>, now: Millis) {
-        let mut history = self.0.lock();
+        let mut history = self.history.lock();
         if let Some(previous) = history.shard_map.replace(Arc::clone(&map)) {
             let owner = |map: &ShardMapSpec, bucket| Some(map.grants.get(bucket)?.owner.clone());
             let moved = map.grants.keys().filter(|bucket| {
@@ -44,7 +56,7 @@ impl Fleet {
 
     /// Adds a line to the web page's list of takeovers, in which cores took over the work of another.
     pub fn add_takeover(&self, now: Millis, text: String) {
-        let takeovers = &mut self.0.lock().takeovers;
+        let takeovers = &mut self.history.lock().takeovers;
         takeovers.push_front((now.0, text));
         takeovers.truncate(MAX_TAKEOVERS);
     }
@@ -54,11 +66,11 @@ impl Fleet {
     /// cores. Until the first one arrives, there are no cores.
     #[must_use]
     pub fn to_json(&self, now: Millis, store: Option<&StoreStatus>) -> Value {
-        let mut history = self.0.lock();
+        let mut history = self.history.lock();
         history.moved_at.retain(|_, at| now.0 - at.0 < HIGHLIGHT_MS);
         let takeovers = &history.takeovers;
         let Some(map) = &history.shard_map else {
-            return json!({ "buckets": 0, "cores": [], "taken": [], "takeovers": takeovers, "store": store });
+            return json!({ "buckets": 0, "cores": [], "taken": [], "takeovers": takeovers, "store": store, "leftStore": self.left_store });
         };
         let cores = map.members.iter().map(|(pod, member)| {
             let grants = map.grants.iter();
@@ -77,6 +89,7 @@ impl Fleet {
             "taken": history.moved_at.keys().map(|bucket| bucket.0).collect::<Vec<_>>(),
             "takeovers": takeovers,
             "store": store,
+            "leftStore": self.left_store,
         })
     }
 }

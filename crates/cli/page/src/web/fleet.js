@@ -1,6 +1,6 @@
 // The view Fleet, on admin ports: which core owns which buckets, the last takeovers, and who serves which journal.
 
-import { badge, fill, listHead, make, notice, remark, styled, the } from './dom.js';
+import { badge, code, fill, listHead, make, notice, remark, styled, the } from './dom.js';
 import { drawTime } from './events.js';
 import { count, sum } from './format.js';
 import { ask, context } from './server.js';
@@ -96,6 +96,17 @@ const drawStore = ({ journals, localWaiting, problem, warnings = [], setAside = 
   return styled('div', 'card', head, ...journals.map(drawJournal), ...notes.map(note => styled('p', 'foot', note)));
 };
 
+/** @param {string} url */
+const drawLeftStore = url =>
+  notice(
+    { colour: url ? 'red' : 'amber', title: `${gatewayName()} runs without ${url || 'its earlier store'}` },
+    remark(
+      "It hasn't seen that store drained, and events that wait there aren't delivered. Set the store again, and drain it. ",
+      code('zen-fabric check'),
+      ' says more.',
+    ),
+  );
+
 /** @param {Fleet} fleet */
 const drawFleet = fleet => {
   const keys = [
@@ -108,6 +119,7 @@ const drawFleet = fleet => {
     styled('div', 'line core', drawTime(new Date(at).toISOString()), make('span', {}, text)),
   );
   return [
+    fleet.leftStore !== null && drawLeftStore(fleet.leftStore),
     drawVerdict(fleet),
     cores.length > 0 &&
       styled('div', 'card', listHead(['Core', 'Buckets'], 'core'), ...cores, styled('p', 'foot', ...keys)),

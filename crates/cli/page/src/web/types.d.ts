@@ -311,6 +311,8 @@ export interface Fleet {
   /** Unix time in milliseconds, and what happened. */
   takeovers: [number, string][];
   store: Store | null;
+  /** URL of a store that the gateway runs without, and hasn't seen drained. Empty: it is unknown. */
+  leftStore: string | null;
 }
 
 // === routes ===
