@@ -82,9 +82,6 @@ async fn resend(
 
 /// Deletes the files that `--keep-removed-history` keeps, and answers with their size in bytes.
 async fn erase(State(history): State<Arc<History>>) -> Result<Json<u64>, Refusal> {
-    if history.options.max_bytes == 0 {
-        return Ok(Json(0));
-    }
     // An Ingestor may have been removed, or come back, since the last round.
     if !history.review_now().await {
         return Err(Refusal::Unavailable(

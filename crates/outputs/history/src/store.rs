@@ -70,6 +70,8 @@ pub(crate) struct Store {
     min_allowance: Option<u64>,
     /// `Err`: why the folder can't be used. It is tried again in each round.
     folder: Result<Folder, String>,
+    /// Why a history that is turned off still has its files. Opening the folder deletes them.
+    deletion_failure: Option<String>,
     ingestors: HashMap<IngestorUid, IngestorFiles>,
     /// Time from which attempts are stored, and whether the file that says so exists.
     attempts_since: Millis,
@@ -99,6 +101,7 @@ impl Store {
             allowance: max_bytes,
             min_allowance: Some(0),
             folder: Err("it isn't open yet".to_owned()),
+            deletion_failure: None,
             ingestors: HashMap::new(),
             attempts_since: Millis(i64::MAX),
             has_attempts_format: false,
@@ -134,6 +137,9 @@ impl Store {
 
     /// Deletes the files that stay only by [`Removal::WhenExpired`]. Returns their size in bytes.
     pub(crate) fn erase_removed(&mut self) -> Result<u64, String> {
+        if self.max_bytes == 0 {
+            return self.deletion_failure.clone().map_or(Ok(0), Err);
+        }
         if self.ingestors.values().any(IngestorFiles::is_unread) {
             return Err("the gateway hasn't read all Ingestors yet; try again".to_owned());
         }
@@ -163,6 +169,14 @@ impl Store {
         self.ingestors.keys().cloned().collect()
     }
 
+    fn note_deletion(&mut self, error: Option<&io::Error>) {
+        let error = error.filter(|it| it.kind() != io::ErrorKind::NotFound);
+        if let (Some(error), None) = (error, &self.deletion_failure) {
+            warn!(%error, "the history is turned off, but its files can't be deleted; trying again");
+        }
+        self.deletion_failure = error.map(io::Error::to_string);
+    }
+
     /// Forgets what is known of the files, and reads their names again.
     fn reopen(&mut self, now: Millis) {
         if let Ok(folder) = &self.folder {
@@ -170,6 +184,9 @@ impl Store {
         }
         let opening = (self.open_dir)()
             .and_then(|disk| Folder::open(disk, self.log, self.max_bytes, self.shape));
+        if self.max_bytes == 0 {
+            self.note_deletion(opening.as_ref().err());
+        }
         let (folder, names) = match opening {
             Ok(opened) => opened,
             Err(error) => return self.folder = Err(error.to_string()),

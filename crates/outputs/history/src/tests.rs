@@ -4,7 +4,7 @@ mod attempts;
 mod erasure;
 mod summaries;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, io::ErrorKind, sync::Arc, time::Duration};
 
 use crate::{
     Found, KeptEvent, annotate,
@@ -698,10 +698,16 @@ fn a_removed_history_makes_room_first_and_admits_its_gap_when_it_returns() {
 
 #[test]
 fn a_folder_that_does_not_open_is_not_empty_for_an_erasure() {
-    let open = || Err(std::io::Error::other("the volume is gone"));
-    let mut store = Store::new(Box::new(open), LOG, MIB);
-    store.begin_round(START);
-    assert_eq!(store.identities().unwrap_err(), "the volume is gone");
+    for (max_bytes, error, is_empty) in [
+        (MIB, ErrorKind::ReadOnlyFilesystem, false),
+        (0, ErrorKind::ReadOnlyFilesystem, false),
+        (0, ErrorKind::NotFound, true),
+    ] {
+        let mut store = Store::new(Box::new(move || Err(error.into())), LOG, max_bytes);
+        store.begin_round(START);
+        assert_eq!(store.identities().is_ok(), is_empty, "{max_bytes}: {error}");
+        assert_eq!(store.erase_removed().is_ok(), is_empty);
+    }
 }
 
 #[test]

@@ -29,7 +29,7 @@ impl Store {
     /// Returns the Ingestor of each history that may outlive it, if that is known. Of a lineage, a living one comes last.
     pub(crate) fn identities(&mut self) -> Result<Vec<Option<Identity>>, String> {
         if self.max_bytes == 0 {
-            return Ok(Vec::new());
+            return self.deletion_failure.clone().map_or(Ok(Vec::new()), Err);
         }
         let folder = self.folder.clone()?;
         let mut found = Vec::new();
