@@ -16,9 +16,11 @@ use ops::{
 impl History {
     async fn identities(&self) -> Result<Vec<Option<Identity>>, Refusal> {
         let found = self.with_store(Store::identities).await;
-        let found = found.unwrap_or_else(|| Err("the gateway is stopping".to_owned()));
-        found.map_err(|why| {
-            Refusal::Unavailable(format!("cannot list the removed histories: {why}"))
+        let stopping = || Refusal::Unavailable("the gateway is stopping".to_owned());
+        found.ok_or_else(stopping)?.map_err(|why| {
+            Refusal::Unavailable(format!(
+                "the folder `history` on a gateway's volume can't be used: {why}. Repair it, and run the command again"
+            ))
         })
     }
 
