@@ -211,24 +211,27 @@ mod tests {
         }
     }
 
+    /// Sends a request whose host resolves to 127.0.0.1, and returns why it is refused.
+    async fn refusal_on_loopback(target: &Target, url: &str, allowed: Vec<IpNet>) -> String {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let guard = SsrfGuard::new(fetch::Options {
+            allowed,
+            ca: None,
+            resolver: Arc::new(FixedAddress(listener.local_addr().unwrap())),
+        });
+        let request = http::Request::post(url).body(Full::default()).unwrap();
+        let connection = &mut KeepAlive::default();
+        let sent = target.send(&guard, request, RESPONSE_LIMITS, connection);
+        sent.await.unwrap_err().to_string()
+    }
+
     #[tokio::test]
     async fn no_request_goes_where_dns_and_the_service_disagree() {
         let spec = json!({ "clusterIPs": ["127.0.0.2"], "ports": [{ "port": 80 }] });
         let target = allow("shop", "ci", &spec, "").unwrap();
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         // Other targets may reach this network over TLS, as they may reach public addresses.
-        let guard = SsrfGuard::new(fetch::Options {
-            allowed: vec!["127.0.0.0/8".parse().unwrap()],
-            ca: None,
-            resolver: Arc::new(FixedAddress(listener.local_addr().unwrap())),
-        });
-        let request = http::Request::post("https://ci.shop.svc:80/");
-        let request = request.body(Full::default()).unwrap();
-        let connection = &mut KeepAlive::default();
-        let sent = target
-            .send(&guard, request, RESPONSE_LIMITS, connection)
-            .await;
-        let refusal = sent.unwrap_err().to_string();
+        let allowed = vec!["127.0.0.0/8".parse().unwrap()];
+        let refusal = refusal_on_loopback(&target, "https://ci.shop.svc:80/", allowed).await;
         assert!(
             refusal.contains("no cluster IP of this Service"),
             "{refusal}"
@@ -247,19 +250,7 @@ mod tests {
         target.allow_own_service(&rule(), Ok(&service)).unwrap();
         assert_eq!(target.allowed_networks, networks);
 
-        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let guard = SsrfGuard::new(fetch::Options {
-            allowed: Vec::new(),
-            ca: None,
-            resolver: Arc::new(FixedAddress(listener.local_addr().unwrap())),
-        });
-        let request = http::Request::post("http://ci.shop.svc/");
-        let request = request.body(Full::default()).unwrap();
-        let connection = &mut KeepAlive::default();
-        let sent = target
-            .send(&guard, request, RESPONSE_LIMITS, connection)
-            .await;
-        let refusal = sent.unwrap_err().to_string();
+        let refusal = refusal_on_loopback(&target, "http://ci.shop.svc/", Vec::new()).await;
         assert!(refusal.contains("ci.shop.svc is headless"), "{refusal}");
     }
 }
