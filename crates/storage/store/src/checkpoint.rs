@@ -302,7 +302,6 @@ impl Volume {
         };
         let name = self.data.block(&block);
         self.upload_under_lease(&name, &object).await;
-        self.context.spares.keep(object);
         Ok(Some(block))
     }
 
@@ -312,7 +311,6 @@ impl Volume {
         index: usize,
     ) -> Result<Option<(StoredBlock, Bytes)>, Fault> {
         self.sync_cache(file)?;
-        let spares = &self.context.spares;
         let plain = {
             let _content = file.node.content.lock();
             let _entered = self.enter()?;
@@ -322,9 +320,7 @@ impl Volume {
             }
             let closed = || Fault::Failed(format!("{} has changed but isn't open", file.path));
             let cached = file.changed_through.as_deref().ok_or_else(closed)?;
-            Self::read_into(cached, file.layout.bytes_of(index), |len| {
-                spares.take_zeroed(len)
-            })?
+            Self::read_all(cached, file.layout.bytes_of(index))?
         };
         let keys = self.context.keys();
         let is_format_2 = self.encoding != Encoding::Format1;
@@ -335,9 +331,7 @@ impl Volume {
             key_id: keys.current_id(),
             stored_bytes: None,
         };
-        let object =
-            keys.encrypt_with_spares(&self.data.block(&block), &plain, self.encoding, spares);
-        spares.keep(plain.into());
+        let object = keys.encrypt(&self.data.block(&block), &plain, self.encoding);
         let object = object.map_err(Fault::Failed)?;
         block.stored_bytes = is_format_2.then_some(object.len() as u64);
         Ok(Some((block, object)))

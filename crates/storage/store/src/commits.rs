@@ -26,6 +26,9 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// Bytes of changes from which a write waits for their commit. The open commit may have as many again.
 const MAX_WAITING_BYTES: usize = 32 << 20;
 
+/// Most memory of a commit that is kept for a later one. The kernel would have to clear and map new memory each time.
+const MAX_SPARE_BYTES: usize = 4 << 20;
+
 /// Size from which a commit is compressed on another thread. A smaller one takes less time than the change of threads.
 const LARGE_COMMIT_BYTES: usize = 32 << 10;
 
@@ -35,6 +38,8 @@ pub(crate) struct Backlog {
     /// False during the restore, whose changes are in the store already.
     pub(crate) is_recording: bool,
     encoded: Plaintext,
+    /// Takes the place of `encoded` when the next commit begins.
+    spare: Option<Plaintext>,
     oldest_at: Option<Instant>,
     noted_changes: u64,
     awaited_changes: u64,
@@ -81,9 +86,6 @@ impl Volume {
     pub(crate) fn note(&self, backlog: &mut Backlog, path: &str, change: FileChange<'_>) {
         if !backlog.is_recording {
             return;
-        }
-        if backlog.encoded.is_empty() {
-            backlog.encoded = Plaintext::empty_in(self.context.spares.take_largest());
         }
         backlog.encoded.append(|commit| change.encode(path, commit));
         backlog.noted_changes += 1;
@@ -195,9 +197,9 @@ impl Volume {
                 if planted!(AnswerBeforePut) {
                     self.note_stored(taken.number - 1, taken.changes);
                 }
-                let object = self.upload(taken.number, taken.encoded).await?;
+                let memory = self.upload(taken.number, taken.encoded).await?;
                 self.note_stored(taken.number, taken.changes);
-                self.context.spares.keep(object);
+                self.keep_as_spare(memory);
                 self.mark_commit(taken.number).await;
             }
             if let Some((sender, snapshot)) = taken.snapshot {
@@ -226,7 +228,8 @@ impl Volume {
         let now = self.context.now();
         let state = &mut *self.state.lock();
         let backlog = &mut state.backlog;
-        let encoded = mem::take(&mut backlog.encoded);
+        let empty = backlog.spare.take().unwrap_or_default();
+        let encoded = mem::replace(&mut backlog.encoded, empty);
         let mut number = backlog.last_commit;
         if !encoded.is_empty() {
             number += 1;
@@ -248,15 +251,11 @@ impl Volume {
         }
     }
 
-    async fn encrypt(&self, name: String, encoded: Plaintext) -> Result<Bytes, Fault> {
+    async fn encrypt(&self, name: String, encoded: Plaintext) -> Result<(Bytes, Bytes), Fault> {
         let context = Arc::clone(&self.context);
         let encoding = self.encoding;
         let takes_long = encoding == Encoding::Lz4 && encoded.len() >= LARGE_COMMIT_BYTES;
-        let encrypt = move || {
-            context
-                .keys()
-                .encrypt_in_place(&name, encoded, encoding, &context.spares)
-        };
+        let encrypt = move || context.keys().encrypt_in_place(&name, encoded, encoding);
         let encrypted = if takes_long {
             blocking(encrypt).await
         } else {
@@ -265,11 +264,11 @@ impl Volume {
         encrypted.map_err(Fault::Failed)
     }
 
-    /// Returns the object.
+    /// Returns the memory of `encoded`.
     async fn upload(&self, number: u64, encoded: Plaintext) -> Result<Bytes, Fault> {
         let context = &self.context;
         let name = self.data.commit(self.epoch, number);
-        let object = self.encrypt(name.clone(), encoded).await?;
+        let (object, memory) = self.encrypt(name.clone(), encoded).await?;
         let began_at = context.now();
         self.lease
             .set_open_commit(Some((began_at, object.len() as u64)));
@@ -288,7 +287,14 @@ impl Volume {
         self.lease.set_open_commit(None);
         let took = context.now().saturating_duration_since(began_at);
         context.metrics.commit_seconds.observe(took.as_secs_f64());
-        Ok(object)
+        Ok(memory)
+    }
+
+    fn keep_as_spare(&self, memory: Bytes) {
+        // Memory that a commit has hardly used is freed, so a quiet journal keeps little.
+        let max_bytes = MAX_SPARE_BYTES.min(memory.len().saturating_mul(16));
+        let spare = Plaintext::reusing(memory, max_bytes);
+        self.state.lock().backlog.spare = spare;
     }
 
     fn note_stored(&self, number: u64, changes: u64) {

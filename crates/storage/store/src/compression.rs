@@ -9,7 +9,6 @@
 use bytes::Bytes;
 
 use crate::{
-    buffers::SpareBuffers,
     format::{FORMAT_1, FORMAT_2},
     objects::MAX_OBJECT_BYTES,
 };
@@ -43,25 +42,15 @@ impl Encoding {
     }
 
     /// Returns the compressed content behind `header_bytes` zeros. `None`: the content stays raw.
-    pub(crate) fn compress(
-        self,
-        plain: &[u8],
-        header_bytes: usize,
-        spares: &SpareBuffers,
-    ) -> Option<Vec<u8>> {
+    pub(crate) fn compress(self, plain: &[u8], header_bytes: usize) -> Option<Vec<u8>> {
         if self != Self::Lz4 {
             return None;
         }
-        let max_len = header_bytes + lz4_flex::block::get_maximum_output_size(plain.len());
-        let mut out = spares.take_zeroed(max_len);
+        let mut out = vec![0; header_bytes + lz4_flex::block::get_maximum_output_size(plain.len())];
         let len = lz4_flex::block::compress_into(plain, out.get_mut(header_bytes..)?).ok()?;
         out.truncate(header_bytes + len);
         put_trailer(&mut out, plain.len(), LZ4);
-        if len >= plain.len() {
-            spares.keep(out.into());
-            return None;
-        }
-        Some(out)
+        (len < plain.len()).then_some(out)
     }
 
     /// Ends raw content of `plain_len` bytes, with which `out` ends.

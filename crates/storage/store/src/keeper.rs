@@ -149,7 +149,6 @@ impl Keeper {
                 biased;
                 () = stop.cancelled() => return,
                 never = watching.context.pulse.run() => never,
-                never = watching.context.spares.free_regularly() => never,
                 never = watching.run_reports() => never,
                 never = watching.renew_spare_lease() => never,
                 refusal = watching.watch_heads() => refusal,

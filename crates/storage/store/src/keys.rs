@@ -15,7 +15,6 @@ use bytes::Bytes;
 use zeroize::Zeroizing;
 
 use crate::{
-    buffers::SpareBuffers,
     compression::{Encoding, Packed, TRAILER_BYTES},
     format::{FORMAT_1, FORMAT_2},
 };
@@ -51,9 +50,11 @@ impl Plaintext {
         Self(buffer)
     }
 
-    pub(crate) fn empty_in(mut buffer: Vec<u8>) -> Self {
+    /// Returns an empty content in the memory of `object`. `None`: that is still in use, or has over `max_bytes`.
+    pub(crate) fn reusing(object: Bytes, max_bytes: usize) -> Option<Self> {
+        let mut buffer = Vec::from(object.try_into_mut().ok()?);
         buffer.resize(HEADER_BYTES, 0);
-        Self(buffer)
+        (buffer.capacity() <= max_bytes).then_some(Self(buffer))
     }
 
     fn into_raw(mut self, encoding: Encoding) -> Vec<u8> {
@@ -160,38 +161,24 @@ impl Keys {
         plain: &[u8],
         encoding: Encoding,
     ) -> Result<Bytes, String> {
-        self.encrypt_with_spares(name, plain, encoding, &SpareBuffers::default())
-    }
-
-    pub(crate) fn encrypt_with_spares(
-        &self,
-        name: &str,
-        plain: &[u8],
-        encoding: Encoding,
-        spares: &SpareBuffers,
-    ) -> Result<Bytes, String> {
-        let compressed = encoding.compress(plain, HEADER_BYTES, spares);
+        let compressed = encoding.compress(plain, HEADER_BYTES);
         let content = compressed.unwrap_or_else(|| Plaintext::copy_of(plain).into_raw(encoding));
         self.first.encrypt(name, content, encoding.format())
     }
 
-    /// Like [`Keys::encrypt`], but raw content needs no copy.
+    /// Like [`Keys::encrypt`]. It also returns the memory of `plain`, which raw content shares with the object.
     pub(crate) fn encrypt_in_place(
         &self,
         name: &str,
         plain: Plaintext,
         encoding: Encoding,
-        spares: &SpareBuffers,
-    ) -> Result<Bytes, String> {
+    ) -> Result<(Bytes, Bytes), String> {
+        let encrypt = |content| self.first.encrypt(name, content, encoding.format());
         let content = plain.0.get(HEADER_BYTES..).unwrap_or_default();
-        let object = match encoding.compress(content, HEADER_BYTES, spares) {
-            Some(compressed) => {
-                spares.keep(plain.0.into());
-                compressed
-            }
-            None => plain.into_raw(encoding),
-        };
-        self.first.encrypt(name, object, encoding.format())
+        match encoding.compress(content, HEADER_BYTES) {
+            Some(compressed) => Ok((encrypt(compressed)?, plain.0.into())),
+            None => encrypt(plain.into_raw(encoding)).map(|object| (object.clone(), object)),
+        }
     }
 
     pub(crate) fn decrypt(&self, name: &str, object: Bytes) -> Result<Bytes, String> {

@@ -33,7 +33,6 @@ macro_rules! planted {
 }
 
 mod bucket;
-mod buffers;
 mod cache;
 mod checkpoint;
 mod client;

@@ -121,9 +121,7 @@ fn only_content_that_shrinks_is_compressed() {
 
 #[test]
 fn content_is_decompressed_only_to_its_stated_length() {
-    let mut content = Encoding::Lz4
-        .compress(&[7; 1_000], 0, &Default::default())
-        .unwrap();
+    let mut content = Encoding::Lz4.compress(&[7; 1_000], 0).unwrap();
     let at = content.len() - 5;
     for length in [999, 1_000, 1_001, u32::MAX] {
         content[at..at + 4].copy_from_slice(&length.to_le_bytes());

@@ -152,16 +152,8 @@ impl Volume {
     }
 
     pub(crate) fn read_all(cached: &dyn DiskFile, bytes: Range<u64>) -> io::Result<Vec<u8>> {
-        Self::read_into(cached, bytes, |len| vec![0; len])
-    }
-
-    pub(crate) fn read_into(
-        cached: &dyn DiskFile,
-        bytes: Range<u64>,
-        buffer_of: impl FnOnce(usize) -> Vec<u8>,
-    ) -> io::Result<Vec<u8>> {
         let len = usize::try_from(bytes.end - bytes.start).map_err(io::Error::other)?;
-        let mut content = buffer_of(len);
+        let mut content = vec![0; len];
         if cached.read_at(bytes.start, &mut content)? < len {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
