@@ -11,8 +11,9 @@ mod id_files;
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
-use base::{mistakes::Mistake, testing::simulation::with_mistakes};
+use base::{mistakes::Mistakes, testing::simulation::with_mistakes};
 use futures::FutureExt as _;
+use journal::mistakes::Mistake;
 use zen_fabric::{
     journal::{
         AppendError, Appended, Bucket, Event, IngestorUid, Journal, Letter, Position, SpecDigest,
@@ -58,7 +59,7 @@ fn group(n: u64, bytes: usize) -> ([Event; 2], Event) {
 }
 
 /// The rule must hold, and fail with the mistake.
-fn assert_holds(mistake: &'static [Mistake], rule: impl Fn() -> bool) {
+fn assert_holds(mistake: Mistakes, rule: impl Fn() -> bool) {
     assert!(with_mistakes(&[], &rule));
     assert!(!with_mistakes(mistake, &rule), "{mistake:?} isn't found");
 }

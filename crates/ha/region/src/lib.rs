@@ -22,6 +22,7 @@ mod health;
 mod home;
 mod link;
 mod metrics;
+pub mod mistakes;
 mod own;
 mod placement;
 pub mod ring;

@@ -38,6 +38,7 @@ mod listed_backlog;
 mod listener;
 mod manifests;
 mod metrics;
+pub mod mistakes;
 mod movable;
 pub mod options;
 mod placement_watch;

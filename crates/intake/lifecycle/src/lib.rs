@@ -9,6 +9,7 @@
 //! The program and the simulation in `tests/` run this same code. Each brings an [`Opener`] and [`Ports`] (ADR 0063).
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+pub mod mistakes;
 mod opener;
 mod purge;
 mod readiness;

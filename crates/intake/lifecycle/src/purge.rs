@@ -15,12 +15,7 @@ use tracing::warn;
 
 use self::progress::{Progress, Stage};
 use crate::Environment;
-use base::{
-    Millis,
-    mistakes::{Mistake, is_planted},
-    tasks::Tasks,
-    time::Clock,
-};
+use base::{Millis, planted, tasks::Tasks, time::Clock};
 use journal::wal::{PurgeLimit, Wal};
 use ops::erasure::{PurgeAnswer, PurgeRequest, Purging};
 use store::{CacheFolders, Leftover};
@@ -139,7 +134,7 @@ impl JournalPurge {
         }
         let begun_by = self.purger.due_if_begun_by();
         let is_old = self.wal.oldest_segment_begun_at()? <= begun_by;
-        (is_old && !is_planted(Mistake::PurgeIgnoresAge)).then_some(PurgeLimit::BegunBy(begun_by))
+        (is_old && !planted!(PurgeIgnoresAge)).then_some(PurgeLimit::BegunBy(begun_by))
     }
 
     /// Purges without pauses, for a gateway that has no senders any more.
@@ -194,12 +189,8 @@ impl Purging for JournalPurge {
         let (has_ended, remains) = match stage {
             // Each gateway has one local journal, so that answers for the rest of its volume.
             _ if !self.is_stored => (stage != Stage::OnDisk, self.purger.leftovers()),
-            Stage::InCheckpoint if is_planted(Mistake::PurgeEndsBeforeCheckpoint) => {
-                (true, Vec::new())
-            }
-            Stage::Undeleted if is_planted(Mistake::FailedDeletionCountsAsDone) => {
-                (true, Vec::new())
-            }
+            Stage::InCheckpoint if planted!(PurgeEndsBeforeCheckpoint) => (true, Vec::new()),
+            Stage::Undeleted if planted!(FailedDeletionCountsAsDone) => (true, Vec::new()),
             Stage::OnDisk | Stage::InCheckpoint => (false, Vec::new()),
             Stage::Undeleted => (true, vec![UNDELETED.to_owned()]),
             Stage::Gone => (true, Vec::new()),

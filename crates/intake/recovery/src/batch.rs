@@ -9,9 +9,8 @@ use futures::future::{try_join, try_join_all};
 
 use crate::{GatewayJournal, shared::SharedQueues};
 use base::{
-    Event, Millis, Origin, PackedEvent, Position, QueueId, SpecDigest,
-    condition::Condition,
-    mistakes::{Mistake, is_planted},
+    Event, Millis, Origin, PackedEvent, Position, QueueId, SpecDigest, condition::Condition,
+    planted,
 };
 use decide::forward::owed::with_debts;
 use journal::{
@@ -267,16 +266,16 @@ impl<'a> Batch<'a> {
         let (events, settlement) = self.read().await?;
         let copy = |event| moved_copy(event, target, spec.digest, accepted_at);
         let mut copies: Vec<_> = events.into_iter().map(copy).collect();
-        if is_planted(Mistake::MoveAppendsOnlyLastEvent) {
+        if planted!(MoveAppendsOnlyLastEvent) {
             copies = Vec::from_iter(copies.pop());
         }
         if let Some((last, others)) = copies.split_last() {
             before_append(&copies);
-            if is_planted(Mistake::MarksBeforeAppend) {
+            if planted!(MarksBeforeAppend) {
                 settlement.store().await?;
             }
             Arc::clone(own).append_group(others, last).await?;
-            if is_planted(Mistake::MoveLeavesSourceUnmarked) {
+            if planted!(MoveLeavesSourceUnmarked) {
                 // The next round would do this. If no round marked it, the move would never end.
                 Arc::clone(own).append_group(others, last).await?;
             }

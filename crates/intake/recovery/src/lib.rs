@@ -12,6 +12,7 @@
 mod batch;
 mod external;
 mod local;
+pub mod mistakes;
 mod moving;
 mod plan;
 mod routes;

@@ -17,10 +17,7 @@ use crate::{
     GatewayJournal, Recovery,
     batch::{self, Batch, SourceJournal, SourceQueue},
 };
-use base::{
-    condition::Condition,
-    mistakes::{Mistake, is_planted},
-};
+use base::{condition::Condition, planted};
 use journal::Journal as _;
 
 /// Time for which the store must have worked, so that events don't move into one that is about to fail again.
@@ -86,7 +83,7 @@ impl Recovery {
     }
 
     async fn move_local_events(&self) -> Result<(), batch::Error> {
-        if self.settings.leaving.is_cancelled() && is_planted(Mistake::StopLeavesLocalEvents) {
+        if self.settings.leaving.is_cancelled() && planted!(StopLeavesLocalEvents) {
             return Ok(());
         }
         let _round = self.local_moves.round.lock().await;
@@ -105,8 +102,8 @@ impl Recovery {
         let may_move = |id: &_| {
             let both = journal.queue(id).zip(own.target(id));
             both.is_some_and(|(from, to)| {
-                let is_ordered = (from.is_ordered() || to.is_ordered())
-                    && !is_planted(Mistake::MovesOrderedQueues);
+                let is_ordered =
+                    (from.is_ordered() || to.is_ordered()) && !planted!(MovesOrderedQueues);
                 from.is_same(&to) && !is_ordered && !is_shared(id)
             })
         };

@@ -11,10 +11,7 @@ use tokio::sync::Notify;
 
 use crate::{Feed, Name, lanes::Lane, snapshot::Snapshot};
 use api::decision::Identity;
-use base::{
-    IngestorUid, Millis, Position, QueueId,
-    mistakes::{Mistake, is_planted},
-};
+use base::{IngestorUid, Millis, Position, QueueId, planted};
 use decide::forward::owed::NamespaceHash;
 use journal::{facts::ForwardProblem, fan_out::FanOutLog};
 
@@ -137,7 +134,7 @@ impl Board {
     /// ordered queues may exceed it. `None`: there is no such event.
     #[must_use]
     pub fn order_limit(&self, log: &dyn FanOutLog, ingestor: &Identity) -> Option<Millis> {
-        if !self.has_started() && !is_planted(Mistake::MarksIgnoreCursor) {
+        if !self.has_started() && !planted!(MarksIgnoreCursor) {
             let uid = IngestorUid(ingestor.uid.as_str().into());
             return log.is_subscriber(&uid).then_some(Millis(0));
         }
@@ -163,7 +160,7 @@ impl Board {
     /// Returns the time of the earliest new event that is owed to a team, or is yet to be judged for it.
     #[must_use]
     pub fn first_event_for(&self, log: &dyn FanOutLog, team: &Name) -> Option<Millis> {
-        if is_planted(Mistake::MarksIgnoreCursor) {
+        if planted!(MarksIgnoreCursor) {
             return None;
         }
         let state = self.state.lock();
@@ -176,7 +173,7 @@ impl Board {
             } = &*worker.snapshot;
             roster.teams.get(team)?;
             let cursors = lanes.cursors_before(&[Lane::Owed(team.title())], read_up_to);
-            if cursors == *read_up_to && is_planted(Mistake::MarksPassUnreadEvent) {
+            if cursors == *read_up_to && planted!(MarksPassUnreadEvent) {
                 return None;
             }
             log.first_new_after(&destination.namespace, &destination.name, &cursors)

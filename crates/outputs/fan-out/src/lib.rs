@@ -15,6 +15,7 @@ mod board;
 mod feed;
 mod host;
 mod lanes;
+pub mod mistakes;
 mod namespaces;
 mod offer;
 mod report;
@@ -46,12 +47,7 @@ pub use self::{
 pub use decide::forward::owed::RECEIVER_NAME;
 
 use self::{roster::RosterFile, snapshot::Snapshot, worker::Worker};
-use base::{
-    LogId, Millis, QueueId,
-    mistakes::{Mistake, is_planted},
-    pool::FairPool,
-    time::Clock,
-};
+use base::{LogId, Millis, QueueId, planted, pool::FairPool, time::Clock};
 use journal::{
     fan_out::{Cursors, FanOutLog, VolumeReservation},
     forward::ForwardQueues,
@@ -145,7 +141,7 @@ impl FanOut {
     }
 
     fn listing(&self) -> Option<Arc<Listing>> {
-        let planted = || is_planted(Mistake::BatchBeforeListing).then(Arc::default);
+        let planted = || planted!(BatchBeforeListing).then(Arc::default);
         self.host.listing().or_else(planted)
     }
 

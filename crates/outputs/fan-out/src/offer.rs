@@ -11,11 +11,7 @@ use crate::{
     lanes::Lane,
     verdict::{Fate, Judge, Judgement, Member},
 };
-use base::{
-    Millis,
-    locks::FairLock,
-    mistakes::{Mistake, is_planted},
-};
+use base::{Millis, locks::FairLock, planted};
 use decide::forward::{
     LARGE_BODY, SharedEvent, SharingCondition,
     owed::{Debt, debts_of},
@@ -141,8 +137,8 @@ impl Offer {
         let read = self.events.get(index)?.as_ref()?;
         let mut judgement = Judgement::default();
         let stored = debts_of(&read.copy).filter(|names| match names {
-            Ok(_) => !(self.is_first_turn && is_planted(Mistake::NamedEventIsJudgedAgain)),
-            Err(_) => !is_planted(Mistake::UnreadableNamesMeanAll),
+            Ok(_) => !(self.is_first_turn && planted!(NamedEventIsJudgedAgain)),
+            Err(_) => !planted!(UnreadableNamesMeanAll),
         });
         let is_stored = stored.is_some();
         let debts = match stored {
@@ -209,7 +205,7 @@ impl Offer {
             .map(|it| it.store(&self.events, fan_out, &line));
         join_all(stores).await;
         for team in &self.recipients {
-            let count = if is_planted(Mistake::NameGoesBeforeCopy) {
+            let count = if planted!(NameGoesBeforeCopy) {
                 usize::MAX
             } else {
                 team.stored

@@ -13,13 +13,14 @@ mod world;
 
 use std::{sync::Arc, time::Duration};
 
+use base::{
+    mistakes::Mistakes,
+    testing::{seeded::Seeded, simulation::with_mistakes},
+};
 use tokio::time::sleep;
 
 use self::world::{Team, World};
-use base::{
-    mistakes::Mistake,
-    testing::{seeded::Seeded, simulation::with_mistakes},
-};
+use crate::mistakes::Mistake;
 
 const STEPS: usize = 14;
 
@@ -67,11 +68,11 @@ async fn play(seed: u64) -> Result<usize, String> {
     verdict.map(|()| world.acknowledged())
 }
 
-fn simulate(seed: u64, mistakes: &'static [Mistake]) -> Result<usize, String> {
+fn simulate(seed: u64, mistakes: Mistakes) -> Result<usize, String> {
     run(mistakes, play(seed))
 }
 
-fn run<T>(mistakes: &'static [Mistake], history: impl Future<Output = T>) -> T {
+fn run<T>(mistakes: Mistakes, history: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     with_mistakes(mistakes, || {
@@ -100,12 +101,12 @@ fn each_team_gets_exactly_its_events_in_every_history() {
 #[test]
 fn every_planted_mistake_is_found() {
     // The seed at which each search begins only saves time, and its remainder chooses the plot.
-    let cases: [(&[Mistake], u64, &str); 5] = [
-        (&[Mistake::SentDespiteTeamBehind], 0, "is lost"),
-        (&[Mistake::MarksPassUnreadEvent], 0, "overtakes"),
-        (&[Mistake::BatchBeforeListing], 2, "is lost"),
-        (&[Mistake::FailingWhenPasses], 0, "isn't meant"),
-        (&[Mistake::MarksIgnoreCursor], 0, "overtakes"),
+    let cases: [(Mistakes, u64, &str); 5] = [
+        (&[&Mistake::SentDespiteTeamBehind], 0, "is lost"),
+        (&[&Mistake::MarksPassUnreadEvent], 0, "overtakes"),
+        (&[&Mistake::BatchBeforeListing], 2, "is lost"),
+        (&[&Mistake::FailingWhenPasses], 0, "isn't meant"),
+        (&[&Mistake::MarksIgnoreCursor], 0, "overtakes"),
     ];
     let mut missed = Vec::new();
     for (mistakes, first, rule) in cases {

@@ -8,10 +8,7 @@ use crate::{
     roster::SavedTeam,
 };
 use api::destination::{AWAY_FOR, SUBSCRIBERS_PER_NAMESPACE};
-use base::{
-    IngestorUid, Millis,
-    mistakes::{Mistake, is_planted},
-};
+use base::{IngestorUid, Millis, planted};
 use decide::forward::owed::{Cause, Debt};
 
 /// Number of one namespace's absentees that stay on the roster, so that creating and deleting subscribers can't grow it.
@@ -130,8 +127,7 @@ impl Teams {
             members.any(|it| it.admission == admission)
         };
         // Rules that deny everybody are the owner's slip, and no team's.
-        let does_hour_run =
-            has_any(Admission::Admitted) || is_planted(Mistake::HourRunsForDeniedRoster);
+        let does_hour_run = has_any(Admission::Admitted) || planted!(HourRunsForDeniedRoster);
         let are_all_denied = !does_hour_run && !has_any(Admission::Unknown);
         for team in self.0.values_mut() {
             let since = team.saved.away_since;

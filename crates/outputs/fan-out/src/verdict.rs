@@ -7,10 +7,7 @@ use crate::{
     lanes::Lane,
     teams::{Team, TeamPresence},
 };
-use base::{
-    Millis,
-    mistakes::{Mistake, is_planted},
-};
+use base::{Millis, planted};
 use decide::forward::{
     SharingFilter,
     owed::{Cause, Certainty, Debt, TeamState},
@@ -92,8 +89,7 @@ impl Member {
 
     fn owns(&self, debt: &Debt) -> bool {
         let hashes = debt.namespace.zip(self.debt.namespace);
-        !self.is_gone && hashes.is_none_or(|(then, now)| then == now)
-            || is_planted(Mistake::HandoverSkipsUid)
+        !self.is_gone && hashes.is_none_or(|(then, now)| then == now) || planted!(HandoverSkipsUid)
     }
 }
 
@@ -129,8 +125,7 @@ impl Judge<'_> {
         let is_since_slip = away
             .and_then(|it| it.away_since)
             .is_some_and(|since| since <= self.accepted_at);
-        let gives_way =
-            fate == Fate::GivenUp || is_since_slip || is_planted(Mistake::FullTeamGivesWay);
+        let gives_way = fate == Fate::GivenUp || is_since_slip || planted!(FullTeamGivesWay);
         self.judgement.verdicts.push(Verdict {
             debt,
             fate,
@@ -167,8 +162,8 @@ impl Judge<'_> {
 
     fn fate_when_present(&mut self, debt: &mut Debt, member: &Member) -> Fate {
         // A `when` that is undone before the team has room costs it nothing.
-        let has_turn = matches!(member.turn, Some((Fate::Owed, _)))
-            && !is_planted(Mistake::HandoverSkipsConsent);
+        let has_turn =
+            matches!(member.turn, Some((Fate::Owed, _))) && !planted!(HandoverSkipsConsent);
         if debt.state() == TeamState::Owed && !has_turn {
             return Fate::Owed;
         }
@@ -218,7 +213,7 @@ impl Judge<'_> {
                     format!("subscribers.when failed for {team}, which hasn't got the event: {why}")
                 };
                 self.judgement.failure.get_or_insert_with(message);
-                is_planted(Mistake::FailingWhenPasses).then_some(true)
+                planted!(FailingWhenPasses).then_some(true)
             }
         }
     }

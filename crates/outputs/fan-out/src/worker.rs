@@ -24,11 +24,7 @@ use crate::{
     snapshot::Snapshot,
     teams::{Sharing, Teams},
 };
-use base::{
-    Position, QueueId,
-    mistakes::{Mistake, is_planted},
-    wait::sleep_until,
-};
+use base::{Position, QueueId, planted, wait::sleep_until};
 use journal::fan_out::Cursors;
 
 /// Shortest time between two writes of the roster.
@@ -258,7 +254,7 @@ impl<'a> Worker<'a> {
         let inherited = self
             .inherited
             .as_deref()
-            .filter(|_| !is_planted(Mistake::CursorsGoBeforeConversion));
+            .filter(|_| !planted!(CursorsGoBeforeConversion));
         let mut snapshot = Snapshot::new(&self.teams, inherited, &self.read_up_to, &self.lanes);
         snapshot.given_up_events = self.given_up_events().unwrap_or(0);
         self.published = Arc::new(snapshot);

@@ -19,6 +19,8 @@ mod event;
 mod filter;
 mod first_copies;
 mod in_memory;
+#[doc(hidden)]
+pub mod mistakes;
 mod moves;
 mod names;
 mod observations;

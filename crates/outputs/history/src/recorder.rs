@@ -18,11 +18,7 @@ use tokio::sync::{Notify, watch};
 use self::transfer::{Transfer, TransferLimits};
 use crate::{History, shared_limit::Member, store::Owner};
 use api::decision::Identity;
-use base::{
-    HISTORY_QUEUE, IngestorUid,
-    mistakes::{Mistake, is_planted},
-    wait::sleep_until,
-};
+use base::{HISTORY_QUEUE, IngestorUid, planted, wait::sleep_until};
 use journal::{Tally, forward::MAX_DEFERRAL};
 use ops::metrics::Registrar;
 
@@ -232,7 +228,7 @@ impl History {
                     attempts,
                     deferral,
                 };
-                if is_planted(Mistake::HistoryCommitsOneByOne) {
+                if planted!(HistoryCommitsOneByOne) {
                     transfers.ingestors.remove(&transfer.run().await);
                 } else {
                     transfers.running.push(transfer.run().boxed());

@@ -31,6 +31,7 @@ pub mod facts;
 pub mod fan_out;
 pub mod forward;
 mod letter;
+pub mod mistakes;
 pub mod outgoing;
 pub mod pace;
 mod parts;

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use base::disk::DiskFile;
+use base::{disk::DiskFile, planted};
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use tokio::sync::Semaphore;

@@ -12,10 +12,7 @@ use std::{
     time::Duration,
 };
 
-use base::{
-    backoff::doubled,
-    mistakes::{Mistake, is_planted},
-};
+use base::{backoff::doubled, planted};
 use bytes::Bytes;
 use object_store::{PutMode, UpdateVersion};
 use parking_lot::Mutex;
@@ -279,7 +276,7 @@ impl Client {
         on_refusals: impl FnOnce(),
     ) -> Written {
         let writing = self.write_if(name, bytes.clone(), None);
-        if bytes.len() as u64 >= SMALL_BYTES || is_planted(Mistake::NoEarlyRepeat) {
+        if bytes.len() as u64 >= SMALL_BYTES || planted!(NoEarlyRepeat) {
             let watching = async {
                 while !self.waits.lock().is_write_refused(name) {
                     sleep(LONGEST_PAUSE).await;

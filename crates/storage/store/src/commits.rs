@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use base::planted;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 

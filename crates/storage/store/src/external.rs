@@ -4,7 +4,7 @@ mod takeover;
 
 use std::{collections::BTreeMap, fmt, pin::pin, sync::Arc, time::Duration};
 
-use base::{tasks::Tasks, time::Clock};
+use base::{planted, tasks::Tasks, time::Clock};
 use futures::future::try_join_all;
 use parking_lot::Mutex;
 use prometheus::Registry;

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use base::planted;
 use serde::{Deserialize, Serialize};
 
 use crate::{

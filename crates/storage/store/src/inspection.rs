@@ -7,7 +7,7 @@ use std::{
     sync::Arc,
 };
 
-use base::disk::Disk;
+use base::{disk::Disk, planted};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};

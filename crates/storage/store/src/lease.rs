@@ -5,7 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::permits::{Permit, ProcessId, Receipt};
+use base::{
+    permits::{Permit, ProcessId, Receipt},
+    planted,
+};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 

@@ -21,17 +21,6 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
-/// Is true if the simulation has planted this mistake, to show that it finds it. Outside tests it is `false`.
-macro_rules! planted {
-    ($mistake:ident) => {{
-        #[cfg(test)]
-        let is_planted = crate::tests::is_planted(crate::tests::Mistake::$mistake);
-        #[cfg(not(test))]
-        let is_planted = false;
-        is_planted
-    }};
-}
-
 mod bucket;
 mod cache;
 mod checkpoint;
@@ -55,6 +44,7 @@ mod keys;
 mod lease;
 mod mark;
 mod metrics;
+pub mod mistakes;
 mod objects;
 mod permits;
 mod probe;

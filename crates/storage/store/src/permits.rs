@@ -8,7 +8,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::permits::{Permit, ProcessId, Receipt};
+use base::{
+    permits::{Permit, ProcessId, Receipt},
+    planted,
+};
 
 use crate::head::{Head, SILENCE, Watch};
 

@@ -7,10 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::{
-    mistakes::{Mistake, is_planted},
-    time::Clock,
-};
+use base::{planted, time::Clock};
 use parking_lot::Mutex;
 
 const BEAT_EVERY: Duration = Duration::from_millis(250);
@@ -58,7 +55,7 @@ impl Pulse {
     fn beat(&self) -> (Instant, Instant) {
         let mut times = self.times.lock();
         let now = self.clock.instant();
-        if now > times.last_beat + FREEZE && !is_planted(Mistake::FreezeCountsAsStall) {
+        if now > times.last_beat + FREEZE && !planted!(FreezeCountsAsStall) {
             times.running_since = now;
         }
         times.last_beat = now;

@@ -6,6 +6,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
+use base::planted;
 use bytes::Bytes;
 use futures::future::try_join_all;
 

@@ -14,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use base::planted;
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,

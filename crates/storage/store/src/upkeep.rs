@@ -5,6 +5,7 @@ use std::{
     sync::Arc,
 };
 
+use base::planted;
 use bytes::Bytes;
 use tracing::warn;
 

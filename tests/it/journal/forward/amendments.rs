@@ -100,7 +100,7 @@ fn a_power_cut_at_any_write_leaves_each_event_once_with_old_or_new_headers() {
 #[test]
 fn an_amendment_brings_no_erased_event_back() {
     for erases_first in [false, true] {
-        assert_holds(&[Mistake::AmendmentIgnoresOutcomes], || {
+        assert_holds(&[&Mistake::AmendmentIgnoresOutcomes], || {
             let disk = SimDisk::new(1);
             let (journal, positions) = filled(&disk);
             let erasing = journal
@@ -123,7 +123,7 @@ fn an_amendment_brings_no_erased_event_back() {
 
 #[test]
 fn an_amendment_wins_over_a_compaction_in_its_commit() {
-    assert_holds(&[Mistake::AmendmentNeedsOldLocation], || {
+    assert_holds(&[&Mistake::AmendmentNeedsOldLocation], || {
         let disk = SimDisk::new(1);
         let (journal, positions) = filled(&disk);
         journal
@@ -139,7 +139,8 @@ fn an_amendment_wins_over_a_compaction_in_its_commit() {
 
 #[test]
 fn a_dead_letter_has_the_headers_of_an_amendment_during_its_read() {
-    for (mistakes, expected) in [(&[][..], "a"), (&[Mistake::LetterKeepsStaleNames], "")] {
+    let cases: [(Mistakes, &str); 2] = [(&[], "a"), (&[&Mistake::LetterKeepsStaleNames], "")];
+    for (mistakes, expected) in cases {
         let disk = SimDisk::new(1);
         let (_, positions) = filled(&disk);
         // Its cache is empty, so its read waits for the runtime's only blocking thread.
@@ -178,7 +179,7 @@ fn a_dead_letter_has_the_headers_of_an_amendment_during_its_read() {
 
 #[test]
 fn a_full_share_takes_amendments() {
-    assert_holds(&[Mistake::AmendmentNeedsShare], || {
+    assert_holds(&[&Mistake::AmendmentNeedsShare], || {
         let (journal, positions) = filled(&SimDisk::new(1));
         assert!((EVENTS..1_000).any(|it| journal.append(it, 1_000) == Err(AppendError::ShareFull)));
         let names = "a".repeat(1_000);

@@ -2,8 +2,8 @@
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
-use base::{mistakes::Mistake::*, testing::simulation::with_mistakes};
-use journal::wal::PurgeLimit;
+use base::{mistakes::Mistakes, testing::simulation::with_mistakes};
+use journal::{mistakes::Mistake::*, wal::PurgeLimit};
 use zen_fabric::{
     journal::{
         AppendError, Appended, Event, IngestorUid, Journal, SpecDigest,
@@ -137,7 +137,7 @@ impl Machine {
 
 #[test]
 fn an_id_moves_once_and_leaves_with_its_file() {
-    assert_holds(&[IdsAreCopiedAgain], || {
+    assert_holds(&[&IdsAreCopiedAgain], || {
         let machine = Machine::new(1);
         machine.file(0..9);
         let first = machine.files_with(0);
@@ -150,7 +150,8 @@ fn an_id_moves_once_and_leaves_with_its_file() {
 
 #[test]
 fn filed_ids_survive_a_power_cut() {
-    for mistake in [&[IdsAreUnsynced], &[OpensWithoutIdFiles]] {
+    let mistakes: Mistakes = &[&IdsAreUnsynced, &OpensWithoutIdFiles];
+    for mistake in mistakes.chunks(1) {
         assert_holds(mistake, || {
             let machine = Machine::new(1);
             machine.file(0..100);
@@ -162,7 +163,7 @@ fn filed_ids_survive_a_power_cut() {
 
 #[test]
 fn a_waiting_event_keeps_its_id_with_it() {
-    assert_holds(&[UnfinishedIdIsFiled], || {
+    assert_holds(&[&UnfinishedIdIsFiled], || {
         let machine = Machine::new(1);
         accepted(
             machine
@@ -177,7 +178,7 @@ fn a_waiting_event_keeps_its_id_with_it() {
 
 #[test]
 fn ids_stay_in_segments_while_no_id_file_can_be_written() {
-    assert_holds(&[FailedIdWriteCountsAsScan], || {
+    assert_holds(&[&FailedIdWriteCountsAsScan], || {
         let machine = Machine::new(1);
         for number in 0..9 {
             accepted(machine.append_finished(&numbered(number)));
@@ -193,7 +194,7 @@ fn ids_stay_in_segments_while_no_id_file_can_be_written() {
 
 #[test]
 fn ids_beside_older_segments_are_not_trusted() {
-    assert_holds(&[StaleIdFileIsTrusted], || {
+    assert_holds(&[&StaleIdFileIsTrusted], || {
         let machine = Machine::new(1);
         let backup = machine.disk.fork();
         machine.file(0..9);
@@ -208,7 +209,7 @@ fn ids_beside_older_segments_are_not_trusted() {
 #[test]
 fn a_purge_leaves_no_byte_of_a_forgotten_id() {
     for is_by_age in [false, true] {
-        assert_holds(&[PurgeSkipsIdFiles], || {
+        assert_holds(&[&PurgeSkipsIdFiles], || {
             let machine = Machine::new(1);
             machine.file(0..20);
             machine.idle_for(SHORT_WINDOW);
@@ -226,7 +227,7 @@ fn a_purge_leaves_no_byte_of_a_forgotten_id() {
 
 #[test]
 fn a_power_cut_at_any_step_of_a_retirement_keeps_only_the_live_ids() {
-    assert_holds(&[IdFileGoesBeforeCopies], || {
+    assert_holds(&[&IdFileGoesBeforeCopies], || {
         (0..40).all(|operations| {
             let machine = Machine::new(operations);
             machine.file(0..10);
@@ -278,7 +279,7 @@ fn damage_forgets_only_the_damaged_id() {
 
 #[test]
 fn a_subscribers_ids_are_neither_filed_nor_evicted_nor_evict_others() {
-    assert_holds(&[SubscribersIdsAreEvicted], || {
+    assert_holds(&[&SubscribersIdsAreEvicted], || {
         let machine = Machine::with(
             1,
             Options {

@@ -24,11 +24,7 @@ use crate::{
     link::{AnyError, describe_failure, is_gateway_error},
     pb::{self, membership::State},
 };
-use base::{
-    LogId,
-    mistakes::{Mistake, is_planted},
-    permits::PermitSender,
-};
+use base::{LogId, permits::PermitSender, planted};
 
 /// Time for which a gateway without a store is no member after `Store` has timed out. With a slow disk it still answers
 /// probes, and would otherwise delay and duplicate every event that it owns.
@@ -219,7 +215,7 @@ impl Peer {
                 Err(why) => return OwnerOutcome::Refused(why),
             }
         };
-        let reports_stalls = reports_stalls && !is_planted(Mistake::RingWaitsOneSecond);
+        let reports_stalls = reports_stalls && !planted!(RingWaitsOneSecond);
         let for_bytes = STORE_TIMEOUT * ring.outgoing_bytes.held() / BYTES_PER_TIMEOUT;
         let limit = if reports_stalls {
             MAX_WAIT

@@ -4,7 +4,7 @@ use api::{
     decision::{Identity, QueueEntry},
     ingestor::Forward,
 };
-use base::mistakes::{Mistake, is_planted};
+use base::planted;
 use decide::{forward::CompiledQueue, pipeline::CompileError};
 use journal::facts::Refusal;
 
@@ -81,7 +81,7 @@ pub(super) fn form_in_force(
 /// Gives a form without a key the written one, if that compiles. An earlier typo may have cost the form its key.
 pub(crate) fn with_valid_key(form: &CompiledQueue, written: &QueueEntry) -> CompiledQueue {
     let mut entry = form.spec().forward.clone();
-    if entry.key.is_some() || is_planted(Mistake::InvalidEntryLosesKey) {
+    if entry.key.is_some() || planted!(InvalidEntryLosesKey) {
         return form.clone();
     }
     entry.key.clone_from(&written.key);
@@ -108,10 +108,7 @@ fn valid_part(ingestor: &Identity, entry: QueueEntry) -> Option<CompiledQueue> {
     };
     let when = when.filter(|it| compile(Some(it.clone()), None).is_some());
     let key = key.filter(|it| compile(None, Some(it.clone())).is_some());
-    compile(
-        when,
-        key.filter(|_| !is_planted(Mistake::InvalidEntryLosesKey)),
-    )
+    compile(when, key.filter(|_| !planted!(InvalidEntryLosesKey)))
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ use crate::{
     answer::{Answer, ResponseFormat},
     body::BodyMemory,
 };
-use base::mistakes::{Mistake, is_planted};
+use base::planted;
 use endpoint::{problem::Problem, routes::Route};
 use ops::metrics::Registrar;
 use region::ring::{
@@ -151,7 +151,7 @@ impl Intake {
                 return Err(NotStored::Conflict);
             }
             OwnerOutcome::Refused(why) => (why, Reach::Gateway),
-            OwnerOutcome::Stalled if is_planted(Mistake::StalledOwnerMeansOwnJournal) => {
+            OwnerOutcome::Stalled if planted!(StalledOwnerMeansOwnJournal) => {
                 (String::new(), Reach::Gateway)
             }
             // This gateway has the same store. Trying it would cost the sender as long again, and make a third copy.

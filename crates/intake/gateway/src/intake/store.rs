@@ -23,7 +23,7 @@ use crate::{
     body::BodyMemory,
     journals::{OpenJournal, specs::NotRecorded},
 };
-use base::mistakes::{Mistake, is_planted};
+use base::planted;
 use endpoint::{
     problem::{Kind, Problem},
     replay::Changed,
@@ -228,7 +228,7 @@ impl Intake {
         let stalls = async {
             sleep(self.time_left_in_stall(submission.began_at)).await;
             while (journal.is_available() || self.choice.does_store_work())
-                && !is_planted(Mistake::WaitingCountsAsStall)
+                && !planted!(WaitingCountsAsStall)
             {
                 sleep(POLL_INTERVAL).await;
             }

@@ -9,11 +9,7 @@ use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::sync::Notify;
 
 use super::OpenJournal;
-use base::{
-    condition::Condition,
-    mistakes::{Mistake, is_planted},
-    permits::PermitRules,
-};
+use base::{condition::Condition, permits::PermitRules, planted};
 use config::StoreMode;
 
 /// Says into which journal a gateway accepts events now. The default is that of a gateway without a store.
@@ -119,7 +115,7 @@ impl JournalChoice {
     /// Returns whether the store works, so that a journal which is unavailable has moved, or is about to be back.
     pub(crate) fn does_store_work(&self) -> bool {
         let expected = self.expects_own_journal.get();
-        expected.is_some_and(Condition::holds) && !is_planted(Mistake::ReturningCountsAsOutage)
+        expected.is_some_and(Condition::holds) && !planted!(ReturningCountsAsOutage)
     }
 
     /// Returns whether the own journal takes no events, and waiting for it is in vain.

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 
 use super::{OpenJournal, specs::SpecRecorder};
 use api::{Ingestor, decision::Identity};
-use base::mistakes::{Mistake, is_planted};
+use base::planted;
 use ops::kube::{call, failure::Failure};
 
 const LOOK_UP_EVERY: Duration = Duration::from_secs(5);
@@ -44,7 +44,7 @@ pub(super) async fn look_up(journal: &OpenJournal, specs: &SpecRecorder, client:
 }
 
 async fn exists(client: &Client, identity: &Identity) -> Result<bool, Failure> {
-    if is_planted(Mistake::UnseenMeansDeleted) {
+    if planted!(UnseenMeansDeleted) {
         return Ok(false);
     }
     match call::get::<Ingestor>(client, Some(&identity.namespace), &identity.name).await {

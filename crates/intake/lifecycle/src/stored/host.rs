@@ -9,12 +9,7 @@ use tracing::warn;
 
 use super::{Neighbours, StoredJournals, live_bytes, metrics::JournalRegistry, moves};
 use crate::{ServedJournal, history_options, register_metrics, settings::journal_options};
-use base::{
-    condition::Condition,
-    mistakes::{Mistake, is_planted},
-    tasks::Tasks,
-    text::error_chain,
-};
+use base::{condition::Condition, planted, tasks::Tasks, text::error_chain};
 use journal::{Journal as _, wal::Wal};
 use store::{HeldJournal, Host, JournalFiles, RunningJournal, Usage};
 
@@ -159,8 +154,7 @@ impl StoredJournals {
 async fn offer_to_senders(journal: Arc<ServedJournal>, ports: Arc<dyn Ports>, is_new: bool) {
     journal.handle.wait_for_specs().await;
     let claiming = tokio::time::timeout(MAX_CLAIM_WAIT, async {
-        while !ports.have_cores_found(&journal.wal) && !is_planted(Mistake::AcceptsBeforeCoresKnow)
-        {
+        while !ports.have_cores_found(&journal.wal) && !planted!(AcceptsBeforeCoresKnow) {
             tokio::time::sleep(CLAIM_POLL).await;
         }
     });

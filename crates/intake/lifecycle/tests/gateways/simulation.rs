@@ -31,6 +31,7 @@ mod cost;
 mod episodes;
 mod fleet;
 mod ledger;
+mod mistakes;
 mod network;
 mod payloads;
 mod pod;
@@ -48,7 +49,7 @@ use std::{
 };
 
 use base::{
-    mistakes::Mistake,
+    mistakes::Mistakes,
     testing::{seeded::Seeded, simulation::with_mistakes},
 };
 use config::{Bytes, Config};
@@ -88,12 +89,7 @@ fn flags(seed: u64, episodes: &[Episode]) -> Config {
 
 /// The outcome ends with a digest of the ledger, which has the time of each response and arrival, and of the names of
 /// the store's objects, which are random.
-fn simulate(
-    seed: u64,
-    episodes: &[Episode],
-    steps: &[Step],
-    mistakes: &'static [Mistake],
-) -> Outcome {
+fn simulate(seed: u64, episodes: &[Episode], steps: &[Step], mistakes: Mistakes) -> Outcome {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     let history = async {
@@ -198,109 +194,4 @@ fn a_seed_repeats_its_history() {
     let episodes = [Episode::Freeze, Episode::StaleCatalog];
     let histories = Histories::of(|seed, _| simulate(seed, &episodes, &Step::ALL, &[]));
     assert_eq!(histories.play(1, 0).unwrap(), histories.play(1, 0).unwrap());
-}
-
-/// Each case has its mistakes, what is played, and words of a rule. One of 60 seeds must break that rule with the
-/// mistakes, and none without them.
-fn assert_all_are_found<Plot: Copy>(
-    cases: &[(&'static [Mistake], Plot, &str)],
-    play: fn(u64, Plot, &'static [Mistake]) -> Outcome,
-) {
-    // The numbers behind the last case stand for the same plots without mistakes.
-    let histories = Histories::of(|seed, case| {
-        let (mistakes, plot, _) = cases[case % cases.len()];
-        play(seed, plot, if case < cases.len() { mistakes } else { &[] })
-    });
-    let mut missed = Vec::new();
-    for (case, (mistakes, _, rule)) in cases.iter().enumerate() {
-        let mut findings =
-            (0..60).filter_map(|seed| Some((seed, histories.play(seed, case).err()?)));
-        let Some((seed, broken)) = findings.find(|(_, broken)| broken.contains(rule)) else {
-            missed.push(mistakes);
-            continue;
-        };
-        eprintln!("{mistakes:?}: seed {seed}: {broken}");
-        histories.play(seed, cases.len() + case).unwrap();
-    }
-    assert!(missed.is_empty(), "{missed:?}");
-}
-
-#[test]
-fn episodes_find_the_mistakes_in_ring_and_store() {
-    use {Episode::*, Mistake::*};
-    let cases: [(&[Mistake], Episode, &str); 12] = [
-        (&[NoEarlyRepeat, RingWaitsOneSecond], SlowPuts, "more often"),
-        (&[NoEarlyRepeat], SlowPuts, "waits too long"),
-        (&[RingWaitsOneSecond], Burst, "more often"),
-        (&[BurstsFillCommits], Burst, "waits too long"),
-        (&[WaitingCountsAsStall], LargeBodies, "more often"),
-        (&[LargeWritesTakeNoTurns], LargeBodies, "waits too long"),
-        (&[StalledOwnerMeansOwnJournal], Outage, "more often"),
-        (&[ReturningCountsAsOutage], Freeze, "local journal"),
-        (&[FreezeCountsAsStall], Freeze, "local journal"),
-        (&[AnswerBeforeCommit], Loss, "is lost"),
-        (&[UnseenMeansDeleted], StaleCatalog, "unseen"),
-        (&[HistoryCommitsOneByOne], ManyHistories, "history"),
-    ];
-    assert_all_are_found(&cases, |seed, episode, mistakes| {
-        simulate(seed, &[episode], &[], mistakes)
-    });
-}
-
-#[test]
-fn steps_find_the_mistakes_in_order_moves_purges_and_erasure() {
-    use {Mistake::*, Step::*};
-    let cases: [(&[Mistake], &[Step], &str); 12] = [
-        (
-            &[SentDespiteTeamBehind],
-            &[Share, TeamToggles, ScaleUp, Recover],
-            "for a subscriber",
-        ),
-        (&[AcceptsBeforeCoresKnow], &[ScaleUp, Calm], "overtaken"),
-        (
-            &[InvalidEntryLosesKey],
-            &[ServicesFail, Typo, ScaleUp, Calm],
-            "overtaken",
-        ),
-        (
-            &[MovesOrderedQueues],
-            &[ServicesFail, Outage, Calm, Calm],
-            "overtaken",
-        ),
-        (
-            &[MoveAppendsOnlyLastEvent],
-            &[ServicesFail, Recover],
-            "is lost",
-        ),
-        (
-            &[MoveLeavesSourceUnmarked],
-            &[ServicesFail, Outage, Calm, Calm],
-            "more often",
-        ),
-        (
-            &[StopLeavesLocalEvents],
-            &[ServicesFail, Outage, ScaleDown],
-            "strands",
-        ),
-        (
-            &[PurgeEndsBeforeCheckpoint],
-            &[Calm, Erase],
-            "erased payload",
-        ),
-        (
-            &[FailedDeletionCountsAsDone],
-            &[DeletionsFail, Erase],
-            "erased payload",
-        ),
-        (&[PurgeIgnoresAge], &[Calm, Age], "isn't purged"),
-        (
-            &[ErasureSkipsDeadLetters],
-            &[ServicesReject, Erase],
-            "erased payload",
-        ),
-        (&[ErasureSkipsHistory], &[Calm, Erase], "erased payload"),
-    ];
-    assert_all_are_found(&cases, |seed, steps, mistakes| {
-        simulate(seed, &[], steps, mistakes)
-    });
 }

@@ -2,15 +2,15 @@
 
 use std::{collections::BTreeSet, pin::pin};
 
-use futures::FutureExt as _;
-
-use super::*;
-use crate::{plan::Stay, shared::Team};
 use base::{
     IngestorUid, LetterId, LogId, PayloadDigest, RecordId,
     testing::{clock::ManualClock, disk::SimDisk, simulation::with_mistakes},
 };
+use futures::FutureExt as _;
 use journal::wal::Options;
+
+use super::*;
+use crate::{mistakes::Mistake, plan::Stay, shared::Team};
 
 /// Two sources and the gateway's own journal, which commit only when a test lets them.
 struct Journals {
@@ -162,7 +162,7 @@ fn an_interruption_loses_nothing_and_repeats_one_batch_at_most() {
 
 #[test]
 fn marking_before_the_append_is_found() {
-    let broken = with_mistakes(&[Mistake::MarksBeforeAppend], cut_power_at_each_step);
+    let broken = with_mistakes(&[&Mistake::MarksBeforeAppend], cut_power_at_each_step);
     assert!(broken.unwrap_err().contains("lost"));
 }
 
@@ -253,7 +253,7 @@ fn a_name_leaves_its_source_only_after_it_has_moved() {
     let holds_at_each_step = || (0..12).all(keeps_both_names);
     assert!(with_mistakes(&[], holds_at_each_step));
     assert!(!with_mistakes(
-        &[Mistake::MarksBeforeAppend],
+        &[&Mistake::MarksBeforeAppend],
         holds_at_each_step
     ));
 }

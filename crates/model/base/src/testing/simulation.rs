@@ -1,6 +1,7 @@
 //! Runs several simulated processes on one thread, so that a seed repeats its history. Each can be frozen.
 
 use std::{
+    any::Any,
     cell::{Cell, RefCell},
     future::poll_fn,
     sync::Arc,
@@ -10,29 +11,38 @@ use std::{
 use parking_lot::Mutex;
 use tokio_util::either::Either;
 
-use crate::mistakes::Mistake;
+use crate::mistakes::{AnyMistake, Mistakes};
 
 thread_local! {
-    /// The planted mistakes. `None`: the thread runs no simulation.
-    static MISTAKES: Cell<Option<&'static [Mistake]>> = const { Cell::new(None) };
+    static IS_RUNNING: Cell<bool> = const { Cell::new(false) };
+    static PLANTED: RefCell<Vec<&'static dyn AnyMistake>> = const { RefCell::new(Vec::new()) };
     /// The process whose task is being polled.
     static CURRENT: RefCell<Option<Process>> = const { RefCell::new(None) };
 }
 
-/// Marks this thread as a simulation with these `mistakes` while `simulate` runs.
-pub fn with_mistakes<T>(mistakes: &'static [Mistake], simulate: impl FnOnce() -> T) -> T {
-    MISTAKES.set(Some(mistakes));
-    let result = simulate();
-    MISTAKES.set(None);
+/// Marks this thread as a simulation with these `mistakes` while `simulate` runs. Blocking work then stays on it.
+pub fn with_mistakes<T>(mistakes: Mistakes, simulate: impl FnOnce() -> T) -> T {
+    IS_RUNNING.set(true);
+    let result = plant(mistakes, simulate);
+    IS_RUNNING.set(false);
+    result
+}
+
+/// Switches these `mistakes` on for this thread while `run` runs, and leaves blocking work as it is.
+pub fn plant<T>(mistakes: &[&'static dyn AnyMistake], run: impl FnOnce() -> T) -> T {
+    PLANTED.set(mistakes.to_vec());
+    let result = run();
+    PLANTED.take();
     result
 }
 
 pub(crate) fn is_running() -> bool {
-    MISTAKES.get().is_some()
+    IS_RUNNING.get()
 }
 
-pub(crate) fn has_mistake(mistake: Mistake) -> bool {
-    MISTAKES.get().is_some_and(|all| all.contains(&mistake))
+pub(crate) fn has_mistake<M: AnyMistake + PartialEq>(mistake: &M) -> bool {
+    let is_it = |planted: &dyn Any| planted.downcast_ref() == Some(mistake);
+    PLANTED.with_borrow(|all| all.iter().any(|planted| is_it(*planted)))
 }
 
 /// The futures of one simulated process, with all tasks that they spawn. Clones name the same process.

@@ -2,6 +2,15 @@
 
 use std::time::Duration;
 
+use base::{
+    Millis,
+    mistakes::Mistakes,
+    testing::{
+        disk::{Faults, SimDisk},
+        seeded::Seeded,
+    },
+};
+use journal::Journal as _;
 use serde_json::{Value, json};
 
 use super::{
@@ -11,15 +20,7 @@ use super::{
     site::{LABELS, LARGE, Site, TEAMS, WHEN},
     variable,
 };
-use base::{
-    Millis,
-    mistakes::Mistake::{self, *},
-    testing::{
-        disk::{Faults, SimDisk},
-        seeded::Seeded,
-    },
-};
-use journal::Journal as _;
+use crate::mistakes::Mistake::*;
 
 const OVER_AN_HOUR: Duration = Duration::from_mins(61);
 
@@ -31,7 +32,7 @@ macro_rules! require {
     };
 }
 
-fn tell(mistakes: &'static [Mistake], story: impl AsyncFn(&mut Site) -> Verdict) {
+fn tell(mistakes: Mistakes, story: impl AsyncFn(&mut Site) -> Verdict) {
     let play = |planted| run(planted, async { story(&mut Site::start().await).await });
     play(&[]).unwrap();
     for mistake in mistakes.chunks(1) {
@@ -45,7 +46,7 @@ fn has_all_in_order(site: &Site, team: &str) -> bool {
 
 #[test]
 fn a_full_team_loses_nothing_by_a_slip_and_senders_wait_for_it() {
-    tell(&[NameGoesBeforeCopy, FullTeamGivesWay], async |site| {
+    tell(&[&NameGoesBeforeCopy, &FullTeamGivesWay], async |site| {
         site.stalled.insert("b");
         site.send(50, LARGE).await;
         require!(site.refused > 0 && site.reason_of("b") == "SubscriberBehind");
@@ -61,7 +62,7 @@ fn a_full_team_loses_nothing_by_a_slip_and_senders_wait_for_it() {
 
 #[test]
 fn rules_that_deny_everybody_hold_all_events_beyond_the_hour() {
-    tell(&[HourRunsForDeniedRoster], async |site| {
+    tell(&[&HourRunsForDeniedRoster], async |site| {
         let label_all = |labels| {
             move |it: &mut super::gateway::Manifests| {
                 TEAMS
@@ -83,7 +84,7 @@ fn rules_that_deny_everybody_hold_all_events_beyond_the_hour() {
 
 #[test]
 fn a_when_that_fails_for_all_drops_nothing_until_dead_letters_would_expire() {
-    tell(&[DropsWhatNobodyGot, GivenUpStaysQueued], async |site| {
+    tell(&[&DropsWhatNobodyGot, &GivenUpStaysQueued], async |site| {
         site.edit(|it| it.when = "body.typo").await;
         site.send(40, LARGE).await;
         require!(site.refused > 0 && site.dropped.is_empty());
@@ -119,7 +120,7 @@ fn a_lasting_slip_gives_way_to_senders_and_only_its_team_is_told() {
 
 #[test]
 fn a_retry_after_the_hour_serves_only_the_team_that_was_given_up() {
-    tell(&[NamedEventIsJudgedAgain], async |site| {
+    tell(&[&NamedEventIsJudgedAgain], async |site| {
         site.prune("b").await;
         site.send(2, 0).await;
         site.edit(|it| it.is_suspended = true).await;
@@ -139,7 +140,7 @@ fn a_retry_after_the_hour_serves_only_the_team_that_was_given_up() {
 
 #[test]
 fn an_owed_event_needs_the_consent_of_its_handover() {
-    tell(&[HandoverSkipsConsent], async |site| {
+    tell(&[&HandoverSkipsConsent], async |site| {
         site.prune("b").await;
         site.send(2, 0).await;
         site.edit(|it| it.when = "subscriber.namespace == 'a'")
@@ -153,7 +154,7 @@ fn an_owed_event_needs_the_consent_of_its_handover() {
 
 #[test]
 fn a_namespace_that_is_created_again_gets_nothing_of_the_earlier_one() {
-    tell(&[HandoverSkipsUid], async |site| {
+    tell(&[&HandoverSkipsUid], async |site| {
         site.prune("b").await;
         site.send(2, 0).await;
         let now = site.now();
@@ -168,7 +169,7 @@ fn a_namespace_that_is_created_again_gets_nothing_of_the_earlier_one() {
 
 #[test]
 fn unreadable_names_make_a_dead_letter() {
-    tell(&[UnreadableNamesMeanAll], async |site| {
+    tell(&[&UnreadableNamesMeanAll], async |site| {
         let mut event = shared_copy(0, &json!({}), site.now());
         event.headers.push(("zen-owed".into(), "a/hook".into()));
         site.gateway.wal.append(event).await.unwrap();
@@ -221,7 +222,7 @@ fn saved_roster(site: &Site) -> Value {
 
 #[test]
 fn the_cursors_of_the_last_release_become_names_and_a_stop_leaves_new_ones() {
-    tell(&[CursorsGoBeforeConversion], async |site| {
+    tell(&[&CursorsGoBeforeConversion], async |site| {
         site.edit(|it| it.is_suspended = true).await;
         site.prune("b").await;
         site.send(4, 0).await;

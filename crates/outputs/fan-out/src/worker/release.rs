@@ -21,10 +21,7 @@ use api::{
         FORWARD_MESSAGE, forward_reasons::EVENTS_DROPPED, subscription_reasons::NOT_SHARED,
     },
 };
-use base::{
-    Letter, Millis, Position, QueueId,
-    mistakes::{Mistake, is_planted},
-};
+use base::{Letter, Millis, Position, QueueId, planted};
 use decide::forward::owed::{UnreadableNames, with_debts};
 use journal::{facts::ForwardProblem, forward::MAX_DEFERRAL};
 
@@ -178,7 +175,7 @@ impl Worker<'_> {
 
     fn choose_end(&self, event: &mut Judged, must_give_way: bool) -> End {
         let position = event.read.record.position;
-        if event.judgement.is_settled() || is_planted(Mistake::SentDespiteTeamBehind) {
+        if event.judgement.is_settled() || planted!(SentDespiteTeamBehind) {
             return End::Sent;
         }
         if !must_give_way && !event.is_given_up() {
@@ -210,12 +207,12 @@ impl Worker<'_> {
     /// Returns whether a dead letter from this time would be gone by now.
     pub(super) fn has_expired(&self, accepted_at: Millis) -> bool {
         self.fan_out.clock.now().since(accepted_at) > self.fan_out.log.letter_age()
-            && !is_planted(Mistake::GivenUpStaysQueued)
+            && !planted!(GivenUpStaysQueued)
     }
 
     /// Dropping spares other teams the senders' 429. While no team gets events, it would only lose them.
     pub(super) fn may_drop(&self, position: Position) -> bool {
-        Some(position) <= self.served_up_to || is_planted(Mistake::DropsWhatNobodyGot)
+        Some(position) <= self.served_up_to || planted!(DropsWhatNobodyGot)
     }
 
     async fn drop_events(&mut self, dropped: &[Judged], feeds: &Feeds) -> Result<(), TurnError> {

@@ -10,10 +10,7 @@ use crate::{
     store::{CompanionView, FileView, Folder, Reuse, StoredSummary},
     summary::{AttemptHints, FileSummary, Hash, Hashes, Stripe, failed_in},
 };
-use base::{
-    Millis, Position,
-    mistakes::{Mistake, is_planted},
-};
+use base::{Millis, Position, planted};
 use delivery::attempts::stored_event_id;
 
 /// A file that may have events of the search.
@@ -186,7 +183,7 @@ impl<'a> Planner<'a> {
             is_unreadable: false,
         };
         let tail = covered.len..companion.len;
-        if tail.is_empty() || covered.len > 0 && is_planted(Mistake::TailsAreIgnored) {
+        if tail.is_empty() || covered.len > 0 && planted!(TailsAreIgnored) {
             return hints;
         }
         let failed = failed_in(self.folder.hasher, |each| {
@@ -214,7 +211,7 @@ impl<'a> Planner<'a> {
         by_companion: &BTreeMap<Position, Hints>,
     ) -> Option<Planned<'f>> {
         let counts = |it: &&CompanionView| {
-            it.position == file.positions.start || !is_planted(Mistake::NeighboursAreIgnored)
+            it.position == file.positions.start || !planted!(NeighboursAreIgnored)
         };
         let mut hints = Hints::default();
         for found in file

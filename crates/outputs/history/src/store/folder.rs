@@ -17,11 +17,7 @@ use crate::{
     names::{ATTEMPTS_FORMAT, FORMAT, FileName, SummaryName},
     summary::{Hasher, Shape},
 };
-use base::{
-    LogId, Millis,
-    disk::Disk,
-    mistakes::{Mistake, is_planted},
-};
+use base::{LogId, Millis, disk::Disk, planted};
 use journal::wal::history::Codec;
 
 /// Has a file while it is rewritten. The name is that of attempts without events, which every release's start deletes.
@@ -172,7 +168,7 @@ impl Folder {
         }
         let new = change(&old);
         if new != old {
-            if !is_planted(Mistake::RewriteKeepsSummary) {
+            if !planted!(RewriteKeepsSummary) {
                 self.remove_summary_of(name)?;
             }
             self.remove_named(TEMPORARY_FILE)?;
@@ -190,7 +186,7 @@ impl Folder {
 
     /// Removes a file, unless somebody else has done so.
     pub(super) fn remove(&self, name: &FileName) -> io::Result<()> {
-        if !is_planted(Mistake::RemovalKeepsSummary) {
+        if !planted!(RemovalKeepsSummary) {
             self.remove_summary_of(name)?;
         }
         self.remove_named(&name.to_string())

@@ -17,10 +17,7 @@ use crate::{
     store::{FileView, Folder, Reuse, StoredSummary},
 };
 use api::decision::Identity;
-use base::{
-    LogId, Millis, RecordId,
-    mistakes::{Mistake, is_planted},
-};
+use base::{LogId, Millis, RecordId, planted};
 use decide::forward::webhook_id;
 use delivery::attempts::{AttemptLine, accepted_at_of, stored_event_id};
 use journal::wal::history::Entry;
@@ -102,7 +99,7 @@ impl Job {
             .unwrap_or_default();
         let mut entries = self.folder.codec.decode(&content);
         entries.retain(|it| file.positions.contains(&it.position));
-        if (entries.len() as u64) < file.count && !is_planted(Mistake::DamagedFileIsCovered) {
+        if (entries.len() as u64) < file.count && !planted!(DamagedFileIsCovered) {
             return summary;
         }
         let number_of = |entry: &Entry<'_>| entry.bytes().start as u64 / self.shape.stripe_bytes;
@@ -146,7 +143,7 @@ impl Job {
         let event = &kept.event;
         all.push(hasher.of_event_id(&event.event_id));
         let in_attempts = stored_event_id(event);
-        if in_attempts.len() < event.event_id.len() && !is_planted(Mistake::OnlyWholeIdsAreHashed) {
+        if in_attempts.len() < event.event_id.len() && !planted!(OnlyWholeIdsAreHashed) {
             all.push(hasher.of_event_id(in_attempts));
         }
         all.extend(kept.request_id.as_deref().map(|it| hasher.of(it)));
@@ -174,7 +171,7 @@ impl Job {
         };
         let folder = &self.folder;
         // A crash could otherwise shorten it, and other lines would take the place of those that are covered.
-        if !is_planted(Mistake::CompanionIsUnsynced) {
+        if !planted!(CompanionIsUnsynced) {
             match folder.disk.open(&companion.name) {
                 Ok(opened) => opened.sync()?,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

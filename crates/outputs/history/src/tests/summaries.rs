@@ -3,10 +3,11 @@
 mod checks;
 mod world;
 
+use base::{mistakes::Mistakes, testing::simulation::with_mistakes};
+
 use self::world::World;
 use super::*;
-use crate::summary::Shape;
-use base::{mistakes::Mistake, testing::simulation::with_mistakes};
+use crate::{mistakes::Mistake, summary::Shape};
 
 const HOOK: &str = "shop-hook";
 const STEPS: usize = 70;
@@ -31,17 +32,17 @@ fn a_search_with_summaries_equals_one_without() {
 #[test]
 fn the_seeds_find_each_mistake() {
     use Mistake::*;
-    const MISTAKES: &[Mistake] = &[
-        BuildOutlivesErasure,
-        CompanionIsUnsynced,
-        DamagedFileIsCovered,
-        NeighboursAreIgnored,
-        OnlyWholeIdsAreHashed,
-        RemovalKeepsSummary,
-        RewriteKeepsSummary,
-        TailsAreIgnored,
+    const MISTAKES: Mistakes = &[
+        &BuildOutlivesErasure,
+        &CompanionIsUnsynced,
+        &DamagedFileIsCovered,
+        &NeighboursAreIgnored,
+        &OnlyWholeIdsAreHashed,
+        &RemovalKeepsSummary,
+        &RewriteKeepsSummary,
+        &TailsAreIgnored,
     ];
-    let is_missed = |planted: &&'static [Mistake]| {
+    let is_missed = |planted: &Mistakes| {
         let Some(seed) = with_mistakes(planted, || (0..200).find(|seed| play(*seed).is_err()))
         else {
             return true;

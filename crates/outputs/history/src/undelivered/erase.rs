@@ -17,10 +17,7 @@ use tokio::time::timeout;
 use super::{TIME_SLICE, Undelivered, read::destination_of};
 use crate::{Refusal, erasure::Erasure, event::to_timestamp, store::FilePlace};
 use api::names::is_subdomain;
-use base::{
-    IngestorUid, Millis, Position, QueueId,
-    mistakes::{Mistake, is_planted},
-};
+use base::{IngestorUid, Millis, Position, QueueId, planted};
 use journal::erasure::ErasableLog;
 use ops::{
     audit::Access,
@@ -150,7 +147,7 @@ impl Undelivered<'_> {
             recent.forget(uid);
         }
         answer.ids_expire_at = (log.ids_expire_at(&ingestors, &erasure.times())).map(to_timestamp);
-        if !is_planted(Mistake::ErasureSkipsHistory) {
+        if !planted!(ErasureSkipsHistory) {
             answer.next = self
                 .erase_in_history(log, request, Arc::new(erasure))
                 .await?;
@@ -215,7 +212,7 @@ impl Undelivered<'_> {
         let letters = self.find_letters(chosen).await;
         let unretried = letters.iter().filter(|it| !it.is_retried);
         open.extend(unretried.map(|it| it.open_delivery(false)));
-        if !request.dry_run && !is_planted(Mistake::ErasureSkipsDeadLetters) {
+        if !request.dry_run && !planted!(ErasureSkipsDeadLetters) {
             let stays = staying(&open, request);
             let erased = letters.iter().filter(|it| !stays.contains(&it.event));
             let positions: BTreeSet<_> = erased.map(|it| it.position).collect();

@@ -19,10 +19,7 @@ use super::{
     stage::StagedBatch,
     trim::Copies,
 };
-use base::{
-    Millis,
-    mistakes::{Mistake, is_planted},
-};
+use base::{Millis, planted};
 
 /// A file ends at this part of a segment: by default at 4 MiB, a block of the store.
 const FILES_PER_SEGMENT: u64 = 16;
@@ -76,7 +73,7 @@ impl Engine {
         let has_rested = |failed_at| now.since(failed_at) >= REST_AFTER_FAILURE;
         self.disk.allows_id_files()
             && writer.id_files.failed_at.is_none_or(has_rested)
-            && !is_planted(Mistake::IdsAreCopiedAgain)
+            && !planted!(IdsAreCopiedAgain)
     }
 
     /// Writes copies of ids, and points the index to them. From then on their source may be removed.
@@ -85,7 +82,7 @@ impl Engine {
             return self.state().apply_copies(ids);
         };
         warn!(%error, "can't write an id file of the journal; its ids stay in segments");
-        if !is_planted(Mistake::FailedIdWriteCountsAsScan) {
+        if !planted!(FailedIdWriteCountsAsScan) {
             writer.id_files.failed_at = Some(now);
             writer.trim_progress = None;
         }
@@ -142,7 +139,7 @@ impl Engine {
 
     /// In a store, a sync would be a commit for which all senders wait.
     fn order_before_removals(&self, file: &dyn DiskFile) -> io::Result<()> {
-        if self.disk.keeps_order() || is_planted(Mistake::IdsAreUnsynced) {
+        if self.disk.keeps_order() || planted!(IdsAreUnsynced) {
             return Ok(());
         }
         file.sync()?;
@@ -172,7 +169,7 @@ impl Engine {
                 return;
             }
         }
-        if is_planted(Mistake::IdFileGoesBeforeCopies) {
+        if planted!(IdFileGoesBeforeCopies) {
             self.disk.remove(&format::file_name(id)).ok();
         }
         if copies.is_empty() {

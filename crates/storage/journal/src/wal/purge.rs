@@ -10,10 +10,7 @@ use super::{
     engine::{Engine, WriterState, lock},
     format::SegmentId,
 };
-use base::{
-    Millis,
-    mistakes::{Mistake, is_planted},
-};
+use base::{Millis, planted};
 
 /// Bytes of old segments that one step reads, unless an entry is larger.
 const STEP_BYTES: u64 = 1_024 * 1_024;
@@ -113,7 +110,7 @@ impl Engine {
 
     /// Id files come after the segments. Until then, each newly forgotten id would make its file overdue again.
     pub(super) fn overdue_id_file(&self, request: &PurgeRequest) -> Option<SegmentId> {
-        if self.overdue_segment(request).is_some() || is_planted(Mistake::PurgeSkipsIdFiles) {
+        if self.overdue_segment(request).is_some() || planted!(PurgeSkipsIdFiles) {
             return None;
         }
         let state = self.state();

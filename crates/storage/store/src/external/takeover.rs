@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use base::planted;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::planted;
 use futures::FutureExt as _;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};

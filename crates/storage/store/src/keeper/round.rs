@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use base::planted;
 use futures::future::join_all;
 
 use super::{Journal, Shared, Sighting, View, discovery::Discovery};

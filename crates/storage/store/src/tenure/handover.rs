@@ -2,6 +2,7 @@
 
 use std::{future::pending, time::Duration};
 
+use base::planted;
 use tokio::time::sleep;
 use tracing::warn;
 

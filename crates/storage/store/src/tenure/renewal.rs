@@ -5,6 +5,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
+use base::planted;
 use tracing::info;
 
 use super::Tenure;

@@ -1,13 +1,19 @@
 //! Plants each mistake, and requires that a simulation finds it.
 
+use base::testing::simulation::plant;
+
 use super::{
-    Mistake, PLANTED, permits,
+    permits,
     simulation::{Plot, Verdict, paused, simulate},
     takeovers::RingFleet,
 };
+use crate::mistakes::Mistake;
 
 /// Number of histories within which each planted mistake must show.
 const SEEDS_FOR_A_MISTAKE: u64 = 300;
+
+/// These show only to senders, so the gateways' simulation in the crate `lifecycle` plants them.
+const FOUND_WITH_GATEWAYS: [Mistake; 2] = [Mistake::FreezeCountsAsStall, Mistake::NoEarlyRepeat];
 
 /// Returns the seed at which the search for a mistake begins. It only saves time: after a change of the code, the
 /// test prints the seeds that find them now.
@@ -26,8 +32,8 @@ const fn first_seed(mistake: Mistake) -> u64 {
     }
 }
 
-fn simulate_with(mistake: Mistake, seed: u64) -> Verdict {
-    PLANTED.set(Some(mistake));
+/// Plays the kind of history that can find `mistake`.
+fn simulate_for(mistake: Mistake, seed: u64) -> Verdict {
     let play = |plot| simulate(seed, plot).map(drop);
     match mistake {
         Mistake::FailedReadRestartsSilence
@@ -62,11 +68,15 @@ fn simulate_with(mistake: Mistake, seed: u64) -> Verdict {
 fn every_planted_mistake_is_found() {
     let mut missed = Vec::new();
     for mistake in Mistake::ALL {
-        let find = |seed| Some((seed, simulate_with(mistake, seed).err()?));
-        let first = first_seed(mistake);
+        if FOUND_WITH_GATEWAYS.contains(mistake) {
+            continue;
+        }
+        let play = |seed| plant(&[mistake], || simulate_for(*mistake, seed));
+        let find = |seed| Some((seed, play(seed).err()?));
+        let first = first_seed(*mistake);
         match (first..first + SEEDS_FOR_A_MISTAKE).find_map(find) {
-            Some((seed, rule)) => eprintln!("{}: seed {seed}: {rule}", mistake.name()),
-            None => missed.push(mistake),
+            Some((seed, rule)) => eprintln!("{mistake:?}: seed {seed}: {rule}"),
+            None => missed.push(*mistake),
         }
     }
     assert_eq!(missed, []);

@@ -8,7 +8,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::permits::{Permit, PermitRules, PermitSender, ProcessId, Receipt};
+use base::{
+    permits::{Permit, PermitRules, PermitSender, ProcessId, Receipt},
+    planted,
+};
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed, mpsc},
 };
 
-use base::disk::DiskFile;
+use base::{disk::DiskFile, planted};
 use bytes::Bytes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 

@@ -6,7 +6,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio::time::sleep;
 
 use base::{
-    mistakes::{Mistake, is_planted},
+    mistakes::{AnyMistake, is_planted},
     tasks::Tasks,
     testing::disk::SimDisk,
     time::Clock,
@@ -14,6 +14,12 @@ use base::{
 use journal::wal::{self, Wal, simulated::run_committer};
 use store::{CacheFolders, JournalFiles, testing::MemoryCaches};
 use zen_fabric_lifecycle::{OpenError, Opener};
+
+/// A mistake in the task that stands in for the journal's thread: it answers before the store has the commit.
+#[derive(Debug, PartialEq)]
+pub(super) struct AnswerBeforeCommit;
+
+impl AnyMistake for AnswerBeforeCommit {}
 
 const SYNC_TIME: Duration = Duration::from_millis(1);
 
@@ -89,7 +95,7 @@ impl Opener for Volume {
             let written = Arc::clone(&wal);
             Tasks::new().spawn("stored committer", async move {
                 let sync = || async {
-                    if is_planted(Mistake::AnswerBeforeCommit) {
+                    if is_planted(AnswerBeforeCommit) {
                         return Ok(());
                     }
                     held.commit().await

@@ -16,10 +16,7 @@ use crate::{
     names::{FileName, SummaryName},
     summary::Summary,
 };
-use base::{
-    IngestorUid, Position,
-    mistakes::{Mistake, is_planted},
-};
+use base::{IngestorUid, Position, planted};
 
 #[derive(Debug)]
 pub(crate) struct StoredSummary {
@@ -108,7 +105,7 @@ impl Folder {
         content: &[u8],
     ) -> io::Result<()> {
         let expected = self.summaries.lock().expected.take();
-        if expected.as_ref() != Some(name) && !is_planted(Mistake::BuildOutlivesErasure) {
+        if expected.as_ref() != Some(name) && !planted!(BuildOutlivesErasure) {
             return Ok(());
         }
         // It is known first, so that an erasure also finds the remains of a failed write.

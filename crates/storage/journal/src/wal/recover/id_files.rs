@@ -11,10 +11,7 @@ use crate::wal::{
     format::{self, EntryHeader, EntryKind, EntryLocation, SegmentId},
     scan::{ScanItem, Scanner},
 };
-use base::{
-    IngestorUid,
-    mistakes::{Mistake, is_planted},
-};
+use base::{IngestorUid, planted};
 
 /// Returns the numbers of the id files among these names, oldest first.
 pub(super) fn numbers(names: &[String]) -> BTreeSet<SegmentId> {
@@ -84,10 +81,10 @@ impl LogReader {
         let fits_segments = position < self.next_position
             && !self.index.ingestor(ingestor)?.is_deleted
             && self.index.keys.by_position(position).is_none();
-        let is_trusted = fits_segments || is_planted(Mistake::StaleIdFileIsTrusted);
+        let is_trusted = fits_segments || planted!(StaleIdFileIsTrusted);
         // The index would keep its memory.
         let has_expired = key.accepted_at.plus(Duration::from_millis(key.window_ms)) <= self.now;
-        if !is_trusted || has_expired || is_planted(Mistake::OpensWithoutIdFiles) {
+        if !is_trusted || has_expired || planted!(OpensWithoutIdFiles) {
             return None;
         }
         self.index

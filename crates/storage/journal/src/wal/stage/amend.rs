@@ -17,10 +17,7 @@ use crate::{
         index::to_u64,
     },
 };
-use base::{
-    PackedEvent, Position,
-    mistakes::{Mistake, is_planted},
-};
+use base::{PackedEvent, Position, planted};
 
 /// Names can be larger than their events. Beyond so many shares they could leave teams no room to catch up.
 const MAX_SHARES: u64 = 2;
@@ -77,7 +74,7 @@ impl Engine {
         let Some((queue, queued)) = queue.zip(queued) else {
             return Ok(Staging::EventIsGone);
         };
-        let excludes_outcomes = !is_planted(Mistake::AmendmentIgnoresOutcomes);
+        let excludes_outcomes = !planted!(AmendmentIgnoresOutcomes);
         if let Some(commit) = state.pending_outcomes.get(&position).cloned()
             && excludes_outcomes
         {
@@ -85,7 +82,7 @@ impl Engine {
             return Ok(Staging::RetryAfter(commit));
         }
         state.check_accepting()?;
-        let shares = if is_planted(Mistake::AmendmentNeedsShare) {
+        let shares = if planted!(AmendmentNeedsShare) {
             1
         } else {
             MAX_SHARES
@@ -130,7 +127,7 @@ impl State {
         self.pending_outcomes.remove(&position);
         // Compaction may have moved the event since, in this commit or the one before.
         let current = self.index.queued_event(queue, position);
-        let current = current.filter(|_| !is_planted(Mistake::AmendmentNeedsOldLocation));
+        let current = current.filter(|_| !planted!(AmendmentNeedsOldLocation));
         let from = current.map_or(from, |it| it.location);
         self.index.move_record(queue, position, from, to);
     }

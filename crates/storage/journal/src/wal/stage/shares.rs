@@ -6,11 +6,7 @@
 use std::sync::Arc;
 
 use crate::wal::{commit_result::CommitResult, engine::Engine, index::FastMap, stage::State};
-use base::{
-    IngestorUid,
-    locks::FairGuard,
-    mistakes::{Mistake, is_planted},
-};
+use base::{IngestorUid, locks::FairGuard, planted};
 
 /// Bytes of one namespace from which a commit takes no more of it. They take 0.17 s at 25 MB a second, and allow 80 MiB
 /// a second at the store's default interval. A single write of more is *large*, and is outside all shares.
@@ -20,7 +16,7 @@ pub const COMMIT_SHARE_BYTES: usize = 4 * 1_024 * 1_024;
 const RESERVE_DIVISOR: usize = 256;
 
 pub(in crate::wal) fn is_large(bytes: usize) -> bool {
-    bytes > COMMIT_SHARE_BYTES && !is_planted(Mistake::LargeWritesTakeNoTurns)
+    bytes > COMMIT_SHARE_BYTES && !planted!(LargeWritesTakeNoTurns)
 }
 
 /// The bytes of events and dead letters that the next commit has, without a large write.
@@ -65,7 +61,7 @@ impl Engine {
         let namespace = state.index.tenants.shared_name_of(ingestor);
         let shares = &mut state.staged.shares;
         if !shares.has_room(namespace.as_ref(), bytes, self.options.max_staged_bytes())
-            && !is_planted(Mistake::BurstsFillCommits)
+            && !planted!(BurstsFillCommits)
         {
             return Err(Arc::clone(shares.renewal.get_or_insert_default()));
         }

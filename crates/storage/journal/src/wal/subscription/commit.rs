@@ -17,11 +17,7 @@ use crate::{
         stage::{Effect, State, deferral::Urgency, shares::is_large},
     },
 };
-use base::{
-    Bucket, IngestorUid, Letter, Position,
-    locks::FairGuard,
-    mistakes::{Mistake, is_planted},
-};
+use base::{Bucket, IngestorUid, Letter, Position, locks::FairGuard, planted};
 
 /// Upper bound for the bytes that the entry of a dead letter has beside its event, its reason and its message.
 const LETTER_OVERHEAD_BYTES: usize = 128;
@@ -240,7 +236,7 @@ impl WalSubscription {
         let Some(queued) = queued.filter(|_| !lacks_room) else {
             return Ok(Staging::NothingToStore);
         };
-        if queued.location != read_at && !is_planted(Mistake::LetterKeepsStaleNames) {
+        if queued.location != read_at && !planted!(LetterKeepsStaleNames) {
             return Ok(Staging::ReadAgain);
         }
         state.reserve_outcomes(slice::from_ref(outcome));

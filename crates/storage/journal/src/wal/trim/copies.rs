@@ -8,10 +8,7 @@ use crate::wal::{
     format::{EntryHeader, EntryKind, EntryLocation},
     stage::{Effect, MovedEntry, StagedBatch, State},
 };
-use base::{
-    IngestorUid,
-    mistakes::{Mistake, is_planted},
-};
+use base::{IngestorUid, planted};
 
 /// Maximum number of bytes of old entries that one group commit copies, so that its callers don't wait long.
 const MAX_COPY_BYTES: usize = 1024 * 1024;
@@ -77,7 +74,7 @@ impl State {
     /// A subscriber's few ids stay in segments: each is soon dropped, and would make its file stale.
     fn belongs_in_id_file(&self, copy: &EntryCopy<'_>) -> bool {
         let key = self.index.keys.by_position(copy.position);
-        (copy.kind == EntryKind::Key || is_planted(Mistake::UnfinishedIdIsFiled))
+        (copy.kind == EntryKind::Key || planted!(UnfinishedIdIsFiled))
             && key.is_some_and(|key| !self.index.is_of_subscriber(key.ingestor))
     }
 

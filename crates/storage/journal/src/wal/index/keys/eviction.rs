@@ -4,10 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::{IdempotencyKeys, KeySlot, NewKey};
 use crate::wal::index::{FastMap, tenants::Tenants};
-use base::{
-    Millis,
-    mistakes::{Mistake, is_planted},
-};
+use base::{Millis, planted};
 
 /// A search for the largest tenant visits every Ingestor, so that tenant loses one in so many keys before the next.
 const KEYS_PER_REUSE: usize = 512;
@@ -56,7 +53,7 @@ impl IdempotencyKeys {
         if eviction.subscribers.remove(&ingestor) {
             eviction.keys_of_subscribers -= count;
         }
-        if is_subscriber && !is_planted(Mistake::SubscribersIdsAreEvicted) {
+        if is_subscriber && !planted!(SubscribersIdsAreEvicted) {
             eviction.subscribers.insert(ingestor);
             eviction.keys_of_subscribers += count;
             eviction.current_victim = None;

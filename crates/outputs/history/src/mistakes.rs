@@ -1,0 +1,15 @@
+//! Lists the wrong logic that tests can switch on in this crate, at the places that `planted!` marks.
+
+base::declare_mistakes! {
+    HistoryCommitsOneByOne,
+    ErasureSkipsDeadLetters,
+    ErasureSkipsHistory,
+    BuildOutlivesErasure,
+    CompanionIsUnsynced,
+    DamagedFileIsCovered,
+    NeighboursAreIgnored,
+    OnlyWholeIdsAreHashed,
+    RemovalKeepsSummary,
+    RewriteKeepsSummary,
+    TailsAreIgnored,
+}
