@@ -215,13 +215,13 @@ load-followed: api-server shipped harness ## Sources inside the cluster, on the 
 	$(LOADTEST) sources
 
 journal-crash: ## Cut the power in N random histories of the journal (default 2,000), and find every planted mistake
-	ZEN_JOURNAL_SEEDS=$(or $(N),2000) $(CARGO) test --release --features testing --test it journal::crash -- --include-ignored --nocapture
+	ZEN_JOURNAL_SEEDS=$(or $(N),2000) $(CARGO) test --release --features testing -p zen-fabric-journal --test journal crash:: -- --include-ignored --nocapture
 
 load-security: shipped harness ## What verification costs, and what unsigned requests and other tenants cost a sender: seven minutes
 	$(LOADTEST) verification neighbours
 
 load-journal: ## The trimming bar of the journal: 2,000,000 records, one paused Ingestor beside a busy one
-	ZEN_JOURNAL_RECORDS=2000000 $(CARGO) test --release --features testing --test it journal::trim
+	ZEN_JOURNAL_RECORDS=2000000 $(CARGO) test --release --features testing -p zen-fabric-journal --test journal trim::
 
 chaos: api-server shipped harness ## Break a fleet of real processes; S=name: that scenario alone, ARGS=--short: each in a minute or two
 	$(if $(filter gateway-loss store-away ring-loss ring-store region-loss recovery-faults,$(or $(S),store-away)),./tools/provide.sh seaweedfs)

@@ -2,11 +2,10 @@
 //! events of a journal, certificates and an HTTP client.
 
 pub(crate) mod api;
-pub(crate) mod journal;
 pub(crate) mod tls;
 pub(crate) mod web;
 
-use std::{path::Path, process::Command, time::Duration};
+use std::{path::Path, process::Command};
 
 use http::Method;
 use prometheus::Registry;
@@ -17,66 +16,18 @@ use zen_fabric::{
     ops::metrics,
 };
 
-pub(crate) use self::api::{create, install, namespace};
+pub(crate) use ::journal::testing::events as journal;
+pub(crate) use base::{
+    assert_matches,
+    testing::checks::{PATIENCE, assert_contains, eventually, found, soon, until},
+};
 
-/// Maximum time that a test waits for a condition: enough for a debug build on a busy machine. A passing test
-/// doesn't wait that long.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) use self::api::{create, install, namespace};
 
 /// Returns the root of the repository.
 pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
-
-/// Waits until a future has a result, and fails if that takes longer than [`PATIENCE`].
-pub(crate) async fn soon<T>(what: &str, future: impl Future<Output = T>) -> T {
-    match tokio::time::timeout(PATIENCE, future).await {
-        Ok(value) => value,
-        Err(_) => panic!("waited {PATIENCE:?} in vain: {what}"),
-    }
-}
-
-/// Calls `ask` until it returns a value, and returns the value. Fails after [`PATIENCE`].
-pub(crate) async fn found<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
-    let asking = async {
-        loop {
-            let asked = tokio::time::Instant::now();
-            if let Some(answer) = ask().await {
-                return answer;
-            }
-            // A question can be a request or a whole process. Asked without rest, it takes more CPU than what is tested.
-            let (least, most) = (Duration::from_millis(10), Duration::from_millis(250));
-            tokio::time::sleep((asked.elapsed() * 20).clamp(least, most)).await;
-        }
-    };
-    soon(what, asking).await
-}
-
-/// Calls `holds` until it returns true. Fails after [`PATIENCE`].
-pub(crate) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    found(what, async || holds().then_some(())).await;
-}
-
-/// Awaits `holds` until it returns true. Fails after [`PATIENCE`].
-pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    found(what, async || holds().await.then_some(())).await;
-}
-
-#[track_caller]
-pub(crate) fn assert_contains(text: &str, part: &str) {
-    assert!(text.contains(part), "{part:?} is not in:\n{text}");
-}
-
-/// Asserts that a value matches a pattern, and shows the value if it doesn't.
-macro_rules! assert_matches {
-    ($value:expr, $pattern:pat $(if $guard:expr)? $(,)?) => {
-        match &$value {
-            $pattern $(if $guard)? => {}
-            other => panic!("{other:?} is not {}", stringify!($pattern)),
-        }
-    };
-}
-pub(crate) use assert_matches;
 
 /// Runs a program that must succeed, and returns its output.
 #[track_caller]

@@ -54,6 +54,5 @@ mod ring;
 mod samples;
 mod senders;
 mod store;
-mod sync_hook;
 mod validate_try;
 mod verify;

@@ -8,9 +8,8 @@ use std::{
     },
 };
 
+use base::testing::sync_hook::{Hooked, SyncHook};
 use zen_fabric::testing::disk::SimDisk;
-
-use crate::sync_hook::{Hooked, SyncHook};
 
 #[derive(Debug, Default)]
 pub(super) struct StallingDisk(Arc<Gate>);

@@ -4,6 +4,10 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use journal::{
+    delegate,
+    testing::storage::{Simulated, clock, options},
+};
 use zen_fabric::{
     api::SpecDigest,
     journal::{
@@ -17,7 +21,6 @@ use zen_fabric::{
     testing::{clock::ManualClock, disk::SimDisk},
 };
 
-use super::{Simulated, clock, delegate, options};
 use crate::common::journal::batch;
 
 /// An implementation of the trait `Journal` by a user of this crate, with only the methods of the first release.

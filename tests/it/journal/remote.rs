@@ -12,6 +12,7 @@ mod world;
 use std::sync::{Arc, Mutex};
 
 use futures::{FutureExt as _, future::BoxFuture};
+use journal::testing::storage::Simulated;
 use zen_fabric::{
     journal::{
         Journal, Local, Source,
@@ -21,7 +22,6 @@ use zen_fabric::{
 };
 
 use self::world::{Fleet, Gateway, RestartableSource};
-use super::Simulated;
 
 /// A journal on a simulated disk, which the tests use over gRPC.
 #[derive(Debug)]

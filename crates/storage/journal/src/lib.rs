@@ -39,6 +39,8 @@ pub mod port;
 pub mod source;
 #[cfg(feature = "testing")]
 pub mod subscriber;
+#[cfg(feature = "testing")]
+pub mod testing;
 pub mod totals;
 pub mod wal;
 mod whole;

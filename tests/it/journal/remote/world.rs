@@ -7,6 +7,7 @@ use std::{
 };
 
 use futures::{FutureExt as _, future::BoxFuture};
+use journal::testing::storage::clock;
 use prometheus::Registry;
 use tokio::{net::TcpListener, sync::watch};
 use tonic::{service::Routes, transport::Channel};
@@ -32,7 +33,6 @@ use zen_fabric::{
     testing::disk::SimDisk,
 };
 
-use super::super::clock;
 use crate::common::{
     PATIENCE, counter,
     journal::{accepted, event, observed},

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use zen_fabric::{
-    journal::{Appended, Journal as _, wal::Options},
+use base::{
+    assert_matches,
     testing::disk::{Faults, SimDisk},
+};
+use zen_fabric_journal::{
+    Appended, Journal as _,
+    testing::{events::accepted, storage::power_fails_after},
+    wal::Options,
 };
 
 use super::{Stepped, ids, options};
-use crate::{
-    common::{assert_matches, journal::accepted},
-    journal::power_fails_after,
-};
 
 const BODY_BYTES: usize = 5_000;
 

@@ -2,21 +2,27 @@
 
 use std::{ops::Range, sync::Arc, time::Duration};
 
-use base::{mistakes::Mistakes, testing::simulation::with_mistakes};
-use journal::{mistakes::Mistake::*, wal::PurgeLimit};
-use zen_fabric::{
-    journal::{
-        AppendError, Appended, Event, IngestorUid, Journal, SpecDigest,
-        wal::{Options, Wal, disk::Disk as _},
-    },
+use base::{
+    Event, IngestorUid, SpecDigest,
+    disk::Disk as _,
+    mistakes::Mistakes,
     testing::{
         clock::ManualClock,
         disk::{Faults, SimDisk},
+        simulation::with_mistakes,
     },
 };
+use zen_fabric_journal::{
+    AppendError, Appended, Journal,
+    mistakes::Mistake::*,
+    testing::{
+        events::{NOW, accepted, delivery_key, event},
+        storage::{clock, power_fails_after},
+    },
+    wal::{Options, PurgeLimit, Wal},
+};
 
-use super::{Stepped, assert_holds, clock, ids, options, power_fails_after};
-use crate::common::journal::{NOW, accepted, delivery_key, event};
+use super::{Stepped, assert_holds, ids, options};
 
 const SHORT_WINDOW: Duration = Duration::from_mins(1);
 

@@ -2,8 +2,8 @@
 
 use std::{num::NonZeroUsize, time::Duration};
 
+use base::{testing::clock::ManualClock, time::Clock as _};
 use serde_json::json;
-use zen_fabric::{ops::time::Clock as _, testing::clock::ManualClock};
 
 use super::*;
 

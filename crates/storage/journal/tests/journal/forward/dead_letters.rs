@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use base::testing::clock::ManualClock;
 use serde_json::json;
-use zen_fabric::{
-    journal::{EventOutcome, ItemCounts, OutcomeKind, Subscription, forward::LetterCounts},
-    testing::clock::ManualClock,
+use zen_fabric_journal::{
+    EventOutcome, ItemCounts, OutcomeKind, Subscription, forward::LetterCounts,
 };
 
 use super::*;

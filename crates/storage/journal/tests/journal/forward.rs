@@ -11,26 +11,29 @@ mod id_files;
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
-use base::{mistakes::Mistakes, testing::simulation::with_mistakes};
-use futures::FutureExt as _;
-use journal::mistakes::Mistake;
-use zen_fabric::{
-    journal::{
-        AppendError, Appended, Bucket, Event, IngestorUid, Journal, Letter, Position, SpecDigest,
-        forward::ForwardQueues,
-        wal::{Options, Wal, disk::Disk},
-    },
+use base::{
+    Bucket, Event, IngestorUid, Letter, Position, SpecDigest, assert_matches,
+    disk::Disk,
+    mistakes::Mistakes,
     testing::{
         disk::{Faults, SimDisk},
         seeded::Seeded,
-        subscriber,
+        simulation::with_mistakes,
     },
 };
-
-use super::{clock, power_fails_after};
-use crate::common::{
-    assert_matches,
-    journal::{accepted, assert_tally_adds_up, delivery_key, event, fetch_all, subscribe_all},
+use futures::FutureExt as _;
+use zen_fabric_journal::{
+    AppendError, Appended, Journal,
+    forward::ForwardQueues,
+    mistakes::Mistake,
+    subscriber,
+    testing::{
+        events::{
+            NOW, accepted, assert_tally_adds_up, delivery_key, event, fetch_all, subscribe_all,
+        },
+        storage::{clock, power_fails_after},
+    },
+    wal::{Options, Wal},
 };
 
 /// The Ingestor, and its two queues.
@@ -292,7 +295,5 @@ fn no_idempotency_key_survives_a_crash_without_its_copies() {
 fn is_known(journal: &Stepped, n: u64) -> bool {
     let [own, ..] = ids();
     let key = delivery_key(n.to_string());
-    journal
-        .wal
-        .remembers(&own, &key.hash, crate::common::journal::NOW)
+    journal.wal.remembers(&own, &key.hash, NOW)
 }

@@ -2,15 +2,12 @@
 
 use std::sync::Arc;
 
-use zen_fabric::{
-    journal::{
-        AppendError, IngestorUid, Journal as _, SpecDigest,
-        wal::{Options, Wal},
-    },
-    ops::time::SystemClock,
+use base::{IngestorUid, SpecDigest, time::SystemClock};
+use zen_fabric_journal::{
+    AppendError, Journal as _,
+    testing::events::event,
+    wal::{Options, Wal},
 };
-
-use crate::common::journal::event;
 
 /// Size in bytes of the body of each event that the test stores.
 const BODY: usize = 1_000;

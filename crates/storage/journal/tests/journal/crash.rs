@@ -1,7 +1,7 @@
 //! Cuts the power or kills the process at random points of random histories, both derived from a
 //! seed. Also checks that these histories find deliberate mistakes.
 //!
-//! `ZEN_JOURNAL_SEED=N cargo test --features testing --test it journal::crash` replays one history;
+//! `ZEN_JOURNAL_SEED=N make test-one IN=journal T=crash::` replays one history;
 //! `ZEN_JOURNAL_SEEDS=N` runs the first N.
 
 use std::{
@@ -13,28 +13,27 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt as _, future::BoxFuture};
-use zen_fabric::{
-    api::SpecDigest,
-    journal::{
-        AppendError, Appended, Bucket, Event, EventOutcome, FetchLimit, IngestorUid, ItemCounts,
-        Journal, Letter, LetterId, Millis, Origin, OutcomeKind, PayloadDigest, Position, Record,
-        RecordId, Subscription, SubscriptionError, Tally,
-        wal::{Mutant, Options, Wal},
-    },
+use base::{
+    Bucket, Event, IngestorUid, Letter, LetterId, Millis, Origin, PayloadDigest, Position, Record,
+    RecordId, SpecDigest, assert_matches,
     testing::{
         clock::ManualClock,
         disk::{Faults, SimDisk},
         seeded::Seeded,
-        subscriber,
     },
 };
-
-use super::{
-    model::{Fate, INGESTORS, Model, Sent, end_of, number_of},
-    power_fails_after,
+use futures::{FutureExt as _, future::BoxFuture};
+use zen_fabric_journal::{
+    AppendError, Appended, EventOutcome, FetchLimit, ItemCounts, Journal, OutcomeKind,
+    Subscription, SubscriptionError, Tally, subscriber,
+    testing::{
+        events::{self, delivery_key},
+        storage::power_fails_after,
+    },
+    wal::{Mutant, Options, Wal},
 };
-use crate::common::{self, assert_matches, journal::delivery_key};
+
+use super::model::{Fate, INGESTORS, Model, Sent, end_of, number_of};
 
 /// A call to the journal whose answer has not arrived yet.
 struct PendingCall {
@@ -346,7 +345,7 @@ impl History {
                 .chance(60)
                 .then(|| delivery_key(format!("key {n}"))),
             headers: vec![("x".into(), n.to_string().into())],
-            ..common::journal::event(&uid(ingestor), spec, body)
+            ..events::event(&uid(ingestor), spec, body)
         }
     }
 

@@ -2,17 +2,17 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use futures::{FutureExt as _, future::BoxFuture};
-use zen_fabric::{
-    journal::{Journal as _, Letter, SubscriptionError},
-    testing::disk::SimDisk,
+use base::{
+    Letter,
+    testing::{
+        disk::SimDisk,
+        sync_hook::{Hooked, SyncHook},
+    },
 };
+use futures::{FutureExt as _, future::BoxFuture};
+use zen_fabric_journal::{Journal as _, SubscriptionError, testing::events::accepted};
 
 use super::{Stepped, ids, options};
-use crate::{
-    common::journal::accepted,
-    sync_hook::{Hooked, SyncHook},
-};
 
 const DEFERRAL: Duration = Duration::from_secs(1);
 

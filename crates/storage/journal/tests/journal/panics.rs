@@ -5,31 +5,30 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use futures::FutureExt as _;
-use zen_fabric::{
-    api::SpecDigest,
-    journal::{
-        AppendError, Event, IngestorUid, Journal as _, SubscriptionError,
-        batch::BatchError,
-        wal::{Options, Wal},
+use base::{
+    Event, IngestorUid, SpecDigest, assert_matches,
+    testing::{
+        checks,
+        clock::ManualClock,
+        disk::SimDisk,
+        sync_hook::{Hooked, SyncHook},
     },
-    testing::{clock::ManualClock, disk::SimDisk},
 };
-
-use crate::{
-    common::{
-        self, assert_matches,
-        journal::{NOW, batch, subscribe_all},
-    },
-    sync_hook::{Hooked, SyncHook},
+use futures::FutureExt as _;
+use zen_fabric_journal::{
+    AppendError, Journal as _, SubscriptionError,
+    batch::BatchError,
+    testing::events::{self, NOW, batch, subscribe_all},
+    wal::{Options, Wal},
 };
 
 /// True if syncs of the disk panic. They wait while the mutex is locked.
-type Armed = Mutex<bool>;
+#[derive(Debug, Default)]
+struct Armed(Mutex<bool>);
 
 impl SyncHook for Armed {
     fn sync(&self) -> io::Result<()> {
-        let armed = *self.lock().unwrap();
+        let armed = *self.0.lock().unwrap();
         assert!(!armed, "planted");
         Ok(())
     }
@@ -40,11 +39,11 @@ fn uid() -> IngestorUid {
 }
 
 fn event(n: u8) -> Event {
-    common::journal::event(&uid(), SpecDigest::of("{}"), vec![n])
+    events::event(&uid(), SpecDigest::of("{}"), vec![n])
 }
 
 async fn soon<T>(what: impl Future<Output = T>) -> T {
-    common::soon("nobody waits for a committer that is gone", what).await
+    checks::soon("nobody waits for a committer that is gone", what).await
 }
 
 #[tokio::test]
@@ -64,7 +63,7 @@ async fn committer_panic_fails_callers() {
     let subscription = subscribe_all(&*journal).await;
     journal.append(event(0)).await.unwrap();
     subscription.ready().await.unwrap();
-    *armed.lock().unwrap() = true;
+    *armed.0.lock().unwrap() = true;
 
     let (lost, ready) =
         soon(async { tokio::join!(journal.append(event(1)), subscription.ready()) }).await;
@@ -103,7 +102,7 @@ async fn partial_batch_is_refused_after_sync() {
     let journal = Wal::open_on(Arc::new(disk), options, clock, 1).unwrap();
     journal.put_spec(&uid(), "{}".into()).await.unwrap();
     let mut append = journal.append_all(batch(&uid(), 3));
-    let syncs = locked.lock().unwrap();
+    let syncs = locked.0.lock().unwrap();
     let early = (&mut append).now_or_never();
     assert_eq!(early, None, "two events aren't in the log yet");
     drop(syncs);

@@ -2,24 +2,24 @@
 
 use std::{sync::Arc, time::Duration};
 
-use zen_fabric::{
-    api::SpecDigest,
-    journal::{
-        AppendError, Appended, Bucket, Event, IngestorUid, Journal, Key, Record, Subscription,
-        SubscriptionError,
-        wal::{OpenError, Options, RecoverError, Wal, disk::Disk as _},
-    },
+use base::{
+    Bucket, Event, IngestorUid, Key, Record, SpecDigest, assert_matches,
+    disk::Disk as _,
     testing::{
+        checks::{assert_contains, eventually},
         clock::ManualClock,
         disk::{Faults, SimDisk},
-        subscriber,
     },
 };
-
-use super::clock;
-use crate::common::{
-    self, assert_contains, assert_matches,
-    journal::{assert_tally_adds_up, dead_letter, delivery_key, fetch_all, fetch_limit, observed},
+use zen_fabric_journal::{
+    AppendError, Appended, Journal, Subscription, SubscriptionError, subscriber,
+    testing::{
+        events::{
+            self, assert_tally_adds_up, dead_letter, delivery_key, fetch_all, fetch_limit, observed,
+        },
+        storage::clock,
+    },
+    wal::{OpenError, Options, RecoverError, Wal},
 };
 
 fn uid() -> IngestorUid {
@@ -30,7 +30,7 @@ fn event(n: usize) -> Event {
     let body = vec![u8::try_from(n % 256).unwrap(); 300];
     Event {
         event_id: format!("{n}").into(),
-        ..common::journal::event(&uid(), SpecDigest::of("{}"), body)
+        ..events::event(&uid(), SpecDigest::of("{}"), body)
     }
 }
 
@@ -337,13 +337,13 @@ async fn start_on_a_full_disk_processes_events() {
     assert_eq!(records.len(), accepted);
     for chunk in records.chunks(10) {
         let outcomes: Vec<_> = chunk.iter().map(|record| observed(record.id)).collect();
-        common::eventually("the outcomes are stored", async || {
+        eventually("the outcomes are stored", async || {
             clock.advance(Duration::from_millis(300));
             subscription.commit(&uid(), outcomes.clone()).await.is_ok()
         })
         .await;
     }
-    common::eventually("events are accepted again", async || {
+    eventually("events are accepted again", async || {
         clock.advance(Duration::from_millis(300));
         journal.append(event(accepted)).await.is_ok()
     })

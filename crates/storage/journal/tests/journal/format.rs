@@ -2,15 +2,11 @@
 
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
-use zen_fabric::{
-    journal::{
-        IngestorUid, Journal as _,
-        wal::{OpenError, Options, RecoverError, Wal},
-    },
-    ops::time::SystemClock,
+use base::{IngestorUid, assert_matches, time::SystemClock};
+use zen_fabric_journal::{
+    Journal as _,
+    wal::{OpenError, Options, RecoverError, Wal},
 };
-
-use crate::common::assert_matches;
 
 fn files(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = fs::read_dir(dir).unwrap().map(Result::unwrap);

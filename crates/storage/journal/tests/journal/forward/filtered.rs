@@ -1,23 +1,22 @@
 //! Tests that the write which stores an event of an Ingestor that only forwards also ends the Ingestor's own record.
 
-use futures::FutureExt as _;
-use zen_fabric::{
-    journal::{Appended, Bucket, Journal, OutcomeKind},
+use base::{
+    Bucket, assert_matches,
     testing::{
         disk::{Faults, SimDisk},
         seeded::Seeded,
-        subscriber,
+    },
+};
+use futures::FutureExt as _;
+use zen_fabric_journal::{
+    Appended, Journal, OutcomeKind, subscriber,
+    testing::{
+        events::{accepted, assert_tally_adds_up, fetch_all, subscribe_all},
+        storage::power_fails_after,
     },
 };
 
 use super::{Stepped, ids, options};
-use crate::{
-    common::{
-        assert_matches,
-        journal::{accepted, assert_tally_adds_up, fetch_all, subscribe_all},
-    },
-    journal::power_fails_after,
-};
 
 /// Returns how many of the Ingestor's own records were accepted, were filtered, and wait.
 fn own_counts(journal: &Stepped) -> (u64, u64, u64) {

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use futures::FutureExt as _;
-use journal::wal::PurgeLimit;
-use zen_fabric::{
-    journal::{AppendError, Appended, Event, Journal as _, Letter, Origin, Position, wal::Options},
+use base::{
+    Event, Letter, Origin, Position, assert_matches,
     testing::disk::{Faults, SimDisk},
+};
+use futures::FutureExt as _;
+use zen_fabric_journal::{
+    AppendError, Appended, Journal as _,
+    testing::{
+        events::{accepted, subscribe_all},
+        storage::power_fails_after,
+    },
+    wal::{Options, PurgeLimit},
 };
 
 use super::{Stepped, group, ids, options};
-use crate::{
-    common::{
-        assert_matches,
-        journal::{accepted, subscribe_all},
-    },
-    journal::power_fails_after,
-};
 
 const ADDRESS: &str = "ann@example.com";
 

@@ -2,13 +2,13 @@
 
 use std::{fmt, io, sync::Arc};
 
-use zen_fabric::{
-    journal::wal::disk::{Disk, DiskFile},
+use crate::{
+    disk::{Disk, DiskFile},
     testing::disk::SimDisk,
 };
 
 /// Decides what becomes of the syncs of a disk's files.
-pub(crate) trait SyncHook: fmt::Debug + Send + Sync + 'static {
+pub trait SyncHook: fmt::Debug + Send + Sync + 'static {
     /// Lets a sync of a file go on, delays it, or lets it fail.
     fn sync(&self) -> io::Result<()>;
 
@@ -19,9 +19,9 @@ pub(crate) trait SyncHook: fmt::Debug + Send + Sync + 'static {
 
 /// A file, or a whole disk, whose syncs go through `syncs`.
 #[derive(Debug)]
-pub(crate) struct Hooked<T, S> {
-    pub(crate) inner: T,
-    pub(crate) syncs: Arc<S>,
+pub struct Hooked<T, S> {
+    pub inner: T,
+    pub syncs: Arc<S>,
 }
 
 impl<S: SyncHook> Hooked<SimDisk, S> {

@@ -2,18 +2,17 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use zen_fabric::{
-    journal::{
-        Bucket, IngestorUid, Journal as _,
-        wal::{Options, Wal},
-    },
-    testing::{disk::SimDisk, subscriber},
+use base::{
+    Bucket, IngestorUid,
+    testing::{checks::soon, disk::SimDisk},
 };
-
-use super::clock;
-use crate::common::{
-    journal::{accepted, event, fetch_limit},
-    soon,
+use zen_fabric_journal::{
+    Journal as _, subscriber,
+    testing::{
+        events::{accepted, event, fetch_limit},
+        storage::clock,
+    },
+    wal::{Options, Wal},
 };
 
 /// Time in which a fetch that should wait would have ended otherwise.

@@ -6,19 +6,15 @@
 
 use std::{os::unix::fs::MetadataExt as _, path::Path, sync::Arc, time::Duration};
 
-use sha2::{Digest as _, Sha256};
-use zen_fabric::{
-    api::SpecDigest,
-    journal::{
-        Event, IngestorUid, Journal, Millis, PayloadDigest, Stats, Subscription,
-        wal::{Options, Wal},
-    },
-    ops::time::{Clock, SystemClock},
+use base::{
+    Event, IngestorUid, Millis, PayloadDigest, SpecDigest,
+    time::{Clock, SystemClock},
 };
-
-use crate::common::{
-    self,
-    journal::{delivery_key, fetch_all, observed, subscribe_all},
+use sha2::{Digest as _, Sha256};
+use zen_fabric_journal::{
+    Journal, Stats, Subscription,
+    testing::events::{self, delivery_key, fetch_all, observed, subscribe_all},
+    wal::{Options, Wal},
 };
 
 const BATCH: u64 = 250;
@@ -36,7 +32,7 @@ fn event(n: u64, ingestor: &IngestorUid, now: Millis) -> Event {
         payload: PayloadDigest(hash.into()),
         accepted_at: now,
         headers: vec![("content-type".into(), "application/json".into())],
-        ..common::journal::event(ingestor, SpecDigest::of("{}"), body)
+        ..events::event(ingestor, SpecDigest::of("{}"), body)
     }
 }
 

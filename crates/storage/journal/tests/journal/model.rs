@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use zen_fabric::journal::{
-    Event, LetterId, Origin, OutcomeKind, Position, Record, RecordId, Tally,
-};
+use base::{Event, LetterId, Origin, Position, Record, RecordId};
+use zen_fabric_journal::{OutcomeKind, Tally};
 
 /// Number of Ingestors to which a history sends its events in turn.
 pub(crate) const INGESTORS: usize = 3;

@@ -6,26 +6,27 @@ use std::{
     time::Duration,
 };
 
+use base::{
+    Epoch, Event, Holder, IngestorUid, Key, KeyHash, Letter, Millis, Origin, PayloadDigest, Record,
+    RecordId, SpecDigest,
+};
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
-use zen_fabric::{
-    api::SpecDigest,
-    journal::{
-        AppendError, Appended, Epoch, Event, EventOutcome, FetchLimit, Holder, IngestorUid,
-        ItemCounts, Journal, Key, KeyHash, Letter, Millis, Origin, OutcomeKind, PayloadDigest,
-        Record, RecordId, Subscription, Tally,
-        batch::{Batch, SourceEvent},
-        facts::{FactSource, IngestorState},
-    },
-    testing::subscriber,
+
+use crate::{
+    AppendError, Appended, EventOutcome, FetchLimit, ItemCounts, Journal, OutcomeKind,
+    Subscription, Tally,
+    batch::{Batch, SourceEvent},
+    facts::{FactSource, IngestorState},
+    subscriber,
 };
 
 /// Time at which the events of these tests are accepted.
-pub(crate) const NOW: Millis = Millis(1_790_000_000_000);
+pub const NOW: Millis = Millis(1_790_000_000_000);
 
 /// Returns an event as a webhook request without headers brings it.
-pub(crate) fn event(ingestor: &IngestorUid, spec: SpecDigest, body: impl Into<Bytes>) -> Event {
+pub fn event(ingestor: &IngestorUid, spec: SpecDigest, body: impl Into<Bytes>) -> Event {
     let body = body.into();
     Event {
         ingestor: ingestor.clone(),
@@ -43,7 +44,7 @@ pub(crate) fn event(ingestor: &IngestorUid, spec: SpecDigest, body: impl Into<By
 }
 
 /// Returns a key by which the journal recognises a repeated delivery for a day.
-pub(crate) fn delivery_key(name: impl AsRef<[u8]>) -> Key {
+pub fn delivery_key(name: impl AsRef<[u8]>) -> Key {
     Key {
         hash: KeyHash(Sha256::digest(name).first_chunk().copied().unwrap()),
         window: Duration::from_hours(24),
@@ -52,7 +53,7 @@ pub(crate) fn delivery_key(name: impl AsRef<[u8]>) -> Key {
 }
 
 /// Returns `count` events of 4,000 bytes from a source inside the cluster, as `core-0#1` sends them at epoch 1.
-pub(crate) fn batch(ingestor: &IngestorUid, count: u8) -> Batch {
+pub fn batch(ingestor: &IngestorUid, count: u8) -> Batch {
     let event = |n: u8| SourceEvent {
         id: format!("object/{n}").into(),
         key: delivery_key([n]),
@@ -70,7 +71,7 @@ pub(crate) fn batch(ingestor: &IngestorUid, count: u8) -> Batch {
 
 /// Returns the id of an appended event, which must be a new one.
 #[track_caller]
-pub(crate) fn accepted(appended: Result<Appended, AppendError>) -> RecordId {
+pub fn accepted(appended: Result<Appended, AppendError>) -> RecordId {
     match appended {
         Ok(Appended::Accepted(id)) => id,
         other => panic!("{other:?}"),
@@ -78,12 +79,12 @@ pub(crate) fn accepted(appended: Result<Appended, AppendError>) -> RecordId {
 }
 
 /// Subscribes as a core that takes over all buckets.
-pub(crate) async fn subscribe_all(journal: &dyn Journal) -> Arc<dyn Subscription> {
+pub async fn subscribe_all(journal: &dyn Journal) -> Arc<dyn Subscription> {
     let subscribing = subscriber::subscribe(journal, "core#1", subscriber::everything());
     subscribing.await.unwrap()
 }
 
-pub(crate) fn fetch_limit(records: u32) -> FetchLimit {
+pub fn fetch_limit(records: u32) -> FetchLimit {
     FetchLimit {
         records: records.try_into().unwrap(),
         bytes: 8 << 20,
@@ -91,13 +92,13 @@ pub(crate) fn fetch_limit(records: u32) -> FetchLimit {
 }
 
 /// Returns the events of an Ingestor that have no end yet, as many as one large fetch brings.
-pub(crate) async fn fetch_all(core: &Arc<dyn Subscription>, uid: &IngestorUid) -> Vec<Record> {
+pub async fn fetch_all(core: &Arc<dyn Subscription>, uid: &IngestorUid) -> Vec<Record> {
     let fetched = core.fetch(uid, None, fetch_limit(2_000)).await;
     fetched.unwrap().records
 }
 
 /// Returns the end of an event that became one Observation.
-pub(crate) fn observed(record: RecordId) -> EventOutcome {
+pub fn observed(record: RecordId) -> EventOutcome {
     EventOutcome {
         position: record.position,
         end: OutcomeKind::Observed,
@@ -111,7 +112,7 @@ pub(crate) fn observed(record: RecordId) -> EventOutcome {
 }
 
 /// Returns the end of an event that became a dead letter.
-pub(crate) fn dead_letter(record: RecordId, reason: &str, message: &str) -> EventOutcome {
+pub fn dead_letter(record: RecordId, reason: &str, message: &str) -> EventOutcome {
     EventOutcome {
         end: OutcomeKind::DeadLettered,
         items: ItemCounts {
@@ -129,14 +130,14 @@ pub(crate) fn dead_letter(record: RecordId, reason: &str, message: &str) -> Even
 
 /// Asserts that the counters include each accepted event exactly once: as processed, damaged or waiting.
 #[track_caller]
-pub(crate) fn assert_tally_adds_up(tally: &Tally) {
+pub fn assert_tally_adds_up(tally: &Tally) {
     let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
     let counted = ends + tally.damaged + tally.backlog;
     assert_eq!(tally.requests + tally.replays, counted, "{tally:?}");
 }
 
 /// Returns the facts of a gateway that serves this generation of an Ingestor.
-pub(crate) fn serving(generation: i64) -> IngestorState {
+pub fn serving(generation: i64) -> IngestorState {
     IngestorState {
         generation: Some(generation),
         serving: true,
@@ -146,7 +147,7 @@ pub(crate) fn serving(generation: i64) -> IngestorState {
 
 /// A simulated gateway's facts about Ingestors.
 #[derive(Debug, Default)]
-pub(crate) struct FakeFacts {
+pub struct FakeFacts {
     facts: Mutex<BTreeMap<IngestorUid, IngestorState>>,
     /// Facts about each Ingestor that has none of its own.
     fallback: Option<IngestorState>,
@@ -154,14 +155,14 @@ pub(crate) struct FakeFacts {
 }
 
 impl FakeFacts {
-    pub(crate) fn serving_all() -> Self {
+    pub fn serving_all() -> Self {
         Self {
             fallback: Some(serving(1)),
             ..Self::default()
         }
     }
 
-    pub(crate) fn set(&self, ingestor: &IngestorUid, facts: Option<IngestorState>) {
+    pub fn set(&self, ingestor: &IngestorUid, facts: Option<IngestorState>) {
         let mut all = self.facts.lock().unwrap();
         match facts {
             Some(facts) => all.insert(ingestor.clone(), facts),
