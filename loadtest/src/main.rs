@@ -20,7 +20,7 @@ use clap::{Parser, ValueEnum as _};
 use harness::{
     error::{Attempt as _, Result},
     program,
-    report::{Headline, Report, Results},
+    report::{Headline, Measured, Report, Results},
 };
 
 use rig::Bench;
@@ -73,26 +73,6 @@ const HEADLINES: &[Headline] = &[
         what: "Zen Fabric",
     },
     Headline {
-        question: "Their lasting rate, against Bento on three synced replicas",
-        name: "production-sustained",
-        what: "events a second",
-    },
-    Headline {
-        question: "Their CPU at that rate, against the same",
-        name: "production-sustained",
-        what: "CPU of an event",
-    },
-    Headline {
-        question: "Their CPU in a burst on a new fleet, against the same",
-        name: "production",
-        what: "CPU of an event",
-    },
-    Headline {
-        question: "Their rate in a burst, against the same",
-        name: "production",
-        what: "events a second",
-    },
-    Headline {
         question: "Events of 1 KiB that one plain gateway verifies, syncs and delivers for a minute",
         name: "peers-sustained",
         what: "Zen Fabric",
@@ -101,11 +81,6 @@ const HEADLINES: &[Headline] = &[
         question: "The same in a burst of some seconds",
         name: "peers",
         what: "Zen Fabric",
-    },
-    Headline {
-        question: "Bento with NATS JetStream does the same, with one sync for up to 128 requests",
-        name: "peers",
-        what: "Bento",
     },
     Headline {
         question: "Argo Events with NATS JetStream does the same, with a sync for each request",
@@ -195,7 +170,7 @@ async fn run(cli: &Cli) -> Result<bool> {
     for row in Row::value_variants().iter().filter(chosen) {
         let mut results = Results::default();
         match row.measure(&bench, &mut results).await {
-            Ok(()) => met &= report.publish(&row.name(), results.all())?,
+            Ok(()) => met &= report.publish(&row.name(), &publishable(results.all()))?,
             // The other benchmarks may still have results.
             Err(error) => {
                 met = false;
@@ -207,10 +182,31 @@ async fn run(cli: &Cli) -> Result<bool> {
     Ok(met)
 }
 
+/// Leaves out Bento's results and the ratios to them, because the settings in `rows/peers/bento/` hold it back.
+fn publishable(results: &[Measured]) -> Vec<Measured> {
+    let fair = results.iter().filter(|it| !it.what.contains("Bento"));
+    fair.cloned().collect()
+}
+
 fn write_chart(cli: &Cli, report: &Report) -> Result<()> {
     let Some(chart) = chart::draw(&report.results_of(&Row::PeersSustained.name())?) else {
         return Ok(());
     };
     let path = cli.docs.join("data/peers.svg");
     std::fs::write(&path, chart).attempt(format!("write {}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_about_bento_is_published() {
+        let results =
+            ["Zen Fabric", "Bento, synced", "CPU, divided by Bento's"].map(|what| Measured {
+                what: what.to_owned(),
+                ..Measured::default()
+            });
+        assert_eq!(publishable(&results), &results[..1]);
+    }
 }

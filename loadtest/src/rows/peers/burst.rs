@@ -110,10 +110,10 @@ fn rates(bursts: &[Burst]) -> String {
 }
 
 /// Compares the CPU of the first system with that of the second.
-fn against_bento(row: &str, what: &str, bursts: &[Vec<Burst>], goal: f64) -> Measured {
+fn against_bento(row: &str, what: &str, bursts: &[Vec<Burst>]) -> Measured {
     let rounds = bursts[0].iter().zip(&bursts[1]);
     let ratios = rounds.map(|(own, bento)| own.cpu_micros / bento.cpu_micros);
-    Measured::from_rounds(row, what, &ratios.collect::<Vec<_>>(), &Bar::max(goal))
+    Measured::from_rounds(row, what, &ratios.collect::<Vec<_>>(), &Bar::NONE)
 }
 
 /// Returns the indexes of so many systems, in the order in which they take their turns.
@@ -137,7 +137,7 @@ pub(crate) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
         figures("peers", what, format!("{}, {memory:.0} MiB", rates(bursts)))
     };
     let what = "CPU of a forwarded event, divided by Bento's";
-    let ratio = against_bento("peers-bento", what, &bursts, 0.25);
+    let ratio = against_bento("peers-bento", what, &bursts);
     let described = SINGLE.iter().zip(&bursts).map(describe);
     Ok(described.chain([ratio]).collect())
 }
@@ -171,7 +171,7 @@ pub(crate) async fn measure_replicated(bench: &Bench) -> Result<Vec<Measured>> {
         results.push(figures(row, what, result));
     }
     let what = "CPU of a forwarded event with SeaweedFS, divided by Bento's with NATS";
-    results.push(against_bento(row, what, &bursts, 0.4));
+    results.push(against_bento(row, what, &bursts));
     Ok(results)
 }
 

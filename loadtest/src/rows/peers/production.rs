@@ -224,30 +224,20 @@ fn describe(turns: &[Turn]) -> String {
     )
 }
 
-/// Compares the turns of Zen Fabric with Bento's. The goals are for the ratios of their CPU and their rates.
-fn summarize(
-    row: &str,
-    [ours, bento]: &[Vec<Turn>; 2],
-    [cpu_goal, rate_goal]: [Bar; 2],
-) -> [Measured; 4] {
-    let ratio = |what, figure: fn(&Turn) -> f64, goal| {
+/// Compares the turns of Zen Fabric with Bento's.
+fn summarize(row: &str, [ours, bento]: &[Vec<Turn>; 2]) -> [Measured; 4] {
+    let ratio = |what, figure: fn(&Turn) -> f64| {
         let rounds = ours.iter().zip(bento);
         let ratios = rounds.map(|(ours, bento)| figure(ours) / figure(bento));
-        Measured::from_rounds(row, what, &ratios.collect::<Vec<_>>(), goal)
+        Measured::from_rounds(row, what, &ratios.collect::<Vec<_>>(), &Bar::NONE)
     };
     [
         figures(row, OURS, describe(ours)),
         figures(row, REPLICATED[1].1, describe(bento)),
-        ratio(
-            "CPU of an event, divided by Bento's",
-            |it| it.cpu_micros,
-            &cpu_goal,
-        ),
-        ratio(
-            "events a second, divided by Bento's",
-            |it| it.delivered_per_second,
-            &rate_goal,
-        ),
+        ratio("CPU of an event, divided by Bento's", |it| it.cpu_micros),
+        ratio("events a second, divided by Bento's", |it| {
+            it.delivered_per_second
+        }),
     ]
 }
 
@@ -255,7 +245,6 @@ fn summarize(
 async fn compare(
     bench: &Bench,
     (row, load): (&str, Load),
-    goals: [Bar; 2],
     results: &mut Results,
 ) -> Result<[Running; 2]> {
     let mut systems = [
@@ -266,18 +255,17 @@ async fn compare(
     for index in turns(systems.len()) {
         taken[index].push(take_turn(&mut systems[index], load).await?);
     }
-    results.add(summarize(row, &taken, goals))?;
+    results.add(summarize(row, &taken))?;
     Ok(systems)
 }
 
 pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
-    let goals = [Bar::max(0.5), Bar::min(1.5)];
-    let [mut ours, bento] = compare(bench, (bill::ROW, SMALL), goals, results).await?;
+    let [mut ours, bento] = compare(bench, (bill::ROW, SMALL), results).await?;
     results.add([bill::delay_of_bento(bento).await?])?;
     bill::measure(&mut ours, results).await
 }
 
 pub(crate) async fn measure_large(bench: &Bench, results: &mut Results) -> Result<()> {
-    let compared = compare(bench, ("production-8k", LARGE), [Bar::NONE; 2], results);
+    let compared = compare(bench, ("production-8k", LARGE), results);
     compared.await.map(drop)
 }

@@ -50,8 +50,8 @@ pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> 
     let [own, bento, argo] = &rounds;
     let all = own.iter().zip(bento).zip(argo);
     let ratios = all.map(|((own, bento), argo)| own.0 / bento.0.max(argo.0));
-    let what = "sustained events a second, against the best peer";
-    let ratio = Measured::from_rounds(ROW, what, &ratios.collect::<Vec<_>>(), &Bar::min(3.0));
+    let what = "sustained events a second, against the better of Bento and Argo Events";
+    let ratio = Measured::from_rounds(ROW, what, &ratios.collect::<Vec<_>>(), &Bar::NONE);
     let medians = rounds.map(|mut rounds| {
         rounds.sort_by(|one, other| one.0.total_cmp(&other.0));
         rounds.swap_remove(rounds.len() / 2).1

@@ -47,7 +47,7 @@ pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> 
     for index in turns(systems.len()) {
         taken[index].push(hold_limit(&mut systems[index]).await?);
     }
-    results.add(summarize(ROW, &taken, [Bar::max(0.55), Bar::min(2.1)]))?;
+    results.add(summarize(ROW, &taken))?;
 
     let [mut ours, mut bento] = systems;
     results.add([time_to_service(&mut bento, "Bento: request").await?])?;
@@ -63,7 +63,7 @@ pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> 
         let window = Window::seconds(0, PHASE.as_secs());
         let outcome = ours.sender.send(Pace::per_second(rate), window)?;
         ours.until_delivered().await?;
-        let what = format!("response at {multiple} times Bento's limit, which is {rate:.0}/s");
+        let what = format!("response at {rate:.0}/s");
         let response = Measured::from_samples(ROW, &what, "ms", &outcome.latencies, &goal);
         results.add([response.without_errors(&outcome.errors)])?;
     }
