@@ -49,7 +49,7 @@ first-build:
 	@test -e target/debug/zen-fabric || echo "The first build compiles 400 crates, which takes about 8 minutes on two CPUs; Cargo shows how far it is. Later ones take seconds."
 
 build: ## Build the release binary
-	$(CARGO) build --release --bin zen-fabric
+	./tools/record.sh "$${CARGO_TARGET_DIR:-target}/release/zen-fabric" release off $(CARGO) build --release --bin zen-fabric
 
 check: check-code test-docs ## Formatting, lints, docs, and the types of the web UI's scripts; needs npm and shellcheck
 
@@ -193,7 +193,7 @@ bench: ## Microbenchmarks (criterion)
 
 # The program that `make dist` ships, which all published figures are of.
 shipped: $(TRAINER)
-	./tools/program.sh "$$(uname -m)" target/shipped
+	./tools/record.sh target/shipped/zen-fabric dist "$$PGO" ./tools/program.sh "$$(uname -m)" target/shipped
 
 harness:
 	$(CARGO) build --profile harness -p loadtest -p chaos
