@@ -1,7 +1,10 @@
 //! `chaos` injects faults into gateways and cores that run as real processes on a real kube-apiserver, and writes a
 //! report about their reactions.
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use chaos::{
     run::TAKEOVER,
@@ -12,7 +15,7 @@ use harness::{
     error::{Error, Result},
     judge::RuleCheck,
     program,
-    report::{Headline, Report, Results},
+    report::{Headline, Identity, Report, Results},
 };
 
 /// Injects faults into a fleet of real processes with a real kube-apiserver, and writes a report
@@ -135,6 +138,10 @@ fn report(cli: &Cli, needs_older: bool) -> Report {
     } else {
         PathBuf::from("docs/dev")
     };
+    report_in(&docs)
+}
+
+fn report_in(docs: &Path) -> Report {
     Report {
         data: docs.join("data/failover.json"),
         page: docs.join("failover.md"),
@@ -168,6 +175,7 @@ async fn run_scenarios(cli: &Cli, names: &[String]) -> Result<bool> {
     for binary in std::iter::once(&cli.binary).chain(&cli.older) {
         program::require_binary(binary, "--binary or --older")?;
     }
+    let identity = Identity::of(&cli.binary)?;
     let options = Options {
         binary: cli.binary.clone(),
         dynamic_binary: cli.dynamic_binary.clone(),
@@ -185,8 +193,9 @@ async fn run_scenarios(cli: &Cli, names: &[String]) -> Result<bool> {
             Ok(figures) => {
                 let mut results = Results::default();
                 results.add(figures.results())?;
+                identity.require_unchanged(&cli.binary)?;
                 let report = report(cli, scenario.name == "upgrade");
-                let meets_goals = report.publish(scenario.name, results.all())?;
+                let meets_goals = report.publish(scenario.name, &identity, results.all())?;
                 met &= if cli.short {
                     figures.checks.iter().all(RuleCheck::holds)
                 } else {
@@ -201,4 +210,16 @@ async fn run_scenarios(cli: &Cli, names: &[String]) -> Result<bool> {
         }
     }
     Ok(met)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn published_page_is_written_from_its_data() {
+        let report = report_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/dev"));
+        let page = std::fs::read_to_string(&report.page).unwrap();
+        assert_eq!(page, report.text().unwrap(), "run `chaos render`");
+    }
 }

@@ -14,13 +14,16 @@ mod nginx;
 mod rig;
 mod rows;
 
-use std::{path::PathBuf, process::ExitCode};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
 
 use clap::{Parser, ValueEnum as _};
 use harness::{
     error::{Attempt as _, Result},
     program,
-    report::{Headline, Measured, Report, Results},
+    report::{Headline, Identity, Measured, Report, Results},
 };
 
 use rig::Bench;
@@ -138,16 +141,20 @@ fn main() -> ExitCode {
     program::main(run(&Cli::parse()))
 }
 
-/// Measures the chosen rows; returns whether all goals are met.
-async fn run(cli: &Cli) -> Result<bool> {
-    let report = Report {
-        data: cli.docs.join("data/performance.json"),
-        page: cli.docs.join("performance.md"),
+fn report_in(docs: &Path) -> Report {
+    Report {
+        data: docs.join("data/performance.json"),
+        page: docs.join("performance.md"),
         around: [INTRODUCTION, MORE],
         command: "make load ARGS=",
         names: Row::value_variants().iter().map(|row| row.name()).collect(),
         headlines: HEADLINES,
-    };
+    }
+}
+
+/// Measures the chosen rows; returns whether all goals are met.
+async fn run(cli: &Cli) -> Result<bool> {
+    let report = report_in(&cli.docs);
     if cli.render {
         report.write()?;
         return write_chart(cli, &report).map(|()| true);
@@ -165,12 +172,16 @@ async fn run(cli: &Cli) -> Result<bool> {
     if cli.train {
         return Box::pin(rows::train(&bench)).await.map(|()| true);
     }
+    let identity = Identity::of(&cli.binary)?;
     let chosen = |row: &&Row| cli.rows.is_empty() || cli.rows.contains(row);
     let mut met = true;
     for row in Row::value_variants().iter().filter(chosen) {
         let mut results = Results::default();
         match row.measure(&bench, &mut results).await {
-            Ok(()) => met &= report.publish(&row.name(), &publishable(results.all()))?,
+            Ok(()) => {
+                identity.require_unchanged(&cli.binary)?;
+                met &= report.publish(&row.name(), &identity, &publishable(results.all()))?;
+            }
             // The other benchmarks may still have results.
             Err(error) => {
                 met = false;
@@ -199,6 +210,13 @@ fn write_chart(cli: &Cli, report: &Report) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn published_page_is_written_from_its_data() {
+        let report = report_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/dev"));
+        let page = std::fs::read_to_string(&report.page).unwrap();
+        assert_eq!(page, report.text().unwrap(), "run `loadtest --render`");
+    }
 
     #[test]
     fn nothing_about_bento_is_published() {

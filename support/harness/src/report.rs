@@ -1,5 +1,6 @@
 //! Results of benchmarks and chaos scenarios, and their goals.
 
+mod identity;
 mod page;
 
 use std::collections::BTreeMap;
@@ -7,7 +8,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use zen_fabric::ops::samples::Samples;
 
-pub use self::page::{Headline, Report};
+pub use self::{
+    identity::Identity,
+    page::{Headline, Report},
+};
 use crate::{error::Result, judge::RuleCheck, program};
 
 /// The p99 of fewer samples is only their maximum, so a result shows their range instead.

@@ -9,7 +9,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 use zen_fabric::testing::machine;
 
-use super::Measured;
+use super::{Identity, Measured};
 use crate::error::{Attempt as _, Result};
 
 /// Result that is kept, with what is needed to measure it again.
@@ -17,9 +17,45 @@ use crate::error::{Attempt as _, Result};
 struct StoredResult {
     /// Name of the benchmark or scenario on the command line.
     name: String,
-    commit: String,
+    /// Number of the run among those of this name, from 1.
+    run: u32,
+    /// `None` in results that are older than the records of builds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    program: Option<Identity>,
+    /// Only in those older results: the commit that was checked out, whichever program ran.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    commit: Option<String>,
+    /// What was changed by hand. The page says so.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    edited: Option<String>,
     machine: String,
     measured: Measured,
+}
+
+impl StoredResult {
+    fn is_of(&self, program: &Identity) -> bool {
+        self.program
+            .as_ref()
+            .is_some_and(|it| it.sha256 == program.sha256)
+    }
+
+    /// Names the run, if there are several.
+    fn run_suffix(&self, all: &[Self]) -> String {
+        if last_run(all, &self.name) > 1 {
+            format!(" (run {})", self.run)
+        } else {
+            String::new()
+        }
+    }
+
+    fn origin(&self) -> String {
+        let program = match (&self.program, &self.commit) {
+            (Some(program), _) => program.to_string(),
+            (None, Some(commit)) => format!("an unknown program (checkout: {commit})"),
+            (None, None) => "an unknown program".to_owned(),
+        };
+        format!("Measured with {program} on {}", self.machine)
+    }
 }
 
 /// One of the few figures with which a page begins.
@@ -48,22 +84,26 @@ pub struct Report {
 }
 
 impl Report {
-    /// Keeps the results of a benchmark or scenario in place of its earlier ones, and writes the page.
-    /// Returns whether none of them misses its goal.
-    pub fn publish(&self, name: &str, results: &[Measured]) -> Result<bool> {
-        self.store(name, results)?;
+    /// Adds a run of a benchmark or scenario to those of the same program, drops those of other programs, and writes
+    /// the page. Returns whether none of the results misses its goal.
+    pub fn publish(&self, name: &str, program: &Identity, results: &[Measured]) -> Result<bool> {
+        self.store(name, program, results)?;
         self.write()?;
         Ok(results.iter().all(|measured| measured.met != Some(false)))
     }
 
-    fn store(&self, name: &str, results: &[Measured]) -> Result<()> {
-        let commit = machine::commit();
+    fn store(&self, name: &str, program: &Identity, results: &[Measured]) -> Result<()> {
         let machine = [machine::processor(), machine::memory(), machine::kernel()].join(", ");
         let mut all = self.load()?;
-        all.retain(|stored| stored.name != name && self.names.contains(&stored.name));
+        all.retain(|stored| self.names.contains(&stored.name));
+        all.retain(|stored| stored.name != name || stored.is_of(program));
+        let run = last_run(&all, name) + 1;
         all.extend(results.iter().map(|measured| StoredResult {
             name: name.to_owned(),
-            commit: commit.clone(),
+            run,
+            program: Some(program.clone()),
+            commit: None,
+            edited: None,
             machine: machine.clone(),
             measured: measured.clone(),
         }));
@@ -74,6 +114,11 @@ impl Report {
 
     /// Writes the page from the results that are kept.
     pub fn write(&self) -> Result<()> {
+        write_file(&self.page, self.text()?)
+    }
+
+    /// Returns what the page should have.
+    pub fn text(&self) -> Result<String> {
         let all = self.load()?;
         let [before, after] = self.around;
         let parts = [
@@ -83,12 +128,16 @@ impl Report {
             self.result_table(&all),
             after.to_owned(),
         ];
-        write_file(&self.page, parts.join("\n"))
+        Ok(parts.join("\n"))
     }
 
-    /// Returns the kept results of a benchmark or scenario.
+    /// Returns the results of the last run of a benchmark or scenario.
     pub fn results_of(&self, name: &str) -> Result<Vec<Measured>> {
-        let own = self.load()?.into_iter().filter(|it| it.name == name);
+        let all = self.load()?;
+        let run = last_run(&all, name);
+        let own = all
+            .into_iter()
+            .filter(|it| it.name == name && it.run == run);
         Ok(own.map(|it| it.measured).collect())
     }
 
@@ -101,11 +150,18 @@ impl Report {
             } = headline;
             let is_meant =
                 |it: &&StoredResult| it.name == *name && it.measured.what.starts_with(what);
-            let found = all.iter().find(is_meant).map(|stored| &stored.measured);
-            let result = match found {
-                None => "not measured".to_owned(),
-                Some(it) if it.met == Some(false) => format!("{} (goal **missed**)", it.result),
-                Some(it) => it.result.clone(),
+            let mut found: Vec<&StoredResult> = all.iter().filter(is_meant).collect();
+            found.dedup_by_key(|it| it.run);
+            let describe = |it: &StoredResult| {
+                let is_missed = it.measured.met == Some(false);
+                let verdict = if is_missed { " (goal **missed**)" } else { "" };
+                format!("{}{verdict}{}", it.measured.result, it.run_suffix(all))
+            };
+            let runs: Vec<String> = found.into_iter().map(describe).collect();
+            let result = if runs.is_empty() {
+                "not measured".to_owned()
+            } else {
+                runs.join("; ")
             };
             format!("| {question} | {result} | `{}{name}` |\n", self.command)
         };
@@ -114,7 +170,9 @@ impl Report {
     }
 
     fn result_table(&self, all: &[StoredResult]) -> String {
-        let row = |StoredResult { name, measured, .. }: &StoredResult| {
+        let row = |stored: &StoredResult| {
+            let StoredResult { name, measured, .. } = stored;
+            let run = stored.run_suffix(all);
             let Measured {
                 what, bar, result, ..
             } = measured;
@@ -123,7 +181,7 @@ impl Report {
                 Some(false) => "**missed**",
                 None => "",
             };
-            format!("| `{name}` | {what} | {bar} | {result} | {verdict} |\n")
+            format!("| `{name}`{run} | {what} | {bar} | {result} | {verdict} |\n")
         };
         let rows: String = all.iter().map(row).collect();
         let command = self.command;
@@ -142,14 +200,24 @@ impl Report {
     }
 }
 
-/// Says at which commit and on which machine the results were measured. If there are several, it says which are whose.
+/// Returns the number of the last run of a benchmark or scenario; 0 if it has none.
+fn last_run(all: &[StoredResult], name: &str) -> u32 {
+    let own = all.iter().filter(|it| it.name == name);
+    own.map(|it| it.run).max().unwrap_or_default()
+}
+
+/// Says with which program and on which machine the results were measured, and what was edited by hand.
 fn origins(all: &[StoredResult]) -> String {
-    let mut names: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
+    let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for stored in all {
-        let origin = format!("Measured at commit {} on {}", stored.commit, stored.machine);
-        names.entry(origin).or_default().insert(&stored.name);
+        let name = format!("{}{}", stored.name, stored.run_suffix(all));
+        if let Some(edit) = &stored.edited {
+            let note = format!("**Edited by hand** ({edit})");
+            names.entry(note).or_default().insert(name.clone());
+        }
+        names.entry(stored.origin()).or_default().insert(name);
     }
-    let line = |(origin, of_origin): (&String, &BTreeSet<&str>)| match names.len() {
+    let line = |(origin, of_origin): (&String, &BTreeSet<String>)| match names.len() {
         1 => format!("{origin}.\n"),
         _ => format!(
             "- {origin}: {}.\n",
@@ -170,12 +238,10 @@ mod tests {
     use super::*;
     use crate::{judge::RuleCheck, report::Bar};
 
-    #[test]
-    fn page_shows_the_newest_results_of_known_commands() {
-        let dir = tempfile::tempdir().unwrap();
-        let report = Report {
-            data: dir.path().join("data/results.json"),
-            page: dir.path().join("page.md"),
+    fn report_in(dir: &Path) -> Report {
+        Report {
+            data: dir.join("data/results.json"),
+            page: dir.join("page.md"),
             around: ["# Before\n", "After\n"],
             command: "make chaos S=",
             names: vec!["kill".to_owned(), "pause".to_owned()],
@@ -184,19 +250,69 @@ mod tests {
                 name: "kill",
                 what: "wa",
             }],
-        };
-        let measured = |values: &[f64]| {
-            let samples = values.iter().copied().collect();
-            Measured::from_samples("kill", "wait", "ms", &samples, &Bar::max(250.0))
-        };
+        }
+    }
+
+    fn measured(values: &[f64]) -> Measured {
+        let samples = values.iter().copied().collect();
+        Measured::from_samples("kill", "wait", "ms", &samples, &Bar::max(250.0))
+    }
+
+    fn program(sha256: &str) -> Identity {
+        serde_json::from_value(serde_json::json!({ "sha256": sha256 })).unwrap()
+    }
+
+    #[test]
+    fn all_runs_of_one_program_are_shown() {
+        let dir = tempfile::tempdir().unwrap();
+        let (report, same) = (report_in(dir.path()), program("same"));
+        assert!(
+            !report
+                .publish("kill", &same, &[measured(&[900.0])])
+                .unwrap()
+        );
+        assert!(report.publish("kill", &same, &[measured(&[7.0])]).unwrap());
+        let page = report.text().unwrap();
+        for part in [
+            "| How long? | 900 ms (goal **missed**) (run 1); 7 ms (run 2) |",
+            "| `kill` (run 1) | wait | ≤ 250 ms | 900 ms | **missed** |",
+            "| `kill` (run 2) | wait | ≤ 250 ms | 7 ms | met |",
+        ] {
+            assert!(page.contains(part), "{part}: {page}");
+        }
+        assert_eq!(report.results_of("kill").unwrap(), [measured(&[7.0])]);
+    }
+
+    #[test]
+    fn edit_is_named_until_it_is_measured_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let (report, new) = (report_in(dir.path()), program("new"));
+        let data = serde_json::json!([{
+            "name": "kill", "run": 1, "commit": "0123", "edited": "the commit",
+            "machine": "any", "measured": measured(&[5.0]),
+        }]);
+        write_file(&report.data, data.to_string()).unwrap();
+        report.store("pause", &new, &[measured(&[7.0])]).unwrap();
+        let page = report.text().unwrap();
+        assert!(page.contains("**Edited by hand** (the commit): kill."));
+        assert!(page.contains("an unknown program (checkout: 0123) on any: kill."));
+        report.store("kill", &new, &[measured(&[7.0])]).unwrap();
+        assert!(!report.text().unwrap().contains("Edited"));
+    }
+
+    #[test]
+    fn page_shows_the_newest_results_of_known_commands() {
+        let dir = tempfile::tempdir().unwrap();
+        let report = report_in(dir.path());
+        let (old, new) = (program("old"), program("new"));
         let mut broken = RuleCheck::new("nothing is lost");
         broken.count_case(Some("event 7\nlog".to_owned()));
-        report.store("removed", &[measured(&[5.0])]).unwrap();
-        report.store("pause", &[measured(&[7.0])]).unwrap();
-        report.store("kill", &[measured(&[900.0])]).unwrap();
+        report.store("removed", &new, &[measured(&[5.0])]).unwrap();
+        report.store("pause", &new, &[measured(&[7.0])]).unwrap();
+        report.store("kill", &old, &[measured(&[900.0])]).unwrap();
         let rules = Measured::rules("kill", &[broken]);
         report
-            .store("kill", &[measured(&[100.0, 250.4]), rules])
+            .store("kill", &new, &[measured(&[100.0, 250.4]), rules])
             .unwrap();
         report.write().unwrap();
         let page = fs::read_to_string(&report.page).unwrap();
@@ -212,7 +328,7 @@ mod tests {
                 "| `pause` | wait | ≤ 250 ms | 7 ms | met |",
             ]
         );
-        assert_eq!(page.matches("Measured at commit").count(), 1);
+        assert_eq!(page.matches("Measured with").count(), 1);
         let data = fs::read_to_string(&report.data).unwrap();
         assert!(data.contains("failed in 1 of 1 cases; event 7\""), "{data}");
     }
