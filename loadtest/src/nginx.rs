@@ -1,10 +1,6 @@
 //! Runs nginx as a baseline: the cheapest way to answer a request, or to pass it to a service.
 
-use std::{
-    net::{SocketAddr, TcpListener},
-    path::Path,
-    time::Duration,
-};
+use std::{net::SocketAddr, path::Path, time::Duration};
 
 use harness::{
     error::{Attempt as _, Result},
@@ -40,8 +36,7 @@ impl Nginx {
         let attempt = "start nginx, which must be on the PATH (Debian: nginx-light)";
         let dir = tempfile::tempdir_in(scratch).attempt(attempt)?;
         let prefix = dir.path().canonicalize().attempt(attempt)?;
-        let address = TcpListener::bind("127.0.0.1:0").and_then(|port| port.local_addr());
-        let address = address.attempt(attempt)?;
+        let address = testbed::ports::reserve_address().attempt(attempt)?;
         std::fs::write(
             prefix.join("nginx.conf"),
             config(address, upstream, location),

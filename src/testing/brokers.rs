@@ -6,12 +6,7 @@ mod nats;
 use std::{
     collections::BTreeMap,
     io::{Error, Result},
-    net::{Ipv4Addr, TcpListener},
     path::Path,
-    sync::{
-        LazyLock,
-        atomic::{AtomicU16, Ordering},
-    },
     time::Duration,
 };
 
@@ -126,15 +121,6 @@ impl Certificates {
     }
 }
 
-/// Returns a port that no other test gets, also while its broker is killed: each is handed out once, and the range is
-/// below those of the API servers and of the kernel.
-pub(super) fn free_port() -> Result<u16> {
-    static NEXT: LazyLock<AtomicU16> = LazyLock::new(|| rand::random_range(10_500..14_500).into());
-    let ports = (0..64).map(|_| NEXT.fetch_add(1, Ordering::Relaxed));
-    let mut free = ports.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
-    free.next().ok_or_else(|| Error::other("no port is free"))
-}
-
 impl Broker {
     /// Starts a broker with a new folder in `parent`, and waits until it listens.
     pub async fn start(kind: Kind, mode: Mode, parent: &Path) -> Result<Self> {
@@ -151,7 +137,7 @@ impl Broker {
     ) -> Result<Vec<Self>> {
         let mut cluster = vec![Addresses::default(); size];
         for address in cluster.iter_mut().flatten() {
-            *address = format!("127.0.0.1:{}", free_port()?);
+            *address = testbed::ports::reserve_address()?.to_string();
         }
         // Kafka listens only once a majority runs.
         let starts = cluster

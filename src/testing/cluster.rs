@@ -23,7 +23,6 @@ mod user;
 use std::{
     ffi::OsString,
     fs,
-    net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -45,11 +44,6 @@ const READY_WITHIN: Duration = Duration::from_mins(2);
 /// Interval at which a test checks whether its cluster is ready, so short that waiting adds little to a start of
 /// seconds.
 const READY_EVERY: Duration = Duration::from_millis(100);
-
-/// Maximum number of attempts to start a test's cluster on free ports. The test looks for a free port and releases
-/// it for etcd or the API server, but another program may take it first. If that happens three times in a row,
-/// something else is wrong.
-const PORT_ATTEMPTS: u32 = 3;
 
 /// Error while a test's cluster is started or used. After an error of [`RealCluster::start`], none of its processes
 /// is left running.
@@ -156,20 +150,6 @@ impl RealCluster {
 
     /// Starts a cluster and waits until it is ready.
     pub async fn start_with(options: Options) -> Result<Self, Error> {
-        let mut attempt = 1;
-        loop {
-            match Self::try_start(&options).await {
-                Err(Error::Ended { log, .. })
-                    if attempt < PORT_ATTEMPTS && log.contains("address already in use") =>
-                {
-                    attempt += 1;
-                }
-                other => return other,
-            }
-        }
-    }
-
-    async fn try_start(options: &Options) -> Result<Self, Error> {
         let etcd_path = tools::find(Tool::Etcd)?;
         let apiserver_path = tools::find(Tool::KubeApiserver)?;
         let dir = std::env::temp_dir().join(format!("zen-fabric-cluster-{}", uuid::Uuid::new_v4()));
@@ -179,8 +159,8 @@ impl RealCluster {
         let mut users = vec![User::admin(), User::core(), User::gateway(), User::nobody()];
         users.extend(options.users.iter().cloned());
 
-        let etcd_url = format!("http://127.0.0.1:{}", free_port()?);
-        let port = free_port()?;
+        let etcd_url = format!("http://127.0.0.1:{}", reserve_port()?);
+        let port = reserve_port()?;
         let url = format!("https://127.0.0.1:{port}");
         credentials::write(&dir, &url, &users)?;
         let etcd = Process::new(
@@ -191,7 +171,7 @@ impl RealCluster {
         );
         let apiserver = Process::new(
             apiserver_path,
-            apiserver_args(&dir, &etcd_url, port, options),
+            apiserver_args(&dir, &etcd_url, port, &options),
             dir.join("kube-apiserver.log"),
             Arc::clone(&janitor),
         );
@@ -381,16 +361,6 @@ fn path_flag(name: &str, path: &Path) -> OsString {
     flag
 }
 
-/// Returns a port below the range from which systems hand out ports for outgoing connections (32768 on Linux), so
-/// that it is still free when a stopped program is started again.
-fn free_port() -> Result<u16, Error> {
-    let mut last_error = std::io::Error::other("no port tried");
-    for _ in 0..64 {
-        let port = rand::random_range(15_000..32_000);
-        match TcpListener::bind((Ipv4Addr::LOCALHOST, port)) {
-            Ok(_listener) => return Ok(port),
-            Err(error) => last_error = error,
-        }
-    }
-    Err(Error::io("find a free port for the test bed")(last_error))
+fn reserve_port() -> Result<u16, Error> {
+    testbed::ports::reserve().map_err(Error::io("find a free port for the test bed"))
 }

@@ -14,9 +14,10 @@ use std::{
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use tempfile::TempDir;
+use testbed::ports;
 
 pub use self::{link::Link, traffic::Traffic};
-use super::{brokers::free_port, cluster::Process, provided};
+use super::{cluster::Process, provided};
 
 /// Variables with which a gateway logs in. Without static credentials, it would ask a cloud's metadata service.
 pub const ENVIRONMENT: [(&str, &str); 4] = [
@@ -49,11 +50,11 @@ impl Store {
         let key = BASE64_STANDARD.encode(rand::random::<[u8; 32]>());
         fs::write(dir.path().join("keys"), key + "\n")?;
 
-        let port = free_port()?;
+        let port = ports::reserve()?;
         let mut args = variables();
         args.extend([SCRIPT.into(), dir.path().into(), port.to_string().into()]);
         for _ in 1..8 {
-            args.push(free_port()?.to_string().into());
+            args.push(ports::reserve()?.to_string().into());
         }
         let process = Process::alone("env".into(), args, dir.path().join("log"));
         let store = Self {

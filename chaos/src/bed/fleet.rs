@@ -117,7 +117,7 @@ impl Fleet {
                 format!("--gateways={addresses}").into(),
             ]);
         };
-        let peer_port = free_port()?;
+        let peer_port = reserve_port()?;
         let links = Links::start(bed, tasks, peer_port, gateway).await?;
         identity.connect_through(bed, links.api_server.address())?;
         let flags = vec![
@@ -194,8 +194,8 @@ async fn start_gateway(
         Identity::create(bed, "zen-fabric-gateway", &format!("gateway-{number}")).await?;
     let mut args = common_args(bed, authority, Role::Gateway, &identity)?;
     // The same ports after a restart, as a Service gives them.
-    args.push(format!("--gateway-port={}", free_port()?).into());
-    args.push(format!("--journal-port={}", free_port()?).into());
+    args.push(format!("--gateway-port={}", reserve_port()?).into());
+    args.push(format!("--journal-port={}", reserve_port()?).into());
     args.push("--receiver-networks=127.0.0.1/32".into());
     args.extend(wiring.gateway_flags.iter().map(OsString::from));
     let mut variables = Vec::new();
@@ -250,13 +250,6 @@ fn common_args(
 /// Number of availability zones over which the cores of a chaos test are spread.
 const ZONES: usize = 3;
 
-/// Ports below those that Linux gives to outgoing connections, which could take a port before its process listens.
-const PORTS: std::ops::Range<u16> = 10_000..20_000;
-
-/// Returns a free TCP port. Another server may take the port before it is used; the start then fails with an error
-/// that says so.
-fn free_port() -> Result<u16> {
-    let mut ports = (0..100).map(|_| rand::random_range(PORTS));
-    let free = ports.find(|port| std::net::TcpListener::bind(("127.0.0.1", *port)).is_ok());
-    free.ok_or_else(|| Error::new("find a free port"))
+fn reserve_port() -> Result<u16> {
+    testbed::ports::reserve().attempt("find a free port")
 }

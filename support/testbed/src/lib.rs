@@ -2,6 +2,7 @@
 //!
 //! They start processes with `zen_fabric::testing::cluster::Process`, whose path is released.
 
+pub mod ports;
 pub mod proxy;
 pub mod recorder;
 pub mod server;

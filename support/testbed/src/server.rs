@@ -2,7 +2,7 @@
 
 use std::{
     fmt, io,
-    net::{Ipv4Addr, SocketAddr},
+    net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -39,7 +39,7 @@ impl Server {
     /// Starts on a free port.
     pub fn start(router: Router, tls: Option<TlsAcceptor>) -> io::Result<Self> {
         let mut server = Self {
-            address: (Ipv4Addr::LOCALHOST, 0).into(),
+            address: crate::ports::reserve_address()?,
             site: Site {
                 router: router.layer(DefaultBodyLimit::disable()),
                 tls,
@@ -55,7 +55,6 @@ impl Server {
     pub fn restart(&mut self) -> io::Result<()> {
         let listener = std::net::TcpListener::bind(self.address)?;
         listener.set_nonblocking(true)?;
-        self.address = listener.local_addr()?;
         let mut builder = tokio::runtime::Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build()?;
         let runtime = self.runtime.insert(runtime);

@@ -3,12 +3,9 @@
 use std::{
     ffi::OsString,
     fs,
-    net::{SocketAddr, TcpListener},
+    net::SocketAddr,
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicU16, Ordering},
-    },
+    sync::Arc,
     time::Duration,
 };
 
@@ -60,13 +57,8 @@ struct Peer {
     receiver: Receiver,
 }
 
-/// Returns each address once. Its port is below those of outgoing connections, which could take it before its server.
 fn free_address() -> Result<SocketAddr> {
-    static NEXT_PORT: AtomicU16 = AtomicU16::new(9_100);
-    let ports = (0..64).map(|_| NEXT_PORT.fetch_add(1, Ordering::Relaxed));
-    let mut addresses = ports.map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-    let free = addresses.find(|address| TcpListener::bind(address).is_ok());
-    free.ok_or_else(|| Error::new("find a free port"))
+    testbed::ports::reserve_address().attempt("find a free port")
 }
 
 fn find(program: &str) -> Result<PathBuf> {
