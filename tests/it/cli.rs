@@ -80,10 +80,8 @@ async fn send_fails_on_refusal() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn send_names_unreachable_server() {
-    let url = {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        format!("http://{}/hooks/a/b", listener.local_addr().unwrap())
-    };
+    let nobody = testbed::ports::reserve_address().unwrap();
+    let url = format!("http://{nobody}/hooks/a/b");
     let sent = zen_fabric(&format!("send --url {url}")).await;
     let head = format!("error: cannot send the request to {url}\n  because: ");
     sent.fails(1, &head);

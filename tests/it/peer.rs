@@ -70,7 +70,8 @@ impl Process {
 
     /// Serves the route `/who`, which names the caller, and returns the address.
     async fn serve(&self, allowed: ExpectedPeer) -> String {
-        self.serve_at(FREE_PORT, allowed, Bounds::default()).await
+        let address = testbed::ports::reserve_address().unwrap().to_string();
+        self.serve_at(&address, allowed, Bounds::default()).await
     }
 
     async fn serve_at(&self, address: &str, allowed: ExpectedPeer, bounds: Bounds) -> String {
@@ -267,9 +268,7 @@ async fn client_refuses_unexpected_server() {
         assert_eq!(opened.unwrap_err().reason, *why);
         assert_eq!(client.counter("peer_connects_failed_total", why.label()), 1);
     }
-    let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = nobody.local_addr().unwrap().to_string();
-    drop(nobody);
+    let address = testbed::ports::reserve_address().unwrap().to_string();
     let opened = peer::dial(&address, &client.credentials, &expected).await;
     assert_eq!(opened.unwrap_err().reason, Reason::Unreachable);
 }

@@ -14,7 +14,6 @@ use http::Request;
 use http_body_util::Full;
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use tokio::net::TcpSocket;
 use zen_fabric::api::Ingestor;
 
 use super::process::{Installation, Process, reserved_port, send_signal};
@@ -47,7 +46,7 @@ struct Gateway {
 struct Bed {
     service: Service,
     installation: Installation,
-    ports: [(u16, TcpSocket); 2],
+    ports: [u16; 2],
     next_id: AtomicU64,
     _cluster: Cluster,
 }
@@ -95,10 +94,7 @@ impl Bed {
     }
 
     fn ring(&self) -> String {
-        format!(
-            "127.0.0.1:{},127.0.0.1:{}",
-            self.ports[0].0, self.ports[1].0
-        )
+        format!("127.0.0.1:{},127.0.0.1:{}", self.ports[0], self.ports[1])
     }
 
     async fn start(&self, number: usize, flags: &str, environment: &[(&str, &str)]) -> Gateway {
@@ -106,7 +102,7 @@ impl Bed {
         let _ = fs::remove_file(data.with_extension("ready.json"));
         let flags = format!(
             "--gateway-port=0 --journal-port=0 --ring-port={} {flags}",
-            self.ports[number].0
+            self.ports[number]
         );
         let mut process = self
             .installation

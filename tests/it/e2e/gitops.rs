@@ -113,7 +113,7 @@ impl Cluster {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs kube-apiserver and helm: make test-all"]
 async fn helm_fails_on_faults_and_passes_a_pause() {
-    let (address, _socket) = closed_port();
+    let address = closed_port();
     let cluster = Cluster {
         server: RealCluster::start_with(Options::default()).await.unwrap(),
         dir: tempfile::tempdir().unwrap(),

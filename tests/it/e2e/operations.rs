@@ -196,7 +196,7 @@ async fn waits_for_missing_crds() {
     let cluster = Cluster::without_crds().await;
     let installation = Installation::new(&cluster.kubeconfig).await;
     let mut gateway = installation.gateway("", &[]);
-    let (nobody, _socket) = closed_port();
+    let nobody = closed_port();
     let pod = "--pod-name=core-0 --pod-uid=uid --region=eu --namespace=default";
     let flags = format!("{pod} --peer-port=0 --gateways={nobody}");
     let mut core = installation.start("core", &flags, &[]);

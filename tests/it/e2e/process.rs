@@ -12,7 +12,6 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::net::TcpSocket;
 use zen_fabric::testing::cluster;
 
 use crate::{
@@ -184,19 +183,14 @@ fn to_pid(pid: u32) -> Pid {
     Pid::from_raw(pid.try_into().unwrap()).unwrap()
 }
 
-/// Returns an address that refuses connections, and the socket that keeps others from taking it.
-pub(crate) fn closed_port() -> (String, TcpSocket) {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    (socket.local_addr().unwrap().to_string(), socket)
+/// Returns an address that refuses connections.
+pub(crate) fn closed_port() -> String {
+    testbed::ports::reserve_address().unwrap().to_string()
 }
 
-/// Returns a port for a process to listen on, and the socket that keeps others from taking it over its restarts.
-pub(crate) fn reserved_port() -> (u16, TcpSocket) {
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.set_reuseaddr(true).unwrap();
-    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-    (socket.local_addr().unwrap().port(), socket)
+/// Returns a port for a process to listen on, which no other test takes between its restarts.
+pub(crate) fn reserved_port() -> u16 {
+    testbed::ports::reserve().unwrap()
 }
 
 /// A folder with certificates, as `docs/install.md` describes, for gateways and cores that run as processes of their

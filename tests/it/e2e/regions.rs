@@ -33,7 +33,7 @@ async fn start(dir: &Path, region: &str) -> Dev {
 
 async fn start_both(dir: &Path) -> (Dev, Dev) {
     // The file is read again once their addresses are known.
-    let (nobody, _socket) = closed_port();
+    let nobody = closed_port();
     write_addresses(dir, [&nobody, &nobody]);
     let eu = start(dir, "eu").await;
     let us = start(dir, "us").await;

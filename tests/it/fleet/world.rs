@@ -246,8 +246,9 @@ impl Drop for Replica {
 }
 
 fn listen() -> (std::net::TcpListener, SocketAddr) {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    // Peers learn of a death from the closed port, so no other test may take it.
+    let address = testbed::ports::reserve_address().unwrap();
+    let listener = std::net::TcpListener::bind(address).unwrap();
     listener.set_nonblocking(true).unwrap();
-    let address = listener.local_addr().unwrap();
     (listener, address)
 }

@@ -57,8 +57,8 @@ impl Topology {
         let dir = tempfile::tempdir().unwrap();
         let (mut listeners, mut text) = (Vec::new(), String::new());
         for name in names {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let address = listener.local_addr().unwrap();
+            let address = testbed::ports::reserve_address().unwrap();
+            let listener = TcpListener::bind(address).await.unwrap();
             Dev::kept(&dir.path().join(name)).unwrap();
             text += &format!("{name}: {{address: '{address}', ca: {name}/tls.crt}}\n");
             listeners.push((*name, listener));

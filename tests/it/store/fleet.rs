@@ -10,7 +10,6 @@ use kube::{
 use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use tokio::net::TcpSocket;
 use zen_fabric::{
     api::Ingestor,
     testing::store::{ENVIRONMENT, Link, Store},
@@ -46,8 +45,8 @@ pub(super) struct Gateway {
     pub(super) data: PathBuf,
     process: Option<Process>,
     url: String,
-    /// Keeps the port on which the core looks for it. It never listens, so the gateway can bind the same port.
-    journal_port: TcpSocket,
+    /// The port on which the core looks for it.
+    journal_port: u16,
 }
 
 impl Fleet {
@@ -66,8 +65,8 @@ impl Fleet {
         let installation = Installation::new(&cluster.kubeconfig).await;
         let (mut gateways, mut addresses) = (Vec::new(), Vec::new());
         for number in 0..count {
-            let (_, journal_port) = reserved_port();
-            addresses.push(journal_port.local_addr().unwrap().to_string());
+            let journal_port = reserved_port();
+            addresses.push(format!("127.0.0.1:{journal_port}"));
             let name = format!("gateway-{number}");
             gateways.push(Gateway {
                 data: installation.data(&name),
@@ -113,7 +112,7 @@ impl Fleet {
     fn spawn(&mut self, number: usize, flags: &str) {
         let gateway = &mut self.gateways[number];
         let _ = fs::remove_file(gateway.data.with_extension("ready.json"));
-        let port = gateway.journal_port.local_addr().unwrap().port();
+        let port = gateway.journal_port;
         let flags = format!(
             "--gateway-port=0 --journal-port={port} --receiver-networks=127.0.0.1/32 {flags}"
         );

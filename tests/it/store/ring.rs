@@ -13,9 +13,9 @@ async fn fleet_with_ring(prefix: &'static str, count: usize) -> Fleet {
     let ports: Vec<_> = (0..count).map(|_| reserved_port()).collect();
     let addresses: Vec<_> = ports
         .iter()
-        .map(|(port, _)| format!("127.0.0.1:{port}"))
+        .map(|port| format!("127.0.0.1:{port}"))
         .collect();
-    for (number, (port, _)) in ports.iter().enumerate() {
+    for (number, port) in ports.iter().enumerate() {
         let flags = format!("--ring={} --ring-port={port}", addresses.join(","));
         fleet.start_gateways(&[number], &flags).await;
     }

@@ -37,7 +37,7 @@ impl Site {
         let dir = tempfile::tempdir().unwrap();
         let keys = dir.path().join("keys");
         fs::write(&keys, BASE64_STANDARD.encode([7; 32])).unwrap();
-        let [(port, _reserved), (other_port, _also)] = [reserved_port(), reserved_port()];
+        let [port, other_port] = [reserved_port(), reserved_port()];
         let line = format!("STORE_USER={USER} STORE_SECRET={SECRET}");
         let mut args: Vec<_> = line.split(' ').map(Into::into).collect();
         args.extend([SCRIPT.into(), kind.into(), dir.path().into()]);

@@ -72,13 +72,22 @@ pub(super) async fn refuses_connections(address: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpListener;
+    use tokio::net::{TcpListener, TcpSocket};
 
     use super::*;
 
+    /// The second socket never listens, and keeps others from getting the port once the listener is dropped.
+    async fn listen() -> (TcpListener, TcpSocket) {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.set_reuseaddr(true).unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let listener = TcpListener::bind(socket.local_addr().unwrap()).await;
+        (listener.unwrap(), socket)
+    }
+
     #[tokio::test]
     async fn only_a_closed_port_refuses() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (listener, _port) = listen().await;
         let address = listener.local_addr().unwrap().to_string();
         assert!(!refuses_connections(&address).await);
         drop(listener);
@@ -88,8 +97,8 @@ mod tests {
 
     #[tokio::test]
     async fn one_listener_that_answers_is_enough() {
-        let open = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let shut = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (open, _open_port) = listen().await;
+        let (shut, _shut_port) = listen().await;
         let at = |listener: &TcpListener| listener.local_addr().unwrap().to_string().into();
         let addresses = vec![at(&open), at(&shut)];
         drop(shut);

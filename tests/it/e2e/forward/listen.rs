@@ -66,7 +66,7 @@ async fn the_service_gets_each_new_event_signed_with_the_local_secret() {
     assert!(!with_refs.is_empty() && without.len() == 1, "{log}");
 
     drop(listener);
-    let (down, _socket) = closed_port();
+    let down = closed_port();
     let (listener, second) = shop
         .listen("ann", &format!("demo/github --to http://{down}/ -o json"))
         .await;

@@ -11,36 +11,18 @@ use std::{
 use http::StatusCode;
 use http_body_util::Full;
 use outbound::hooks::GuardedTransport;
-use tokio::{net::TcpSocket, time::sleep};
+use tokio::time::sleep;
 use zen_fabric::testing::{provided, seeded::Seeded};
 
 use super::*;
 use crate::{
     common::{api::Cluster, stdout_of},
-    e2e::process::{Installation, Process},
+    e2e::process::{Installation, Process, reserved_port},
     hooks::{Gateway, wanted_with},
 };
 
-/// A free port that no other test gets. Its socket doesn't listen, so a program that is told the port can bind it too.
-struct ReservedPort {
-    number: u16,
-    _socket: TcpSocket,
-}
-
-impl ReservedPort {
-    fn new() -> Self {
-        let socket = TcpSocket::new_v4().unwrap();
-        socket.set_reuseaddr(true).unwrap();
-        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
-        Self {
-            number: socket.local_addr().unwrap().port(),
-            _socket: socket,
-        }
-    }
-
-    fn url(&self) -> String {
-        format!("http://127.0.0.1:{}", self.number)
-    }
+fn url_at(port: u16) -> String {
+    format!("http://127.0.0.1:{port}")
 }
 
 /// A Gitea with the repository `octo/shop`. It is killed when this is dropped.
@@ -83,9 +65,9 @@ impl GiteaServer {
             provided::find("gitea").unwrap(),
             tempfile::tempdir().unwrap(),
         );
-        let port = ReservedPort::new();
+        let port = reserved_port();
         let settings = dir.path().join("app.ini");
-        let text = format!("{SETTINGS}HTTP_PORT = {}\n", port.number);
+        let text = format!("{SETTINGS}HTTP_PORT = {port}\n");
         fs::write(&settings, text).unwrap();
         let gitea = |line: &str| {
             let mut command = Command::new(&program);
@@ -100,7 +82,7 @@ impl GiteaServer {
             "admin user create --username octo --email octo@example.test --random-password --must-change-password=false --access-token",
         ));
         let mut server = Self {
-            url: port.url(),
+            url: url_at(port),
             token: created.split_whitespace().last().unwrap().to_owned(),
             child: gitea("web").spawn().unwrap(),
             sender: Sender::new(),
@@ -226,7 +208,7 @@ struct Fleet {
     shop: Shop,
     gateways: [Option<Process>; 2],
     /// Each gateway's ports for senders and for cores.
-    ports: [(ReservedPort, ReservedPort); 2],
+    ports: [(u16, u16); 2],
     /// The gateways' answer to each delivery.
     answers: Arc<Mutex<Vec<u16>>>,
     interval: &'static str,
@@ -260,8 +242,8 @@ async fn balancer(gateways: [String; 2], answers: Arc<Mutex<Vec<u16>>>) -> Serve
 impl Fleet {
     async fn start(interval: &'static str) -> Self {
         let (gitea, cluster) = (GiteaServer::start().await, Cluster::new().await);
-        let ports = [(); 2].map(|()| (ReservedPort::new(), ReservedPort::new()));
-        let (urls, answers) = (ports.each_ref().map(|it| it.0.url()), Arc::default());
+        let ports = [(); 2].map(|()| (reserved_port(), reserved_port()));
+        let (urls, answers) = (ports.map(|it| url_at(it.0)), Arc::default());
         let mut fleet = Self {
             gitea,
             shop: Shop::new(cluster.client.clone()).await,
@@ -277,7 +259,7 @@ impl Fleet {
         let mut journals = Vec::new();
         for index in 0..2 {
             fleet.restart_gateway(index).await;
-            journals.push(format!("127.0.0.1:{}", fleet.ports[index].1.number));
+            journals.push(format!("127.0.0.1:{}", fleet.ports[index].1));
         }
         let flags = format!(
             "--pod-name=core-0 --pod-uid=uid --peer-port=0 --namespace=zen-system --gateways={}",
@@ -299,8 +281,8 @@ impl Fleet {
         let (senders, cores) = &self.ports[index];
         self.gateways[index] = None;
         let flags = format!(
-            "--gateway-port={} --journal-port={} --public-url={} --hook-hosts={} --fetch-allow=127.0.0.0/8",
-            senders.number, cores.number, self.balancer.url, self.gitea.url
+            "--gateway-port={senders} --journal-port={cores} --public-url={} --hook-hosts={} --fetch-allow=127.0.0.0/8",
+            self.balancer.url, self.gitea.url
         );
         let data = self.installation.data(&format!("gateway-{index}"));
         let _ = fs::remove_file(data.with_extension("ready.json"));

@@ -25,7 +25,7 @@ async fn system<K: Namespaced>(dev: &Dev) -> Api<K> {
 
 async fn two_regions() -> (TempDir, Dev, Dev) {
     let dir = tempfile::tempdir().unwrap();
-    let (nobody, _socket) = closed_port();
+    let nobody = closed_port();
     write_addresses(dir.path(), [&nobody, &nobody]);
     let (eu, us) = (start(dir.path(), "eu").await, start(dir.path(), "us").await);
     write_addresses(

@@ -59,7 +59,7 @@ pub(super) struct Setup {
 impl Default for Setup {
     fn default() -> Self {
         Self {
-            address: ([127, 0, 0, 1], 0).into(),
+            address: testbed::ports::reserve_address().unwrap(),
             map: Arc::new(NoMap::default()),
             limit: Arc::new(Unlimited),
             routes: Routes::new,
