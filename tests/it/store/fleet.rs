@@ -16,7 +16,7 @@ use zen_fabric::{
 };
 
 use super::{
-    service::{NAMESPACE, Service, offer},
+    service::{NAMESPACE, ORDERED, Service, offer},
     shared_store,
 };
 use crate::{
@@ -24,6 +24,15 @@ use crate::{
     common::{api::Cluster, eventually, found, web::Answer},
     e2e::process::{Installation, Process, reserved_port, send_signal},
 };
+
+/// Without it, a store that stalls on a busy machine sends events to local journals, and may keep a copy too.
+pub(super) const REQUIRE: &str = "--store-mode=require";
+
+/// Like [`offer`], but repeats a request that gets 503, as [`REQUIRE`] asks of a sender while the store stalls.
+pub(super) async fn offer_until_stored(url: &str, ingestor: &str, number: u64) -> Answer {
+    let attempt = async || Some(offer(url, ingestor, number).await).filter(|it| it.status != 503);
+    found("the store takes the event", attempt).await
+}
 
 pub(super) struct Fleet {
     pub(super) gateways: Vec<Gateway>,
@@ -47,6 +56,10 @@ pub(super) struct Gateway {
     url: String,
     /// The port on which the core looks for it.
     journal_port: u16,
+    /// True if it has run without [`REQUIRE`] on its present disk.
+    may_store_locally: bool,
+    /// True if the fleet has got ordered events since then, which never move from a local journal into the store.
+    may_keep_ordered_events: bool,
 }
 
 impl Fleet {
@@ -75,6 +88,8 @@ impl Fleet {
                 process: None,
                 url: String::new(),
                 journal_port,
+                may_store_locally: false,
+                may_keep_ordered_events: false,
             });
         }
         let addresses = addresses.join(",");
@@ -112,6 +127,7 @@ impl Fleet {
     fn spawn(&mut self, number: usize, flags: &str) {
         let gateway = &mut self.gateways[number];
         let _ = fs::remove_file(gateway.data.with_extension("ready.json"));
+        gateway.may_store_locally |= !flags.contains(REQUIRE);
         let port = gateway.journal_port;
         let flags = format!(
             "--gateway-port=0 --journal-port={port} --receiver-networks=127.0.0.1/32 {flags}"
@@ -123,7 +139,7 @@ impl Fleet {
 
     /// Sends `count` events to these gateways in turn, each after the answer to the last. Returns their numbers.
     pub(super) async fn send(&mut self, ingestor: &str, to: &[usize], count: usize) -> Vec<u64> {
-        self.send_by(to, count, async |url, number| {
+        self.send_by(ingestor, to, count, async |url, number| {
             offer(url, ingestor, number).await
         })
         .await
@@ -136,20 +152,23 @@ impl Fleet {
         to: &[usize],
         count: usize,
     ) -> Vec<u64> {
-        let request = async |url: &str, number| {
-            let attempt =
-                async || Some(offer(url, ingestor, number).await).filter(|it| it.status != 503);
-            found("the store takes the event", attempt).await
-        };
-        self.send_by(to, count, request).await
+        self.send_by(ingestor, to, count, async |url, number| {
+            offer_until_stored(url, ingestor, number).await
+        })
+        .await
     }
 
     async fn send_by(
         &mut self,
+        ingestor: &str,
         to: &[usize],
         count: usize,
         request: impl AsyncFn(&str, u64) -> Answer,
     ) -> Vec<u64> {
+        // The ring may hand an event to any gateway.
+        for gateway in &mut self.gateways {
+            gateway.may_keep_ordered_events |= gateway.may_store_locally && ingestor == ORDERED;
+        }
         let mut numbers = Vec::new();
         for &gateway in to.iter().cycle().take(count) {
             self.sent += 1;
@@ -265,8 +284,22 @@ impl Gateway {
         self.process = None;
     }
 
-    /// Kills the gateway, and deletes its data.
-    pub(super) fn destroy(&mut self) {
+    /// Waits until no event waits on the gateway's disk alone, kills the gateway, and deletes its data.
+    ///
+    /// A test in which that wait can't make up for a stall of the store fails here in each run.
+    pub(super) async fn destroy(&mut self) {
+        if self.may_store_locally {
+            assert!(
+                self.process.is_some() && !self.may_keep_ordered_events,
+                "a stall would leave events on this disk: start {} with {REQUIRE}",
+                self.name
+            );
+            eventually("the local journal is empty", async || {
+                self.store().await["localWaiting"] == 0
+            })
+            .await;
+            self.may_store_locally = false;
+        }
         self.kill();
         fs::remove_dir_all(&self.data).unwrap();
     }

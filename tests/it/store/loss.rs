@@ -4,15 +4,12 @@ use rustix::process::Signal;
 use zen_fabric::api::Ingestor;
 
 use super::{
-    fleet::Fleet,
+    fleet::{Fleet, REQUIRE},
     service::{NAMESPACE, ORDERED},
 };
 use crate::common::eventually;
 
 const ALL: &[usize] = &[0, 1, 2];
-
-/// Without it, a store that stalls on a busy machine sends events to the disks that the test destroys.
-const REQUIRE: &str = "--store-mode=require";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs SeaweedFS: make test-all"]
@@ -21,7 +18,7 @@ async fn events_arrive_in_order_after_the_loss_of_one_gateway_and_of_all() {
     fleet.service.go_down();
     let mut sent = fleet.send_with_retries(ORDERED, ALL, 12).await;
     assert_eq!(fleet.gateways[0].store().await["localWaiting"], 0);
-    fleet.gateways[0].destroy();
+    fleet.gateways[0].destroy().await;
     fleet.service.come_back();
     sent.extend(fleet.send_with_retries(ORDERED, &[1, 2], 4).await);
     fleet.until_adopted(0, &[1, 2]).await;
@@ -37,7 +34,7 @@ async fn events_arrive_in_order_after_the_loss_of_one_gateway_and_of_all() {
     fleet.service.go_down();
     sent.extend(fleet.send_with_retries(ORDERED, ALL, 12).await);
     for gateway in &mut fleet.gateways {
-        gateway.destroy();
+        gateway.destroy().await;
     }
     fleet.service.come_back();
     fleet.start_gateways(&[1], REQUIRE).await;

@@ -1,7 +1,7 @@
 //! Tests planned changes of a fleet: gateways that stop and return, and a store that is turned on and off.
 
 use super::{
-    fleet::Fleet,
+    fleet::{Fleet, REQUIRE},
     service::{ORDERED, PLAIN},
 };
 use crate::common::eventually;
@@ -11,16 +11,16 @@ const ALL: &[usize] = &[0, 1, 2];
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs SeaweedFS: make test-all"]
 async fn three_gateways_become_one_and_three_while_the_service_is_down() {
-    let mut fleet = Fleet::start("scale", 3, "").await;
+    let mut fleet = Fleet::start("scale", 3, REQUIRE).await;
     fleet.service.go_down();
-    let mut sent = fleet.send(ORDERED, ALL, 9).await;
+    let mut sent = fleet.send_with_retries(ORDERED, ALL, 9).await;
     fleet.gateways[2].stop().await;
     fleet.until_adopted(2, &[0, 1]).await;
-    sent.extend(fleet.send(ORDERED, &[0, 1], 4).await);
+    sent.extend(fleet.send_with_retries(ORDERED, &[0, 1], 4).await);
     fleet.gateways[1].stop().await;
     fleet.until_adopted(1, &[0]).await;
     fleet.until_adopted(2, &[0]).await;
-    sent.extend(fleet.send(ORDERED, &[0], 2).await);
+    sent.extend(fleet.send_with_retries(ORDERED, &[0], 2).await);
     eventually("the last gateway has all events", async || {
         let status = fleet.gateways[0].process().ask("/gateway").await.json();
         status["waiting"] == sent.len()
@@ -28,19 +28,19 @@ async fn three_gateways_become_one_and_three_while_the_service_is_down() {
     .await;
 
     // One of the two returns without its volume.
-    std::fs::remove_dir_all(&fleet.gateways[2].data).unwrap();
+    fleet.gateways[2].destroy().await;
     fleet.start_gateways(&[1, 2], "").await;
     for gateway in &fleet.gateways {
         gateway.until_available().await;
     }
-    sent.extend(fleet.send(ORDERED, ALL, 6).await);
+    sent.extend(fleet.send_with_retries(ORDERED, ALL, 6).await);
     fleet.service.come_back();
     fleet.service.gets_in_order(&sent).await;
 
     // Nobody waits for the local journals of gateways that have left.
     fleet.gateways[2].stop().await;
     fleet.gateways[1].stop().await;
-    sent.extend(fleet.send(ORDERED, &[0], 2).await);
+    sent.extend(fleet.send_with_retries(ORDERED, &[0], 2).await);
     fleet.service.gets_in_order(&sent).await;
     assert_eq!(fleet.service.requests(), sent.len());
 }

@@ -5,7 +5,10 @@ use http_body_util::Full;
 use serde_json::{Value, json};
 use zen_fabric::api::Ingestor;
 
-use super::{fleet::Fleet, service::PLAIN};
+use super::{
+    fleet::{Fleet, REQUIRE},
+    service::PLAIN,
+};
 use crate::{
     command::zen_fabric,
     common::{assert_contains, eventually, web::Sender},
@@ -20,10 +23,11 @@ async fn a_history_outlives_its_flag_and_its_volume() {
     let of_plain = format!("--ingestor {PLAIN}");
     for (flags, count) in [("--history-bytes=64MiB", 1), ("", 2), ("", 3)] {
         if count == 3 {
-            fleet.gateways[0].destroy();
+            fleet.gateways[0].destroy().await;
         }
-        fleet.start_gateways(&[0], flags).await;
-        let sent = fleet.send(PLAIN, &[0], 1).await;
+        let flags = format!("{REQUIRE} {flags}");
+        fleet.start_gateways(&[0], &flags).await;
+        let sent = fleet.send_with_retries(PLAIN, &[0], 1).await;
         fleet.service.until_it_has(&sent).await;
         eventually("the history has all events", async || {
             fleet.events(0, &of_plain).await.len() == count

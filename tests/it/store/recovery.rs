@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use zen_fabric::api::{Destination, Ingestor};
 
 use super::{
-    fleet::Fleet,
+    fleet::{Fleet, REQUIRE},
     service::{ORDERED, PLAIN},
 };
 use crate::common::{assert_contains, eventually};
@@ -48,13 +48,13 @@ async fn a_lost_regions_events_join_the_live_queue_in_order_and_its_return_repea
     let stores = "--external-store=eu=s3://zen/eu --external-store=us=s3://zen/us";
     us.change::<Ingestor>(PLAIN, json!({ "placement": { "regions": ["eu", "us"] } }))
         .await;
-    eu.start_gateways(&[0, 1], "--region=eu --history-bytes=64MiB")
-        .await;
+    let flags = format!("--region=eu --history-bytes=64MiB {REQUIRE}");
+    eu.start_gateways(&[0, 1], &flags).await;
     us.start_gateways(&[0], &format!("--region=us {stores}"))
         .await;
     let (lost, unplaced) = (
-        eu.send(ORDERED, &[0, 1], 12).await,
-        eu.send(PLAIN, &[0], 2).await,
+        eu.send_with_retries(ORDERED, &[0, 1], 12).await,
+        eu.send_with_retries(PLAIN, &[0], 2).await,
     );
     us.sent = 100;
     let earlier = us.send(ORDERED, &[0], 2).await;
@@ -69,7 +69,9 @@ async fn a_lost_regions_events_join_the_live_queue_in_order_and_its_return_repea
         .fails(1, "no external store of that name, only: eu.");
     assert_eq!(eu.gateways[0].until_available().await, epoch);
 
-    eu.gateways.iter_mut().for_each(|it| it.destroy());
+    for gateway in &mut eu.gateways {
+        gateway.destroy().await;
+    }
     let recovered = us.run(0, "recover eu --yes").await;
     recovered.prints(1, "stay: its placement doesn't allow us");
     recovered.prints(
@@ -112,7 +114,7 @@ async fn a_lost_regions_events_join_the_live_queue_in_order_and_its_return_repea
 async fn a_replacement_gets_waiting_events_and_on_request_dead_letters_but_never_cancelled_or_expired_ones()
  {
     let (mut old, mut new) = tokio::join!(
-        Fleet::start("old", 1, ""),
+        Fleet::start("old", 1, REQUIRE),
         Fleet::without_gateways("new", 1)
     );
     new.service.go_down();
@@ -125,11 +127,11 @@ async fn a_replacement_gets_waiting_events_and_on_request_dead_letters_but_never
         .await;
     };
     old.service.go_down();
-    let cancelled = old.send(PLAIN, &[0], 1).await;
+    let cancelled = old.send_with_retries(PLAIN, &[0], 1).await;
     old.run(0, "cancel --all --yes").await.ok();
     old.change::<Destination>("service", json!({ "http": { "expireAfter": "5s" } }))
         .await;
-    let expired = old.send(PLAIN, &[0], 1).await;
+    let expired = old.send_with_retries(PLAIN, &[0], 1).await;
     until_failed(&old, 2).await;
     old.change::<Destination>(
         "service",
@@ -137,10 +139,10 @@ async fn a_replacement_gets_waiting_events_and_on_request_dead_letters_but_never
     )
     .await;
     old.service.refuse();
-    let failed = old.send(PLAIN, &[0], 2).await;
+    let failed = old.send_with_retries(PLAIN, &[0], 2).await;
     until_failed(&old, 4).await;
     old.service.go_down();
-    let waiting = old.send(PLAIN, &[0], 3).await;
+    let waiting = old.send_with_retries(PLAIN, &[0], 3).await;
     old.gateways[0].stop().await;
 
     let plan = new
@@ -204,12 +206,12 @@ async fn an_entry_that_drops_its_oldest_events_drops_none_for_a_move() {
     let spec = json!({ "source": { "webhook": webhook }, "output": { "destinations": [entry] } });
     us.change::<Ingestor>(PLAIN, spec).await;
     eu.service.go_down();
-    eu.start_gateways(&[0], "").await;
+    eu.start_gateways(&[0], REQUIRE).await;
     let flags =
         "--external-store=eu=s3://zen/lossless --journal-share-bytes=160KiB --max-body-bytes=1KiB";
     us.start_gateways(&[0], flags).await;
-    let waiting = eu.send(PLAIN, &[0], 600).await;
-    eu.gateways[0].destroy();
+    let waiting = eu.send_with_retries(PLAIN, &[0], 600).await;
+    eu.gateways[0].destroy().await;
     let recovered = us.run(0, "recover eu --yes --ignore-placement").await;
     recovered.prints(0, "moved 600 events");
     us.service.until_it_has(&waiting).await;

@@ -57,11 +57,12 @@ async fn each_sender_at_three_gateways_gets_its_own_reply() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs SeaweedFS: make test-all"]
 async fn adopted_and_local_journals_recognise_repeats() {
+    // This loses a disk in the mode `prefer`, which is the default.
     let mut fleet = fleet_with_ring("ring", 2).await;
     // The events arrive only once the adopted journal has read its Ingestors.
     fleet.service.go_down();
     let sent = fleet.send(PLAIN, &[0], 20).await;
-    fleet.gateways[1].destroy();
+    fleet.gateways[1].destroy().await;
     fleet.service.come_back();
     fleet.until_adopted(1, &[0]).await;
     fleet.service.until_it_has(&sent).await;

@@ -7,7 +7,10 @@ use serde_json::Value;
 use tempfile::TempDir;
 use zen_fabric::testing::{cluster, provided};
 
-use super::service::{PLAIN, Service, offer};
+use super::{
+    fleet::{REQUIRE, offer_until_stored},
+    service::{PLAIN, Service},
+};
 use crate::{
     common::{api::Cluster, assert_contains, eventually},
     e2e::process::{Installation, Process, reserved_port},
@@ -81,7 +84,7 @@ impl Site {
 
     fn gateway(&self, name: &str) -> Process {
         let flags = format!(
-            "--gateway-port=0 --journal-port=0 --receiver-networks=127.0.0.1/32 --store-journal={name} {}",
+            "--gateway-port=0 --journal-port=0 --receiver-networks=127.0.0.1/32 --store-journal={name} {REQUIRE} {}",
             self.flags
         );
         let variables = self
@@ -117,7 +120,7 @@ async fn events_survive_a_kill_and_a_wipe(kind: &str) {
     for is_wiped in [false, true] {
         let url = until_well(&mut lost).await;
         for number in (sent.len() as u64..).take(10) {
-            assert_eq!(offer(&url, PLAIN, number).await.status, 202);
+            assert_eq!(offer_until_stored(&url, PLAIN, number).await.status, 202);
             sent.push(number);
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
