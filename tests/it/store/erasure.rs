@@ -26,6 +26,7 @@ async fn no_cache_and_no_object_keeps_an_erased_event() {
     let sent = fleet.send(PLAIN, &[0], 3).await;
     fleet.service.until_it_has(&sent).await;
     let [erased, kept] = [sent[0], sent[2]].map(|number| format!(r#"{{"n":{number}}}"#));
+    fleet.until_seen_at_home(1, 0).await;
     let count = fleet.events(0, "").await.len();
     fleet.gateways[0].kill();
     fleet.until_adopted(0, &[1]).await;
