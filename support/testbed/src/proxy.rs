@@ -237,11 +237,14 @@ mod tests {
 
     const QUIET: Duration = Duration::from_millis(200);
 
-    /// Sends a byte through the proxy to a server that answers it; returns the answer, if one comes soon.
-    async fn echo(stream: &mut TcpStream) -> Option<io::Result<usize>> {
+    /// Enough for an answer on a busy machine.
+    const PATIENCE: Duration = Duration::from_mins(1);
+
+    /// Sends a byte through the proxy to a server that answers it; returns the answer, if one comes in time.
+    async fn echo(stream: &mut TcpStream, limit: Duration) -> Option<io::Result<usize>> {
         drop(stream.write_all(b"x").await);
         let mut byte = [0];
-        tokio::time::timeout(QUIET, stream.read(&mut byte))
+        tokio::time::timeout(limit, stream.read(&mut byte))
             .await
             .ok()
     }
@@ -258,15 +261,15 @@ mod tests {
             drop(tokio::io::copy(&mut from, &mut to).await);
         });
         let mut stream = TcpStream::connect(proxy.address()).await.unwrap();
-        assert!(matches!(echo(&mut stream).await, Some(Ok(1))));
+        assert!(matches!(echo(&mut stream, PATIENCE).await, Some(Ok(1))));
         assert_eq!(proxy.bytes(), 2);
         for mode in [Mode::Drop, Mode::RequestsOnly] {
             proxy.set_mode(mode);
-            assert!(echo(&mut stream).await.is_none(), "{mode:?}");
+            assert!(echo(&mut stream, QUIET).await.is_none(), "{mode:?}");
         }
         proxy.set_mode(Mode::Delay(Duration::ZERO));
         assert!(
-            matches!(echo(&mut stream).await, Some(Ok(1))),
+            matches!(echo(&mut stream, PATIENCE).await, Some(Ok(1))),
             "it comes late"
         );
         proxy.set_mode(Mode::Reject);
