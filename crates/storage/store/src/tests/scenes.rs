@@ -367,6 +367,37 @@ async fn a_failed_deletion_is_a_problem_if_the_right_is_missing_or_it_keeps_fail
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_failed_deletion_of_an_offers_probe_is_no_problem_once_deletions_work() {
+    let (fleet, [stuck, offering]) = fleet_of(["g0", "g1"]).await;
+    // After its last checkpoint, a quiet gateway deletes nothing but probes.
+    fleet.run_for(60).await.unwrap();
+    let problem = || offering.keeper.status().problem;
+    assert_eq!(problem(), None);
+    let trouble = &offering.gateway.link.trouble;
+    trouble.lock().deletion = Some(|| Failure::Lasting("status 403".to_owned()));
+    stuck.gateway.link.trouble.lock().drops_data = true;
+    let running = std::sync::Arc::clone(&stuck.gateway.journals.lock()["g0"]);
+    stuck
+        .gateway
+        .spawn(async move { running.append().await.unwrap() });
+    let offered = async {
+        while problem().is_none() {
+            fleet.run(Duration::from_millis(100)).await.unwrap();
+        }
+    };
+    timeout(Duration::from_mins(1), offered).await.unwrap();
+
+    // The holder recovers in time, since a takeover or another offer would delete something too.
+    stuck.gateway.link.trouble.lock().drops_data = false;
+    fleet.run_for(30).await.unwrap();
+    assert_eq!(fleet.store.head("g0").epoch, 1);
+    assert!(problem().unwrap().starts_with("cannot delete"));
+    trouble.lock().deletion = None;
+    fleet.run_for(15).await.unwrap();
+    assert_eq!(problem(), None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_store_that_wants_etags_without_quotes_works_also_after_a_restart() {
     let fleet = Fleet::new(1);
     fleet.store.weather.lock().wants_bare_etags = true;
