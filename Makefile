@@ -27,7 +27,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-busy test-store test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -109,6 +109,14 @@ test-it:
 
 test-rest:
 	$(TEST) --lib --bins --test '[!i]*' -- $(T)
+
+test-busy: crates ## Run the tests of processes and fleets N times (default 3) beside busy loops, to find races; needs the tools of test-all
+	./tools/provide.sh seaweedfs minio garage azurite
+	$(TEST) --test it --no-run
+	./tools/busy.sh $(or $(N),3) $(MAKE) --jobs=2 --keep-going test-it test-store T='e2e:: fleet::'
+
+test-store:
+	$(TEST) --test it -- --include-ignored store:: --skip charts:: --skip e2e::
 
 test-fast: test
 

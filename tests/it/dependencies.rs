@@ -6,7 +6,10 @@ use std::{
     process::Command,
 };
 
-use crate::{common::assert_contains, repository::read};
+use crate::{
+    common::{assert_contains, assert_matches},
+    repository::read,
+};
 
 const LICENCES: &[&str] = &[
     "0BSD",
@@ -181,4 +184,11 @@ fn the_stack_stays_in_use() {
     assert_contains(&tree(&["--edges=normal"]), "\nkube-runtime v");
     // Banned from the product. The scenario `electors` runs it against our Leases.
     assert_contains(&read("chaos/rival/Cargo.toml"), "\nkube-leader-election = ");
+}
+
+/// `.cargo/config.toml` sets a variable, which a later proptest might stop reading.
+#[test]
+fn property_tests_are_seeded() {
+    use proptest::test_runner::{Config, RngSeed};
+    assert_matches!(Config::default().rng_seed, RngSeed::Fixed(_));
 }
