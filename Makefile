@@ -8,7 +8,10 @@ DATA_DIR ?= .zen-fabric/dev
 # The program for a try, with the features of the tests: so each crate is compiled once for both.
 PROGRAM := --bin zen-fabric --features testing
 # One failure hides no other.
-TEST := $(CARGO) test --workspace --features zen-fabric/testing --no-fail-fast
+CARGO_TEST := $(CARGO) test --no-fail-fast
+TEST := $(CARGO_TEST) --workspace --features zen-fabric/testing
+# Tests the crates $(1) alone. support/same-features explains the first package.
+TEST_CRATES = $(CARGO_TEST) --tests $(addprefix -p zen-fabric-,same-features $(1))
 LOADTEST := target/harness/loadtest
 CHAOS := target/harness/chaos
 # The programs that the rows in ARGS need. Unless ARGS begins with a row, all rows may run.
@@ -97,8 +100,8 @@ test: test-programs ## Test the whole product; needs Rust and a C compiler alone
 	@# Side by side, because most tests wait.
 	@$(MAKE) --jobs=2 --keep-going test-it test-rest
 
-test-one: crates ## Build and run one test program: IN=it (default) or another of tests/, or a crate such as IN=store; T=filter
-	$(if $(wildcard crates/*/$(IN)/Cargo.toml),$(CARGO) test -p zen-fabric-$(IN) --lib,$(TEST) --test $(or $(IN),it)) -- $(T)
+test-one: crates ## Build and run all tests of one crate, such as IN=store, or one program of tests/, such as IN=it (default); T=filter
+	$(if $(wildcard crates/*/$(IN)/Cargo.toml),$(call TEST_CRATES,$(IN)),$(TEST) --test $(or $(IN),it)) -- $(T)
 
 test-programs: crates
 	$(TEST) --tests --no-run

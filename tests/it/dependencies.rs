@@ -162,6 +162,14 @@ fn run_and_test_share_features() {
     );
 }
 
+/// No crate's tests can then lack a feature of `make run`, and the test above shows that they add none.
+#[test]
+fn test_one_has_the_features_of_run() {
+    let run = tree(&["--features=testing", "--edges=normal,build"]);
+    let one = tree(&["--package=zen-fabric-same-features", "--edges=normal,build"]);
+    assert_eq!(one.split_once('\n').unwrap().1, run);
+}
+
 #[test]
 fn what_is_built_keeps_the_policy() {
     let tree = tree(&["--workspace", "--all-features", "--edges=normal,build,dev"]);
