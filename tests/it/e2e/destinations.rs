@@ -236,7 +236,7 @@ async fn webhook_gets_past_three_refusals_in_a_row() {
 
 #[tokio::test]
 async fn dead_receiver_is_reported_after_takeover() {
-    let (dir, dev) = Dev::fresh(&[]).await;
+    let (dir, dev) = Dev::fresh(&["--replicas=3"]).await;
     let receiver = Receiver::new();
     receiver.answer_with(StatusCode::SERVICE_UNAVAILABLE);
     create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
@@ -245,7 +245,7 @@ async fn dead_receiver_is_reported_after_takeover() {
     assert!(behind_since(&before).is_some());
     dev.kill();
     let tries = receiver.recorder.refused().len();
-    let dev = Dev::start(&dir.path().join("data")).await;
+    let dev = Dev::start_with(&dir.path().join("data"), &["--replicas=3"]).await;
     until("it is tried again", || {
         receiver.recorder.refused().len() > tries
     })

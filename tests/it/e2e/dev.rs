@@ -1,6 +1,7 @@
 //! Starts `zen-fabric dev` on free ports, for other tests, and sends webhooks to it.
 
 use std::{
+    ffi::OsStr,
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -69,13 +70,20 @@ impl Dev {
     }
 
     /// Starts `zen-fabric dev` as `configure` says, and waits until it accepts events.
+    ///
+    /// Without `--replicas` it has one core, because the program's default of three costs three more processes.
     pub(crate) async fn start_as(
         data: &Path,
         configure: impl FnOnce(&mut Command) -> &mut Command,
     ) -> Self {
         let _ = fs::remove_file(data.with_extension("ready.json"));
         let mut process = Process::run("dev", data, |command| {
-            configure(command.args(["--gateway-port=0", "--api-port=0"]))
+            let command = configure(command.args(["--gateway-port=0", "--api-port=0"]));
+            let sets_cores = |arg: &OsStr| arg.to_string_lossy().starts_with("--replicas");
+            if !command.get_args().any(sets_cores) {
+                command.arg("--replicas=1");
+            }
+            command
         });
         let ready: Ready = process.ready().await;
         assert_eq!(ready.pid, process.pid());

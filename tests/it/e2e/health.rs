@@ -17,7 +17,7 @@ use crate::{
 
 #[tokio::test]
 async fn check_notices_stopped_cores() {
-    let (_dir, dev) = Dev::fresh(&[]).await;
+    let (_dir, dev) = Dev::fresh(&["--replicas=3"]).await;
     let check = format!("check --metrics-url {}", dev.ready.admin);
     let lines = [
         "leads",

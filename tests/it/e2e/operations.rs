@@ -42,6 +42,7 @@ async fn stops_in_order(mut dev: Dev) {
 #[tokio::test]
 async fn slow_drain_leaves_time_to_stop() {
     let flags = [
+        "--replicas=3",
         "--drain-timeout=500ms",
         "--body-timeout=100ms",
         "--max-wait=100ms",
@@ -57,6 +58,7 @@ async fn slow_drain_leaves_time_to_stop() {
 #[tokio::test]
 async fn only_second_ctrl_c_aborts() {
     let flags = [
+        "--replicas=3",
         "--body-timeout=10m",
         "--drain-timeout=20m",
         "--grace-period=30m",
@@ -86,7 +88,7 @@ async fn only_second_ctrl_c_aborts() {
 
 #[tokio::test]
 async fn idle_connection_and_repeated_sigterm_change_nothing() {
-    let (_dir, dev) = Dev::fresh(&[]).await;
+    let (_dir, dev) = Dev::fresh(&["--replicas=3"]).await;
     let _idle = connect(&dev).await;
     let children = dev.children();
     dev.signal(Signal::TERM);
@@ -132,7 +134,10 @@ async fn unread_output_blocks_nothing() {
     let (unread, full) = full_pipe().await;
     let (pid, fd) = (std::process::id(), std::os::fd::AsRawFd::as_raw_fd(&full));
     let script = format!(r#"exec "$0" "$@" >/proc/{pid}/fd/{fd}"#);
-    let mut dev = Dev::start_as(&data, |command| super::process::in_shell(command, &script)).await;
+    let mut dev = Dev::start_as(&data, |command| {
+        super::process::in_shell(command.arg("--replicas=3"), &script)
+    })
+    .await;
     // A new child is listed, though the line about it can't be written.
     let first = &dev.children()[0];
     send_signal(first.pid, Signal::KILL).unwrap();

@@ -15,7 +15,7 @@ const PUSH: &str = r#"{"ref":"refs/heads/main","repository":{"full_name":"octo/h
 async fn observation_survives_restart() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("data");
-    let mut dev = Dev::start(&data).await;
+    let mut dev = Dev::start_with(&data, &["--replicas=3"]).await;
     let (_, secret) = dev.sample().await;
 
     let answer = dev.push("one", PUSH).await;
@@ -33,7 +33,7 @@ async fn observation_survives_restart() {
     dev.stop().await;
     drop(dev);
 
-    let dev = Dev::start(&data).await;
+    let dev = Dev::start_with(&data, &["--replicas=3"]).await;
     let again = dev.observed().await;
     assert_eq!(again.len(), 1);
     assert_eq!(again[0].metadata.uid, made.metadata.uid);
@@ -62,7 +62,10 @@ async fn proxy_of_the_environment_stops_nothing() {
     let silent_proxy = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", silent_proxy.local_addr().unwrap());
     let dev = Dev::start_as(&dir.path().join("data"), |command| {
-        command.env("HTTPS_PROXY", url).env("NO_PROXY", ",a.test,")
+        command
+            .arg("--replicas=3")
+            .env("HTTPS_PROXY", url)
+            .env("NO_PROXY", ",a.test,")
     })
     .await;
     assert_eq!(dev.push("one", PUSH).await.status, StatusCode::ACCEPTED);
@@ -71,7 +74,7 @@ async fn proxy_of_the_environment_stops_nothing() {
 
 #[tokio::test]
 async fn it_prints_what_to_do_next() {
-    let (_dir, dev) = Dev::fresh(&[]).await;
+    let (_dir, dev) = Dev::fresh(&["--replicas=3"]).await;
     dev.until_printed("Ctrl-C").await;
     let output = dev.output();
     for line in ["zen-fabric listen", "kubectl --kubeconfig"] {

@@ -74,7 +74,7 @@ pub(super) async fn traced_dev() -> (TempDir, Dev, Received) {
     let (endpoint, received) = collector(&authority).await;
     let dev = Dev::start_as(&dir.path().join("data"), |command| {
         command.env("SSL_CERT_FILE", &authority);
-        command.args(["--otlp-endpoint", &endpoint])
+        command.args(["--replicas=2", "--otlp-endpoint", &endpoint])
     })
     .await;
     (dir, dev, received)
