@@ -203,25 +203,31 @@ fn good_object(schema: &Value) -> BoxedStrategy<Value> {
     let rule = rule.map_or(String::new(), |rule| rule["rule"].to_string());
     let mut alternatives: Vec<String> = fields.keys().cloned().collect();
     alternatives.retain(|name| rule.contains(&format!("has(self.{name})")));
-    let choice = prop::sample::subsequence(alternatives.clone(), alternatives.len().min(1));
-    let field =
-        |(name, schema): (&String, _)| (Just(name.clone()), any::<bool>(), any_value(schema));
-    let values: Vec<_> = fields.iter().map(field).collect();
-    let assemble = move |(choice, values): (Vec<String>, Vec<(String, bool, Value)>)| {
-        let mut object = json!({});
-        for (name, is_drawn, value) in values {
-            let is_present = if alternatives.contains(&name) {
-                choice.contains(&name)
+    let values: Vec<_> = fields
+        .iter()
+        .map(|(name, schema)| (name, any_value(schema)))
+        .collect();
+    // Only the fields that an object has get a value, since most of a spec's schema is in those that it lacks.
+    let with_choice = |choice: Option<&String>| {
+        let field = |(name, value): &(&String, BoxedStrategy<Value>)| {
+            let field = (Just((*name).clone()), value.clone());
+            if choice == Some(*name) || required.contains(&json!(name)) {
+                Some(field.prop_map(Some).boxed())
+            } else if alternatives.contains(name) || choice.is_some_and(|it| it == "value") {
+                None
             } else {
-                required.contains(&json!(name)) || (is_drawn && choice != ["value"])
-            };
-            if is_present {
-                object[name] = value;
+                Some(prop::option::of(field).boxed())
             }
-        }
-        object
+        };
+        let fields: Vec<_> = values.iter().filter_map(field).collect();
+        fields
+            .prop_map(|all| Value::Object(all.into_iter().flatten().collect()))
+            .boxed()
     };
-    (choice, values).prop_map(assemble).boxed()
+    if alternatives.is_empty() {
+        return with_choice(None);
+    }
+    prop::strategy::Union::new(alternatives.iter().map(Some).map(with_choice)).boxed()
 }
 
 /// Generates random specs that mostly match the CRD's schema, and checks that `T` reads each one that the API server

@@ -12,6 +12,10 @@
     reason = "a test fails by panicking, and reads as a scenario"
 )]
 
+/// The program's allocator. The system's takes a tenth of these tests' time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 mod abandon;
 mod admin;
 mod architecture;

@@ -87,6 +87,8 @@ async fn no_status_starves() {
             .collect::<Vec<_>>()
     };
     rig.until("each has its conditions", || async {
+        // Listing 500 Ingestors takes real time, so it is done rarely.
+        sleep(Duration::from_secs(1)).await;
         let all = statuses().await;
         all.iter().all(|status| !status.conditions.is_empty())
     })

@@ -80,13 +80,23 @@ fn run(seed: u64, mistake: Option<Mistake>) -> Result<Vec<(usize, base::Millis)>
     result
 }
 
+/// Two tests share the seeds, so that they use two CPUs.
 #[test]
-fn no_history_breaks_a_promise() {
+fn no_even_seed_breaks_a_promise() {
+    assert_promises_hold(|seed| seed % 2 == 0);
+}
+
+#[test]
+fn no_odd_seed_breaks_a_promise() {
+    assert_promises_hold(|seed| seed % 2 == 1);
+}
+
+fn assert_promises_hold(is_chosen: fn(&u64) -> bool) {
     let seeds = match variable("ZEN_FORWARD_SEED") {
         Some(seed) => seed..seed + 1,
         None => 0..variable("ZEN_FORWARD_SEEDS").unwrap_or(8),
     };
-    let broken = seeds.filter_map(|seed| {
+    let broken = seeds.filter(is_chosen).filter_map(|seed| {
         Some(format!(
             "ZEN_FORWARD_SEED={seed}: {:?}",
             run(seed, None).err()?
