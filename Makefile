@@ -8,7 +8,7 @@ DATA_DIR ?= .zen-fabric/dev
 # The program for a try, with the features of the tests: so each crate is compiled once for both.
 PROGRAM := --bin zen-fabric --features testing
 # One failure hides no other.
-CARGO_TEST := $(CARGO) test --no-fail-fast
+CARGO_TEST := $(CARGO) test --no-fail-fast --config 'target."cfg(unix)".runner=["tools/test-times.sh","record"]'
 TEST := $(CARGO_TEST) --workspace --features zen-fabric/testing
 # Tests the crates $(1) alone. support/same-features explains the first package.
 TEST_CRATES = $(CARGO_TEST) --tests $(addprefix -p zen-fabric-,same-features $(1))
@@ -30,7 +30,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-busy test-store test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-busy test-store test-times test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -120,6 +120,9 @@ test-busy: crates ## Run the tests of processes and fleets N times (default 3) b
 
 test-store:
 	$(TEST) --test it -- --include-ignored store:: --skip charts:: --skip e2e::
+
+test-times: ## List the N slowest tests (default 30), by their latest run
+	@./tools/test-times.sh slowest $(or $(N),30)
 
 test-fast: test
 
