@@ -12,6 +12,13 @@ CARGO_TEST := $(CARGO) test --no-fail-fast --config 'target."cfg(unix)".runner=[
 TEST := $(CARGO_TEST) --workspace --features zen-fabric/testing
 # Tests the crates $(1) alone. support/same-features explains the first package.
 TEST_CRATES = $(CARGO_TEST) --tests $(addprefix -p zen-fabric-,same-features $(1))
+# The measuring tools, which only `make test-all` tests.
+LEFT_OUT ?= --exclude chaos --exclude harness --exclude lab --exclude loadtest
+SIMULATORS := gateways sim
+TEST_FILES = $(wildcard $(foreach dir,. crates/*/* $(if $(LEFT_OUT),,chaos lab loadtest support/*),$(dir)/tests/*.rs $(dir)/tests/*/main.rs))
+OTHER_PROGRAMS = $(filter-out it $(SIMULATORS),$(basename $(notdir $(TEST_FILES:/main.rs=))))
+# Parts of the names of the tests that `make seeds` runs.
+SEEDED := simulation:: tests::mistakes:: tests::permits:: tests::takeovers::
 LOADTEST := target/harness/loadtest
 CHAOS := target/harness/chaos
 # The programs that the rows in ARGS need. Unless ARGS begins with a row, all rows may run.
@@ -30,7 +37,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-busy test-store test-times test-fast test-all test-ignored test-with-tools tools data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-seeded test-unseeded test-all test-ignored test-with-tools tools data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -98,20 +105,24 @@ lint-rival:
 
 test: test-programs ## Test the whole product; needs Rust and a C compiler alone. T=filter: the tests with that in their name
 	@# Side by side, because most tests wait.
-	@$(MAKE) --jobs=2 --keep-going test-it test-rest
+	@$(MAKE) --jobs=3 --keep-going test-it test-rest test-simulators
 
 test-one: crates ## Build and run all tests of one crate, such as IN=store, or one program of tests/, such as IN=it (default); T=filter
 	$(if $(wildcard crates/*/$(IN)/Cargo.toml),$(call TEST_CRATES,$(IN)),$(TEST) --test $(or $(IN),it)) -- $(T)
 
 test-programs: crates
-	$(TEST) --tests --no-run
+	$(TEST) $(LEFT_OUT) --tests --no-run
 	@./tools/crates.sh keep
 
 test-it:
-	$(TEST) --test it -- $(T)
+	$(TEST) --test it -- $(SKIP) $(T)
 
 test-rest:
-	$(TEST) --lib --bins --test '[!i]*' -- $(T)
+	$(TEST) $(LEFT_OUT) --lib --bins $(addprefix --test ,$(OTHER_PROGRAMS)) -- $(SKIP) $(T)
+
+# Simulations don't mind waiting for a CPU, and tests on the real clock do.
+test-simulators:
+	nice $(TEST) $(addprefix --test ,$(SIMULATORS)) -- $(SKIP) $(T)
 
 test-busy: crates ## Run the tests of processes and fleets N times (default 3) beside busy loops, to find races; needs the tools of test-all
 	./tools/provide.sh seaweedfs minio garage azurite
@@ -126,11 +137,22 @@ test-times: ## List the N slowest tests (default 30), by their latest run
 
 test-fast: test
 
-test-all: export ZEN_FAN_OUT_SEEDS ?= 12
-test-all: export ZEN_FORWARD_SEEDS ?= 200
-test-all: export ZEN_GATEWAY_SEEDS ?= 200
-test-all: export ZEN_STORE_SEEDS ?= 200
-test-all: ## Also run more seeds, and the tests that need programs or data of others: they are marked with #[ignore = "needs …"]
+seeds test-all: export ZEN_FAN_OUT_SEEDS ?= 12
+seeds test-all: export ZEN_FORWARD_SEEDS ?= 200
+seeds test-all: export ZEN_GATEWAY_SEEDS ?= 200
+seeds test-all: export ZEN_STORE_SEEDS ?= 200
+seeds: crates ## Build and run only the simulations of fan-out, forwarding, gateways and store, with CI's seeds and their planted mistakes
+	$(call TEST_CRATES,fan-out lifecycle outbound store) -- --include-ignored $(SEEDED)
+
+test-all: export LEFT_OUT :=
+test-all: test-programs ## Also run CI's seeds, planted mistakes, the measuring tools' tests, and those that need programs or data of others
+	@$(MAKE) --jobs=2 --keep-going test-unseeded $(if $(T),,test-seeded SKIP='$(addprefix --skip ,$(SEEDED))')
+
+# In all packages, so that every test which the others skip runs here.
+test-seeded:
+	./tools/phase.sh seeds nice $(TEST) --tests -- --include-ignored $(SEEDED)
+
+test-unseeded:
 	@./tools/phase.sh test $(MAKE) test
 	@./tools/phase.sh test-ignored $(MAKE) test-ignored
 
@@ -141,7 +163,7 @@ test-ignored: test-programs tools data
 
 test-with-tools:
 	@# Not those of `make sim-mutants` and `make journal-crash`, which take long, nor that of test-docs.
-	$(TEST) --tests -- --ignored --skip mutants:: --skip that_hide --skip public_api:: $(T)
+	$(TEST) --tests -- --ignored --skip mutants:: --skip that_hide --skip public_api:: $(SKIP) $(T)
 
 test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare the public Rust API with contracts/rust-api.txt
 	RUSTDOC="$(CURDIR)/tools/rustdoc.sh" nice $(TEST) --doc

@@ -577,6 +577,7 @@ const RARE_MUTANTS: [(Mutant, u64); 3] = [
 ];
 
 #[test]
+#[ignore = "plants mistakes: make test-all"]
 fn planted_mistakes_are_found() {
     assert_found(&MUTANTS);
 }

@@ -44,6 +44,7 @@ fn assert_all_are_found<Plot: Copy>(
 }
 
 #[test]
+#[ignore = "plants mistakes: make test-all"]
 fn episodes_find_the_mistakes_in_ring_and_store() {
     use Episode::*;
     let cases: [(Mistakes, Episode, &str); 12] = [
@@ -70,6 +71,7 @@ fn episodes_find_the_mistakes_in_ring_and_store() {
 }
 
 #[test]
+#[ignore = "plants mistakes: make test-all"]
 fn steps_find_the_mistakes_in_order_moves_purges_and_erasure() {
     use Step::*;
     let cases: [(Mistakes, &[Step], &str); 12] = [

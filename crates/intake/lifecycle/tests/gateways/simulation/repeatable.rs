@@ -78,7 +78,8 @@ impl Histories {
 
     pub(super) fn play(&self, seed: u64, case: usize) -> Outcome {
         let output = Command::new(env::current_exe().unwrap())
-            .args(["--nocapture", "--exact", thread::current().name().unwrap()])
+            .args(["--nocapture", "--include-ignored", "--exact"])
+            .arg(thread::current().name().unwrap())
             // The path is relative, since the variable can't have one with a space.
             .current_dir(&self.library_dir)
             .env("LD_PRELOAD", format!("./{LIBRARY}"))
