@@ -9,7 +9,7 @@ DATA_DIR ?= .zen-fabric/dev
 PROGRAM := --bin zen-fabric --features testing
 # One failure hides no other.
 CARGO_TEST := $(CARGO) test --no-fail-fast --config 'target."cfg(unix)".runner=["tools/test-times.sh","record"]'
-TEST := $(CARGO_TEST) --workspace --features zen-fabric/testing
+TEST := $(CARGO_TEST) --workspace --exclude zen-fabric-same-features --features zen-fabric/testing
 # Tests the crates $(1) alone. support/same-features explains the first package.
 TEST_CRATES = $(CARGO_TEST) --tests $(addprefix -p zen-fabric-,same-features $(1))
 # The measuring tools, which only `make test-all` tests.
@@ -94,6 +94,7 @@ CLIPPY = RUSTC_WORKSPACE_WRAPPER="$$(rustc --print sysroot)/bin/clippy-driver" C
 
 lint-code: crates
 	$(CARGO) clippy --workspace --all-targets --all-features -- -D warnings
+	$(CARGO) clippy --workspace --test fast --all-features -- -D warnings
 	@# As it is released: every test compiles the program with the feature `testing`.
 	$(CARGO) check --bin zen-fabric --features same-crates
 	@# The packages without a library, which test-docs doesn't see.
@@ -135,7 +136,8 @@ test-store:
 test-times: ## List the N slowest tests (default 30), by their latest run
 	@./tools/test-times.sh slowest $(or $(N),30)
 
-test-fast: test
+test-fast: crates ## Run a selection of end-to-end tests, for each promise and main feature: tests/it/fast.txt
+	$(TEST) --test fast -- --exact $$(grep -v '^#' tests/it/fast.txt)
 
 seeds test-all: export ZEN_FAN_OUT_SEEDS ?= 12
 seeds test-all: export ZEN_FORWARD_SEEDS ?= 200

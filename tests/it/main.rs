@@ -56,6 +56,7 @@ mod remediation;
 mod repository;
 mod ring;
 mod samples;
+mod selection;
 mod senders;
 mod store;
 mod validate_try;
