@@ -29,6 +29,6 @@ if [[ -n $changed ]]; then dirty=true; fi
 
 # Cargo's configuration may have put the program elsewhere.
 [[ -f $program ]] || exit 0
-sum=$(sha256sum <"$program")
+sum=$(sha256sum <"$program" 2>/dev/null || shasum -a 256 <"$program")
 printf '{"sha256":"%s","build":{"commit":"%s","dirty":%s,"profile":"%s","pgo":%s}}\n' \
     "${sum%% *}" "$commit" "$dirty" "$profile" "$pgo" >"$program.build.json"

@@ -4,12 +4,8 @@
 
 use std::{
     io,
-    net::{Ipv4Addr, SocketAddr},
+    net::{Ipv4Addr, SocketAddr, UdpSocket},
     ops::Range,
-    os::{
-        linux::net::SocketAddrExt as _,
-        unix::net::{self, UnixDatagram},
-    },
 };
 
 use parking_lot::Mutex;
@@ -34,9 +30,9 @@ pub fn reserve_address() -> io::Result<SocketAddr> {
 
 struct Allocator {
     unused: Range<u16>,
-    /// Sockets with abstract names. Like a port, such a name belongs to the network namespace, and the kernel frees it
-    /// however the process ends.
-    locks: Vec<UnixDatagram>,
+    /// A block belongs to the process that has bound its first port for UDP. The kernel frees that port however the
+    /// process ends.
+    locks: Vec<UdpSocket>,
 }
 
 impl Allocator {
@@ -63,8 +59,7 @@ impl Allocator {
         let start = std::process::id() as usize % blocks.len();
         blocks.rotate_left(start);
         for first in blocks {
-            let name = net::SocketAddr::from_abstract_name(format!("zen-fabric-ports-{first}"))?;
-            if let Some(lock) = unless_in_use(UnixDatagram::bind_addr(&name))? {
+            if let Some(lock) = unless_in_use(UdpSocket::bind((Ipv4Addr::LOCALHOST, first)))? {
                 self.locks.push(lock);
                 return Ok(first..first + BLOCK);
             }
