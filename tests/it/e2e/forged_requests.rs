@@ -1,7 +1,8 @@
 //! Tests the log of a gateway that gets many webhooks with an old secret: it reports them, but not with a line for
 //! each request.
 
-use http::StatusCode;
+use http::{Request, StatusCode};
+use http_body_util::Full;
 
 use super::dev::Dev;
 use crate::common::{found, web::Sender};
@@ -35,5 +36,8 @@ async fn flood_leaves_few_log_lines() {
     let last = last.await;
     assert!(lines().len() <= 10, "{:#?}", lines());
     assert!(ids.iter().any(|id| last.contains(id)), "{last}");
+    let unsigned = Request::post(&url).header("content-type", "application/json");
+    let answer = sender.send(unsigned.body(Full::from("{}")).unwrap()).await;
+    assert_eq!(answer.unwrap().status, StatusCode::UNAUTHORIZED);
     assert!(dev.observed().await.is_empty(), "none of them passes");
 }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use zen_fabric::{api::Ingestor, testing::store::ENVIRONMENT};
 
 use super::{
+    fleet::{REQUIRE, offer_until_stored},
     service::{NAMESPACE, ORDERED, PLAIN, Service, offer},
     shared_store,
 };
@@ -37,10 +38,7 @@ async fn events_dead_letters_and_history_survive_a_kill_and_a_deleted_cache() {
     let (link, data) = (store.link().await.unwrap(), dir.path().join("data"));
     let start = async || {
         let flags = store.flags(&link, "dev");
-        Dev::start_as(&data, |it| {
-            it.arg("--replicas=1").args(flags).envs(ENVIRONMENT)
-        })
-        .await
+        Dev::start_as(&data, |it| it.arg(REQUIRE).args(flags).envs(ENVIRONMENT)).await
     };
     let dev = start().await;
     let client = dev.client().await;
@@ -74,7 +72,9 @@ async fn events_dead_letters_and_history_survive_a_kill_and_a_deleted_cache() {
     ];
     for (ingestor, number) in events {
         assert_eq!(
-            offer(&dev.ready.gateway, ingestor, number).await.status,
+            offer_until_stored(&dev.ready.gateway, ingestor, number)
+                .await
+                .status,
             202
         );
     }
@@ -82,7 +82,12 @@ async fn events_dead_letters_and_history_survive_a_kill_and_a_deleted_cache() {
     let letters = until_listed("events list", &data, 2).await;
     let kept = until_listed(&history, &data, 2).await;
     tokio::time::sleep(HISTORY_LAG).await;
-    assert_eq!(offer(&dev.ready.gateway, ORDERED, 6).await.status, 202);
+    assert_eq!(
+        offer_until_stored(&dev.ready.gateway, ORDERED, 6)
+            .await
+            .status,
+        202
+    );
 
     dev.kill();
     fs::remove_dir_all(data.join("store")).unwrap();
@@ -91,7 +96,11 @@ async fn events_dead_letters_and_history_survive_a_kill_and_a_deleted_cache() {
     service.gets_in_order(&[1, 2, 3, 6]).await;
     assert_eq!(until_listed("events list", &data, 2).await, letters);
     assert_eq!(until_listed(&history, &data, 2).await, kept);
-    assert!(offer(&dev.ready.gateway, ORDERED, 6).await.is_replay());
+    assert!(
+        offer_until_stored(&dev.ready.gateway, ORDERED, 6)
+            .await
+            .is_replay()
+    );
     dev.stop().await;
 }
 

@@ -286,7 +286,7 @@ impl Gateway {
 
     /// Waits until no event waits on the gateway's disk alone, kills the gateway, and deletes its data.
     ///
-    /// A test in which that wait can't make up for a stall of the store fails here in each run.
+    /// Panics if the gateway ran without `require`, and is stopped or may hold ordered events, which never move.
     pub(super) async fn destroy(&mut self) {
         if self.may_store_locally {
             assert!(
