@@ -19,6 +19,10 @@ TEST_FILES = $(wildcard $(foreach dir,. crates/*/* $(if $(LEFT_OUT),,chaos lab l
 OTHER_PROGRAMS = $(filter-out it $(SIMULATORS),$(basename $(notdir $(TEST_FILES:/main.rs=))))
 # Parts of the names of the tests that `make seeds` runs.
 SEEDED := simulation:: tests::mistakes:: tests::permits:: tests::takeovers::
+# Flags with which `make test-all` keeps its other parts from running those tests again.
+SKIP_SEEDED :=
+# Only `make sim-mutants` and `make journal-crash` run these, which take long.
+SKIP_LONG := --skip mutants:: --skip that_hide
 LOADTEST := target/harness/loadtest
 CHAOS := target/harness/chaos
 # The programs that the rows in ARGS need. Unless ARGS begins with a row, all rows may run.
@@ -109,23 +113,23 @@ test: test-programs ## Test the whole product; needs Rust and a C compiler alone
 	@$(MAKE) --jobs=3 --keep-going test-it test-rest test-simulators
 
 test-one: crates ## Build and run all tests of one crate, such as IN=store, or one program of tests/, such as IN=it (default); T=filter
-	$(if $(wildcard crates/*/$(IN)/Cargo.toml),$(call TEST_CRATES,$(IN)),$(TEST) --test $(or $(IN),it)) -- $(T)
+	$(if $(wildcard crates/*/$(IN)/Cargo.toml),$(call TEST_CRATES,$(IN)) -- --include-ignored $(SKIP_LONG),$(TEST) --test $(or $(IN),it) --) $(T)
 
 test-programs: crates
 	$(TEST) $(LEFT_OUT) --tests --no-run
 	@./tools/crates.sh keep
 
 test-it:
-	$(TEST) --test it -- $(SKIP) $(T)
+	$(TEST) --test it -- $(SKIP_SEEDED) $(T)
 
 test-rest:
-	$(TEST) $(LEFT_OUT) --lib --bins $(addprefix --test ,$(OTHER_PROGRAMS)) -- $(SKIP) $(T)
+	$(TEST) $(LEFT_OUT) --lib --bins $(addprefix --test ,$(OTHER_PROGRAMS)) -- $(SKIP_SEEDED) $(T)
 
 # Simulations don't mind waiting for a CPU, and tests on the real clock do.
 test-simulators:
-	nice $(TEST) $(addprefix --test ,$(SIMULATORS)) -- $(SKIP) $(T)
+	nice $(TEST) $(addprefix --test ,$(SIMULATORS)) -- $(SKIP_SEEDED) $(T)
 
-test-busy: crates ## Run the tests of processes and fleets N times (default 3) beside busy loops, to find races; needs the tools of test-all
+test-busy: crates ## Run the tests of processes and fleets on the embedded API N times (default 3) beside busy loops, to find races; needs npm, and micromamba or conda
 	./tools/provide.sh seaweedfs minio garage azurite
 	$(TEST) --test it --no-run
 	./tools/busy.sh $(or $(N),3) $(MAKE) --jobs=2 --keep-going test-it test-store T='e2e:: fleet::'
@@ -137,7 +141,7 @@ test-times: ## List the N slowest tests (default 30), by their latest run
 	@./tools/test-times.sh slowest $(or $(N),30)
 
 test-fast: crates ## Run a selection of end-to-end tests, for each promise and main feature: tests/it/fast.txt
-	$(TEST) --test fast -- --exact $$(grep -v '^#' tests/it/fast.txt)
+	$(TEST) --test fast -- $(or $(T),--exact $$(grep -v '^#' tests/it/fast.txt))
 
 seeds test-all: export ZEN_FAN_OUT_SEEDS ?= 12
 seeds test-all: export ZEN_FORWARD_SEEDS ?= 200
@@ -148,7 +152,7 @@ seeds: crates ## Build and run only the simulations of fan-out, forwarding, gate
 
 test-all: export LEFT_OUT :=
 test-all: test-programs ## Also run CI's seeds, planted mistakes, the measuring tools' tests, and those that need programs or data of others
-	@$(MAKE) --jobs=2 --keep-going test-unseeded $(if $(T),,test-seeded SKIP='$(addprefix --skip ,$(SEEDED))')
+	@$(MAKE) --jobs=2 --keep-going test-unseeded $(if $(T),,test-seeded SKIP_SEEDED='$(addprefix --skip ,$(SEEDED))')
 
 # In all packages, so that every test which the others skip runs here.
 test-seeded:
@@ -164,8 +168,8 @@ test-ignored: test-programs tools data
 	@$(MAKE) --jobs=2 --keep-going test-with-tools test-docs
 
 test-with-tools:
-	@# Not those of `make sim-mutants` and `make journal-crash`, which take long, nor that of test-docs.
-	$(TEST) --tests -- --ignored --skip mutants:: --skip that_hide --skip public_api:: $(SKIP) $(T)
+	@# test-docs runs the test of the public API.
+	$(TEST) --tests -- --ignored $(SKIP_LONG) --skip public_api:: $(SKIP_SEEDED) $(T)
 
 test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare the public Rust API with contracts/rust-api.txt
 	RUSTDOC="$(CURDIR)/tools/rustdoc.sh" nice $(TEST) --doc

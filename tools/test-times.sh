@@ -13,7 +13,7 @@ record)
     [[ $2 == */deps/* ]] || exec "${@:2}"
     mkdir -p "$times"
     program=${2##*/}
-    # The flag isn't stable, but rust-toolchain.toml pins it.
+    # The flag isn't stable, but rust-toolchain.toml pins the toolchain.
     RUSTC_BOOTSTRAP=1 "$2" -Z unstable-options --report-time "${@:3}" | tee -a "$times/${program%-*}"
     ;;
 slowest)

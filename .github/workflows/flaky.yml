@@ -1,4 +1,4 @@
-# Looks for tests that fail by chance: with other seeds than CI's, and on a busy machine.
+# Looks for tests that fail by chance: with another seed for the property tests, and on a busy machine.
 name: Flaky tests
 on:
   schedule: [{ cron: "17 3 * * 3" }]
