@@ -43,7 +43,7 @@ async fn no_cache_and_no_object_keeps_an_erased_event() {
     assert!(!has_text(&fleet.gateways[1].data, &erased));
     assert!(has_text(&fleet.gateways[0].data, &erased));
 
-    // All that the returning gateway has now comes from the store.
+    // All that the returning gateway has now comes from the store. The mode is `prefer`, the chart's default.
     fleet.gateways[1].destroy().await;
     fleet.start_gateways(&[0], FLAGS).await;
     fleet.gateways[0].until_available().await;

@@ -3,12 +3,14 @@
 use futures::future::join_all;
 
 use super::{
-    fleet::Fleet,
+    fleet::{Fleet, REQUIRE},
     service::{PLAIN, REPLYING, offer},
 };
 use crate::e2e::process::reserved_port;
 
-async fn fleet_with_ring(prefix: &'static str, count: usize) -> Fleet {
+/// Starts one gateway for each entry of `own_flags`.
+async fn fleet_with_ring(prefix: &'static str, own_flags: &[&str]) -> Fleet {
+    let count = own_flags.len();
     let mut fleet = Fleet::without_gateways(prefix, count).await;
     let ports: Vec<_> = (0..count).map(|_| reserved_port()).collect();
     let addresses: Vec<_> = ports
@@ -16,7 +18,11 @@ async fn fleet_with_ring(prefix: &'static str, count: usize) -> Fleet {
         .map(|port| format!("127.0.0.1:{port}"))
         .collect();
     for (number, port) in ports.iter().enumerate() {
-        let flags = format!("--ring={} --ring-port={port}", addresses.join(","));
+        let flags = format!(
+            "--ring={} --ring-port={port} {}",
+            addresses.join(","),
+            own_flags[number]
+        );
         fleet.start_gateways(&[number], &flags).await;
     }
     for gateway in &fleet.gateways {
@@ -30,7 +36,7 @@ async fn fleet_with_ring(prefix: &'static str, count: usize) -> Fleet {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs SeaweedFS: make test-all"]
 async fn each_sender_at_three_gateways_gets_its_own_reply() {
-    let fleet = fleet_with_ring("replies", 3).await;
+    let fleet = fleet_with_ring("replies", &[""; 3]).await;
     let ask_all = async |numbers: std::ops::Range<u64>| {
         let senders = numbers.clone().zip(fleet.gateways.iter().cycle());
         let answers = join_all(senders.map(|(number, to)| offer(to.url(), REPLYING, number))).await;
@@ -57,8 +63,8 @@ async fn each_sender_at_three_gateways_gets_its_own_reply() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs SeaweedFS: make test-all"]
 async fn adopted_and_local_journals_recognise_repeats() {
-    // This loses a disk in the mode `prefer`, which is the default.
-    let mut fleet = fleet_with_ring("ring", 2).await;
+    // An event that moves into the store leaves its id on the disk, so the gateway that is lost stores none there.
+    let mut fleet = fleet_with_ring("ring", &["", REQUIRE]).await;
     // The events arrive only once the adopted journal has read its Ingestors.
     fleet.service.go_down();
     let sent = fleet.send(PLAIN, &[0], 20).await;
