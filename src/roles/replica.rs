@@ -203,6 +203,7 @@ impl Replica {
             &base.readiness,
             &tasks,
         )?;
+        engine.set_region(&config.fleet.region);
         let credentials = ingress::load_credentials(tls_files, base).await?;
         credentials.follow(&fleet_tasks);
         let address = SocketAddr::new(config.fleet.peer_bind, config.fleet.peer_port);

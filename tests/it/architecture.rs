@@ -78,6 +78,8 @@ const PURE: &[&str] = &[
     "crates/processing/engine/src/status.rs",
     "crates/processing/engine/src/status/forward.rs",
     "crates/processing/engine/src/status/history.rs",
+    "crates/processing/engine/src/status/incidents.rs",
+    "crates/processing/engine/src/status/incidents/notices.rs",
     "crates/processing/engine/src/status/journal_usage.rs",
     "crates/processing/engine/src/status/journals.rs",
     "crates/processing/engine/src/status/journals/",

@@ -7,6 +7,7 @@ mod faults;
 mod fencing;
 mod fetch_hooks;
 mod gateways;
+mod incidents;
 mod large_events;
 mod link;
 mod logs;

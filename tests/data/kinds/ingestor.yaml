@@ -96,6 +96,17 @@ creates:
     set: { spec: { silentAfter: 1h, placement: {} } }
     refused: spec.silentAfter
     says: silentAfter can't stand beside placement
+  # --- failingAfter
+  - name: notices about deliveries in each region
+    set: { spec: { failingAfter: 15m, placement: {}, output: { destinations: [{ name: billing }] } } }
+  - name: a notice that comes too soon
+    set: { spec: { failingAfter: 59s, output: { destinations: [{ name: billing }] } } }
+    refused: spec.failingAfter
+    says: must be at least 1m and at most 168h
+  - name: notices without deliveries
+    set: { spec: { failingAfter: 15m } }
+    refused: spec.failingAfter
+    says: failingAfter reports on the entries of output.destinations
   # --- placement
   - name: a list of regions
     set: { spec: { placement: { regions: [eu, us-east.a] } } }

@@ -7,6 +7,7 @@ mod endpoint;
 mod followers;
 mod forward;
 mod history;
+mod incident;
 mod informer;
 mod inside;
 mod journal_usage;
@@ -38,6 +39,7 @@ pub use forward::{
     WhenFull, forward_reasons,
 };
 pub use history::{HistoryStatus, history_reasons};
+pub use incident::{DELIVERY_FAILING, Incident, IncidentPhase};
 pub use informer::{Followed, Gap, Informer, Initial, Listed, Missed};
 pub use inside::{ClusterSource, Watched};
 pub use journal_usage::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters, IDS_FORGOTTEN};
@@ -127,6 +129,9 @@ fn output_count() -> String {
     validation = Rule::new("!has(self.spec.silentAfter) || !has(self.spec.placement)")
         .message("silentAfter can't stand beside placement: another region may have the events")
         .field_path(".spec.silentAfter"),
+    validation = Rule::new(format!("!has(self.spec.failingAfter) || {DESTINATION_COUNT} > 0"))
+        .message("failingAfter reports on the entries of output.destinations: add one, or remove it")
+        .field_path(".spec.failingAfter"),
     validation = Rule::new(format!("{} > 0", output_count()))
         .message("events must go somewhere: set normalize for Observations, or output.destinations, or output.keepFor")
         .field_path(".spec.normalize"),
@@ -270,6 +275,14 @@ pub struct IngestorSpec {
         extend("x-kubernetes-validations" = [duration::bounds_rule("1m", "2400h")])
     )]
     pub silent_after: Option<String>,
+    /// Longest time for which an entry of `output.destinations` may be behind, 1m to 7d, such as `15m`. After that, or with a dead letter, an Observation of the type `delivery_failing` says so, and another one once neither has happened for this time. Absent: no Observation reports failing deliveries.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(min = 2, max = duration::MAX_LENGTH),
+        regex(pattern = duration::PATTERN),
+        extend("x-kubernetes-validations" = [duration::bounds_rule("1m", "168h")])
+    )]
+    pub failing_after: Option<String>,
     /// Regions that store the events. Absent: the region that receives them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<Placement>,
@@ -286,6 +299,7 @@ impl Default for IngestorSpec {
             dedup: Dedup::default(),
             output: Output::default(),
             silent_after: None,
+            failing_after: None,
             placement: None,
         }
     }
@@ -349,6 +363,13 @@ pub struct IngestorStatus {
     /// Sums over `destinations`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forwarded: Option<ForwardTotals>,
+    /// Entries of `output.destinations` whose deliveries fail or have lately failed. Only with `failingAfter`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = DESTINATIONS_IN_STATUS),
+        extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
+    )]
+    pub incidents: Vec<Incident>,
     /// Number of events that became dead letters: the sum of `counters.deadLettered` and of those in `destinations`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]

@@ -8,6 +8,7 @@
 
 mod alarms;
 mod counts;
+mod deliveries;
 mod hook;
 mod notify;
 mod pruned;
@@ -390,6 +391,7 @@ impl StatusReporter {
         let eviction_expires_in =
             eviction_shown_for(status.evicted_dead_letters.as_ref(), wall_time);
         self.update_registration(uid, ingestor, &mut status, now);
+        let incident_check_in = self.update_incidents(uid, &inputs, &mut status, now);
         if notification.is_some() {
             keep_stored_silence(ingestor, &mut status);
         }
@@ -400,6 +402,7 @@ impl StatusReporter {
         let expiries = [
             gap_expires_in,
             silence_check_in,
+            incident_check_in,
             cut_expires_in,
             eviction_expires_in,
             recent.expires_in,
@@ -409,8 +412,8 @@ impl StatusReporter {
         (status, notification.map(|it| it.retry_at).or(valid_until))
     }
 
-    /// Writes a status if this core still owns the bucket and may write. Before it, Observations report a silent
-    /// sender or a failing hook. After it, an Event reports refused requests. Returns whether it called the API.
+    /// Writes a status if this core still owns the bucket and may write. Before it, Observations report the
+    /// alarms that begin or end. After it, an Event reports refused requests. Returns whether it called the API.
     async fn write(&mut self, pending: PendingWrite) -> bool {
         let bucket = Bucket::of(&pending.uid);
         let owned_epoch = self.shared.epoch(bucket).map(|epoch| epoch.0);

@@ -50,6 +50,8 @@ pub(super) struct Shared {
     pub(super) namespaces: Arc<Namespaces>,
     pub(super) write_states: WriteStates,
     pub(super) sources: Arc<Sources>,
+    /// Region of this core, which tells its incidents from those of other regions.
+    pub(super) region: Mutex<String>,
     pub(super) metrics: Metrics,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) running_queues: RunningQueues,
@@ -97,6 +99,7 @@ impl Shared {
             namespaces: Arc::default(),
             write_states: WriteStates::default(),
             sources: Arc::new(Sources::new(registry, Arc::clone(clock))?),
+            region: Mutex::new(config::Fleet::default().region),
             metrics,
             clock: Arc::clone(clock),
             running_queues: RunningQueues::default(),

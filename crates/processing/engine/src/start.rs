@@ -259,6 +259,13 @@ impl Handle {
         self.shared.set_holder(holder);
     }
 
+    /// Sets the region that notices about failing deliveries name. Call it before this core owns a bucket.
+    #[doc(hidden)]
+    pub fn set_region(&self, region: &str) {
+        let mut own = self.shared.region.lock();
+        region.clone_into(&mut own);
+    }
+
     /// Begins to use a gateway's journal, and claims all owned buckets in it. Replaces a journal with the same id.
     pub fn attach(&self, source: Arc<dyn Source>) {
         self.attach_as(source, JournalRole::default);

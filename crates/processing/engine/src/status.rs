@@ -3,6 +3,7 @@
 mod auth;
 mod forward;
 mod history;
+pub(crate) mod incidents;
 mod invalid_expression;
 mod journal_usage;
 pub(crate) mod journals;
@@ -168,6 +169,8 @@ pub(crate) fn compute_fleet_status(
         backlog: backlog.or_else(|| Some(saturating_i64(inputs.tally.backlog))),
         forwarded: forward::totals(&destinations),
         destinations,
+        // `incidents::update` replaces these.
+        incidents: incidents::stored(ingestor).to_vec(),
         history: history::history(inputs),
         // `registration::update` replaces this, and the condition `HookHealthy`.
         registration: stored_status.and_then(|status| status.registration.clone()),
@@ -245,6 +248,7 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
         && before.journals == after.journals
         && before.truncated == after.truncated
         && before.destinations == after.destinations
+        && before.incidents == after.incidents
         && before.history == after.history
         && before.registration == after.registration
         && before.last_event_time == after.last_event_time
@@ -253,6 +257,7 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
         && before.endpoint == after.endpoint
         && registration::acting_gateway(before) == registration::acting_gateway(after)
         && forward::have_same_reasons(&before.destinations, &after.destinations)
+        && incidents::have_same_phases(before, after)
         && before.observed_generation == after.observed_generation
         && !source::got_first_position(before.source.as_ref(), after.source.as_ref());
     // Anybody can cause refusals and unsigned handshakes, so both are written last.

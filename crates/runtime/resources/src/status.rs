@@ -179,6 +179,7 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
         "backlog": status.backlog,
         "destinations": non_empty(&status.destinations),
         "forwarded": status.forwarded,
+        "incidents": non_empty(&status.incidents),
         "deadLettered": status.dead_lettered,
         "evictedDeadLetters": status.evicted_dead_letters,
         "history": status.history.as_ref().map(|history| json!({

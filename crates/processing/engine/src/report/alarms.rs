@@ -1,4 +1,4 @@
-//! Ends the alarms about a silent sender and a failing hook when their Ingestor is deleted.
+//! Ends the alarms about a silent sender, a failing hook and failing deliveries when their Ingestor is deleted.
 //!
 //! Each core that has seen the alarm does so, since the owner may change at that moment. All derive the same name
 //! for the Observation, so it is created once.
@@ -11,12 +11,13 @@ use std::{
 
 use tracing::warn;
 
+use super::notify::due_notifications;
 use crate::{
     shared::Shared,
-    status::{is_silent, registration, silence_notification},
+    status::{incidents, is_silent, registration},
 };
 use api::{Ingestor, IngestorStatus};
-use base::{IngestorUid, Millis};
+use base::IngestorUid;
 use controllers::{
     Context,
     notification::{self, NotCreated},
@@ -60,7 +61,11 @@ impl OpenAlarms {
         let version = &ingestor.metadata.resource_version;
         // An alarm is raised before the status says so, so only a later version ends it.
         let is_older = |seen: &Arc<Ingestor>| seen.metadata.resource_version != *version;
-        let has_alarm = |status| is_silent(status) || registration::has_failing_hook(status);
+        let has_alarm = |status| {
+            is_silent(status)
+                || registration::has_failing_hook(status)
+                || incidents::has_open(status)
+        };
         if ingestor.status.as_ref().is_some_and(has_alarm) {
             self.alarmed.insert(uid.clone(), ingestor);
         } else if self.alarmed.get(uid).is_some_and(is_older) {
@@ -77,7 +82,7 @@ impl OpenAlarms {
         };
         let mut deleted = self.deleted.swap_remove(index);
         let ingestor = &deleted.ingestor;
-        let Err(why) = create_ends(context, ingestor, shared.clock.now()).await else {
+        let Err(why) = create_ends(shared, context, ingestor).await else {
             return;
         };
         deleted.attempts += 1;
@@ -97,16 +102,12 @@ impl OpenAlarms {
 }
 
 async fn create_ends(
+    shared: &Shared,
     context: &Context,
     ingestor: &Ingestor,
-    now: Millis,
 ) -> Result<(), NotCreated> {
-    let no_status = IngestorStatus::default();
-    let ends = [
-        silence_notification(ingestor, &no_status, now),
-        registration::notification(ingestor, &no_status, now),
-    ];
-    for (id, spec) in ends.into_iter().flatten() {
+    let ends = due_notifications(shared, ingestor, &IngestorStatus::default());
+    for (id, spec) in ends {
         notification::create(context, &ingestor.metadata, &id, &spec).await?;
     }
     Ok(())

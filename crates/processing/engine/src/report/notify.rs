@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::{PendingWrite, StatusReporter};
-use crate::status::{new_refusals_note, registration, silence_notification};
+use crate::shared::Shared;
+use crate::status::{incidents, new_refusals_note, registration, silence_notification};
+use api::{Ingestor, IngestorStatus};
 use base::IngestorUid;
 use controllers::notification::{self, NotCreated};
 
@@ -18,6 +20,26 @@ const RETRY_AFTER: Duration = Duration::from_secs(30);
 pub(super) struct WaitingNotification {
     pub(super) message: String,
     pub(super) retry_at: Instant,
+}
+
+/// Returns the deduplication key and `spec` of an Observation for each alarm that begins or ends with the status `new`:
+/// of a silent sender, a failing hook, or failing deliveries.
+pub(super) fn due_notifications(
+    shared: &Shared,
+    ingestor: &Ingestor,
+    new: &IngestorStatus,
+) -> Vec<(String, Value)> {
+    let (region, now) = (shared.region.lock().clone(), shared.clock.now());
+    let of_conditions = [
+        silence_notification(ingestor, new, now),
+        registration::notification(ingestor, new, now),
+    ];
+    let of_incidents = incidents::notifications(ingestor, new, &region, now);
+    of_conditions
+        .into_iter()
+        .flatten()
+        .chain(of_incidents)
+        .collect()
 }
 
 impl StatusReporter {
@@ -35,16 +57,10 @@ impl StatusReporter {
         }
     }
 
-    /// Creates an Observation if the pending status says that the sender has fallen silent or that the hook fails, or
-    /// that this is over. If this core dies before the status write, the next owner finds that the Observation exists
-    /// already. Returns whether the status may be written.
+    /// Creates the Observations that are due with the pending status. If this core dies before the status write, the
+    /// next owner finds that they exist already. Returns whether the status may be written.
     pub(super) async fn notify_of_changes(&mut self, pending: &PendingWrite) -> bool {
-        let (ingestor, now) = (&pending.ingestor, self.shared.clock.now());
-        let notifications = [
-            silence_notification(ingestor, &pending.status, now),
-            registration::notification(ingestor, &pending.status, now),
-        ];
-        for (id, spec) in notifications.into_iter().flatten() {
+        for (id, spec) in due_notifications(&self.shared, &pending.ingestor, &pending.status) {
             if !self.notify(pending, &id, &spec).await {
                 return false;
             }

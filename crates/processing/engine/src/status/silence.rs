@@ -169,7 +169,7 @@ fn quiet_since(silent: &Condition, last_event: Option<&str>) -> Timestamp {
 }
 
 /// Returns when an event is overdue: `interval` after `since`, plus a second, as a status rounds times down.
-fn overdue_at(since: Timestamp, interval: Duration) -> Millis {
+pub(super) fn overdue_at(since: Timestamp, interval: Duration) -> Millis {
     let due = Millis(since.as_millisecond()).plus(interval);
     due.plus(Duration::from_secs(1))
 }
