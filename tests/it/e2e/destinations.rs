@@ -521,3 +521,52 @@ async fn resend_since_sends_stored_observations_again_with_their_ids() {
     assert_eq!(receiver.names(), ["early", "late", "late", "next"]);
     assert_eq!(receiver.headers(2)["webhook-id"], *late.uid().unwrap());
 }
+
+#[tokio::test]
+async fn a_dead_letter_pages_the_team_and_causes_no_second_notice() {
+    let (_dir, dev) = Dev::fresh(&["--replicas=1", "--region=eu"]).await;
+    let (pager, service) = (Receiver::new(), Receiver::new());
+    service.answer_with(StatusCode::UNPROCESSABLE_ENTITY);
+    create_secret(&dev, "pager", "R0").await;
+    list_receiver(&dev, &pager.url).await;
+    let pager_duty = json!({ "secretRef": { "name": "pager" }, "url": pager.url });
+    create(&dev, "pager", json!({ "pagerDuty": pager_duty })).await;
+    let http = json!({ "url": service.url, "giveUpOn": [422] });
+    create(&dev, "billing", json!({ "http": http })).await;
+    let output = json!({ "destinations": [{ "name": "billing" }] });
+    let spec = json!({ "failingAfter": "1h", "normalize": null, "output": output });
+    let url = create_ingestor(&dev, "shop", spec).await;
+    create(&dev, "back", json!({ "webhook": { "url": url } })).await;
+    found("the event is accepted", async || {
+        let request = Request::post(&url).header("content-type", "application/json");
+        let request = request.body(Full::from(r#"{"card":"private"}"#)).unwrap();
+        let answer = Sender::new().send(request).await.unwrap();
+        (answer.status == StatusCode::ACCEPTED).then_some(())
+    })
+    .await;
+
+    until("the team is paged", || !pager.bodies().is_empty()).await;
+    let page = pager.bodies()[0].to_string();
+    for part in [
+        "billing has 1 new dead letter",
+        "zen-fabric retry --failed -n demo --destination billing",
+        "eu/demo/shop/billing",
+    ] {
+        assert!(page.contains(part), "{page}");
+    }
+    assert!(
+        !page.contains("private") && !page.contains("so it is"),
+        "{page}"
+    );
+    let back = until_status(&dev, "back", |status| status.refused.is_some()).await;
+    assert!(back.refused.unwrap().answer.contains("could cause another"));
+
+    // A recovery would take at least a minute.
+    let patch = json!({ "spec": { "failingAfter": null } });
+    dev.api::<Ingestor>().await.merge_patch("shop", patch).await;
+    until("the incident is resolved", || pager.bodies().len() > 1).await;
+    let events = pager.bodies();
+    let actions = events.iter().map(|event| &event["event_action"]);
+    assert!(actions.eq(["trigger", "resolve"]));
+    assert_eq!(events[0]["dedup_key"], events[1]["dedup_key"]);
+}

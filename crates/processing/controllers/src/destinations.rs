@@ -9,6 +9,7 @@
 //! The pure `delivery` decides what is sent when. A core that takes over goes on from the position in the status.
 
 mod away;
+mod feedback;
 mod forwarded;
 mod memory;
 mod metrics;

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
-    SharedState,
+    SharedState, feedback,
     memory::QueueShare,
     metrics::Name,
     outage::OutageReporter,
@@ -261,7 +261,9 @@ impl DestinationLoop {
             let why = format!("the spec is applied, but {cel_error}");
             self.state.accepted = ConditionState::ok(DestinationReason::ExpressionErrors, why);
         }
-        match choice {
+        let refusal = feedback::refusal(&item, &self.destination, &self.context.ingestors);
+        let refusal = refusal.filter(|_| choice == Choice::Send);
+        match refusal.unwrap_or(choice) {
             Choice::Send => self.outbox.push(item),
             Choice::Skip => {}
             Choice::Refuse(answer) => self.record_skipped(Rejection {
