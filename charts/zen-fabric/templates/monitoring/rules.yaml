@@ -321,11 +321,20 @@ spec:
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdestinationmissing
         - alert: ZenFabricEventsFailing
           # An event is retried at least once a minute. The failures of an outage leave the window before this fires.
+          # Refusals of a saturated service with a lag are left to ZenFabricForwardingSlow. An event that breaks
+          # connections is held for up to 15 minutes, and shows by being much older than all untried ones.
           expr: |-
             max by (exported_namespace, destination) (zen_fabric_forward_destination_oldest_seconds{ {{- $here -}} } > 120)
-            and sum by (exported_namespace, destination) (
-              increase(zen_fabric_forward_destination_attempts_total{ {{- $here -}} ,result="failed"}[3m])
-            ) > 0
+            and on (exported_namespace, destination) (
+              increase(zen_fabric_forward_destination_attempts_total{ {{- $here -}} ,result="failed"}[3m]) > 0
+                unless ignoring (result) (
+                  zen_fabric_forward_destination_lag_seconds{ {{- $here -}} } > 60
+                    and ignoring (reason) last_over_time(zen_fabric_forward_destination_paced{ {{- $here -}} ,reason="Paced"}[3m])
+                )
+              or increase(zen_fabric_forward_destination_attempts_total{ {{- $here -}} ,result="failed"}[20m]) > 0
+                and ignoring (result) zen_fabric_forward_destination_oldest_seconds{ {{- $here -}} }
+                  - zen_fabric_forward_destination_lag_seconds{ {{- $here -}} } > 120
+            )
             unless {{- include "zen-fabric.blocked" (list $here `reason!=""`) | nindent 12 }}
           for: 4m
           labels: { severity: warning, {{ $about }} }

@@ -95,6 +95,29 @@ const INCIDENTS: &[Incident] = &[
         alerts: &["ForwardingSlow shop/billing 11-20"],
     },
     Incident {
+        name: "a saturated service refuses some requests, and doesn't keep up",
+        end: 20,
+        series: &[
+            "~backlog{BILLING} 0x4 100+100x15",
+            "~lag_seconds{BILLING} 0x4 30+30x15",
+            "~oldest_seconds{BILLING} 0x4 35+30x15",
+            r#"~attempts_total{BILLING,result="failed"} 0x4 50+50x15"#,
+            r#"~paced{BILLING,reason="Paced"} _x5 1x15"#,
+        ],
+        alerts: &["ForwardingSlow shop/billing 11-20"],
+    },
+    Incident {
+        name: "an event breaks connections, is held ever longer, and is cancelled in minute 40",
+        end: 45,
+        series: &[
+            "~backlog{BILLING} 0x4 1x34 0x5",
+            "~lag_seconds{BILLING} 0x45",
+            "~oldest_seconds{BILLING} 0x4 30+60x34 0x5",
+            r#"~attempts_total{BILLING,result="failed"} 0x4 3 3 4x7 5x14 6x15"#,
+        ],
+        alerts: &["EventsFailing shop/billing 11-39"],
+    },
+    Incident {
         name: "a subscriber falls behind in minute 5, and catches up in minute 15",
         end: 20,
         series: &[r#"subscriber_behind_seconds{BILLING,subscriber="hr/hook"} _x5 30+60x9 stale"#],
