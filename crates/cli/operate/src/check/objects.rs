@@ -4,6 +4,7 @@ use resources::health::{HealthReport, Level, ObjectProblem, ObjectSummary};
 
 use super::Finding;
 use api::ingestor::{ForwardTotals, forward_reasons::DESTINATION_BEHIND};
+use base::failing_events::breaking_event_notice;
 
 /// Returns a failed finding for each object that doesn't work, and notes for warnings and for kinds that the user may
 /// not list. Ingestors in `closed` are left out, since the check of endpoints reports them.
@@ -23,6 +24,7 @@ pub(super) fn judge(report: &HealthReport, closed: &[String]) -> (Vec<Finding>, 
             Level::Failure if kind == "Ingestor" && closed.contains(name) => {}
             Level::Failure if is_reported_by_ingestor(problem, report, closed) => {}
             Level::Failure => findings.push(Finding::failed(text)),
+            Level::Warning if is_quoted_by_ingestor(problem, report) => {}
             Level::Warning => notes.push(text),
         }
     }
@@ -78,6 +80,19 @@ fn is_reported_by_ingestor(
             && !closed.contains(&other.name)
             && other.message.contains(&mention)
             && other.message.contains(&problem.reason)
+            && breaking_event_notice(&problem.message).is_none_or(|it| other.message.contains(it))
+    })
+}
+
+/// Returns whether the note of an Ingestor already names the event that breaks this Destination's connections.
+fn is_quoted_by_ingestor(problem: &ObjectProblem, report: &HealthReport) -> bool {
+    let notice = breaking_event_notice(&problem.message).filter(|_| problem.kind == "Destination");
+    notice.is_some_and(|notice| {
+        report.problems.iter().any(|other| {
+            other.kind == "Ingestor"
+                && other.level == Level::Warning
+                && other.message.contains(notice)
+        })
     })
 }
 
@@ -93,6 +108,26 @@ mod tests {
     use ops::kube::failure::{Cause, Failure, Verb};
 
     use super::*;
+
+    #[test]
+    fn an_event_that_breaks_connections_is_noted_once() {
+        let named = "the event e1 keeps breaking connections, and may crash the service. `zen-fabric cancel -n shop --destination billing e1` gives it up: reset";
+        let warning = |kind: &str, message: &str| ObjectProblem {
+            level: Level::Warning,
+            kind: kind.to_owned(),
+            name: "shop/billing".to_owned(),
+            summary: "",
+            reason: String::new(),
+            message: message.to_owned(),
+        };
+        for of_ingestor in [named, "an event was given up"] {
+            let mut report = HealthReport::default();
+            report.add(warning("Ingestor", of_ingestor));
+            report.add(warning("Destination", named));
+            let (_, notes) = judge(&report, &[]);
+            assert_eq!(notes.concat().matches(named).count(), 1, "{notes:?}");
+        }
+    }
 
     #[test]
     fn unlisted_kind_never_counts_as_working() {

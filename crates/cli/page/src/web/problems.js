@@ -10,11 +10,15 @@ import { withHost } from './server.js';
 /** Reasons of an entry with which it may recover by itself. It is failing once it has `behindSince`. */
 const PASSING = ['EventsFailing', 'GatewayMissing', 'ReceiverFails', 'SubscriberBehind', 'Unreachable'];
 
-/** Reasons of an entry whose events wait as its spec says, each with the end of a sentence about the Destination. */
+/** Reasons of an entry whose events wait without a failure, each with the end of a sentence about the Destination. */
 const PACED = new Map([
+  ['Paced', 'is saturated'],
   ['RateLimited', 'is at its rate limit'],
   ['WaitingForTurn', 'gets its events in order'],
 ]);
+
+/** Words of a message that names an event which may crash the service, as in `base::failing_events`. */
+const BREAKS_CONNECTIONS = 'keeps breaking connections';
 
 /** Reasons of a condition that only repeat what the entries of `status.destinations` say. */
 const ABOUT_ENTRIES = ['DestinationBehind', 'Paused'];
@@ -59,12 +63,20 @@ export const stateOfIngestor = ingestor =>
   ingestor.problem && repeats(ingestor, ingestor.status.destinations ?? []) ? 'warning' : ingestor.state;
 
 /**
+ * Ranks why events wait: a failure, then a saturated service, then what the spec asks for.
+ * @param {Entry} entry
+ */
+const urgency = entry => (stateOfEntry(entry) === 'working' ? Number(entry.reason === 'Paced') : 2);
+
+/**
  * @param {string} name
  * @param {{ ingestor: string, entry: Entry }[]} queues Those for this Destination that have a problem
  */
 const drawDestinationProblem = (name, queues) => {
-  const works = (/** @type {Entry} */ entry) => Number(stateOfEntry(entry) === 'working');
-  const [{ entry }] = queues.toSorted((a, b) => works(a.entry) - works(b.entry) || b.entry.backlog - a.entry.backlog);
+  const [{ entry }] = queues.toSorted(
+    (a, b) => urgency(b.entry) - urgency(a.entry) || b.entry.backlog - a.entry.backlog,
+  );
+  const breaking = [entry, ...queues.map(queue => queue.entry)].find(it => it.message?.includes(BREAKS_CONNECTIONS));
   const state = stateOfEntry(entry);
   const since = queues.flatMap(queue => queue.entry.behindSince ?? []).sort()[0];
   const failing = since ? `has been failing since ${shortTime(since)}` : 'gets no events';
@@ -87,6 +99,7 @@ const drawDestinationProblem = (name, queues) => {
   return notice(
     { colour: state === 'failing' ? 'red' : 'amber', title: `${withHost(name)} ${title}`, action },
     make('p', {}, backlog > 0 && `${waiting}${retried}. `, cause, code(entry.message)),
+    breaking && breaking !== entry && make('p', {}, code(breaking.message)),
   );
 };
 

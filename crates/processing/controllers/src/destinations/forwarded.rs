@@ -22,7 +22,7 @@ use api::{
     ingestor::{Followed, ForwardStatus},
     receiver::ReceiverSpec,
 };
-use base::{Bucket, DestinationUid, IngestorUid, Millis};
+use base::{Bucket, DestinationUid, IngestorUid, Millis, failing_events::breaking_event_notice};
 use journal::facts::ForwardState;
 use resources::status::{Target, replace_or_get};
 
@@ -244,6 +244,34 @@ fn accepted_condition(destination: &Destination) -> ConditionState {
     ConditionState::ok(DestinationReason::AsExpected, message)
 }
 
+fn names_breaking_event(queue: &ForwardStatus) -> bool {
+    queue
+        .message
+        .as_deref()
+        .and_then(breaking_event_notice)
+        .is_some()
+}
+
+/// Returns `Ready=True` with the most urgent reason why events wait for a Destination that works, if nobody has asked
+/// for that wait.
+fn hindered_condition<'a>(
+    queues: impl Iterator<Item = &'a ForwardStatus>,
+) -> Option<ConditionState> {
+    let ranked = queues.filter_map(|queue| {
+        let (rank, reason) = match queue.reason.as_ref()? {
+            _ if names_breaking_event(queue) => (0, DestinationReason::EventsFailing),
+            it if *it == DestinationReason::GatewayMissing => {
+                (1, DestinationReason::GatewayMissing)
+            }
+            it if *it == DestinationReason::Paced => (2, DestinationReason::Paced),
+            _ => return None,
+        };
+        Some((rank, reason, queue.message.as_deref()?))
+    });
+    let (_, reason, message) = ranked.min_by_key(|(rank, ..)| *rank)?;
+    Some(ConditionState::ok(reason, message))
+}
+
 fn compute_status(
     destination: &Destination,
     ingestors: &[Arc<Ingestor>],
@@ -266,9 +294,9 @@ fn compute_status(
         entries.iter().any(|entry| entry.name == name)
     };
     let queues = || entries.iter().map(|(_, entry)| *entry).chain(orphans);
-    let failing = queues().find(|queue| queue.is_not_working());
-    let stranded = queues()
-        .find(|queue| queue.reason.as_deref() == Some(DestinationReason::GatewayMissing.as_str()));
+    let failing = queues()
+        .filter(|queue| queue.is_not_working())
+        .min_by_key(|queue| !names_breaking_event(queue));
     let to = queues().find_map(|queue| queue.to.clone());
     let is_used = ingestors.iter().any(is_named) || queues().any(|queue| queue.backlog > 0);
     let ready =
@@ -278,9 +306,7 @@ fn compute_status(
             Some((reason, message)) if reason != DestinationReason::DestinationMissing.as_str() => {
                 ConditionState::not_ok(reason, message)
             }
-            None if let Some(message) = stranded.and_then(|queue| queue.message.as_deref()) => {
-                ConditionState::ok(DestinationReason::GatewayMissing, message)
-            }
+            None if let Some(hindered) = hindered_condition(queues()) => hindered,
             None if is_used && to.is_some() => ConditionState::ok(
                 DestinationReason::AsExpected,
                 "gateways send the events of the Ingestors that name it",
@@ -331,6 +357,29 @@ fn compute_status(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_working_destination_shows_its_most_urgent_hindrance() {
+        let named = "the event e1 keeps breaking connections, and may crash the service. `zen-fabric cancel -n shop --destination billing e1` gives it up: reset";
+        let mut queues = Vec::new();
+        for (reason, message, shown) in [
+            ("RateLimited", "limited", None),
+            ("EventsFailing", "500", None),
+            ("Paced", "2 requests at once", Some("Paced")),
+            ("GatewayMissing", "3 in gateway-1", Some("GatewayMissing")),
+            ("Unreachable", named, Some("EventsFailing")),
+        ] {
+            let queue = ForwardStatus {
+                reason: Some(reason.to_owned()),
+                message: Some(message.to_owned()),
+                ..ForwardStatus::default()
+            };
+            assert!(!queue.is_not_working(), "{reason}");
+            queues.push(queue);
+            let expected = shown.map(|it| ConditionState::ok(it, message));
+            assert_eq!(hindered_condition(queues.iter()), expected);
+        }
+    }
 
     #[test]
     fn sent_events_of_a_deleted_ingestor_stay_counted() {

@@ -255,6 +255,12 @@ impl Condition {
         match (&*self.kind, self.status == "True") {
             ("Accepted", false) => Some((Level::Failure, "has a spec that isn't applied")),
             ("Ready", false) => Some((Level::Failure, "isn't ready")),
+            ("Ready", true) if self.reason == DestinationReason::Paced => {
+                Some((Level::Warning, "is saturated"))
+            }
+            ("Ready", true) if self.reason == DestinationReason::EventsFailing => {
+                Some((Level::Warning, "fails on some events"))
+            }
             ("Degraded", true) if WARNING_REASONS.contains(&&*self.reason) => {
                 Some((Level::Warning, "is degraded"))
             }
@@ -356,6 +362,8 @@ mod tests {
                 "Reconciling=True DestinationMissing",
                 "Failure DestinationMissing",
             ),
+            ("Ready=True Paced", "Warning Paced"),
+            ("Ready=True EventsFailing", "Warning EventsFailing"),
             ("Silent=True EventOverdue", "Warning EventOverdue"),
             ("Accepted=True ExpressionErrors", "Warning ExpressionErrors"),
             (
