@@ -1,8 +1,8 @@
 //! Adds up the event counts and the facts of an Ingestor over all gateways, for its status. Does no I/O.
 
 use base::{
-    failing_events::{self, FailingEvents},
-    pace::is_pacing_reason,
+    failing_events::{self, FailingEvents, breaking_event_notice, with_notice},
+    pace::{PACED, is_pacing_reason},
 };
 
 use crate::{
@@ -146,6 +146,7 @@ fn merge_histories((one, other): (HistoryState, HistoryState)) -> HistoryState {
 }
 
 /// Adds one gateway's queue for a Destination to the totals by name. The failure that has lasted longest is kept.
+/// It names an event that keeps breaking connections at any gateway, since that may be why the others fail.
 fn add_forward_queue(totals: &mut Vec<ForwardState>, queue: ForwardState) {
     let Some(total) = totals.iter_mut().find(|total| total.name == queue.name) else {
         return totals.push(queue);
@@ -170,11 +171,10 @@ fn add_forward_queue(totals: &mut Vec<ForwardState>, queue: ForwardState) {
     let is_behind_longer = queue
         .behind_since
         .is_some_and(|since| total.behind_since.is_none_or(|other| since < other));
-    let is_only_paced = total
-        .failure
-        .as_ref()
-        .is_some_and(|it| is_pacing_reason(&it.reason));
-    if is_behind_longer || total.failure.is_none() || (is_only_paced && queue.failure.is_some()) {
+    let notice = notice_of(total)
+        .or_else(|| notice_of(&queue))
+        .map(str::to_owned);
+    if is_behind_longer || urgency(&queue) > urgency(total) {
         (total.failure, total.behind_since) = (queue.failure, queue.behind_since);
         total.failing_events = queue.failing_events;
     } else if let Some(mut sum) = failing_events_of(total)
@@ -185,8 +185,39 @@ fn add_forward_queue(totals: &mut Vec<ForwardState>, queue: ForwardState) {
         failure.message = sum.message();
         total.failing_events = Some(sum);
     }
+    if let Some(notice) = notice.filter(|_| notice_of(total).is_none()) {
+        add_notice(total, &notice);
+    }
     total.host = total.host.take().or(queue.host);
     total.recent_problem = total.recent_problem.take().or(queue.recent_problem);
+}
+
+/// Ranks why events wait. A saturated service comes before the waits that the spec asks for.
+fn urgency(queue: &ForwardState) -> u8 {
+    match queue.failure.as_ref().map(|it| it.reason.as_str()) {
+        None => 0,
+        Some(PACED) => 2,
+        Some(reason) if is_pacing_reason(reason) => 1,
+        Some(_) => 3,
+    }
+}
+
+fn notice_of(queue: &ForwardState) -> Option<&str> {
+    breaking_event_notice(&queue.failure.as_ref()?.message)
+}
+
+fn add_notice(total: &mut ForwardState, notice: &str) {
+    let failing = failing_events_of(total);
+    let Some(failure) = &mut total.failure else {
+        return;
+    };
+    if let Some(mut failing) = failing {
+        failing.last_failure = with_notice(notice, &failing.last_failure);
+        failure.message = failing.message();
+        total.failing_events = Some(failing);
+    } else {
+        failure.message = with_notice(notice, &failure.message);
+    }
 }
 
 fn failing_events_of(queue: &ForwardState) -> Option<FailingEvents> {
@@ -229,6 +260,67 @@ mod tests {
     use super::*;
     use crate::ItemTally;
     use base::Millis;
+
+    const NOTICE: &str = "the event e1 keeps breaking connections, and may crash the service. `zen-fabric cancel -n shop --destination billing e1` gives it up: ";
+
+    fn waiting(reason: &str, message: &str) -> ForwardState {
+        ForwardState {
+            failure: Some(ForwardProblem {
+                reason: reason.to_owned(),
+                message: message.to_owned(),
+            }),
+            ..ForwardState::default()
+        }
+    }
+
+    fn in_both_orders(one: &ForwardState, other: &ForwardState) -> [ForwardProblem; 2] {
+        [(one, other), (other, one)].map(|(first, second)| {
+            let mut totals = vec![first.clone()];
+            add_forward_queue(&mut totals, second.clone());
+            totals.remove(0).failure.unwrap()
+        })
+    }
+
+    #[test]
+    fn only_a_failure_hides_a_saturated_service() {
+        for (other, expected) in [
+            (ForwardState::default(), PACED),
+            (waiting("RateLimited", ""), PACED),
+            (waiting("WaitingForTurn", ""), PACED),
+            (waiting("Unreachable", ""), "Unreachable"),
+        ] {
+            for merged in in_both_orders(&waiting(PACED, ""), &other) {
+                assert_eq!(merged.reason, expected);
+            }
+        }
+    }
+
+    #[test]
+    fn no_gateway_hides_an_event_that_breaks_connections() {
+        let failing = |last: &str| {
+            let events = FailingEvents::new(1, last.to_owned());
+            let mut queue = waiting(failing_events::REASON, &events.message());
+            queue.failing_events = Some(events);
+            queue
+        };
+        let named = failing(&format!("{NOTICE}reset"));
+        let down = ForwardState {
+            behind_since: Some(Millis(1)),
+            ..waiting("Unreachable", "refused")
+        };
+        for (other, reason, beginning) in [
+            (waiting(PACED, "slow"), failing_events::REASON, "1 event "),
+            (failing("500"), failing_events::REASON, "2 events "),
+            (named.clone(), failing_events::REASON, "2 events "),
+            (down, "Unreachable", NOTICE),
+        ] {
+            for merged in in_both_orders(&named, &other) {
+                assert_eq!(merged.reason, reason);
+                assert!(merged.message.starts_with(beginning), "{merged:?}");
+                assert_eq!(merged.message.matches(NOTICE).count(), 1, "{merged:?}");
+            }
+        }
+    }
 
     #[test]
     fn failing_events_are_counted_at_all_gateways() {
