@@ -284,6 +284,13 @@ creates:
     set: { spec: { kafka: null, http: { url: "https://example.com/hook", expireAfter: 169h } } }
     refused: spec.http.expireAfter
     says: must be at least 5s and at most 168h
+  - name: the pace Adaptive
+    set: { spec: { kafka: null, http: { url: "https://example.com/hook", pace: Adaptive } } }
+  - name: the pace Fixed
+    set: { spec: { kafka: null, http: { url: "https://example.com/hook", pace: Fixed } } }
+  - name: the pace Fast
+    set: { spec: { kafka: null, http: { url: "https://example.com/hook", pace: Fast } } }
+    refused: spec.http.pace
   # --- shaped requests
   - name: a shaped request
     set: { spec: { kafka: null, http: { url: "https://example.com/hook", method: PUT, path: "[body.id]", query: query, body: body, giveUpOn: [400, 422], tls: {}, oauth2: { url: "https://id.example.com/token", secretRef: { name: client } }, headers: [{ name: x-0, secretRef: { name: key } }, { name: x-1, secretRef: { name: key } }, { name: x-2, secretRef: { name: key } }, { name: x-3, secretRef: { name: key } }] } } }

@@ -10,7 +10,7 @@ pub use brokers::{
     BrokerCa, BrokerTls, Compression, Kafka, MAX_KAFKA_REQUEST_BYTES, Nats, Sasl, SaslMechanism,
     SecretName,
 };
-pub use forward::{Http, MAX_HEADER_VALUE, OAuth2, RateLimit, RequestHeader, RetryOn};
+pub use forward::{Http, MAX_HEADER_VALUE, OAuth2, Pace, RateLimit, RequestHeader, RetryOn};
 pub use reason::DestinationReason;
 pub use selector::{LabelOperator, LabelRequirement, NamespaceSelector};
 pub use subscribers::{

@@ -13,10 +13,13 @@ pub const RATE_LIMITED: &str = "RateLimited";
 /// Reason of a queue whose events wait for earlier ones of their keys.
 pub const WAITING_FOR_TURN: &str = "WaitingForTurn";
 
+/// Reason of a queue whose events wait because the service takes them no faster.
+pub const PACED: &str = "Paced";
+
 /// Returns whether a queue with this reason works as its spec says, and so has no failure.
 #[must_use]
 pub fn is_pacing_reason(reason: &str) -> bool {
-    [RATE_LIMITED, WAITING_FOR_TURN].contains(&reason)
+    [PACED, RATE_LIMITED, WAITING_FOR_TURN].contains(&reason)
 }
 
 /// One gateway's part of a Destination's `rateLimit`.

@@ -74,10 +74,13 @@ pub struct Http {
     /// Signature of the requests, with the same settings as an entry of an Ingestor's `auth`, but only those that put a shared key or its signature into a header, `jwt` and `httpSignature`. Each attempt gets a new signature. The sender's own signature is never forwarded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sign: Option<Auth>,
-    /// Maximum number of requests at once, from each gateway and for each Ingestor.
+    /// Ceiling for the requests at once, from each gateway and for each Ingestor. A service that can't take as many gets fewer: see `pace`.
     #[serde(default = "default_concurrency")]
     #[schemars(range(min = 1, max = 256))]
     pub concurrency: u32,
+    /// Whether gateways slow down for a service that times out or refuses requests. Default: `Adaptive`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pace: Option<Pace>,
     /// Timeout for each request, 1s to 60s.
     #[serde(default = "default_timeout")]
     #[schemars(
@@ -116,6 +119,16 @@ pub struct Http {
     /// Limit for the requests of all gateways and Ingestors of the cluster together, retries included. Other events wait on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_limit: Option<RateLimit>,
+}
+
+/// Whether gateways slow down for a service that times out or refuses requests. Default: `Adaptive`.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Pace {
+    /// After failures, each gateway finds out how much the service can take, and holds events that break connections.
+    Adaptive,
+    /// One success restores all of `concurrency`. For slow services that work in parallel, or scale on open requests.
+    Fixed,
 }
 
 /// The failures after which an event is sent again.
@@ -220,6 +233,7 @@ impl Default for Http {
             tls: None,
             sign: None,
             concurrency: default_concurrency(),
+            pace: None,
             timeout: default_timeout(),
             give_up_after: default_give_up_after(),
             give_up_on: Vec::new(),

@@ -92,6 +92,8 @@ with_names! {
         Expired,
         /// Events wait for a subscriber that has no room for them. Other teams get theirs.
         SubscriberBehind,
+        /// Events wait because the service takes them no faster, which is no failure.
+        Paced,
     }
 }
 

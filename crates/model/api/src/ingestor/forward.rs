@@ -148,7 +148,7 @@ pub struct ForwardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = FORWARD_MESSAGE))]
     pub to: Option<String>,
-    /// Why events don't reach the receiver, or wait for `rateLimit` or `ordered`, as a machine-readable word. Absent: they do.
+    /// Why events don't reach the receiver, or wait for `pace`, `rateLimit` or `ordered`, as a machine-readable word. Absent: they do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = FORWARD_MESSAGE))]
     pub reason: Option<String>,
@@ -178,6 +178,7 @@ impl ForwardStatus {
             DestinationReason::EventsFailing,
             DestinationReason::ExpressionErrors,
             DestinationReason::GatewayMissing,
+            DestinationReason::Paced,
             DestinationReason::RateLimited,
             DestinationReason::SubscriberBehind,
             DestinationReason::WaitingForTurn,
