@@ -61,14 +61,29 @@ pub struct KeepAlive {
     /// Address of the last connection, or of the attempt to open one. `None` behind a proxy.
     pub(crate) backend: Option<SocketAddr>,
     pub(crate) was_used: bool,
+    pub(crate) never_repeats: bool,
 }
 
 impl KeepAlive {
+    /// Returns one that doesn't repeat a request which broke an idle connection, since it may have crashed the host.
+    #[must_use]
+    pub fn without_repeats() -> Self {
+        Self {
+            never_repeats: true,
+            ..Self::default()
+        }
+    }
+
     /// Returns whether any request may have reached the host.
     #[must_use]
     pub const fn was_used(&self) -> bool {
         self.was_used
     }
+}
+
+/// Returns whether the connection was found closed before any of the request was written.
+pub(crate) fn is_unsent(error: &hyper::Error) -> bool {
+    error.is_closed() || error.is_canceled()
 }
 
 pub(crate) struct Connection {

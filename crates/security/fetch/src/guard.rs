@@ -22,11 +22,12 @@ use tokio_rustls::TlsConnector;
 use crate::{
     Bounds, Error, Options, Proxy, address,
     backends::FailedBackends,
-    connection::{Connection, KeepAlive, Socket},
+    connection::{Connection, KeepAlive, Socket, is_unsent},
     slots::ConcurrencyLimit,
     target::Target,
     trust::{HTTP_1_1, TrustStore},
 };
+use base::time::{Clock as _, SystemClock};
 
 /// Extension of a `GET` whose caller wants a redirect as the response.
 #[derive(Clone, Copy, Debug)]
@@ -191,7 +192,9 @@ impl SsrfGuard {
             // A Service chooses a Pod for each connection, and a headless one has an address for each Pod.
             keep_alive.connection = None;
             if let Some(backend) = keep_alive.backend.take() {
-                self.inner.failed_backends.record(backend);
+                self.inner
+                    .failed_backends
+                    .record(backend, SystemClock.instant());
             }
         }
         response
@@ -325,6 +328,9 @@ impl SsrfGuard {
             let spare = request.clone();
             match idle.send(request).await {
                 Ok(response) => return Ok((idle, response)),
+                Err(error) if keep_alive.never_repeats && !is_unsent(&error) => {
+                    return Err(http_error(error));
+                }
                 Err(_closed) => request = spare,
             }
         }
@@ -383,7 +389,8 @@ impl SsrfGuard {
         backend: &mut Option<SocketAddr>,
     ) -> io::Result<TcpStream> {
         let mut connected = Err(io::Error::new(io::ErrorKind::NotFound, "it has no address"));
-        for address in self.inner.failed_backends.choose(addresses) {
+        let failed = &self.inner.failed_backends;
+        for address in failed.choose(addresses, SystemClock.instant()) {
             *backend = Some(address);
             let connecting =
                 tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
@@ -391,7 +398,7 @@ impl SsrfGuard {
             if connected.is_ok() {
                 break;
             }
-            self.inner.failed_backends.record(address);
+            failed.record(address, SystemClock.instant());
         }
         connected
     }

@@ -164,6 +164,18 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns whether the connection ended without a response, as when the host crashes. A TLS alert is a response.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_broken_connection(&self) -> bool {
+        let Self::Http { source, .. } = self else {
+            return false;
+        };
+        let cause = std::error::Error::source(source).and_then(|it| it.downcast_ref::<io::Error>());
+        let is_tls_alert = cause.is_some_and(|it| it.kind() == io::ErrorKind::InvalidData);
+        !source.is_parse() && !is_tls_alert && !connection::is_unsent(source)
+    }
+
     /// Returns the error with all its causes in one line.
     #[must_use]
     pub fn with_causes(&self) -> String {

@@ -369,7 +369,10 @@ async fn a_5xx_closes_the_connection_and_puts_its_address_last() {
             .unwrap();
         assert_eq!(keep_alive.connection.is_some(), stays_open);
         assert_eq!(
-            guard.inner.failed_backends.choose(vec![own, other])[0],
+            guard
+                .inner
+                .failed_backends
+                .choose(vec![own, other], SystemClock.instant())[0],
             next
         );
     }
