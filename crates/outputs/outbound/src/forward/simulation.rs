@@ -1,4 +1,5 @@
-//! Runs two real [`Forwarder`](super::Forwarder)s with real journals on a paused clock, through seeded histories.
+//! Runs real [`Forwarder`](super::Forwarder)s with real journals on a paused clock, through seeded histories
+//! and through scenarios that measure the pace of delivery.
 //!
 //! | module | stands for |
 //! |---|---|
@@ -8,18 +9,24 @@
 //! | `services` | the receivers |
 //! | `fleet`, `history` | senders, operators and faults |
 //! | `ledger` | the promises, which it checks at each request and at the end |
+//! | `app`, `broken` | one receiver with the limits of a real one |
+//! | `scenario`, `pace` | its traffic, and the targets for delivery to it |
 //!
 //! `ZEN_FORWARD_SEEDS=N` runs N histories. `ZEN_FORWARD_SEED=S` runs that one, and prints its operations.
 
 #![expect(clippy::disallowed_methods, reason = "variables choose the seeds")]
 
+mod app;
+mod broken;
 mod cluster;
 mod fleet;
 mod gateway;
 mod history;
 mod ledger;
 mod owner;
+mod pace;
 mod queues;
+mod scenario;
 mod services;
 
 use std::cell::Cell;
@@ -70,10 +77,14 @@ fn variable(name: &str) -> Option<u64> {
     Some(std::env::var(name).ok()?.parse().expect(name))
 }
 
+fn paused_runtime() -> tokio::runtime::Runtime {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_time().start_paused(true).build().unwrap()
+}
+
 /// Returns the number and time of each request.
 fn run(seed: u64, mistake: Option<Mistake>) -> Result<Vec<(usize, base::Millis)>, Violation> {
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_time().start_paused(true).build().unwrap();
+    let runtime = paused_runtime();
     PLANTED.set(mistake);
     let result = runtime.block_on(async { History::begin(seed).await.run().await });
     PLANTED.set(None);

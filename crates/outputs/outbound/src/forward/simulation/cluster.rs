@@ -25,6 +25,9 @@ pub(super) const DROPPING: &str = "dropping";
 pub(super) const REPLYING: DestinationName = (TEAMS[0], AWAITED);
 pub(super) const EXPIRE_AFTER: Duration = Duration::from_secs(10);
 
+/// The Destination of scenarios. Its Ingestors have no other entry.
+pub(super) const APP: DestinationName = ("app", "plain");
+
 /// Namespace and name.
 pub(super) type DestinationName = (&'static str, &'static str);
 
@@ -37,10 +40,14 @@ pub(super) struct DestinationSettings {
     pub(super) generation: u64,
     pub(super) is_paused: bool,
     pub(super) rate: Option<u32>,
+    /// Replaces the `spec.http` of the histories.
+    pub(super) http: Option<Value>,
 }
 
 pub(super) fn ingestor_count((namespace, name): DestinationName) -> usize {
     match (namespace, name) {
+        APP => 20,
+        _ if namespace == APP.0 || name == APP.1 => 0,
         (BYSTANDER, AWAITED) => 1,
         (BYSTANDER, _) => 0,
         (_, DROPPING) => 4,
@@ -58,7 +65,7 @@ pub(super) fn entries_of((namespace, number): IngestorName) -> Vec<Forward> {
         let entry = json!({ "name": name, "key": "headers.key", "ordered": name == ORDERED, "whenFull": when_full });
         serde_json::from_value(entry).unwrap()
     };
-    let names = [ORDERED, AWAITED, DROPPING].into_iter();
+    let names = [ORDERED, AWAITED, DROPPING, APP.1].into_iter();
     names
         .filter(|name| number < ingestor_count((namespace, name)))
         .map(entry)
@@ -79,7 +86,7 @@ fn manifest(
     version: usize,
 ) -> Value {
     let expires = (namespace, name) == REPLYING && !Mistake::QueueIgnoresExpiry.is_planted();
-    json!({
+    let mut manifest = json!({
         "apiVersion": "zen.watcher.io/v1",
         "kind": "Destination",
         "metadata": {
@@ -95,7 +102,11 @@ fn manifest(
                 "rateLimit": settings.rate.map(|rate| json!({ "rate": rate })),
             },
         },
-    })
+    });
+    if let Some(http) = &settings.http {
+        manifest["spec"]["http"] = http.clone();
+    }
+    manifest
 }
 
 impl Cluster {

@@ -11,7 +11,7 @@ use super::{
     cluster::{Cluster, DROPPING, DestinationName, DestinationSettings, EXPIRE_AFTER, REPLYING},
     gateway::Gateway,
     ledger::{EventSpec, Ledger, Outcome, Promise},
-    owner::{self, GATEWAYS, RunningGateways},
+    owner::{self, RunningGateways},
     services::{NUMBER_HEADER, Services},
 };
 use base::{
@@ -33,10 +33,12 @@ pub(super) struct Fleet {
     pub(super) ledger: Arc<Ledger>,
     pub(super) services: Arc<Services>,
     gateways: RunningGateways,
+    /// Number of requests for which each gateway has memory.
+    max_requests: u32,
 }
 
 impl Fleet {
-    pub(super) fn start(seed: u64) -> Self {
+    pub(super) fn start(seed: u64, logs: &[LogId], max_requests: u32) -> Self {
         let (cluster, ledger) = (Arc::<Cluster>::default(), Ledger::new());
         let start = |log: LogId| {
             (
@@ -44,19 +46,24 @@ impl Fleet {
                 Gateway::start(
                     log.0.into(),
                     SimDisk::new(seed).with_costly_syncs(seed % 4 == 3),
+                    max_requests,
                     &cluster,
                     &ledger,
                 ),
             )
         };
         let gateways = RunningGateways::default();
-        gateways.lock().extend(GATEWAYS.map(start));
-        Tasks::new().spawn("owner", owner::run(cluster.clone(), gateways.clone()));
+        gateways.lock().extend(logs.iter().copied().map(start));
+        Tasks::new().spawn(
+            "owner",
+            owner::run(cluster.clone(), gateways.clone(), logs.to_vec()),
+        );
         Self {
             services: Services::start(ledger.clone()),
             cluster,
             ledger,
             gateways,
+            max_requests,
         }
     }
 
@@ -93,7 +100,13 @@ impl Fleet {
         let disk = gateway.stop().await;
         self.ledger.hang_up(log);
         sleep(Duration::from_secs(1)).await;
-        let gateway = Gateway::start(log.0.into(), disk, &self.cluster, &self.ledger);
+        let gateway = Gateway::start(
+            log.0.into(),
+            disk,
+            self.max_requests,
+            &self.cluster,
+            &self.ledger,
+        );
         self.gateways.lock().insert(log, gateway);
         sleep(Duration::from_millis(700)).await;
         self.read_ingestors(log);

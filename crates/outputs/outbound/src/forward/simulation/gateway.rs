@@ -33,9 +33,6 @@ use journal::{
     wal::{Options, Wal},
 };
 
-/// Small enough for a few hanging services to use up.
-const MAX_REQUESTS: u32 = 16;
-
 /// Small enough for a history to fill the journal, and the room for dead letters.
 fn journal_options() -> Options {
     Options {
@@ -121,6 +118,7 @@ impl Gateway {
     pub(super) fn start(
         number: u64,
         disk: SimDisk,
+        max_requests: u32,
         cluster: &Arc<Cluster>,
         ledger: &Arc<Ledger>,
     ) -> Arc<Self> {
@@ -157,7 +155,7 @@ impl Gateway {
             allows_loopback_replies: false,
             drill_sink: None,
             allowed_brokers: Vec::new(),
-            pools: Pools::with_bytes(MAX_REQUESTS * request_cost(0)),
+            pools: Pools::with_bytes(max_requests * request_cost(0)),
             has_lease: Condition::new(move || lease.load(Relaxed)),
         };
         let waiting_senders = Arc::clone(&forwarder.pools.waiting_senders);

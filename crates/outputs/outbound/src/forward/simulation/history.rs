@@ -11,12 +11,16 @@ use super::{
     },
     fleet::Fleet,
     ledger::{EventSpec, Promise, Violation},
-    owner::GATEWAYS,
     services::{Behaviour, RESPONSE_TIME},
     variable,
 };
 use base::{LogId, Millis, RecordId, testing::seeded::Seeded, time::Clock as _};
 use journal::{OutcomeKind, port::Log as _};
+
+const GATEWAYS: [LogId; 2] = [LogId(1), LogId(2)];
+
+/// Small enough for a few hanging services to use up.
+const MAX_REQUESTS: u32 = 16;
 
 const OPERATIONS: usize = 30;
 
@@ -91,7 +95,10 @@ fn destinations_of(team: &'static str) -> [DestinationName; 3] {
 
 impl History {
     pub(super) async fn begin(seed: u64) -> Self {
-        let (fleet, mut random) = (Fleet::start(seed), Seeded::new(seed));
+        let (fleet, mut random) = (
+            Fleet::start(seed, &GATEWAYS, MAX_REQUESTS),
+            Seeded::new(seed),
+        );
         for name in TEAMS
             .into_iter()
             .flat_map(destinations_of)

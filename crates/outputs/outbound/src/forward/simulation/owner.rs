@@ -16,19 +16,19 @@ use delivery::{
 };
 use journal::pace::{Ask, Subject};
 
-pub(super) const GATEWAYS: [LogId; 2] = [LogId(1), LogId(2)];
-
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) type RunningGateways = Arc<Mutex<BTreeMap<LogId, Arc<Gateway>>>>;
 
 /// Lasts for one generation of a Destination, as a core's loop does.
 struct PacedDestination {
+    /// All gateways, also those that are down.
+    logs: Vec<LogId>,
     dealer: Option<Dealer>,
     arbiters: BTreeMap<QueueId, Arbiter>,
 }
 
-pub(super) async fn run(cluster: Arc<Cluster>, gateways: RunningGateways) {
+pub(super) async fn run(cluster: Arc<Cluster>, gateways: RunningGateways, logs: Vec<LogId>) {
     let mut all = BTreeMap::new();
     for pass in 0.. {
         tokio::time::sleep(PAUSE).await;
@@ -42,6 +42,7 @@ pub(super) async fn run(cluster: Arc<Cluster>, gateways: RunningGateways) {
             let paced = all
                 .entry((uid.clone(), settings.generation))
                 .or_insert_with(|| PacedDestination {
+                    logs: logs.clone(),
                     dealer: settings.rate.map(|_| Dealer::new(limit)),
                     arbiters: BTreeMap::new(),
                 });
@@ -94,7 +95,7 @@ impl PacedDestination {
             }])
         };
         if let Some(dealer) = &mut self.dealer {
-            let mut share = dealer.offer(log, &GATEWAYS, now);
+            let mut share = dealer.offer(log, &self.logs, now);
             if let Some(share) = &mut share
                 && Mistake::EachGatewayGetsTheWholeRate.is_planted()
             {
@@ -107,7 +108,7 @@ impl PacedDestination {
             let arbiter = self.arbiters.entry(queue.clone()).or_default();
             for (_, marks) in ask(Subject::Order(
                 queue.clone(),
-                arbiter.bounds(log, &GATEWAYS),
+                arbiter.bounds(log, &self.logs),
             ))
             .marks
             {

@@ -17,6 +17,11 @@ pub(super) const NUMBER_HEADER: &str = "copy-number";
 
 pub(super) const RESPONSE_TIME: Duration = Duration::from_millis(20);
 
+pub(super) fn number_of(request: &Request<Full<Bytes>>) -> usize {
+    let number = request.headers()[NUMBER_HEADER].to_str().unwrap();
+    number.parse().unwrap()
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Behaviour {
     /// Accepts all events but the poisonous ones.
@@ -62,11 +67,7 @@ impl Services {
         request: Request<Full<Bytes>>,
         timeout: Duration,
     ) -> Result<Response<Bytes>, fetch::Error> {
-        let number: usize = request.headers()[NUMBER_HEADER]
-            .to_str()
-            .unwrap()
-            .parse()
-            .unwrap();
+        let number = number_of(&request);
         let (event, _open) = self.ledger.begin_request(number);
         let behaviour = *self.behaviours.lock().entry(event.destination).or_default();
         let host = "service.test".to_owned();

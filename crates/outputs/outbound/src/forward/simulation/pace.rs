@@ -1,0 +1,187 @@
+//! Checks that gateways deliver at the pace of the service. `--nocapture` shows the figures.
+
+use std::time::Duration;
+
+use super::{
+    app::{Answer, AppSpec, Kind},
+    scenario::{Arrival, Figures, Scenario, backlog, stream},
+};
+
+const SECOND: Duration = Duration::from_secs(1);
+const FAST: Duration = Duration::from_millis(50);
+const TYPICAL: Duration = Duration::from_millis(200);
+
+// The median `time` of three scenarios before there was pacing, when a queue always used all of `concurrency`.
+const UNPACED_FAST_SECONDS: f64 = 0.0;
+const UNPACED_SLOW_SECONDS: f64 = 0.0;
+const UNPACED_RESETS_SECONDS: f64 = 0.0;
+
+fn one_worker() -> AppSpec {
+    AppSpec::new(Kind::Workers(1), SECOND)
+}
+
+/// `capacity` is in events a second.
+fn assert_capacity_is_used(figures: Figures, events: usize, capacity: f64) {
+    let used = 0.95 * events as f64 / figures.time / capacity;
+    let runs = figures.runs / figures.sent;
+    println!("{used:.3} of the capacity, {runs:.3} runs per event");
+    assert!(used >= 0.9);
+    assert!(runs <= 1.1);
+}
+
+fn assert_one_worker_is_used(gateways: u32, ingestors: usize) {
+    // Three for each of 60 queues, since a queue's only event isn't paced.
+    let events = 180;
+    let scenario = Scenario::new(one_worker().after_outage(), backlog(events), 240);
+    let figures = scenario.with_fleet(gateways, ingestors).measure();
+    assert_capacity_is_used(figures, events, 1.0);
+}
+
+#[test]
+fn one_queue_does_not_swamp_a_worker() {
+    assert_one_worker_is_used(1, 1);
+}
+
+#[test]
+fn three_gateways_do_not_swamp_a_worker() {
+    assert_one_worker_is_used(3, 1);
+}
+
+#[test]
+fn sixty_queues_do_not_swamp_a_worker() {
+    assert_one_worker_is_used(3, 20);
+}
+
+#[test]
+fn sixty_queues_do_not_swamp_workers_behind_a_proxy() {
+    let app = AppSpec {
+        spread: 0.3,
+        proxy_timeout: Some(SECOND * 3),
+        ..AppSpec::new(Kind::Workers(4), SECOND).after_outage()
+    };
+    // Learning the proxy's timeout wastes some 40 runs, which is a tenth of a smaller backlog.
+    let events = 1_000;
+    let scenario = Scenario::new(app, backlog(events), 300).with_fleet(3, 20);
+    assert_capacity_is_used(scenario.measure(), events, 4.0);
+}
+
+fn assert_limiter_gets_few_requests(status: u16, gateways: u32, ingestors: usize) {
+    let per_second = 10.0;
+    let app = AppSpec::new(Kind::Limiter { per_second, status }, FAST).after_outage();
+    let scenario = Scenario::new(app, backlog(300), 180);
+    let figures = scenario.with_fleet(gateways, ingestors).measure();
+    assert!(figures.requests / figures.sent < 4.0);
+    // Sending too little must not pass. The limiter allows all in 30 s.
+    assert!(figures.time <= 45.0);
+}
+
+#[test]
+fn a_limiter_with_429_gets_few_requests() {
+    assert_limiter_gets_few_requests(429, 1, 1);
+}
+
+#[test]
+fn a_limiter_with_503_gets_few_requests() {
+    assert_limiter_gets_few_requests(503, 1, 1);
+}
+
+#[test]
+fn a_limiter_gets_few_requests_from_sixty_queues() {
+    assert_limiter_gets_few_requests(503, 3, 20);
+}
+
+fn assert_is_not_slowed(scenario: Scenario, unpaced_seconds: f64) {
+    assert!(scenario.measure().time <= 1.05 * unpaced_seconds);
+}
+
+#[test]
+fn a_fast_service_is_not_slowed() {
+    let app = AppSpec::new(Kind::Parallel, FAST);
+    assert_is_not_slowed(Scenario::new(app, backlog(320), 60), UNPACED_FAST_SECONDS);
+}
+
+#[test]
+fn a_slow_parallel_service_is_not_slowed() {
+    let mut app = AppSpec::new(Kind::Parallel, SECOND * 8);
+    app.spread = 0.2;
+    let scenario = Scenario::new(app, backlog(300), 120).with_fleet(1, 20);
+    assert_is_not_slowed(scenario, UNPACED_SLOW_SECONDS);
+}
+
+#[test]
+fn a_backlog_with_random_resets_is_not_slowed() {
+    let app = AppSpec::new(Kind::Resets { percent: 30 }, TYPICAL);
+    // With half as many, one more round of requests would be over 5 %.
+    assert_is_not_slowed(Scenario::new(app, backlog(800), 60), UNPACED_RESETS_SECONDS);
+}
+
+#[test]
+fn rejected_events_do_not_hold_up_good_ones() {
+    // Each purchase makes 14 events, and the service knows the types of three.
+    let mut arrivals = Vec::new();
+    for purchase in 0..10_u32 {
+        let mut events = stream(14, SECOND * 15 * purchase, SECOND / 10);
+        for (step, event) in events.iter_mut().enumerate() {
+            event.poison = (!matches!(step, 1 | 6 | 7)).then_some(400);
+        }
+        arrivals.append(&mut events);
+    }
+    let figures = Scenario::new(AppSpec::new(Kind::Parallel, FAST), arrivals, 150).measure();
+    assert!(figures.longest_wait <= 2.0);
+}
+
+fn assert_poison_is_held(replicas: usize) {
+    let mut arrivals = stream(140, Duration::ZERO, SECOND / 2);
+    arrivals[4].poison = Some(500);
+    let app = AppSpec::new(Kind::Replicas(replicas), TYPICAL);
+    let figures = Scenario::new(app, arrivals, 70).measure();
+    assert!((1.0..=3.0).contains(&figures.crashes));
+    assert!(figures.sent >= 110.0);
+}
+
+#[test]
+fn poison_does_not_keep_one_replica_down() {
+    assert_poison_is_held(1);
+}
+
+#[test]
+fn poison_does_not_keep_three_replicas_down() {
+    assert_poison_is_held(3);
+}
+
+#[test]
+fn a_worker_catches_up_after_refused_connections() {
+    let mut app = one_worker().after_outage();
+    app.outage_answer = Answer::NoConnection;
+    let scenario = Scenario::new(app, backlog(60), 300).with_fleet(3, 1);
+    let figures = scenario.measure();
+    assert!(figures.runs <= 66.0);
+    assert!(figures.caught_up <= 75.0);
+}
+
+#[test]
+fn a_worker_catches_up_after_a_burst_under_light_traffic() {
+    // 0.3 events a second, for over four minutes.
+    let gap = Duration::from_millis(3_333);
+    let arrivals = [backlog(60), stream(75, gap, gap)].concat();
+    let scenario = Scenario::new(one_worker(), arrivals, 300).with_fleet(3, 1);
+    assert!(scenario.measure().caught_up <= 240.0);
+}
+
+#[test]
+fn a_failing_ingestor_does_not_hold_up_its_neighbour() {
+    let failing = Arrival {
+        ingestor: Some(0),
+        poison: Some(503),
+        ..Arrival::default()
+    };
+    // The good events begin when the service has looked down for a minute.
+    let mut good = stream(200, SECOND * 60, SECOND / 20);
+    for event in &mut good {
+        event.ingestor = Some(1);
+    }
+    let arrivals = [vec![failing; 100], good].concat();
+    let scenario = Scenario::new(AppSpec::new(Kind::Parallel, TYPICAL), arrivals, 80);
+    // The window that both share needs some 3 s to open again.
+    assert!(scenario.with_fleet(1, 2).measure().longest_wait <= 5.0);
+}

@@ -1,0 +1,197 @@
+//! Sends given traffic through gateways to an [`App`], measures its delivery, and checks that no event is lost.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::{
+    app::{App, AppSpec, Counts},
+    cluster::{APP, DestinationName},
+    fleet::Fleet,
+    ledger::{EventSpec, Promise},
+    paused_runtime,
+};
+use crate::forward::budget::MAX_REQUESTS;
+use base::{LogId, testing::seeded::Seeded};
+
+/// Time in which a mended app must get the rest. It is longer than the longest wait of an event, 15 minutes.
+const DRAIN_TIME: Duration = Duration::from_mins(20);
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Arrival {
+    pub(super) at: Duration,
+    /// `None`: the Ingestors take turns, as the gateways always do.
+    pub(super) ingestor: Option<usize>,
+    pub(super) key: u64,
+    /// The status with which the app rejects it. Replicas crash instead. `None`: the event is good.
+    pub(super) poison: Option<u16>,
+}
+
+pub(super) fn backlog(count: usize) -> Vec<Arrival> {
+    vec![Arrival::default(); count]
+}
+
+pub(super) fn stream(count: u32, from: Duration, gap: Duration) -> Vec<Arrival> {
+    let arrival = |number: u32| Arrival {
+        at: from + gap * number,
+        ..Arrival::default()
+    };
+    (0..count).map(arrival).collect()
+}
+
+/// Times are in seconds, and infinite if the measurement ended first. All but the wait count from the outage's end.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Figures {
+    pub(super) sent: f64,
+    /// Until 95 % of the good events are delivered. The rest shows the luck of single retries.
+    pub(super) time: f64,
+    /// Until no good event waits, for the first time.
+    pub(super) caught_up: f64,
+    /// Of a good event, from its arrival.
+    pub(super) longest_wait: f64,
+    pub(super) requests: f64,
+    pub(super) runs: f64,
+    pub(super) crashes: f64,
+}
+
+pub(super) struct Scenario {
+    app: AppSpec,
+    /// In the order of their times, so that an index is the event's number in the ledger.
+    arrivals: Vec<Arrival>,
+    /// The measurement ends then, or when all events are delivered.
+    ends_at: Duration,
+    gateways: u32,
+    ingestors: usize,
+    pub(super) destination: DestinationName,
+    /// Its `spec.http`.
+    pub(super) http: Value,
+}
+
+impl Scenario {
+    /// Has one gateway, one Ingestor and default settings. It measures for up to `seconds` after the outage.
+    pub(super) fn new(app: AppSpec, arrivals: Vec<Arrival>, seconds: u64) -> Self {
+        Self {
+            app,
+            arrivals,
+            ends_at: app.outage + Duration::from_secs(seconds),
+            gateways: 1,
+            ingestors: 1,
+            destination: APP,
+            http: json!({ "url": "https://service.test/" }),
+        }
+    }
+
+    pub(super) fn with_fleet(mut self, gateways: u32, ingestors: usize) -> Self {
+        (self.gateways, self.ingestors) = (gateways, ingestors);
+        self
+    }
+
+    /// Returns each figure's median of three seeds.
+    pub(super) fn measure(&self) -> Figures {
+        let all: [Figures; 3] = [0, 1, 2].map(|seed| paused_runtime().block_on(self.run(seed)));
+        let median = |figure: fn(Figures) -> f64| {
+            let mut values = all.map(figure);
+            values.sort_by(f64::total_cmp);
+            values[1]
+        };
+        let figures = Figures {
+            sent: median(|it| it.sent),
+            time: median(|it| it.time),
+            caught_up: median(|it| it.caught_up),
+            longest_wait: median(|it| it.longest_wait),
+            requests: median(|it| it.requests),
+            runs: median(|it| it.runs),
+            crashes: median(|it| it.crashes),
+        };
+        println!("median: {figures:.3?}");
+        figures
+    }
+
+    async fn run(&self, seed: u32) -> Figures {
+        // A journal's id also seeds its gateway's jitter.
+        let log = |number: u32| LogId(seed * self.gateways + number);
+        let logs: Vec<LogId> = (1..=self.gateways).map(log).collect();
+        let fleet = self.start_fleet(seed.into(), &logs).await;
+        let app = App::start(self.app, seed.into(), fleet.ledger.clone());
+        for (number, arrival) in self.arrivals.iter().enumerate() {
+            if arrival.at > app.now() {
+                sleep(arrival.at - app.now()).await;
+            }
+            let in_turn = number / logs.len() % self.ingestors;
+            let event = EventSpec {
+                destination: self.destination,
+                ingestor: arrival.ingestor.unwrap_or(in_turn),
+                key: arrival.key,
+                poison: arrival.poison,
+            };
+            let record = fleet.accept(logs[number % logs.len()], event);
+            assert!(record.is_some(), "{:?}", fleet.ledger.verdict());
+        }
+        let has_all = || app.delivered() == self.arrivals.len();
+        wait_for(&app, self.ends_at, has_all).await;
+        let figures = self.figures(&app.counts.lock());
+        println!("seed {seed}: {figures:.3?}");
+
+        app.mend();
+        // A changed Destination ends the waits for retries.
+        fleet.change_destination(self.destination, |_| {});
+        let is_drained = || logs.iter().all(|log| fleet.backlogs(*log).is_empty());
+        wait_for(&app, app.now() + DRAIN_TIME, is_drained).await;
+        fleet.ledger.expect_all_settled(Promise::Accounting);
+        fleet.ledger.verdict().unwrap();
+        assert_eq!(app.delivered(), self.arrivals.len(), "events are lost");
+        figures
+    }
+
+    async fn start_fleet(&self, seed: u64, logs: &[LogId]) -> Fleet {
+        let (fleet, mut random) = (Fleet::start(seed, logs, MAX_REQUESTS), Seeded::new(seed));
+        fleet.change_destination(self.destination, |it| {
+            it.uid = random.uid().to_string();
+            it.http = Some(self.http.clone());
+        });
+        for number in 0..self.ingestors {
+            let (name, uid) = ((self.destination.0, number), random.uid().to_string());
+            fleet.cluster.create_ingestor(name, uid);
+        }
+        for log in logs {
+            fleet.read_ingestors(*log);
+        }
+        // Supervisors find new queues once a second.
+        sleep(Duration::from_millis(1_500)).await;
+        fleet
+    }
+
+    fn figures(&self, counts: &Counts) -> Figures {
+        let outage = self.app.outage.as_secs_f64();
+        let mut times: Vec<f64> = Vec::new();
+        let (mut caught_up, mut longest_wait) = (0.0_f64, 0.0_f64);
+        let arrivals = self.arrivals.iter().enumerate();
+        for (number, arrival) in arrivals.filter(|(_, it)| it.poison.is_none()) {
+            let arrived = arrival.at.as_secs_f64();
+            let delivered = counts.delivered_at.get(&number);
+            let delivered = delivered.map_or(f64::INFINITY, Duration::as_secs_f64);
+            if times.is_empty() || arrived < caught_up {
+                caught_up = caught_up.max(delivered);
+            }
+            longest_wait = longest_wait.max(delivered - arrived);
+            times.push(delivered);
+        }
+        times.sort_by(f64::total_cmp);
+        Figures {
+            sent: counts.delivered_at.len() as f64,
+            time: times[(times.len() * 95).div_ceil(100) - 1] - outage,
+            caught_up: caught_up - outage,
+            longest_wait,
+            requests: counts.requests.values().sum::<u64>() as f64,
+            runs: counts.runs.into(),
+            crashes: counts.crashes.into(),
+        }
+    }
+}
+
+async fn wait_for(app: &App, deadline: Duration, is_done: impl Fn() -> bool) {
+    while app.now() < deadline && !is_done() {
+        sleep(Duration::from_secs(1).min(deadline - app.now())).await;
+    }
+}
