@@ -17,32 +17,60 @@ const MAX_FAILED: usize = 1_024;
 /// Busy queues open new connections every 10 s, so a restarted Pod gets events again within half a minute.
 const AVOIDED_FOR: Duration = Duration::from_secs(20);
 
-/// Addresses at which a request has failed, the latest one last.
+#[derive(Debug)]
+struct Failure {
+    address: SocketAddr,
+    /// `None` until the next connection to its host, which avoids it however late it comes.
+    avoided_until: Option<Instant>,
+}
+
+/// Addresses at which the last request has failed, the latest one last.
 #[derive(Debug, Default)]
-pub(crate) struct FailedBackends(Mutex<VecDeque<(SocketAddr, Instant)>>);
+pub(crate) struct FailedBackends(Mutex<VecDeque<Failure>>);
 
 impl FailedBackends {
-    pub(crate) fn record(&self, address: SocketAddr, now: Instant) {
+    pub(crate) fn record(&self, address: SocketAddr) {
         let mut failed = self.0.lock();
-        failed.retain(|(other, _)| *other != address);
+        failed.retain(|it| it.address != address);
         if failed.len() == MAX_FAILED {
             failed.pop_front();
         }
-        failed.push_back((address, now));
+        failed.push_back(Failure {
+            address,
+            avoided_until: None,
+        });
     }
 
-    /// Returns the addresses to try: first those that haven't failed lately, and then those that failed longest ago.
+    pub(crate) fn forget(&self, address: SocketAddr) {
+        self.0.lock().retain(|it| it.address != address);
+    }
+
+    /// Returns the addresses to try: first those that haven't failed, and then those that failed longest ago. After
+    /// [`AVOIDED_FOR`], a failed one counts as healthy for a single connection, since it may still hang.
     pub(crate) fn choose(&self, mut addresses: Vec<SocketAddr>, now: Instant) -> Vec<SocketAddr> {
         let preferred = addresses.first().copied();
         let mut failed = self.0.lock();
-        failed.retain(|(_, failed_at)| now < *failed_at + AVOIDED_FOR);
-        // With a long timeout, one failure is forgotten during the next. Two dead addresses would take turns for ever.
-        let index_of = |(address, _): &(_, _)| addresses.iter().position(|it| it == address);
-        if let Some(latest) = failed.iter().rev().find_map(index_of) {
-            addresses.rotate_left(latest);
+        // A retry tests no failed address. With a long timeout, two that hang would take turns for ever.
+        let mut is_retry = false;
+        for failure in failed
+            .iter_mut()
+            .filter(|it| addresses.contains(&it.address))
+        {
+            is_retry |= failure.avoided_until.is_none();
+            failure.avoided_until.get_or_insert(now + AVOIDED_FOR);
         }
-        addresses
-            .sort_by_cached_key(|address| failed.iter().position(|(other, _)| other == address));
+        let is_avoided = |failure: &Failure| is_retry || failure.avoided_until > Some(now);
+        addresses.sort_by_cached_key(|address| {
+            failed
+                .iter()
+                .position(|it| it.address == *address && is_avoided(it))
+        });
+        if let Some(tested) = failed
+            .iter_mut()
+            .find(|it| addresses.first() == Some(&it.address))
+        {
+            tested.avoided_until = Some(now + AVOIDED_FOR);
+        }
         addresses.truncate(MAX_ADDRESSES);
         // The resolver puts routable addresses first, and all the others may be of a family without a route.
         if let Some(preferred) = preferred.filter(|it| !addresses.contains(it)) {
@@ -65,12 +93,17 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_pod_is_tried_again_after_twenty_seconds() {
+    fn a_restarted_pod_gets_one_connection_after_twenty_seconds_and_more_once_it_responds() {
         let (failed, start) = (FailedBackends::default(), SystemClock.instant());
-        failed.record(addresses()[0], start);
+        failed.record(addresses()[0]);
         let first_after =
             |seconds| failed.choose(addresses(), start + Duration::from_secs(seconds))[0];
-        assert_eq!([19, 20].map(|it| first_after(it).port()), [2, 1]);
+        assert_eq!(
+            [0, 19, 20, 21].map(|it| first_after(it).port()),
+            [2, 2, 1, 2]
+        );
+        failed.forget(addresses()[0]);
+        assert_eq!(first_after(22).port(), 1);
     }
 
     #[test]
@@ -79,7 +112,7 @@ mod tests {
         for address in addresses() {
             assert_eq!(failed.choose(addresses(), now)[0], address);
             now += Duration::from_mins(1);
-            failed.record(address, now);
+            failed.record(address);
         }
     }
 
@@ -91,7 +124,7 @@ mod tests {
             let chosen = failed.choose(all.clone(), now);
             assert_eq!((chosen[0].port(), chosen.len()), (port, MAX_ADDRESSES));
             assert!(chosen.contains(&all[0]));
-            failed.record(chosen[0], now);
+            failed.record(chosen[0]);
         }
     }
 }

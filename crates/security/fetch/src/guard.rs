@@ -192,9 +192,7 @@ impl SsrfGuard {
             // A Service chooses a Pod for each connection, and a headless one has an address for each Pod.
             keep_alive.connection = None;
             if let Some(backend) = keep_alive.backend.take() {
-                self.inner
-                    .failed_backends
-                    .record(backend, SystemClock.instant());
+                self.inner.failed_backends.record(backend);
             }
         }
         response
@@ -344,6 +342,9 @@ impl SsrfGuard {
                 .map_err(http_error)?;
             keep_alive.was_used = true;
             let response = fresh.send(request).await.map_err(http_error)?;
+            if let Some(backend) = keep_alive.backend {
+                self.inner.failed_backends.forget(backend);
+            }
             Ok((fresh, response))
         })
         .await
@@ -398,7 +399,7 @@ impl SsrfGuard {
             if connected.is_ok() {
                 break;
             }
-            failed.record(address, SystemClock.instant());
+            failed.record(address);
         }
         connected
     }
