@@ -96,6 +96,14 @@ impl Item {
         hops.and_then(|hops| hops.parse().ok()).unwrap_or_default()
     }
 
+    /// Returns whether this is one of the Observations that an Ingestor's `failingAfter` asks for.
+    #[must_use]
+    pub fn is_delivery_notice(&self) -> bool {
+        let is_own = |it: Observation| it.spec.source == rules::OWN_SOURCE;
+        &*self.spec.event_type == api::ingestor::DELIVERY_FAILING
+            && self.observation().is_ok_and(is_own)
+    }
+
     /// Returns whether the Observation reports that something has ended, such as a resolved alert.
     const fn is_resolved(&self) -> bool {
         matches!(self.spec.ended, Some(true))

@@ -20,7 +20,7 @@ const MAX_BODY_BYTES: usize = 1_024 * 1_024;
 const MAX_HOPS: u32 = 3;
 
 /// Source of the Observations by which Zen Fabric notifies people of its own objects.
-const OWN_SOURCE: &str = "zen-fabric";
+pub(super) const OWN_SOURCE: &str = "zen-fabric";
 
 /// Bytes of the digest in a default key. With a namespace and a source, the key stays within PagerDuty's 255 characters.
 const KEY_DIGEST_BYTES: usize = 16;
@@ -74,7 +74,8 @@ impl Rules {
     pub fn choose(&self, item: &Item) -> (Choice, Option<String>) {
         // Severities sort from the most severe to the least.
         let is_severe_enough = item.spec.severity <= self.min_severity;
-        if !is_severe_enough && self.resolve_if.is_none() {
+        let resolve_if = self.resolve_if_for(item);
+        if !is_severe_enough && resolve_if.is_none() {
             return (Choice::Skip, None);
         }
         let when = self.when.as_ref().map(|when| condition(when, item));
@@ -85,10 +86,7 @@ impl Rules {
             let title = item.namespaced_name();
             format!("`{field}` failed for {title}, {effect}: {why}")
         };
-        let resolve_error = self
-            .resolve_if
-            .as_ref()
-            .and_then(|it| condition(it, item).err());
+        let resolve_error = resolve_if.and_then(|it| condition(it, item).err());
         let resolve_error =
             resolve_error.map(|why| failure("pagerDuty.resolveIf", "so its `ended` decides", why));
         if !is_severe_enough && !self.resolves(item) {
@@ -132,10 +130,16 @@ impl Rules {
     #[must_use]
     pub fn resolves(&self, item: &Item) -> bool {
         let result = self
-            .resolve_if
-            .as_ref()
+            .resolve_if_for(item)
             .and_then(|it| condition(it, item).ok());
         result.unwrap_or_else(|| item.is_resolved())
+    }
+
+    /// `resolveIf` is written for a sender's alerts, and would leave the incident of a delivery notice open.
+    fn resolve_if_for(&self, item: &Item) -> Option<&Program> {
+        self.resolve_if
+            .as_ref()
+            .filter(|_| !item.is_delivery_notice())
     }
 
     /// Returns the key of an Observation's PagerDuty incident: the result of `pagerDuty.key`, or else a default.
@@ -283,6 +287,22 @@ mod tests {
         assert_eq!(rules.incident_key(&resolved), "Down/10.0.0.7:9100");
         let details = json!({ "/spec/details": { "fingerprint": "f1" } });
         assert_eq!(rules.incident_key(&sample_item(details)), "f1");
+    }
+
+    #[test]
+    fn a_delivery_notice_resolves_whatever_resolve_if_says() {
+        let pager = json!({ "secretRef": { "name": "a" }, "resolveIf": "event.eventType == 'ok'" });
+        let rules = rules(json!({ "pagerDuty": pager })).unwrap();
+        for (source, ended, resolves) in [
+            (OWN_SOURCE, false, false),
+            (OWN_SOURCE, true, true),
+            ("mail", true, false),
+        ] {
+            let changes = json!({ "/spec/source": source, "/spec/eventType": "delivery_failing" });
+            let mut item = sample_item(changes);
+            item.spec.ended = Some(ended);
+            assert_eq!(rules.resolves(&item), resolves, "{source} {ended}");
+        }
     }
 
     #[test]
