@@ -6,20 +6,20 @@
 use ::delivery::{Choice, Item};
 
 use crate::ingestors::Ingestors;
-use api::{Destination, ingestor::DELIVERY_FAILING, paths::path_of};
+use api::{Destination, paths::path_of};
 
-/// Refuses such a notice if the Destination leads to an Ingestor with `failingAfter`.
+/// Refuses such a notice if the Destination leads to an Ingestor. One without `failingAfter` may pass it on.
 pub(super) fn refusal(item: &Item, to: &Destination, ingestors: &Ingestors) -> Option<Choice> {
-    if &*item.spec.event_type != DELIVERY_FAILING {
+    if !item.is_delivery_notice() {
         return None;
     }
     let (namespace, path) = endpoint_of(to.spec.webhook.as_ref()?.url.as_deref()?)?;
-    let is_watched = ingestors
+    let leads_back = ingestors
         .in_namespace(namespace)
         .iter()
-        .any(|it| it.spec.failing_after.is_some() && path_of(it) == Some((namespace, path)));
-    let why = "the URL leads to an Ingestor with failingAfter, where this notice could cause another: remove that field there, or leave delivery_failing out with `when`";
-    is_watched.then(|| Choice::Refuse(why.to_owned()))
+        .any(|it| path_of(it) == Some((namespace, path)));
+    let why = "the URL leads to an Ingestor, where this notice could cause another: leave delivery_failing out with `when`";
+    leads_back.then(|| Choice::Refuse(why.to_owned()))
 }
 
 /// Returns the namespace and path that an endpoint's URL names. Gateways have many names, so the host is ignored.
