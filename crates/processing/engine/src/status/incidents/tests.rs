@@ -17,11 +17,11 @@ struct Shop {
     notices: Vec<(String, Value)>,
 }
 
-fn problem(reason: &str, message: &str) -> Option<ForwardProblem> {
-    Some(ForwardProblem {
+fn problem(reason: &str, message: &str) -> ForwardProblem {
+    ForwardProblem {
         reason: reason.to_owned(),
         message: message.to_owned(),
-    })
+    }
 }
 
 impl Shop {
@@ -43,7 +43,7 @@ impl Shop {
     fn fail(&mut self) {
         self.queue.backlog = 7;
         self.queue.behind_since = Some(self.now);
-        self.queue.failure = problem("ReceiverFails", "500: private");
+        self.queue.failure = Some(problem("ReceiverFails", "500: private"));
     }
 
     fn restart_gateway(&mut self) {
@@ -58,7 +58,7 @@ impl Shop {
     fn give_up(&mut self, reason: &str) {
         self.queue.dead_lettered += 2;
         let message = format!("events became dead letters. {reason}: 422: private");
-        self.queue.recent_problem = problem("DeadLetters", &message);
+        self.queue.recent_problem = Some(problem("DeadLetters", &message));
     }
 
     /// Lets ten seconds pass, and creates the due notices. Returns the status that the core would write then.
@@ -129,7 +129,7 @@ fn short_outages_and_pacing_give_no_notice() {
     }
     shop.queue.backlog = 7;
     for reason in ["RateLimited", "Paced", "Disabled"] {
-        shop.queue.failure = problem(reason, "");
+        shop.queue.failure = Some(problem(reason, ""));
         assert_eq!(shop.after(20), "");
     }
 }
