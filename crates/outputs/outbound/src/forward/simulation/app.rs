@@ -190,12 +190,6 @@ impl App {
         let Ok(answer) = timeout(time, self.pass_proxy(number, event.poison)).await else {
             return Err(fetch::Error::Timeout { host, time });
         };
-        // TEMPORARY: ZEN_GUARD_REPEATS=1 repeats a break at once, as the guard does on a reused connection.
-        let answer = if answer == Answer::Broken && super::variable("ZEN_GUARD_REPEATS").is_some() {
-            self.pass_proxy(number, event.poison).await
-        } else {
-            answer
-        };
         if answer == ACCEPTED {
             self.ledger.note_delivery(number);
             let now = self.now();

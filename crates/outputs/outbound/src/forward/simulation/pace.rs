@@ -12,9 +12,9 @@ const FAST: Duration = Duration::from_millis(50);
 const TYPICAL: Duration = Duration::from_millis(200);
 
 // The median `time` of three scenarios before there was pacing, when a queue always used all of `concurrency`.
-const UNPACED_FAST_SECONDS: f64 = 0.0;
-const UNPACED_SLOW_SECONDS: f64 = 0.0;
-const UNPACED_RESETS_SECONDS: f64 = 0.0;
+const UNPACED_FAST_SECONDS: f64 = 0.549;
+const UNPACED_SLOW_SECONDS: f64 = 10.895;
+const UNPACED_RESETS_SECONDS: f64 = 6.93;
 
 fn one_worker() -> AppSpec {
     AppSpec::new(Kind::Workers(1), SECOND)
