@@ -25,8 +25,9 @@ pub(super) const DROPPING: &str = "dropping";
 pub(super) const REPLYING: DestinationName = (TEAMS[0], AWAITED);
 pub(super) const EXPIRE_AFTER: Duration = Duration::from_secs(10);
 
-/// The Destination of scenarios. Its Ingestors have no other entry.
+/// The Destinations of scenarios. Their Ingestors have no other entry.
 pub(super) const APP: DestinationName = ("app", "plain");
+pub(super) const ORDERED_APP: DestinationName = ("ordered-app", ORDERED);
 
 /// Namespace and name.
 pub(super) type DestinationName = (&'static str, &'static str);
@@ -46,8 +47,8 @@ pub(super) struct DestinationSettings {
 
 pub(super) fn ingestor_count((namespace, name): DestinationName) -> usize {
     match (namespace, name) {
-        APP => 20,
-        _ if namespace == APP.0 || name == APP.1 => 0,
+        APP | ORDERED_APP => 20,
+        _ if namespace == APP.0 || namespace == ORDERED_APP.0 || name == APP.1 => 0,
         (BYSTANDER, AWAITED) => 1,
         (BYSTANDER, _) => 0,
         (_, DROPPING) => 4,

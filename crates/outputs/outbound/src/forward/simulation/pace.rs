@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::{
     app::{Answer, AppSpec, Kind},
+    cluster::ORDERED_APP,
     scenario::{Arrival, Figures, Scenario, backlog, stream},
 };
 
@@ -184,4 +185,32 @@ fn a_failing_ingestor_does_not_hold_up_its_neighbour() {
     let scenario = Scenario::new(AppSpec::new(Kind::Parallel, TYPICAL), arrivals, 80);
     // The window that both share needs some 3 s to open again.
     assert!(scenario.with_fleet(1, 2).measure().longest_wait <= 5.0);
+}
+
+#[test]
+fn a_fixed_pace_recovers_a_slow_parallel_service_sooner() {
+    let app = AppSpec::new(Kind::Parallel, SECOND * 10).after_outage();
+    let mut scenario = Scenario::new(app, backlog(96), 300);
+    let adaptive = scenario.measure();
+    scenario.http["pace"] = "Fixed".into();
+    let fixed = scenario.measure();
+    // A pause, a probe, and three rounds with all of `concurrency`.
+    assert!(fixed.time <= 50.0);
+    // At least one round sooner, which no jitter explains.
+    assert!(fixed.time + 10.0 <= adaptive.time);
+    assert!(adaptive.time.is_finite());
+}
+
+/// The ledger checks the order at each request.
+#[test]
+fn ordered_events_reach_one_worker_in_order() {
+    // Each key has an event at each gateway, and there are more keys than the worker serves within the timeout.
+    let mut arrivals = stream(60, Duration::ZERO, SECOND / 100);
+    for (number, event) in arrivals.iter_mut().enumerate() {
+        event.key = number as u64 % 20;
+    }
+    let mut scenario = Scenario::new(one_worker().after_outage(), arrivals, 300).with_fleet(3, 1);
+    scenario.destination = ORDERED_APP;
+    // The work takes 60 s.
+    assert!(scenario.measure().caught_up <= 90.0);
 }
