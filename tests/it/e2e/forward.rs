@@ -16,6 +16,7 @@ mod payloads;
 mod repairs;
 mod replies;
 mod restored;
+mod saturated;
 mod senders;
 mod shaped;
 mod shared;
