@@ -2,13 +2,14 @@
 //!
 //! There are two families of Destinations, each with its own retries. `notify` follows an ordered watch of
 //! Observations, and [`schedule`] a queue of forwarded events in a gateway's journal. [`shape`] makes the request
-//! for each of those, and [`sign`] signs it.
+//! for each of those, and [`sign`] signs it. [`pace`] finds how fast an HTTP service takes them.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod attempts;
 pub mod lanes;
 mod notify;
+pub mod pace;
 pub mod reply;
 pub mod schedule;
 pub mod shape;

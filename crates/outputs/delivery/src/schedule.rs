@@ -22,7 +22,7 @@ const FIRST_RETRY: Duration = Duration::from_secs(1);
 const LONGEST_RETRY: Duration = Duration::from_mins(1);
 const LONGEST_RETRY_AFTER: Duration = Duration::from_hours(1);
 
-const FAILURES_UNTIL_PAUSE: u32 = 5;
+pub(crate) const FAILURES_UNTIL_PAUSE: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const LONGEST_REQUESTED_PAUSE: Duration = Duration::from_mins(1);
@@ -41,8 +41,12 @@ fn micros(time: Duration) -> Micros {
 }
 
 /// Shortens a wait of our own choice. One that the receiver has asked for stays as it is.
-fn jittered(wait: Duration, jitter: f64) -> Duration {
+pub(crate) fn jittered(wait: Duration, jitter: f64) -> Duration {
     wait.mul_f64(1.0 - MAX_JITTER * jitter.clamp(0.0, 1.0))
+}
+
+pub(crate) fn pause_after(failed_probes: u32) -> Duration {
+    doubled(FIRST_PAUSE, failed_probes, LONGEST_PAUSE)
 }
 
 /// `due_at` of an interrupted event. Those come before all other retries, in the order of their positions.

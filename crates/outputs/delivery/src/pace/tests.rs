@@ -1,0 +1,261 @@
+//! Tests the rules that join the window, the spacing and the holds. Each test names the case that needs its rule.
+
+use super::{Outcome::*, *};
+
+const TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(super) const SETTINGS: Settings = Settings {
+    timeout: TIMEOUT,
+    is_fixed: false,
+    sends_once: false,
+    event_lifetime: Duration::from_hours(1),
+};
+
+struct Trial {
+    pace: Pace,
+    now: Duration,
+    queue: QueueFailures,
+    /// The overtaken event of all requests. `None`: each has a new event.
+    overtaken: Option<EventFailures>,
+    has_waiting_events: bool,
+}
+
+impl Trial {
+    fn new() -> Self {
+        Self {
+            pace: Pace::new(SETTINGS),
+            now: Duration::ZERO,
+            queue: QueueFailures::default(),
+            overtaken: None,
+            has_waiting_events: true,
+        }
+    }
+
+    fn begin(&mut self) -> Request {
+        self.now += Duration::from_millis(1);
+        self.pace.begin(self.now)
+    }
+
+    fn finish(&mut self, request: Request, outcome: Outcome, seconds: u64) -> Verdict {
+        self.now = self
+            .now
+            .max(request.began_at + Duration::from_secs(seconds));
+        let mut new_event = EventFailures::default();
+        let source = Source {
+            position: Position(request.began_at.as_millis() as u64),
+            is_overtaken: self.overtaken.is_some(),
+            event: self.overtaken.as_mut().unwrap_or(&mut new_event),
+            queue: &mut self.queue,
+            has_waiting_events: self.has_waiting_events,
+        };
+        self.pace.finish(request, outcome, source, self.now, 0.0)
+    }
+
+    /// Makes requests one after the other, and returns the last verdict.
+    fn request(&mut self, count: usize, outcome: Outcome, seconds: u64) -> Verdict {
+        let request = |_| {
+            let request = self.begin();
+            self.finish(request, outcome, seconds)
+        };
+        (0..count).map(request).collect::<Vec<_>>().pop().unwrap()
+    }
+
+    fn window(&self) -> f64 {
+        self.pace.state().window
+    }
+
+    fn rest_millis(&self) -> u128 {
+        self.pace.rest_left(self.now).as_millis()
+    }
+}
+
+#[test]
+fn a_service_that_is_slow_or_rejects_events_is_not_limited() {
+    let mut trial = Trial::new();
+    trial.request(10, Success, 14);
+    assert_eq!(trial.request(500, Rejected, 0), Verdict::REJECTION);
+    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+}
+
+#[test]
+fn a_service_that_is_down_gets_probes_and_then_a_growing_window() {
+    let mut trial = Trial::new();
+    trial.request(3, NoConnection, 0);
+    let rests = [(); 9].map(|()| {
+        trial.request(1, NoConnection, 0);
+        trial.rest_millis()
+    });
+    assert_eq!(rests, [0, 100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000]);
+    trial.request(1, Success, 1);
+    assert_eq!((trial.window(), trial.rest_millis()), (2.0, 0));
+}
+
+#[test]
+fn a_service_that_sheds_load_while_it_works_has_no_outage_but_a_dead_node_has() {
+    let mut trial = Trial::new();
+    let open = trial.begin();
+    trial.request(39, NoConnection, 0);
+    assert_eq!(trial.window(), f64::INFINITY);
+    trial.request(1, NoConnection, 0);
+    assert_eq!(trial.window(), 1.0);
+    trial.finish(open, NoConnection, 3);
+    assert!(trial.pace.state().is_outage);
+}
+
+#[test]
+fn a_hanging_service_gets_a_timeout_to_empty_its_queue_and_a_late_504_only_cuts() {
+    for (outcome, seconds, window, rest) in
+        [(TimedOut, 15, 1.0, 15_000), (Unavailable, 3, 0.25, 9_000)]
+    {
+        let mut trial = Trial::new();
+        trial.request(5, outcome, seconds);
+        assert_eq!((trial.window(), trial.rest_millis()), (window, rest));
+    }
+}
+
+#[test]
+fn a_request_that_hangs_while_later_ones_succeed_cuts_nothing() {
+    let mut trial = Trial::new();
+    let hanging = trial.begin();
+    trial.request(1, Success, 1);
+    trial.finish(hanging, TimedOut, 15);
+    assert_eq!(trial.window(), f64::INFINITY);
+}
+
+#[test]
+fn a_lone_event_that_hangs_cuts_nothing() {
+    let mut trial = Trial::new();
+    trial.has_waiting_events = false;
+    trial.request(9, TimedOut, 15);
+    assert_eq!(trial.window(), f64::INFINITY);
+}
+
+#[test]
+fn an_event_that_always_gets_502_is_at_fault_unless_the_connection_fails() {
+    let mut trial = Trial::new();
+    trial.overtaken = Some(EventFailures::default());
+    assert!(!trial.request(2, Unavailable, 0).is_rejection);
+    assert!(trial.request(1, Unavailable, 0).is_rejection);
+    trial.request(50, Unavailable, 0);
+    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+    assert!(!trial.request(1, NoConnection, 0).is_rejection);
+}
+
+#[test]
+fn a_queue_that_gets_503_while_its_neighbour_succeeds_is_at_fault_until_its_own_success() {
+    let mut trial = Trial::new();
+    let rejections = [(); 5].map(|()| {
+        let own = std::mem::take(&mut trial.queue);
+        trial.request(1, Success, 0);
+        trial.queue = own;
+        trial.request(1, Unavailable, 0).is_rejection
+    });
+    assert_eq!(rejections, [false, false, false, false, true]);
+    trial.request(1, Success, 0);
+    assert!(!trial.request(1, Unavailable, 0).is_rejection);
+}
+
+#[test]
+fn a_service_that_refuses_at_random_has_an_outage_only_after_forty_refusals() {
+    let mut trial = Trial::new();
+    for _ in 0..50 {
+        trial.request(2, Unavailable, 0);
+        trial.request(1, Success, 0);
+    }
+    trial.overtaken = Some(EventFailures::default());
+    trial.request(2, Unavailable, 0);
+    trial.overtaken = None;
+    trial.request(39, Unavailable, 0);
+    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+    trial.request(1, Unavailable, 0);
+    assert!(trial.pace.state().is_outage);
+}
+
+#[test]
+fn closed_idle_connections_are_no_refusals() {
+    let mut trial = Trial::new();
+    assert_eq!(trial.request(50, Broken, 0).next, NextAttempt::AtOnce);
+    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+}
+
+#[test]
+fn an_outage_that_resets_all_connections_blames_no_event() {
+    let mut trial = Trial::new();
+    trial.request(5, NoConnection, 0);
+    assert_eq!(trial.request(1, Broken, 0).next, NextAttempt::AtOnce);
+    assert_eq!(trial.request(1, Broken, 0).next, NextAttempt::AfterDelay);
+}
+
+#[test]
+fn a_gap_counts_from_a_request_and_not_from_its_reservation() {
+    let mut trial = Trial::new();
+    trial.request(41, RateLimited, 0);
+    trial.request(1, Success, 0);
+    let gap = Duration::from_millis(200);
+    assert_eq!(trial.pace.check(0, trial.now), Err(Wait::For(gap)));
+    assert_eq!(trial.pace.check(0, trial.now + gap), Ok(()));
+    assert_eq!(
+        trial.pace.check(1, trial.now + gap),
+        Err(Wait::ForOtherRequests)
+    );
+    let refusing = Diagnosis::Refusing {
+        requests_per_second: 5.0,
+    };
+    assert_eq!(trial.pace.diagnose(trial.now), Some(refusing));
+}
+
+#[test]
+fn a_fixed_pace_probes_and_is_restored_by_one_success() {
+    let mut trial = Trial::new();
+    trial.pace.settings.is_fixed = true;
+    trial.request(50, TimedOut, 15);
+    assert_eq!((trial.window(), trial.rest_millis()), (1.0, 5_000));
+    trial.request(1, Success, 0);
+    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+}
+
+#[test]
+fn an_adopted_backlog_slows_no_delivery_that_works() {
+    let mut trial = Trial::new();
+    trial.request(1, Success, 0);
+    trial
+        .pace
+        .expect_backlog(trial.now + Duration::from_secs(59));
+    assert_eq!(trial.window(), f64::INFINITY);
+    trial
+        .pace
+        .expect_backlog(trial.now + Duration::from_secs(60));
+    assert_eq!(trial.window(), 1.0);
+}
+
+#[test]
+fn timeouts_after_ever_slower_responses_show_saturation_for_a_minute() {
+    for (last_success_seconds, is_saturated) in [(1, false), (14, true)] {
+        let mut trial = Trial::new();
+        trial.request(1, Success, 1);
+        trial.request(1, Success, last_success_seconds);
+        trial.request(1, TimedOut, 15);
+        let saturated = Some(Diagnosis::Saturated { window: 0.7 });
+        assert_eq!(trial.pace.diagnose(trial.now) == saturated, is_saturated);
+        let lasted = 3 * TIMEOUT;
+        assert_eq!(
+            trial.pace.diagnose(trial.now + lasted),
+            Some(Diagnosis::Down { lasted })
+        );
+    }
+}
+
+#[test]
+fn a_strict_limiter_is_not_down_between_its_successes() {
+    let mut trial = Trial::new();
+    let is_down =
+        |trial: &Trial| matches!(trial.pace.diagnose(trial.now), Some(Diagnosis::Down { .. }));
+    trial.request(1, Success, 0);
+    trial.request(40, Unavailable, 0);
+    assert!(is_down(&trial));
+    trial.request(1, Success, 0);
+    trial.request(9, RateLimited, 1);
+    assert!(!is_down(&trial));
+    trial.request(1, RateLimited, 1);
+    assert!(is_down(&trial));
+}
