@@ -2,10 +2,14 @@
 //!
 //! No status code proves that an event is at fault: handlers answer 400 to a rotated key, and one event can cause a
 //! 503. So only other events tell. An event is *overtaken* once the receiver accepts a request that began after the
-//! event had failed. Only overtaken events are given up, and only the others pause the queue.
+//! event had failed. Only overtaken events are given up.
+//!
+//! A broker's queue pauses when other events fail. That of an HTTP service pauses only for `Retry-After`, and leaves the
+//! rest to [`crate::pace`].
 
 mod choice;
 mod on_request;
+mod paced;
 #[cfg(test)]
 mod tests;
 mod trouble;
@@ -15,7 +19,9 @@ use std::{
     time::Duration,
 };
 
-pub use self::{on_request::PlannedRetry, trouble::Trouble};
+use self::paced::Rejections;
+pub use self::{choice::Gate, on_request::PlannedRetry, trouble::Trouble};
+use crate::pace::{EventFailures, NextAttempt, PaceState, QueueFailures, Verdict};
 use base::{Position, backoff::doubled};
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
@@ -52,6 +58,9 @@ pub(crate) fn pause_after(failed_probes: u32) -> Duration {
 /// `due_at` of an interrupted event. Those come before all other retries, in the order of their positions.
 const INTERRUPTED: Micros = 0;
 
+/// `due_at` of an event whose broken request is repeated at once. Those come next.
+const REPEATED: Micros = 1;
+
 /// An event in the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Queued {
@@ -70,13 +79,17 @@ pub trait Backlog {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Limits {
     /// Maximum number of attempts under way. Retries take at most half, rounded up.
     pub concurrency: usize,
     pub give_up_after: Duration,
     /// True if the memory for failing events is used up. Few new events are then tried, but enough to overtake others.
     pub is_throttled: bool,
+    /// True if senders wait for the queue's events.
+    pub is_awaited: bool,
+    /// `None` for a broker.
+    pub pace: Option<PaceState>,
 }
 
 /// One attempt to send an event. It holds a place until [`Schedule::finish`] gets it.
@@ -89,6 +102,9 @@ pub struct Attempt {
     /// True if it is the one request of a paused queue.
     is_probe: bool,
     is_untried_replay: bool,
+    failures: EventFailures,
+    /// Set when its request to an HTTP service has ended.
+    verdict: Option<Verdict>,
 }
 
 /// An answer other than 2xx, or no answer.
@@ -104,8 +120,6 @@ pub struct Failure {
 pub enum FailureCause {
     /// The receiver hasn't seen the event, which therefore can't be at fault.
     NoConnection,
-    /// There was no response, or one that a proxy gives for a service that is down: 502, 503 or 504.
-    Unavailable,
     #[default]
     Other,
 }
@@ -133,6 +147,8 @@ struct Retry {
     /// Number of failures that have doubled its wait. Those of a receiver that is down don't.
     doublings: u8,
     is_postponed: bool,
+    is_in_first_hold: bool,
+    paced_failures: EventFailures,
     /// 0 until it is overtaken.
     overtaken_at: Micros,
     first_failed_at: Micros,
@@ -159,7 +175,7 @@ pub struct Schedule {
     cursor: Option<Position>,
     /// Sizes of the replays that wait until no new event does. Each takes less memory than in the journal's index.
     untried_replays: BTreeMap<Position, u32>,
-    /// Events behind `cursor` that a paused queue has tried out of turn.
+    /// Events behind `cursor` that were tried out of turn.
     tried_ahead: BTreeSet<Position>,
     waiting_retries: BTreeSet<Retry>,
     running_retries: BTreeMap<Position, Retry>,
@@ -174,6 +190,11 @@ pub struct Schedule {
     /// Latest beginning of an accepted request.
     accepted_began_at: Micros,
     last_accepted_at: Micros,
+    /// Counted apart, so that the retries of unwanted events don't slow new ones.
+    rejected_first_attempts: Rejections,
+    rejected_retries: Rejections,
+    queue_failures: QueueFailures,
+    has_held_events: bool,
 }
 
 impl Schedule {
@@ -199,6 +220,7 @@ impl Schedule {
             && receiver_works
             && !failure.is_rate_limit
             && failure.cause != FailureCause::NoConnection
+            && attempt.next_attempt() != NextAttempt::AtOnce
     }
 
     /// Ends an attempt, and frees its place. `jitter` is a random number from 0 to 1.
@@ -206,6 +228,10 @@ impl Schedule {
         let now = micros(now);
         self.free_place(&attempt);
         let earlier = self.running_retries.remove(&attempt.event.position);
+        if attempt.verdict.is_none() {
+            // It has made no request, so expired events leave at once however many were rejected.
+            self.rejections(earlier.is_some()).last_attempt_at = 0;
+        }
         let mut retry = earlier.unwrap_or_else(|| Retry {
             position: attempt.event.position,
             bytes: attempt.event.bytes,
@@ -213,6 +239,7 @@ impl Schedule {
             ..Retry::default()
         });
         retry.is_postponed = matches!(end, AttemptEnd::Postponed(_));
+        (retry.paced_failures, retry.is_in_first_hold) = (attempt.failures, false);
         match end {
             AttemptEnd::Accepted => return self.record_success(&attempt, now),
             AttemptEnd::Removed => return,
@@ -229,7 +256,8 @@ impl Schedule {
                 self.pause_if_needed(&attempt, &Retry::default(), failure, now, jitter);
             }
             AttemptEnd::Failed(failure) => {
-                self.count_failure(&mut retry, failure, now, jitter);
+                self.plan_retry(&mut retry, &attempt, failure, now, jitter);
+                self.count_failure(&mut retry, failure, now);
                 self.pause_if_needed(&attempt, &retry, failure, now, jitter);
             }
         }
@@ -246,13 +274,14 @@ impl Schedule {
         self.accepted_began_at = self.accepted_began_at.max(attempt.began_at);
         self.last_accepted_at = now;
         self.failures_in_a_row = 0;
+        self.forget_rejections();
         // A request that was under way when a 429 came doesn't show that the limit is lifted.
         self.pause = self
             .pause
             .filter(|pause| pause.is_rate_limit && !attempt.is_probe);
     }
 
-    fn count_failure(&self, retry: &mut Retry, failure: Failure, now: Micros, jitter: f64) {
+    fn count_failure(&self, retry: &mut Retry, failure: Failure, now: Micros) {
         if retry.failures == 0 {
             retry.first_failed_at = now;
         }
@@ -264,27 +293,44 @@ impl Schedule {
         {
             retry.overtaken_at = self.last_accepted_at;
         }
-        let is_receiver_down = match failure.cause {
-            FailureCause::NoConnection => true,
-            FailureCause::Unavailable => !retry.is_overtaken(),
-            FailureCause::Other => false,
+        retry.failures = retry.failures.saturating_add(1);
+        retry.last_failed_at = now;
+    }
+
+    fn plan_retry(
+        &mut self,
+        retry: &mut Retry,
+        attempt: &Attempt,
+        failure: Failure,
+        now: Micros,
+        jitter: f64,
+    ) {
+        let breaks = attempt.failures.breaks;
+        let hold = match attempt.next_attempt() {
+            NextAttempt::AtOnce => {
+                retry.due_at = REPEATED;
+                return;
+            }
+            NextAttempt::AfterDelay => Duration::ZERO,
+            NextAttempt::AfterHold(hold) => {
+                (self.has_held_events, retry.is_in_first_hold) = (true, breaks.holds == 1);
+                jittered(hold, jitter)
+            }
         };
         let wait = match failure.retry_after {
             Some(wait) => wait.clamp(FIRST_RETRY, LONGEST_RETRY_AFTER),
-            // The queue's pause spares the receiver, and the event is due whenever that ends.
-            None if is_receiver_down => jittered(
-                doubled(FIRST_RETRY, retry.failures.into(), LONGEST_PAUSE),
-                jitter,
-            ),
+            // The pace spares the service, and the event is due whenever that is back.
+            None if attempt.verdict.is_some_and(|it| !it.is_rejection) => {
+                let delays = retry.failures.saturating_sub(breaks.repeats.into());
+                jittered(doubled(FIRST_RETRY, delays.into(), LONGEST_PAUSE), jitter)
+            }
             None => {
                 let wait = doubled(FIRST_RETRY, retry.doublings.into(), LONGEST_RETRY);
                 retry.doublings = retry.doublings.saturating_add(1);
                 jittered(wait, jitter)
             }
         };
-        retry.failures = retry.failures.saturating_add(1);
-        retry.last_failed_at = now;
-        retry.due_at = now + micros(wait);
+        retry.due_at = now + micros(wait.max(hold));
     }
 
     fn pause_if_needed(
@@ -295,7 +341,13 @@ impl Schedule {
         now: Micros,
         jitter: f64,
     ) {
-        if !retry.is_overtaken() || failure.cause == FailureCause::NoConnection {
+        let requested_wait = failure.retry_after.filter(|_| failure.is_rate_limit);
+        let is_paced = attempt.verdict.is_some();
+        if is_paced && requested_wait.is_none() {
+            self.pause.take_if(|_| attempt.is_probe);
+            return;
+        }
+        if !is_paced && !retry.is_overtaken() {
             self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
         }
         let is_new_rate_limit = failure.is_rate_limit && !retry.is_overtaken();
@@ -305,9 +357,9 @@ impl Schedule {
             None if is_new_rate_limit || self.failures_in_a_row >= FAILURES_UNTIL_PAUSE => 0,
             Some(_) | None => return,
         };
-        let wait = match failure.retry_after.filter(|_| failure.is_rate_limit) {
+        let wait = match requested_wait {
             Some(wait) => wait.clamp(FIRST_PAUSE, LONGEST_REQUESTED_PAUSE),
-            None => jittered(doubled(FIRST_PAUSE, failed_probes, LONGEST_PAUSE), jitter),
+            None => jittered(pause_after(failed_probes), jitter),
         };
         let earlier_end = self.pause.map_or(0, |pause| pause.until);
         self.pause = Some(Pause {
@@ -318,8 +370,9 @@ impl Schedule {
     }
 
     /// Ends a pause without a success, as when all events are given up.
-    pub const fn resume(&mut self) {
+    pub fn resume(&mut self) {
         self.pause = None;
+        self.forget_rejections();
     }
 
     /// Ends all waits, because the receiver's settings have changed. A paused queue tries one event first.
@@ -370,6 +423,8 @@ impl Schedule {
             self.pause.map(|pause| pause.until),
             self.waiting_retries.first().map(|retry| retry.due_at),
             limits.is_throttled.then_some(throttled_until),
+            self.rejected_first_attempts.next_attempt_at(),
+            self.rejected_retries.next_attempt_at(),
         ];
         let future = times.into_iter().flatten().filter(|at| *at > micros(now));
         future.min().map(Duration::from_micros)

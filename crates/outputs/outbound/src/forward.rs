@@ -5,7 +5,7 @@
 //!                         └──once a second──▶ counts and failures, for the Ingestors' statuses
 //! ```
 //!
-//! The pure `delivery::schedule` decides what is sent when.
+//! The pure `delivery::schedule` decides what is sent when, and `delivery::pace` how fast.
 
 mod address;
 mod broker;
@@ -30,6 +30,7 @@ mod send_result;
 #[cfg(test)]
 mod simulation;
 mod supervisor;
+mod window;
 
 use std::{
     collections::{HashMap, HashSet},

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Retry, Schedule, micros};
+use super::{REPEATED, Retry, Schedule, micros};
 use base::Position;
 
 /// An event that has been tried without success.
@@ -34,6 +34,10 @@ impl Schedule {
         if let Some(pause) = &mut self.pause {
             (pause.until, pause.failed_probes) = (micros(now), 0);
         }
-        self.make_due(now, |retry| is_chosen(retry.position));
+        self.forget_rejections();
+        // They pass the retries that are overdue.
+        self.make_due(Duration::from_micros(REPEATED + 1), |retry| {
+            is_chosen(retry.position)
+        });
     }
 }

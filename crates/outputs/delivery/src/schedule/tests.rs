@@ -1,5 +1,6 @@
 //! Runs the schedule against simulated receivers, in steps of 10 ms.
 
+mod paced;
 mod properties;
 
 use super::*;
@@ -25,6 +26,18 @@ impl Backlog for BTreeMap<Position, u32> {
     }
 }
 
+struct Unlimited;
+
+impl Gate for Unlimited {
+    fn admit(&mut self) -> bool {
+        true
+    }
+
+    fn admit_urgent(&mut self, _: Position, _: bool) -> bool {
+        false
+    }
+}
+
 /// A queue whose receiver answers each request after one step.
 struct Simulation {
     schedule: Schedule,
@@ -47,6 +60,8 @@ impl Simulation {
                 concurrency,
                 give_up_after: Duration::from_secs(5),
                 is_throttled: false,
+                is_awaited: false,
+                pace: None,
             },
             backlog: BTreeMap::new(),
             queued: 0,
@@ -66,7 +81,10 @@ impl Simulation {
     }
 
     fn start_all(&mut self) {
-        while let Some(attempt) = self.schedule.start(&self.backlog, &self.limits, self.now) {
+        while let Some(attempt) =
+            self.schedule
+                .start(&self.backlog, &self.limits, &mut Unlimited, self.now)
+        {
             self.requests.push((attempt.event.position.0, self.now));
             self.under_way.push(attempt);
         }
@@ -78,8 +96,15 @@ impl Simulation {
             self.queue(per_step, 1_024);
             self.start_all();
             self.now += STEP;
-            for attempt in std::mem::take(&mut self.under_way) {
+            for mut attempt in std::mem::take(&mut self.under_way) {
                 let position = attempt.event.position;
+                if let Some(failure) = answer(position.0).filter(|_| self.limits.pace.is_some()) {
+                    let verdict = Verdict {
+                        is_rejection: Some(failure) == FAILS,
+                        ..Verdict::REJECTION
+                    };
+                    self.schedule.judge(&mut attempt, |_| verdict);
+                }
                 let end = match answer(position.0) {
                     None => {
                         assert_eq!(self.sent.insert(position.0, self.now), None);
@@ -128,30 +153,24 @@ fn retries_double_up_to_a_minute() {
 
 #[test]
 fn a_receiver_that_is_down_does_not_double_the_wait() {
-    for cause in [FailureCause::NoConnection, FailureCause::Unavailable] {
-        let mut queue = Simulation::new(32);
-        queue.queue(1, 1);
-        queue.run(30, 0, |_| {
-            Some(Failure {
-                cause,
-                ..Failure::default()
-            })
-        });
-        // Its first failure of its own counts as the first.
-        queue.run(10, 0, |_| FAILS);
-        assert_eq!(
-            queue.attempt_seconds(0),
-            [0, 1, 3, 7, 12, 17, 22, 27, 32, 33, 36]
-        );
-    }
+    let mut queue = paced::paced(1);
+    queue.run(30, 0, |_| {
+        Some(Failure {
+            cause: FailureCause::NoConnection,
+            ..Failure::default()
+        })
+    });
+    // Its first failure of its own counts as the first.
+    queue.run(10, 0, |_| FAILS);
+    assert_eq!(
+        queue.attempt_seconds(0),
+        [0, 1, 3, 7, 12, 17, 22, 27, 32, 33, 35, 39]
+    );
 }
 
 #[test]
 fn only_an_event_that_the_receiver_has_seen_is_given_up() {
-    for (cause, dead) in [
-        (FailureCause::NoConnection, 0),
-        (FailureCause::Unavailable, 1),
-    ] {
+    for (cause, dead) in [(FailureCause::NoConnection, 0), (FailureCause::Other, 1)] {
         let mut queue = Simulation::new(32);
         queue.run(30, 1, |event| {
             (event == 0).then(|| Failure {
@@ -289,7 +308,7 @@ fn a_throttled_queue_tries_one_new_event_a_second() {
     assert_eq!(queue.sent.len(), 9);
     assert_eq!(
         size_of::<Retry>(),
-        48,
+        56,
         "the gateway's limit of memory counts on it"
     );
 }

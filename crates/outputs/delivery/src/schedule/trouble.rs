@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{INTERRUPTED, Retry, Schedule};
+use super::{INTERRUPTED, REPEATED, Retry, Schedule};
 
 /// Why events of a queue wait for a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,9 @@ impl Schedule {
         let all = self
             .waiting_retries
             .iter()
-            .chain(self.running_retries.values());
+            .chain(self.running_retries.values())
+            // Mostly the service has only closed an idle connection.
+            .filter(|retry| retry.due_at != REPEATED || retry.failures > 1);
         let since = |retry: &Retry| Duration::from_micros(retry.first_failed_at);
         let is_in_outage = |retry: &&Retry| {
             retry.due_at == INTERRUPTED || self.accepted_began_at <= retry.first_failed_at

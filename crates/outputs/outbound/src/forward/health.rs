@@ -48,7 +48,7 @@ pub(super) fn problem_of_field(invalid: &InvalidField) -> ForwardProblem {
 
 /// Why events of a queue wait.
 pub(super) enum Hindrance<'a> {
-    /// `spec.enabled` is false, or events wait for `rateLimit` or `ordered`. These are normal states.
+    /// `spec.enabled` is false, or events wait for `rateLimit`, `ordered` or the window. These are normal states.
     Paused(&'a ForwardProblem),
     /// Nothing has reached the receiver for this time.
     Outage(&'a ForwardProblem, Duration),

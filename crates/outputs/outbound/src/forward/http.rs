@@ -1,5 +1,6 @@
 //! Sends forwarded events to the receiver of an `http` Destination.
 
+mod exchange;
 mod login;
 mod oauth;
 mod reply;
@@ -9,17 +10,13 @@ mod token;
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use fetch::{Bounds, KeepAlive, SsrfGuard};
-use http::{
-    HeaderValue, Request, Response, StatusCode,
-    header::{AUTHORIZATION, LOCATION},
-};
-use http_body_util::Full;
+use fetch::{KeepAlive, SsrfGuard};
+use http::{HeaderValue, Request, header::AUTHORIZATION};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
 use parking_lot::Mutex;
 
-use self::settings::{Rejection, Settings, SettingsCache};
+use self::settings::{Settings, SettingsCache};
 use super::{
     Shared,
     address::Address,
@@ -30,9 +27,10 @@ use super::{
     no_receiver::NoReceiver,
     objects::ObjectReader,
     pools::Pools,
-    receiver::{AttemptNotes, ReplyExchange},
+    receiver::{AttemptNotes, ReplyExchange, Transport},
     secrets::SecretReader,
     send_result::SendResult,
+    window::SharedWindow,
 };
 use crate::target::{
     SignedRequest, Target,
@@ -41,20 +39,14 @@ use crate::target::{
 };
 use api::{
     Destination,
-    destination::{ANSWER, DestinationReason, Http},
+    destination::{DestinationReason, Http},
 };
 use base::{
     Millis, PackedEvent,
     pool::{FairPool, Permit},
     time::Clock,
 };
-use decide::text::clip;
-use delivery::{
-    reply::MAX_REPLY_BYTES,
-    schedule::{Failure, FailureCause},
-    shape::Warning,
-    shares::Limit,
-};
+use delivery::{reply::MAX_REPLY_BYTES, schedule::Failure, shape::Warning, shares::Limit};
 use journal::facts::ForwardProblem;
 
 /// Maximum number of connections of all queues that stay open between two requests. Others are closed.
@@ -103,6 +95,7 @@ pub(super) struct HttpReceiver {
     may_reply: bool,
     /// `None`: the Destination has no `rateLimit`.
     pub(super) limiter: Option<Arc<Limiter>>,
+    pub(super) window: Arc<SharedWindow>,
     idle: Mutex<Vec<(KeepAlive, Permit)>>,
 }
 
@@ -127,9 +120,13 @@ impl HttpReceiver {
             secret_data.clone_from(&secret.data);
         }
         let target = Target::new(destination.spec.clone(), secret_data.unwrap_or_default());
+        let target = target.map_err(|error| problem_of(&error))?;
+        let settings = settings::read(client, objects, destination, spec).await?;
+        let (windows, uid) = (&shared.gateway.pools.windows, destination.uid());
         Ok(Self {
-            target: target.map_err(|error| problem_of(&error))?,
-            settings: settings::read(client, objects, destination, spec).await?,
+            target,
+            window: windows.get(uid.unwrap_or_default(), settings.pace(), &client.clock),
+            settings,
             limiter: spec.rate_limit.as_ref().map(limiter),
             client: Arc::clone(client),
             namespace: None,
@@ -208,6 +205,7 @@ impl HttpReceiver {
         now: Millis,
         notes: AttemptNotes<'_>,
         reply: Option<&mut ReplyExchange>,
+        transport: &mut Transport,
     ) -> SendResult {
         let is_for_twilio = reply.is_some() && self.is_for_twilio(&copy);
         let (mut signed, token) = match self.signed_request(copy, now, notes.warning).await {
@@ -219,7 +217,7 @@ impl HttpReceiver {
             self.announce_wait(signed.request.headers_mut(), reply.time_left);
             max_body = MAX_REPLY_BYTES as usize;
         }
-        let response = match self.exchange(signed.request, max_body).await {
+        let response = match self.exchange(signed.request, max_body, transport).await {
             Ok(response) => response,
             Err(result) => return result,
         };
@@ -294,136 +292,6 @@ impl HttpReceiver {
             .run(self.namespace_name(), shape)
             .await
     }
-
-    /// Sends a request over one of the idle connections, or over a new one.
-    async fn exchange(
-        &self,
-        request: Request<Full<Bytes>>,
-        max_body: usize,
-    ) -> Result<Response<Bytes>, SendResult> {
-        let bounds = Bounds {
-            time: self.settings.timeout,
-            bytes: max_body,
-        };
-        if self.settings.sends_once {
-            return Box::pin(self.exchange_once(request, bounds)).await;
-        }
-        let (mut connection, idle_slot) = self.idle.lock().pop().unzip();
-        let keep_alive = connection.get_or_insert_default();
-        let response = self
-            .target
-            .exchange(&self.settings.guard, request, bounds, keep_alive)
-            .await;
-        let new_slot = || {
-            self.client
-                .idle_connections
-                .try_take_in(self.namespace_name(), 1)
-        };
-        self.idle
-            .lock()
-            .extend(connection.zip(idle_slot.or_else(new_slot)));
-        response.map_err(|error| self.result_without_response(&error))
-    }
-
-    /// Sends a request over a new connection. If an idle one broke, nobody could tell whether the service has the request.
-    async fn exchange_once(
-        &self,
-        request: Request<Full<Bytes>>,
-        bounds: Bounds,
-    ) -> Result<Response<Bytes>, SendResult> {
-        let (guard, mut connection) = (&self.settings.guard, KeepAlive::default());
-        let exchanging = self
-            .target
-            .exchange(guard, request, bounds, &mut connection);
-        exchanging.await.map_err(|error| {
-            if connection.was_used() {
-                return unrepeatable(&problem_of(&self.target.explain(&error)).message);
-            }
-            self.result_without_response(&error)
-        })
-    }
-
-    fn result_without_response(&self, error: &fetch::Error) -> SendResult {
-        let problem = problem_of(&self.target.explain(error));
-        if problem.reason != DestinationReason::Unreachable {
-            return SendResult::Held(problem);
-        }
-        let cause = if matches!(
-            error,
-            fetch::Error::Connect { .. } | fetch::Error::Resolve { .. }
-        ) {
-            FailureCause::NoConnection
-        } else {
-            FailureCause::Unavailable
-        };
-        SendResult::Failed(
-            Failure {
-                cause,
-                ..Failure::default()
-            },
-            problem,
-        )
-    }
-
-    fn failure_of(&self, response: &Response<Bytes>, credentials: &[HeaderValue]) -> SendResult {
-        let status = response.status();
-        let answer = redacted_answer(&self.target, response, credentials, self.client.clock.now());
-        let message = if status.is_redirection() {
-            let location = response
-                .headers()
-                .get(LOCATION)
-                .and_then(|it| it.to_str().ok());
-            // The query of a login page may have a credential.
-            let location = location
-                .and_then(|url| url.split('?').next())
-                .unwrap_or("no URL");
-            let location = self.target.redacted(&clip(location, ANSWER), credentials);
-            let advice = self.target.redirect_advice(&location);
-            format!(
-                "{status} to {location}: redirects aren't followed, so put the final URL into spec.http.url{advice}"
-            )
-        } else if answer.text.is_empty() {
-            status.to_string()
-        } else {
-            format!("{status}: {}", answer.text)
-        };
-        if self.settings.sends_once {
-            return unrepeatable(&message);
-        }
-        let note = match self.settings.record_rejection(status) {
-            Rejection::Final => {
-                return SendResult::Rejected(problem(
-                    DestinationReason::ReceiverRejected,
-                    &message,
-                ));
-            }
-            Rejection::OneTooMany => {
-                "; it has rejected five events in a row, so giveUpOn applies again after its next success"
-            }
-            Rejection::None => "",
-        };
-        let failure = Failure {
-            is_rate_limit: status == StatusCode::TOO_MANY_REQUESTS,
-            retry_after: answer.retry_after,
-            cause: match status.as_u16() {
-                502..=504 => FailureCause::Unavailable,
-                _ => FailureCause::Other,
-            },
-        };
-        SendResult::Failed(
-            failure,
-            problem(
-                DestinationReason::ReceiverFails,
-                &format!("{message}{note}"),
-            ),
-        )
-    }
-}
-
-fn unrepeatable(failure: &str) -> SendResult {
-    let message =
-        format!("the service may have acted on the request, so retryOn allows no retry: {failure}");
-    SendResult::Unrepeatable(problem(DestinationReason::ReceiverFailed, &message))
 }
 
 #[cfg(test)]
@@ -440,10 +308,14 @@ impl HttpReceiver {
             spec.http.as_ref().unwrap(),
             Default::default(),
             &client.guard,
-        );
+        )
+        .unwrap();
         Self {
             target: Target::new(spec, Default::default()).unwrap(),
-            settings: Arc::new(settings.unwrap()),
+            window: Pools::default()
+                .windows
+                .get(String::new(), settings.pace(), &client.clock),
+            settings: Arc::new(settings),
             limiter: None,
             client: Arc::new(client),
             namespace: None,

@@ -274,7 +274,7 @@ impl DestinationGauges {
             )?,
             by_reason(
                 "forward_destination_paced",
-                "1 if events wait for rateLimit or for their turn, which is no failure.",
+                "1 if events wait for rateLimit, for their turn or for a saturated service, which is no failure.",
             )?,
         ])
     }

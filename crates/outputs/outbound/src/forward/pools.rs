@@ -2,7 +2,10 @@
 
 use std::sync::{Arc, atomic::AtomicUsize};
 
-use super::{Reply, WaitingSenders, broker, budget, http, large_bodies::LargeBodyLock, replies};
+use super::{
+    Reply, WaitingSenders, broker, budget, http, large_bodies::LargeBodyLock, replies,
+    window::Windows,
+};
 use crate::pool::FairPool;
 use base::locks::FairLock;
 
@@ -16,6 +19,7 @@ pub struct Pools {
     pub(super) large_body_lock: LargeBodyLock,
     /// Number of events that wait for a retry, in all queues.
     pub(super) failing_events: Arc<AtomicUsize>,
+    pub(super) windows: Arc<Windows>,
     pub waiting_senders: Arc<WaitingSenders>,
 }
 
@@ -42,6 +46,7 @@ impl Pools {
             idle_connections: FairPool::new(http::MAX_IDLE_CONNECTIONS),
             large_body_lock: LargeBodyLock::default(),
             failing_events: Arc::default(),
+            windows: Arc::default(),
             waiting_senders: Arc::default(),
         }
     }

@@ -5,9 +5,11 @@ mod attempts;
 mod commits;
 mod dead_letters;
 mod ordered;
+mod paced;
 mod reply;
 mod report;
 mod requests;
+mod reservations;
 mod results;
 mod route;
 mod sharing;
@@ -28,6 +30,7 @@ use self::{
     commits::Commits,
     dead_letters::RefusedLetter,
     ordered::Ordered,
+    reservations::Reservations,
     route::{Route, RouteCache},
     sharing::Sharing,
     steps::{Queue, Step},
@@ -54,7 +57,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(5);
 const STOP_GRACE: Duration = Duration::from_secs(2);
 
 /// Number of failing events of all queues from which large queues are throttled. With the tree that holds them, each
-/// takes some 80 bytes: 40 MiB in all.
+/// takes some 96 bytes: 46 MiB in all.
 const MAX_FAILING_EVENTS: usize = 500_000;
 
 /// Number of failing events up to which a queue is never throttled, so that other teams' failures don't slow it.
@@ -68,7 +71,10 @@ struct QueueTask {
     /// The entry's setting at the task's start. A change ends the task, and a new one takes over.
     order: EntryOrder,
     ordered: Option<Ordered>,
+    reservations: Reservations,
     admission: Admission,
+    /// The `webhook-id`s of events that were held more than once.
+    breaking_events: BTreeMap<Position, String>,
     /// How often a broker has failed as a whole on each event, which the schedule doesn't hold against the event.
     interruptions: BTreeMap<Position, u32>,
     /// The dead letters of events that must not be sent again: their request is under way, or the journal has no room.
@@ -131,7 +137,9 @@ fn new_task(queue: &Arc<Queue>) -> QueueTask {
         started_at: queue.shared.gateway.clock.instant(),
         order,
         ordered: (order == EntryOrder::Ordered).then(|| Ordered::new(Arc::clone(queue))),
+        reservations: Reservations::default(),
         admission: Admission::default(),
+        breaking_events: BTreeMap::new(),
         schedule: Schedule::default(),
         interruptions: BTreeMap::new(),
         unrepeatable: BTreeMap::new(),
@@ -194,6 +202,8 @@ impl QueueTask {
                     .retain(|position, _| self.queue.has(*position));
                 self.unrepeatable
                     .retain(|position, _| self.queue.has(*position));
+                self.breaking_events
+                    .retain(|position, _| self.queue.has(*position));
                 self.report_at = Some(now);
             }
             if let Some(ordered) = self.ordered.as_mut().filter(|_| now >= self.blocked_until) {
@@ -237,6 +247,7 @@ impl QueueTask {
                         self.on_step(step);
                     }
                 }
+                () = self.reservations.granted() => {}
                 () = self.admission.admitted() => {}
                 () = link.wakeup.notified() => {}
                 () = sleep_until(&*clock, wakeup) => {}
@@ -250,6 +261,7 @@ impl QueueTask {
     async fn finish(&mut self, hurried: impl Future<Output = ()>) {
         // Events that are still being read aren't sent any more.
         self.routes.route = Route::Unread;
+        self.reservations.use_window(None);
         self.admission.give_back(None);
         let ending = async {
             loop {
@@ -298,20 +310,35 @@ impl QueueTask {
             give_up_after,
             is_throttled: all_failing > MAX_FAILING_EVENTS
                 && self.counted_failing > FAILING_EVENTS_OF_ANY_QUEUE,
+            is_awaited: self.queue.link.policy.lock().is_awaited,
+            pace: self.routes.window().map(|it| it.state()),
         }
+    }
+
+    fn may_start_attempts(&mut self, now: Duration) -> bool {
+        if now < self.blocked_until || self.commits.is_full() {
+            return false;
+        }
+        // A queue that waits for the window would otherwise lose its turn at each reading.
+        let is_busy = self.active_at.is_some() || self.reservations.waiting_since(now).is_some();
+        if self.routes.is_stale(now, is_busy) {
+            return false;
+        }
+        let has_lease = self.queue.shared.gateway.has_lease.holds();
+        if !has_lease {
+            self.blocked_until = now + LEASE_POLL;
+        }
+        has_lease
     }
 
     /// Begins all attempts that the schedule allows.
     fn start_attempts(&mut self, now: Duration) {
-        if self.is_reading || now < self.blocked_until || self.commits.is_full() {
+        if self.is_reading {
             return;
         }
-        if self.routes.is_stale(now, self.active_at.is_some()) {
-            return;
-        }
-        if !self.queue.shared.gateway.has_lease.holds() {
-            self.blocked_until = now + LEASE_POLL;
-            return;
+        if !self.may_start_attempts(now) {
+            // The queues of other journals can use its places.
+            return self.reservations.settle(0, now);
         }
         let limits = self.limits();
         let mut attempts = std::mem::take(&mut self.deferred);
@@ -322,12 +349,17 @@ impl QueueTask {
             .limiter()
             .is_none_or(|it| self.admission.has_tickets(it, attempts.len()))
         {
+            let mut gate = self.reservations.gate(&self.queue, attempts.len());
             let next = match &mut self.ordered {
-                Some(ordered) => ordered.start(&mut self.schedule, &limits, now),
-                None => self.schedule.start(&*self.queue, &limits, now),
+                Some(ordered) => ordered.start(&mut self.schedule, &limits, gate, now),
+                None => self.schedule.start(&*self.queue, &limits, &mut gate, now),
             };
             let Some(attempt) = next else { break };
             attempts.push(attempt);
+        }
+        self.reservations.settle(attempts.len(), now);
+        if self.reservations.waiting_since(now).is_some() {
+            self.report_soon(now);
         }
         if attempts.is_empty() {
             return;

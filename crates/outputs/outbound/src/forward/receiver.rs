@@ -15,6 +15,7 @@ use base::{Millis, Origin, PackedEvent, time::Clock};
 use decide::forward::received_at;
 use delivery::{
     attempts::AttemptLine,
+    pace::Outcome,
     reply::{Reply, Withheld},
 };
 use ops::delivery_span::DeliverySpan;
@@ -33,6 +34,13 @@ pub(super) struct ReplyExchange {
     pub(super) time_left: Duration,
     /// Set after an HTTP service's 2xx.
     pub(super) response: Option<Result<Reply, Withheld>>,
+}
+
+/// How an attempt's HTTP request must be sent, and how it has ended.
+pub(super) struct Transport {
+    pub(super) needs_new_connection: bool,
+    /// `None`: no request was made.
+    pub(super) outcome: Option<Outcome>,
 }
 
 /// Where an attempt is recorded for people: in the history, a trace and the status.
@@ -110,10 +118,11 @@ impl Receiver {
         now: Millis,
         notes: AttemptNotes<'_>,
         reply: Option<&mut ReplyExchange>,
+        transport: &mut Transport,
     ) -> SendResult {
         // Both futures are boxed, or each attempt would have room for the larger one.
         match self {
-            Self::Http(http) => Box::pin(http.send(copy, now, notes, reply)).await,
+            Self::Http(http) => Box::pin(http.send(copy, now, notes, reply, transport)).await,
             Self::Broker(broker) => Box::pin(broker.send(copy, now, notes.warning)).await,
             // Only an attempt that began before the Destination was changed comes here.
             Self::Subscribers => SendResult::Held(problem(

@@ -26,14 +26,17 @@ use crate::forward::{
 };
 use api::{
     Destination,
-    destination::{DestinationReason, Http, RetryOn},
+    destination::{DestinationReason, Http, Pace, RetryOn},
     duration,
 };
 use base::PackedEvent;
-use delivery::shape::{Shape, header_value};
+use delivery::{
+    pace,
+    shape::{Shape, header_value},
+};
 use journal::facts::ForwardProblem;
 
-/// Number of events that `giveUpOn` gives up without a success between them. As many failures pause a queue.
+/// Number of events that `giveUpOn` gives up without a success between them.
 const MAX_REJECTIONS_IN_A_ROW: u32 = 5;
 
 /// Time for which settings outlast their last lookup. A queue without a token looks up every ten seconds.
@@ -72,6 +75,7 @@ pub(super) struct Settings {
     pub(super) expire_after: Option<Duration>,
     /// True with `retryOn: ConnectFailure`.
     pub(super) sends_once: bool,
+    has_fixed_pace: bool,
     give_up_on: Vec<u16>,
     rejections_in_a_row: AtomicU32,
 }
@@ -122,9 +126,21 @@ impl Settings {
                 .map(|it| parse("expireAfter", it))
                 .transpose()?,
             sends_once: spec.retry_on == Some(RetryOn::ConnectFailure),
+            has_fixed_pace: spec.pace == Some(Pace::Fixed),
             give_up_on: spec.give_up_on.clone(),
             rejections_in_a_row: AtomicU32::new(0),
         })
+    }
+
+    pub(super) fn pace(&self) -> pace::Settings {
+        pace::Settings {
+            timeout: self.timeout,
+            is_fixed: self.has_fixed_pace,
+            sends_once: self.sends_once,
+            event_lifetime: self
+                .give_up_after
+                .min(self.expire_after.unwrap_or(Duration::MAX)),
+        }
     }
 
     /// Makes the request for the copy of an event, without token and signature.

@@ -7,8 +7,8 @@ use crate::forward::{budget::request_cost, health::status_text, order::SharedLan
 use base::{Millis, PackedEvent, Position};
 use decide::forward::{WEBHOOK_ID_HEADER, header};
 use delivery::{
-    lanes::{Waiting, lane_of},
-    schedule::{Attempt, AttemptEnd, Backlog as _, Limits, Schedule},
+    lanes::{Lanes, Waiting, lane_of},
+    schedule::{Attempt, AttemptEnd, Backlog as _, Gate, Limits, Schedule},
 };
 use journal::{SubscriptionError, facts::ForwardProblem};
 
@@ -22,6 +22,20 @@ struct BegunHead {
     webhook_id: Option<String>,
     /// True until its attempt has failed, or its outcome is on disk.
     is_under_way: bool,
+}
+
+/// Translates the numbers by which the schedule knows heads into journal positions.
+struct HeadGate<'a, G>(&'a Lanes, G);
+
+impl<G: Gate> Gate for HeadGate<'_, G> {
+    fn admit(&mut self) -> bool {
+        self.1.admit()
+    }
+
+    fn admit_urgent(&mut self, in_schedule: Position, is_alone: bool) -> bool {
+        let head = self.0.released_head(in_schedule);
+        head.is_some_and(|(_, position)| self.1.admit_urgent(position, is_alone))
+    }
 }
 
 pub(super) struct Ordered {
@@ -64,6 +78,7 @@ impl Ordered {
         &mut self,
         schedule: &mut Schedule,
         limits: &Limits,
+        gate: impl Gate,
         now: Duration,
     ) -> Option<Attempt> {
         let mut lanes = self.shared.lanes.lock();
@@ -76,7 +91,7 @@ impl Ordered {
                 self.queue.shared.gateway.clock.now(),
             );
         }
-        let mut attempt = schedule.start(&*lanes, limits, now)?;
+        let mut attempt = schedule.start(&*lanes, limits, &mut HeadGate(&lanes, gate), now)?;
         // A retry's head may have been skipped meanwhile. No event has the highest position, so it is found gone.
         let head = lanes.released_head(attempt.event.position);
         attempt.journal_position = head.map_or(Position(u64::MAX), |(_, position)| position);
@@ -91,6 +106,10 @@ impl Ordered {
             );
         }
         Some(attempt)
+    }
+
+    pub(super) fn has_untried(&self, schedule: &mut Schedule) -> bool {
+        schedule.has_untried(&*self.shared.lanes.lock())
     }
 
     /// Returns the journal position of the head that has this position in the schedule.
@@ -112,10 +131,9 @@ impl Ordered {
             .get(&position)
             .and_then(|it| it.webhook_id.as_ref())
         {
-            let spec = &self.queue.link.spec;
-            let (namespace, name) = (&spec.ingestor.namespace, &spec.forward.destination);
             failure.message = status_text(&format!(
-                "later events of its key wait for the one that `zen-fabric cancel -n {namespace} --destination {name} {id}` gives up: {}",
+                "later events of its key wait for the one that `{}` gives up: {}",
+                self.queue.cancel_command(id),
                 failure.message
             ));
         }

@@ -20,7 +20,7 @@ const STARVED: &str = "slow receivers use the namespace's share of the gateway's
 const RATE_LIMITED: &str = "events wait for the Destination's rateLimit";
 const WAITING_FOR_TURN: &str = "ordered events wait for earlier ones in other gateways, or for a core to compare them. If the Ingestor was deleted and created again, the Destination's status shows its earlier events";
 
-/// Time for which events must have waited for the rate limit or for their turn until the status says so.
+/// Time for which events must have waited for the rate limit, the window or their turn until the status says so.
 const PACED_AFTER: Duration = Duration::from_secs(2);
 
 impl QueueTask {
@@ -50,7 +50,25 @@ impl QueueTask {
         let pacing = self.pacing_wait(now);
         let paced = pacing.as_ref().filter(|(_, lasted)| *lasted >= PACED_AFTER);
         let paced = paced.map(|(problem, _)| Hindrance::Paused(problem));
-        let hindrance = match starvation.or_else(|| self.hindrance(now)) {
+        let waited = self
+            .reservations
+            .waited(now)
+            .filter(|_| !self.queue.is_empty());
+        let waited = waited.filter(|it| *it >= PACED_AFTER);
+        let window_problem = waited.and_then(|_| self.window_problem());
+        let at_window = window_problem
+            .as_ref()
+            .zip(waited)
+            .map(|((problem, down_for), waited)| match down_for {
+                Some(lasted) => Hindrance::Outage(problem, waited.min(*lasted)),
+                None => Hindrance::Paused(problem),
+            });
+        let failure = self
+            .last_failure
+            .clone()
+            .map(|it| self.with_breaking_event(it));
+        let own = self.hindrance(failure.as_ref(), now);
+        let hindrance = match starvation.or_else(|| self.combine(own, at_window, paced.is_some())) {
             Some(single @ Hindrance::SingleEvents(..)) if single.is_young() => {
                 paced.or(Some(single))
             }
@@ -59,6 +77,7 @@ impl QueueTask {
         // Without a step, only time changes what is shown.
         let is_young = hindrance.as_ref().is_some_and(Hindrance::is_young)
             || pacing.is_some()
+            || self.reservations.waiting_since(now).is_some()
             || starved_for.is_some_and(|lasted| lasted < BEHIND_AFTER);
         let health = {
             let mut health = self.queue.link.health.lock();
@@ -90,7 +109,35 @@ impl QueueTask {
         Some((waiting, self.queue.shared.gateway.clock.now().since(oldest)))
     }
 
-    fn hindrance(&self, now: Duration) -> Option<Hindrance<'_>> {
+    /// Chooses between what the queue's own requests show, and what those of all queues at its window do.
+    fn combine<'a>(
+        &self,
+        own: Option<Hindrance<'a>>,
+        at_window: Option<Hindrance<'a>>,
+        has_other_wait: bool,
+    ) -> Option<Hindrance<'a>> {
+        let has_own_fault = self.schedule.has_rejections()
+            || !self.breaking_events.is_empty()
+            || self.refused_letter.is_some();
+        match (own, at_window) {
+            (own, None) => own,
+            (Some(Hindrance::Outage(problem, lasted)), Some(Hindrance::Outage(_, waited))) => {
+                Some(Hindrance::Outage(problem, lasted.max(waited)))
+            }
+            (_, outage @ Some(Hindrance::Outage(..))) => outage,
+            (None, _) if has_other_wait => None,
+            (Some(own @ Hindrance::Outage(..)), _) if has_own_fault => Some(own),
+            (Some(own @ Hindrance::SingleEvents(..)), _) if !own.is_young() => Some(own),
+            // Events that a saturated service has refused only wait for their next turn.
+            (_, paced) => paced,
+        }
+    }
+
+    fn hindrance<'a>(
+        &'a self,
+        failure: Option<&'a ForwardProblem>,
+        now: Duration,
+    ) -> Option<Hindrance<'a>> {
         let lasted = |since| now.saturating_sub(since);
         let unreadable_since = self.ordered.as_ref().and_then(|it| it.unreadable_since);
         let trouble = unreadable_since.map(|since| Trouble::Outage { since });
@@ -112,13 +159,12 @@ impl QueueTask {
                     .min()?;
                 Some(Hindrance::Outage(problem, lasted(since)))
             }
-            (Route::Open(_), Some(Trouble::Outage { since })) => Some(Hindrance::Outage(
-                self.last_failure.as_ref()?,
-                lasted(since),
-            )),
-            (Route::Open(_), Some(Trouble::SingleEvents { count, since })) => Some(
-                Hindrance::SingleEvents(count, self.last_failure.as_ref()?, lasted(since)),
-            ),
+            (Route::Open(_), Some(Trouble::Outage { since })) => {
+                Some(Hindrance::Outage(failure?, lasted(since)))
+            }
+            (Route::Open(_), Some(Trouble::SingleEvents { count, since })) => {
+                Some(Hindrance::SingleEvents(count, failure?, lasted(since)))
+            }
             (Route::Open(_), None) | (Route::Unread, _) => None,
         }
     }

@@ -1,5 +1,7 @@
 //! Answers the requests of users about a queue's events: when they are retried, and to retry them now.
 
+use std::time::Duration;
+
 use super::{QueueTask, route::Route};
 use base::Position;
 use delivery::schedule::PlannedRetry;
@@ -18,14 +20,21 @@ impl QueueTask {
         if matches!(request.action, QueueAction::RetryNow) {
             self.schedule
                 .retry_now(now, |it| requested_position(it).is_some());
+            if let Some(window) = self.routes.window() {
+                window.end_rest();
+            }
         }
+        let rest = self
+            .routes
+            .window()
+            .map_or(Duration::ZERO, |it| it.rest_left());
         let state = |retry: PlannedRetry| {
             let position = requested_position(retry.position)?;
             let state = RetryState {
                 failures: retry.failures + self.interruptions.get(&position).unwrap_or(&0),
                 due_at: retry
                     .due_at
-                    .map(|at| wall_time.plus(at.saturating_sub(now))),
+                    .map(|at| wall_time.plus(at.saturating_sub(now).max(rest))),
             };
             Some((position, state))
         };

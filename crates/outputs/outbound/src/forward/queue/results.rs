@@ -12,7 +12,9 @@ use super::{
     steps::to_letter,
     steps::{ReadEvent, Step},
 };
-use crate::forward::{health::problem, lookup::Lookup, send_result::SendResult};
+use crate::forward::{
+    health::problem, lookup::Lookup, receiver::Receiver, send_result::SendResult,
+};
 use api::destination::DestinationReason;
 use delivery::{
     attempts::AttemptLine,
@@ -55,7 +57,10 @@ impl QueueTask {
                     self.on_read(attempt, event, keeps_attempts, now);
                 }
             }
-            Step::Sent(attempt, result, line) => self.on_sent(attempt, result, line, now),
+            Step::Sent(mut attempt, request, result, line) => {
+                self.end_request(&mut attempt, request, &result);
+                self.on_sent(attempt, result, line, now);
+            }
             Step::GaveUp {
                 attempt,
                 letter,
@@ -92,6 +97,7 @@ impl QueueTask {
             AttemptEnd::Accepted | AttemptEnd::Removed => {
                 self.interruptions.remove(&position);
                 self.unrepeatable.remove(&position);
+                self.breaking_events.remove(&position);
             }
             AttemptEnd::Failed(_) | AttemptEnd::Postponed(_) => {}
         }
@@ -115,16 +121,23 @@ impl QueueTask {
 
     fn on_lookup(&mut self, lookup: Lookup, now: Duration) {
         self.sharing.update(&lookup);
-        let link = &self.queue.link;
+        let link = Arc::clone(&self.queue.link);
         *link.used_objects.lock() = lookup.used;
         link.health.lock().destination_uid = lookup.destination_uid;
         let entry = self.queue.shared.gateway.ingestors.entry_state(&link.id);
         if lookup.receiver.is_ok() && lookup.versions != self.routes.versions {
+            if let Ok(Receiver::Http(http)) = &lookup.receiver
+                && !self.routes.versions.is_empty()
+            {
+                http.window.end_rest();
+            }
             self.routes.versions = lookup.versions;
             self.schedule.retry_all(now);
         }
         self.routes.destination_generation = lookup.destination_generation;
+        let earlier_route = self.routes.route.clone();
         self.routes.update(lookup.receiver, entry, now);
+        self.join_window(&earlier_route);
         self.update_feed();
         if matches!(self.routes.route, Route::Gone(_)) {
             self.schedule.resume();
@@ -175,7 +188,7 @@ impl QueueTask {
                 );
             }
             (ReadEvent::Copy(copy, permit), Route::Open(receiver)) if has_lease => {
-                let number = self.number_of(&attempt);
+                let (receiver, number) = (receiver.clone(), self.number_of(&attempt));
                 let line = keeps_attempts.then(|| self.queue.begin_line(&copy, number));
                 if let Some(ordered) = &mut self.ordered {
                     ordered.note_id(attempt.journal_position, &copy);
@@ -184,9 +197,10 @@ impl QueueTask {
                     let letter = problem(DestinationReason::ReceiverFailed, CUT_OFF);
                     self.unrepeatable.insert(attempt.journal_position, letter);
                 }
-                let held = (permit, self.admission.next_ticket());
+                let request = self.begin_request(&attempt, &copy);
+                let held = (request, self.admission.next_ticket(), permit);
                 let queue = Arc::clone(&self.queue);
-                let sending = queue.send(receiver.clone(), (attempt, number), copy, line, held);
+                let sending = queue.send(receiver, (attempt, number), copy, line, held);
                 return self.steps.push(sending.boxed());
             }
             (ReadEvent::Copy(..), _) => AttemptEnd::Postponed(Duration::ZERO),

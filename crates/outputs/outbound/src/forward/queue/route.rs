@@ -9,6 +9,7 @@ use crate::{
         limiter::Limiter,
         no_receiver::{NoReceiver, NoReceiverCause},
         receiver::Receiver,
+        window::SharedWindow,
     },
     target::RELOAD_EVERY,
 };
@@ -66,6 +67,14 @@ impl RouteCache {
         match &self.route {
             Route::Open(receiver) => receiver.limiter(),
             Route::Unread | Route::Held(_) | Route::Gone(_) => None,
+        }
+    }
+
+    /// Returns the window of an open route to an HTTP service.
+    pub(super) fn window(&self) -> Option<&Arc<SharedWindow>> {
+        match &self.route {
+            Route::Open(Receiver::Http(http)) => Some(&http.window),
+            Route::Open(_) | Route::Unread | Route::Held(_) | Route::Gone(_) => None,
         }
     }
 

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use tracing::warn;
 
+use super::paced::PacedRequest;
 use crate::{
     forward::{
         Shared,
@@ -14,6 +15,7 @@ use crate::{
         lookup::{self, Lookup},
         receiver::{AttemptNotes, Receiver},
         send_result::SendResult,
+        window::SharedWindow,
     },
     pool::{Member, Permit},
 };
@@ -45,7 +47,7 @@ pub(super) enum Step {
         events: Vec<(Attempt, ReadEvent)>,
         without_budget: Vec<Attempt>,
     },
-    Sent(Attempt, SendResult, Option<Box<AttemptLine>>),
+    Sent(Attempt, PacedRequest, SendResult, Option<Box<AttemptLine>>),
     GaveUp {
         attempt: Attempt,
         letter: ForwardProblem,
@@ -72,6 +74,8 @@ pub(super) struct Queue {
     pub(super) budget: Arc<Member>,
     pub(super) ingestor: IngestorUid,
     pub(super) reply_mode: Mutex<Option<ReplyMode>>,
+    /// Keeps what the Destination's window has learned while the queue has no receiver, or changes its task.
+    pub(super) last_window: Mutex<Option<Arc<SharedWindow>>>,
 }
 
 const fn to_queued(QueuedCopy { position, bytes }: QueuedCopy) -> Queued {
@@ -124,6 +128,7 @@ impl Queue {
             link,
             budget,
             reply_mode: Mutex::default(),
+            last_window: Mutex::default(),
         }
     }
 
@@ -134,6 +139,12 @@ impl Queue {
     pub(super) fn has(&self, position: Position) -> bool {
         let next = self.oldest_after(position.0.checked_sub(1).map(Position));
         next.is_some_and(|next| next.position == position)
+    }
+
+    pub(super) fn cancel_command(&self, webhook_id: &str) -> String {
+        let spec = &self.link.spec;
+        let (namespace, name) = (&spec.ingestor.namespace, &spec.forward.destination);
+        format!("zen-fabric cancel -n {namespace} --destination {name} {webhook_id}")
     }
 
     pub(super) async fn look_up(self: Arc<Self>, current: Option<Receiver>) -> Step {
@@ -199,7 +210,7 @@ impl Queue {
         (attempt, number): (Attempt, u32),
         mut copy: PackedEvent,
         mut line: Option<Box<AttemptLine>>,
-        (permit, _ticket): (Permit, Option<Ticket>),
+        (mut request, _ticket, permit): (PacedRequest, Option<Ticket>, Permit),
     ) -> Step {
         let (clock, metrics) = (&self.shared.gateway.clock, &self.shared.metrics);
         let accepted_at = (copy.origin == Origin::Request).then_some(copy.accepted_at);
@@ -217,7 +228,9 @@ impl Queue {
             span: span.as_ref(),
             warning: &mut warning,
         };
-        let result = receiver.send(copy, wall_time, notes, reply).await;
+        let result = receiver
+            .send(copy, wall_time, notes, reply, &mut request.transport)
+            .await;
         match (awaited, line.as_deref_mut()) {
             (Some(awaited), line) if matches!(result, SendResult::Accepted) => {
                 self.pass_reply(*awaited, permit, line);
@@ -252,7 +265,7 @@ impl Queue {
                 series.delivery_seconds.observe(waited.as_secs_f64());
             }
         }
-        Step::Sent(attempt, result, line)
+        Step::Sent(attempt, request, result, line)
     }
 
     fn show_warning(&self, warning: &str) {

@@ -1,0 +1,133 @@
+//! Tells the Destination's window how a queue's requests have ended, and words what it finds for the status.
+
+use std::{sync::Arc, time::Duration};
+
+use rand::RngExt as _;
+
+use super::{QueueTask, route::Route};
+use crate::forward::{
+    health::{problem, status_text},
+    receiver::Transport,
+    send_result::SendResult,
+    window::OpenRequest,
+};
+use api::destination::DestinationReason;
+use base::PackedEvent;
+use decide::forward::{WEBHOOK_ID_HEADER, header};
+use delivery::{
+    pace::{Diagnosis, NextAttempt, Outcome},
+    schedule::Attempt,
+};
+use journal::facts::ForwardProblem;
+
+/// Number of events of a queue whose ids are kept for the status. Further ones are named after their next break.
+const MAX_BREAKING_EVENTS: usize = 16;
+
+/// The part of an attempt that concerns the window.
+pub(super) struct PacedRequest {
+    /// `None` for a broker.
+    open: Option<OpenRequest>,
+    pub(super) transport: Transport,
+    /// The `webhook-id` of an event that was held before. The bystanders of a crash can get a first hold too.
+    suspect: Option<String>,
+}
+
+impl QueueTask {
+    /// Uses the window of the route that was just read. A backlog from the time without a route starts slowly.
+    pub(super) fn join_window(&mut self, earlier_route: &Route) {
+        self.reservations.use_window(self.routes.window());
+        let Some(window) = self.routes.window() else {
+            return;
+        };
+        *self.queue.last_window.lock() = Some(Arc::clone(window));
+        match (earlier_route, self.queue.age_after(None)) {
+            (Route::Open(_), _) | (_, None) => {}
+            (Route::Held(problem), _) if problem.reason == DestinationReason::Disabled => {
+                window.expect_backlog(Duration::MAX);
+            }
+            (_, Some(age)) => window.expect_backlog(age),
+        }
+    }
+
+    pub(super) fn begin_request(&mut self, attempt: &Attempt, copy: &PackedEvent) -> PacedRequest {
+        let id = || header(copy, WEBHOOK_ID_HEADER).map(str::to_owned);
+        PacedRequest {
+            open: self.reservations.begin_request(),
+            transport: Transport {
+                needs_new_connection: attempt.needs_new_connection(),
+                outcome: None,
+            },
+            suspect: attempt.follows_hold().then(id).flatten(),
+        }
+    }
+
+    /// Frees the request's place, before any commit of its result.
+    pub(super) fn end_request(
+        &mut self,
+        attempt: &mut Attempt,
+        request: PacedRequest,
+        result: &SendResult,
+    ) {
+        let is_held = matches!(result, SendResult::Held(_));
+        let Some(open) = request.open.filter(|_| !is_held) else {
+            return;
+        };
+        let (failure, jitter) = (result.problem(), self.random.random());
+        let has_untried = failure.is_some()
+            && match &self.ordered {
+                Some(ordered) => ordered.has_untried(&mut self.schedule),
+                None => self.schedule.has_untried(&*self.queue),
+            };
+        let verdict = self.schedule.judge(attempt, |mut source| {
+            source.has_waiting_events |= has_untried;
+            open.finish(request.transport.outcome, failure, source, jitter)
+        });
+        if let (NextAttempt::AfterHold(_), Some(id)) = (verdict.next, request.suspect) {
+            if self.breaking_events.len() < MAX_BREAKING_EVENTS {
+                self.breaking_events.insert(attempt.journal_position, id);
+            }
+        } else if request.transport.outcome == Some(Outcome::Rejected) {
+            // The service has been mended, and survives the event.
+            self.breaking_events.remove(&attempt.journal_position);
+        }
+    }
+
+    /// Adds to a failure which event keeps breaking connections, if one does, and how to get rid of it.
+    pub(super) fn with_breaking_event(&self, mut failure: ForwardProblem) -> ForwardProblem {
+        if let Some(id) = self.breaking_events.values().next() {
+            failure.message = status_text(&format!(
+                "the event {id} keeps breaking connections, and may crash the service. `{}` gives it up: {}",
+                self.queue.cancel_command(id),
+                failure.message
+            ));
+        }
+        failure
+    }
+
+    /// Returns why the window holds events back, and for how long the service has been down, if it is.
+    pub(super) fn window_problem(&self) -> Option<(ForwardProblem, Option<Duration>)> {
+        let (diagnosis, failure) = self.routes.window()?.diagnose()?;
+        let message = match diagnosis {
+            Diagnosis::Down { lasted } => {
+                return Some((self.with_breaking_event(failure?), Some(lasted)));
+            }
+            Diagnosis::Refusing {
+                requests_per_second,
+            } => format!(
+                "the service refuses some requests, so a gateway sends it at most {requests_per_second:.0} a second. Raise its limit, or set spec.http.rateLimit: {}",
+                failure?.message
+            ),
+            Diagnosis::Saturated { window } => {
+                let requests = match window {
+                    ..1.0 => "1 request at a time, with rests between them".to_owned(),
+                    ..2.0 => "1 request at a time".to_owned(),
+                    _ => format!("{} requests at once", window.floor()),
+                };
+                format!(
+                    "the service responds slowly, so a gateway sends it {requests}. Add workers, or set spec.http.pace: Fixed if it can take more"
+                )
+            }
+        };
+        Some((problem(DestinationReason::Paced, &message), None))
+    }
+}
