@@ -89,7 +89,7 @@ spec:
                     type: string
                   concurrency:
                     default: 32
-                    description: Maximum number of requests at once, from each gateway and for each Ingestor.
+                    description: "Ceiling for the requests at once, from each gateway and for each Ingestor. A service that can't take as many gets fewer: see `pace`."
                     maximum: 256.0
                     minimum: 1.0
                     type: integer
@@ -274,6 +274,12 @@ spec:
                     x-kubernetes-validations:
                     - message: oauth2.tls needs a token url that begins with https://
                       rule: "!has(self.tls) || self.url.startsWith('https://')"
+                  pace:
+                    description: "Whether gateways slow down for a service that times out or refuses requests. Default: `Adaptive`."
+                    enum:
+                    - Adaptive
+                    - Fixed
+                    type: string
                   path:
                     description: >-
                       CEL expression over `body`, `headers` and `query` that gives a list of strings

@@ -134,6 +134,15 @@ spec:
                 maxLength: 4096
                 minLength: 1
                 type: string
+              failingAfter:
+                description: "Longest time for which an entry of `output.destinations` may be behind, 1m to 7d, such as `15m`. After that, or with a dead letter, an Observation of the type `delivery_failing` says so, and another one once neither has happened for this time. Absent: no Observation reports failing deliveries."
+                maxLength: 22
+                minLength: 2
+                pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                type: string
+                x-kubernetes-validations:
+                - message: must be at least 1m and at most 168h
+                  rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 60 && s <= 604800)"
               filters:
                 description: >-
                   Conditions that an event must meet, or it is dropped. They are evaluated after
@@ -2595,7 +2604,7 @@ spec:
                       minimum: 0.0
                       type: integer
                     reason:
-                      description: "Why events don't reach the receiver, or wait for `rateLimit` or `ordered`, as a machine-readable word. Absent: they do."
+                      description: "Why events don't reach the receiver, or wait for `pace`, `rateLimit` or `ordered`, as a machine-readable word. Absent: they do."
                       maxLength: 1024
                       type: string
                     sent:
@@ -2691,6 +2700,72 @@ spec:
                 required:
                 - bytes
                 type: object
+              incidents:
+                description: >-
+                  Entries of `output.destinations` whose deliveries fail or have lately failed.
+                  Only with `failingAfter`.
+                items:
+                  description: A time in which the deliveries to one Destination fail.
+                  properties:
+                    behindSince:
+                      description: "Time since which the entry was behind, across restarts of gateways. Absent: dead letters opened the incident."
+                      format: date-time
+                      maxLength: 35
+                      pattern: >-
+                        ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                    count:
+                      description: Number of waiting events or new dead letters when it was opened.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    deadLettered:
+                      description: >-
+                        The entry's `deadLettered` when the incident ended. Later dead letters open the
+                        next one.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    healthySince:
+                      description: Time since which the entry has neither been behind nor got a dead letter.
+                      format: date-time
+                      maxLength: 35
+                      pattern: >-
+                        ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                    name:
+                      description: Name of the Destination.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    openedAt:
+                      description: When the incident was opened.
+                      format: date-time
+                      maxLength: 35
+                      pattern: >-
+                        ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                    phase:
+                      description: "`Pending`: behind for less than `failingAfter`. `Opening`: the first Observation is due. `Open`: it was created. `Ending`: the second one is due."
+                      enum:
+                      - Pending
+                      - Opening
+                      - Open
+                      - Ending
+                      type: string
+                    reason:
+                      description: Why it was opened, as a machine-readable word.
+                      maxLength: 1024
+                      type: string
+                  required:
+                  - name
+                  - phase
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               journals:
                 description: >-
                   Each journal's part of the counts, by which they stay right when a gateway is
@@ -3207,6 +3282,9 @@ spec:
         - fieldPath: .spec.silentAfter
           message: "silentAfter can't stand beside placement: another region may have the events"
           rule: "!has(self.spec.silentAfter) || !has(self.spec.placement)"
+        - fieldPath: .spec.failingAfter
+          message: "failingAfter reports on the entries of output.destinations: add one, or remove it"
+          rule: "!has(self.spec.failingAfter) || (has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) > 0"
         - fieldPath: .spec.normalize
           message: "events must go somewhere: set normalize for Observations, or output.destinations, or output.keepFor"
           rule: "((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0) + ((has(self.spec.output) && has(self.spec.output.keepFor)) ? 1 : 0)) > 0"
