@@ -1,8 +1,10 @@
 //! Sends HTTP requests over connections to IP addresses that were checked.
 
+mod addresses;
+
 use std::{
     io,
-    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::{IpAddr, SocketAddr},
     sync::Arc,
     time::Duration,
 };
@@ -65,14 +67,6 @@ struct Inner {
     concurrency_limit: ConcurrencyLimit,
     failed_backends: FailedBackends,
 }
-
-/// Metadata services outside link-local ranges: EC2's, EKS Pod Identity's, Google's and Alibaba's. They are always refused.
-const METADATA_ADDRESSES: [IpAddr; 4] = [
-    IpAddr::V6(Ipv6Addr::new(0xfd00, 0x0ec2, 0, 0, 0, 0, 0, 0x0254)),
-    IpAddr::V6(Ipv6Addr::new(0xfd00, 0x0ec2, 0, 0, 0, 0, 0, 0x0023)),
-    IpAddr::V6(Ipv6Addr::new(0xfd20, 0x00ce, 0, 0, 0, 0, 0, 0x0254)),
-    IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
-];
 
 impl SsrfGuard {
     #[must_use]
@@ -407,61 +401,6 @@ impl SsrfGuard {
     fn proxy_for(&self, target: &Target) -> Option<&Proxy> {
         let proxy = self.inner.options.resolver.proxy();
         proxy.filter(|_| self.may_use_proxy && !target.is_http)
-    }
-
-    /// Resolves the host of a URL, and returns the IP addresses to which requests may go. Plain http may only reach
-    /// `networks`. Https may also reach public addresses and the networks that the operator allows.
-    async fn allowed_addresses(
-        &self,
-        target: &Target,
-        networks: &[IpNet],
-    ) -> Result<Vec<SocketAddr>, Error> {
-        if let Some(listener) = self.own_listener {
-            return Ok(vec![listener]);
-        }
-        let (host, options) = (target.host.clone(), &self.inner.options);
-        let resolving = options
-            .resolver
-            .resolve_for(&self.namespace, &host, target.port);
-        let mut addresses = match resolving.await {
-            Ok(addresses) => addresses,
-            Err(source) => return Err(Error::Resolve { host, source }),
-        };
-        // The metadata services of clouds are refused even within an allowed network.
-        if addresses
-            .iter()
-            .any(|it| METADATA_ADDRESSES.contains(&address::to_canonical(it.ip())))
-        {
-            let range = "a link-local";
-            return Err(Error::Refused { host, range });
-        }
-        if target.is_http || self.is_confined {
-            addresses.retain(|address| address::is_in_networks(address.ip(), networks));
-            if addresses.is_empty() && self.is_confined {
-                let range = "an unexpected";
-                return Err(Error::Refused { host, range });
-            }
-            if addresses.is_empty() {
-                return Err(Error::Url("must begin with https://"));
-            }
-            return Ok(addresses);
-        }
-        let mut refused_range = None;
-        addresses.retain(|address| {
-            if address::is_in_networks(address.ip(), networks) {
-                return true;
-            }
-            let checked = address::check(address.ip(), &options.allowed);
-            refused_range = refused_range.or_else(|| checked.err());
-            checked.is_ok()
-        });
-        match refused_range {
-            // A proxy gets the name, and might choose the refused one of its addresses.
-            Some(range) if addresses.is_empty() || self.proxy_for(target).is_some() => {
-                Err(Error::Refused { host, range })
-            }
-            _ => Ok(addresses),
-        }
     }
 }
 

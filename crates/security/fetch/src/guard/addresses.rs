@@ -1,0 +1,73 @@
+//! Finds the IP addresses of a host to which a request may go.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use ipnet::IpNet;
+
+use super::SsrfGuard;
+use crate::{Error, address, target::Target};
+
+/// Metadata services outside link-local ranges: EC2's, EKS Pod Identity's, Google's and Alibaba's. They are always refused.
+const METADATA_ADDRESSES: [IpAddr; 4] = [
+    IpAddr::V6(Ipv6Addr::new(0xfd00, 0x0ec2, 0, 0, 0, 0, 0, 0x0254)),
+    IpAddr::V6(Ipv6Addr::new(0xfd00, 0x0ec2, 0, 0, 0, 0, 0, 0x0023)),
+    IpAddr::V6(Ipv6Addr::new(0xfd20, 0x00ce, 0, 0, 0, 0, 0, 0x0254)),
+    IpAddr::V4(Ipv4Addr::new(100, 100, 100, 200)),
+];
+
+impl SsrfGuard {
+    /// Resolves the host of a URL, and returns the IP addresses to which requests may go. Plain http may only reach
+    /// `networks`. Https may also reach public addresses and the networks that the operator allows.
+    pub(super) async fn allowed_addresses(
+        &self,
+        target: &Target,
+        networks: &[IpNet],
+    ) -> Result<Vec<SocketAddr>, Error> {
+        if let Some(listener) = self.own_listener {
+            return Ok(vec![listener]);
+        }
+        let (host, options) = (target.host.clone(), &self.inner.options);
+        let resolving = options
+            .resolver
+            .resolve_for(&self.namespace, &host, target.port);
+        let mut addresses = match resolving.await {
+            Ok(addresses) => addresses,
+            Err(source) => return Err(Error::Resolve { host, source }),
+        };
+        // The metadata services of clouds are refused even within an allowed network.
+        if addresses
+            .iter()
+            .any(|it| METADATA_ADDRESSES.contains(&address::to_canonical(it.ip())))
+        {
+            let range = "a link-local";
+            return Err(Error::Refused { host, range });
+        }
+        if target.is_http || self.is_confined {
+            addresses.retain(|address| address::is_in_networks(address.ip(), networks));
+            if addresses.is_empty() && self.is_confined {
+                let range = "an unexpected";
+                return Err(Error::Refused { host, range });
+            }
+            if addresses.is_empty() {
+                return Err(Error::Url("must begin with https://"));
+            }
+            return Ok(addresses);
+        }
+        let mut refused_range = None;
+        addresses.retain(|address| {
+            if address::is_in_networks(address.ip(), networks) {
+                return true;
+            }
+            let checked = address::check(address.ip(), &options.allowed);
+            refused_range = refused_range.or_else(|| checked.err());
+            checked.is_ok()
+        });
+        match refused_range {
+            // A proxy gets the name, and might choose the refused one of its addresses.
+            Some(range) if addresses.is_empty() || self.proxy_for(target).is_some() => {
+                Err(Error::Refused { host, range })
+            }
+            _ => Ok(addresses),
+        }
+    }
+}
