@@ -96,6 +96,7 @@ const PURE: &[&str] = &[
     "crates/processing/engine/src/writer/object.rs",
     "crates/runtime/feed/",
     "crates/security/fetch/src/address.rs",
+    "crates/security/fetch/src/answers.rs",
     "crates/security/fetch/src/target.rs",
     "crates/security/pki/src/advice.rs",
     "crates/security/pki/src/pem.rs",

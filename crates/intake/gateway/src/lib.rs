@@ -21,6 +21,7 @@ pub mod catalog;
 mod compat;
 mod connection;
 mod control;
+mod dns_report;
 mod drill_sink;
 mod facts;
 pub mod final_marks;
@@ -327,6 +328,7 @@ impl Gateway {
         let shared = prepared.into_shared(&process, metrics, Some(sink_address));
         gauges::register(&shared, process.registry)?;
         let (socket, address) = listen(shared.options.listen).await?;
+        dns_report::start(process.registry, tasks)?;
         let slow_connections = shared.metrics.slow_lane_connections.clone();
         let slow_lane =
             SlowLane::start(Arc::clone(clock), slow_connections).map_err(Error::Thread)?;

@@ -7,6 +7,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod address;
+mod answers;
 mod backends;
 mod connection;
 mod guard;
@@ -27,6 +28,7 @@ use std::{
 use futures::future::BoxFuture;
 use ipnet::IpNet;
 
+pub use answers::{Fallback, FallbackCounts};
 pub use connection::KeepAlive;
 pub use guard::{PartialBody, ReturnRedirects, SsrfGuard};
 pub use proxy::Proxy;
@@ -69,6 +71,18 @@ pub trait Resolve: Send + Sync + fmt::Debug + 'static {
         self.resolve(host, port)
     }
 
+    /// Like [`Resolve::resolve_for`], for a caller that says what it can use while DNS fails.
+    #[doc(hidden)]
+    fn resolve_or_fall_back<'a>(
+        &'a self,
+        namespace: &'a str,
+        host: &'a str,
+        port: u16,
+        _fallback: Fallback,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        self.resolve_for(namespace, host, port)
+    }
+
     /// Returns the proxy through which public hosts are reached.
     fn proxy(&self) -> Option<&Proxy> {
         None
@@ -77,6 +91,17 @@ pub trait Resolve: Send + Sync + fmt::Debug + 'static {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemResolver;
+
+/// The threads and the answers belong to the process, however many clients it has.
+static LOOKUPS: LazyLock<lookups::Lookups> = LazyLock::new(lookups::Lookups::default);
+
+impl SystemResolver {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn fallback_counts() -> FallbackCounts {
+        LOOKUPS.answers.lock().counts.clone()
+    }
+}
 
 impl Resolve for SystemResolver {
     fn resolve<'a>(
@@ -93,14 +118,23 @@ impl Resolve for SystemResolver {
         host: &'a str,
         port: u16,
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        // The threads belong to the process, however many clients it has.
-        static LOOKUPS: LazyLock<lookups::Lookups> = LazyLock::new(lookups::Lookups::default);
+        self.resolve_or_fall_back(namespace, host, port, Fallback::default())
+    }
+
+    fn resolve_or_fall_back<'a>(
+        &'a self,
+        namespace: &'a str,
+        host: &'a str,
+        port: u16,
+        fallback: Fallback,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         Box::pin(async move {
             if let Ok(ip) = host.parse() {
                 return Ok(vec![SocketAddr::new(ip, port)]);
             }
             let look_up = |host: &str| Ok((host, 0).to_socket_addrs()?.collect());
-            let mut addresses = LOOKUPS.run(namespace, host, look_up).await?;
+            let lookup = LOOKUPS.run_or_fall_back(namespace, host, fallback, look_up);
+            let mut addresses = lookup.await?;
             for address in &mut addresses {
                 address.set_port(port);
             }

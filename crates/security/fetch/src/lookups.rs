@@ -1,6 +1,13 @@
 //! Limits the threads that wait for a name server. A timeout of the request doesn't free such a thread.
 
-use std::{collections::HashMap, io, net::SocketAddr, sync::Arc};
+use std::{
+    collections::HashMap,
+    io,
+    net::SocketAddr,
+    pin::pin,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures::{
     FutureExt as _,
@@ -8,17 +15,26 @@ use futures::{
 };
 use parking_lot::Mutex;
 
-use base::pool::FairPool;
+use crate::answers::{Answers, Fallback, is_temporary};
+use base::{
+    pool::FairPool,
+    time::{Clock as _, SystemClock},
+};
 
 /// A quarter of Tokio's blocking threads, which journals and histories need too.
 const MAX_LOOKUPS: u32 = 128;
+
+/// Age from which a lookup is slow. A cluster's DNS takes milliseconds, and a lost query is repeated after seconds.
+const SLOW_AFTER: Duration = Duration::from_millis(200);
 
 type Lookup = Shared<BoxFuture<'static, Result<Vec<SocketAddr>, Arc<io::Error>>>>;
 
 /// Runs one lookup for each host at a time, and shares the threads among namespaces.
 #[derive(Debug)]
 pub(crate) struct Lookups {
-    running: Arc<Mutex<HashMap<String, Lookup>>>,
+    /// Each with the time of its start.
+    running: Arc<Mutex<HashMap<String, (Lookup, Instant)>>>,
+    pub(crate) answers: Arc<Mutex<Answers>>,
     threads: FairPool,
 }
 
@@ -26,12 +42,39 @@ impl Default for Lookups {
     fn default() -> Self {
         Self {
             running: Arc::default(),
+            answers: Arc::default(),
             threads: FairPool::new(MAX_LOOKUPS),
         }
     }
 }
 
 impl Lookups {
+    /// Like [`Lookups::run`], but uses the `fallback` if the lookup is slow or fails. A slow one goes on.
+    pub(crate) async fn run_or_fall_back(
+        &self,
+        namespace: &str,
+        host: &str,
+        fallback: Fallback,
+        look_up: impl FnOnce(&str) -> io::Result<Vec<SocketAddr>> + Send + 'static,
+    ) -> io::Result<Vec<SocketAddr>> {
+        let now = SystemClock.instant();
+        let began_at = self.running.lock().get(host).map_or(now, |(_, at)| *at);
+        let patience = (began_at + SLOW_AFTER).saturating_duration_since(now);
+        let mut lookup = pin!(self.run(namespace, host, look_up));
+        let prompt = tokio::time::timeout(patience, &mut lookup).await;
+        if !matches!(prompt, Ok(Ok(_))) {
+            // "No such name" has erased the addresses by now.
+            let mut answers = self.answers.lock();
+            if let Some(addresses) = answers.recall(host, fallback, SystemClock.instant()) {
+                return Ok(addresses);
+            }
+        }
+        match prompt {
+            Ok(result) => result,
+            Err(_slow) => lookup.await,
+        }
+    }
+
     /// Returns the result of the running lookup of `host`, or else calls `look_up` on a thread of the namespace's share.
     pub(crate) async fn run(
         &self,
@@ -40,23 +83,33 @@ impl Lookups {
         look_up: impl FnOnce(&str) -> io::Result<Vec<SocketAddr>> + Send + 'static,
     ) -> io::Result<Vec<SocketAddr>> {
         let running = self.running.lock().get(host).cloned();
-        let lookup = if let Some(running) = running {
+        let lookup = if let Some((running, _)) = running {
             running
         } else {
             let thread = self.threads.member_in(namespace).take(1).await;
             let (all, owned_host) = (Arc::clone(&self.running), host.to_owned());
+            let (answers, namespace) = (Arc::clone(&self.answers), namespace.to_owned());
+            let began_at = SystemClock.instant();
             let start = || {
                 let finished = tokio::task::spawn_blocking(move || {
                     let result = look_up(&owned_host);
+                    let now = SystemClock.instant();
+                    let took = now.saturating_duration_since(began_at);
+                    if !result.as_ref().is_err_and(|it| is_temporary(it, took)) {
+                        let found = result.as_deref().unwrap_or_default();
+                        answers.lock().record(&namespace, &owned_host, found, now);
+                    }
                     all.lock().remove(&owned_host);
                     drop(thread);
                     result
                 });
                 let flattened = finished.map(|it| it.unwrap_or_else(|error| Err(error.into())));
-                flattened.map(|it| it.map_err(Arc::new)).boxed().shared()
+                let lookup = flattened.map(|it| it.map_err(Arc::new)).boxed().shared();
+                (lookup, began_at)
             };
             let mut running = self.running.lock();
-            running.entry(host.to_owned()).or_insert_with(start).clone()
+            let (lookup, _) = running.entry(host.to_owned()).or_insert_with(start);
+            lookup.clone()
         };
         let result = lookup.await;
         result.map_err(|error| io::Error::new(error.kind(), error.to_string()))
@@ -96,5 +149,34 @@ mod tests {
         drop(silence);
         assert_eq!(joined.await.unwrap_err().kind(), io::ErrorKind::TimedOut);
         assert!(ASKED.load(SeqCst) <= MAX_LOOKUPS / 2);
+    }
+
+    #[tokio::test]
+    async fn the_last_answer_serves_while_dns_fails_or_is_silent_until_the_name_is_gone() {
+        static SILENCE: RwLock<()> = RwLock::const_new(());
+        let (lookups, plain) = (Lookups::default(), Fallback::default());
+        let address = SocketAddr::from(([127, 0, 0, 1], 0));
+        let failing = |_: &str| Err(io::Error::other("Try again"));
+        for host in ["failing", "silent", "gone"] {
+            let found = lookups.run("shop", host, move |_| Ok(vec![address]));
+            found.await.unwrap();
+        }
+        let found = lookups.run_or_fall_back("shop", "failing", plain, failing);
+        assert_eq!(found.await.unwrap(), [address]);
+
+        let _silence = SILENCE.write().await;
+        let found = lookups.run_or_fall_back("shop", "silent", plain, |_| {
+            drop(SILENCE.blocking_read());
+            Ok(Vec::new())
+        });
+        assert_eq!(found.await.unwrap(), [address]);
+
+        // On a busy machine, one of these can be so slow that it counts as a lost query.
+        for _ in 0..5 {
+            let missing = |_: &str| Err(io::Error::other("Name does not resolve"));
+            lookups.run("shop", "gone", missing).await.unwrap_err();
+        }
+        let found = lookups.run_or_fall_back("shop", "gone", plain, failing);
+        found.await.unwrap_err();
     }
 }

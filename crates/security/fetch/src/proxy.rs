@@ -9,7 +9,7 @@ use hyper_util::client::legacy::connect::{HttpConnector, proxy::Tunnel};
 use tokio::net::TcpStream;
 use tower::ServiceExt as _;
 
-use crate::{Resolve, target::Target};
+use crate::{Fallback, Resolve, target::Target};
 
 /// Behind a proxy, DNS often doesn't answer for public names. The request then still needs time.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -63,7 +63,19 @@ impl Resolve for Proxy {
         host: &'a str,
         port: u16,
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        let resolving = self.resolver.resolve_for(namespace, host, port);
+        self.resolve_or_fall_back(namespace, host, port, Fallback::default())
+    }
+
+    fn resolve_or_fall_back<'a>(
+        &'a self,
+        namespace: &'a str,
+        host: &'a str,
+        port: u16,
+        fallback: Fallback,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        let resolving = self
+            .resolver
+            .resolve_or_fall_back(namespace, host, port, fallback);
         Box::pin(async move { tokio::time::timeout(RESOLVE_TIMEOUT, resolving).await? })
     }
 

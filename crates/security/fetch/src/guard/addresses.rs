@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use ipnet::IpNet;
 
 use super::SsrfGuard;
-use crate::{Error, address, target::Target};
+use crate::{Error, Fallback, address, target::Target};
 
 /// Metadata services outside link-local ranges: EC2's, EKS Pod Identity's, Google's and Alibaba's. They are always refused.
 const METADATA_ADDRESSES: [IpAddr; 4] = [
@@ -27,9 +27,13 @@ impl SsrfGuard {
             return Ok(vec![listener]);
         }
         let (host, options) = (target.host.clone(), &self.inner.options);
-        let resolving = options
-            .resolver
-            .resolve_for(&self.namespace, &host, target.port);
+        let fallback = Fallback {
+            verifies_name: !target.is_http,
+        };
+        let resolving =
+            options
+                .resolver
+                .resolve_or_fall_back(&self.namespace, &host, target.port, fallback);
         let mut addresses = match resolving.await {
             Ok(addresses) => addresses,
             Err(source) => return Err(Error::Resolve { host, source }),

@@ -15,7 +15,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::{NullResolver, Resolve};
+use crate::{Fallback, NullResolver, Resolve};
 
 const HOST: &str = "keys.example.test";
 
@@ -391,4 +391,44 @@ async fn a_confined_client_reaches_only_the_networks_of_the_request() {
         assert_eq!(response.is_ok(), connections == 1, "{response:?}");
         assert_eq!(world.connections.load(Ordering::Relaxed), connections);
     }
+}
+
+/// A name server that is down, after it has named this address.
+#[derive(Debug)]
+struct Outage(SocketAddr);
+
+impl Resolve for Outage {
+    fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        Box::pin(std::future::ready(Err(io::Error::other("Try again"))))
+    }
+
+    fn resolve_or_fall_back<'a>(
+        &'a self,
+        _: &'a str,
+        host: &'a str,
+        port: u16,
+        fallback: Fallback,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        if fallback.verifies_name {
+            return Box::pin(std::future::ready(Ok(vec![self.0])));
+        }
+        self.resolve(host, port)
+    }
+}
+
+#[tokio::test]
+async fn only_https_asks_for_any_old_address_and_the_guard_still_judges_it() {
+    let address = SocketAddr::from(([127, 0, 0, 1], 1));
+    let guard = SsrfGuard::new(Options {
+        resolver: Arc::new(Outage(address)),
+        ..Options::default()
+    });
+    let networks = [IpNet::from(address.ip())];
+    let [http, https] = ["http://a.test/", "https://a.test/"].map(|it| Target::parse(it).unwrap());
+    let found = guard.allowed_addresses(&https, &networks).await;
+    assert_eq!(found.unwrap(), [address]);
+    let refused = guard.allowed_addresses(&https, &[]).await;
+    assert!(matches!(refused, Err(Error::Refused { .. })));
+    let plain = guard.allowed_addresses(&http, &networks).await;
+    assert!(matches!(plain, Err(Error::Resolve { .. })));
 }
