@@ -6,12 +6,14 @@
 //! | `amazon`, `google`, `azure` | turn them into a client, and say where its credentials come from |
 //! | `credentials` | renews those apart from requests |
 //! | `http` | connects with the gateway's trust and proxy |
+//! | `names` | finds the addresses, also while DNS fails |
 
 mod amazon;
 pub(crate) mod azure;
 pub(crate) mod credentials;
 mod google;
 pub(crate) mod http;
+mod names;
 pub(crate) mod variables;
 
 use std::sync::Arc;

@@ -22,7 +22,10 @@ use reqwest::{NoProxy, Proxy};
 use tokio::{net::lookup_host, time::timeout};
 use tracing::warn;
 
-use super::variables::Variables;
+use super::{
+    names::{Names, renew},
+    variables::Variables,
+};
 use crate::{Location, StartError, context::blocking};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,6 +46,7 @@ struct Connections {
     ca_files: Vec<PathBuf>,
     /// `None`: the variables `HTTPS_PROXY` and `NO_PROXY` decide.
     proxy: Option<Proxy>,
+    names: Arc<Names>,
     clients: Mutex<Clients>,
     /// For each host whose last request got a response, whether that went through the proxy.
     is_proxied: Mutex<BTreeMap<String, bool>>,
@@ -76,11 +80,13 @@ impl Connector {
         let proxy = proxy_of(location, variables).transpose();
         let proxy = proxy.map_err(|_quotes_url| StartError("--egress-proxy isn't a URL".into()))?;
         let pems = read_all(&ca_files).map_err(StartError)?;
-        let clients = Clients::new(pems, proxy.as_ref()).map_err(StartError)?;
+        let names = Arc::<Names>::default();
+        let clients = Clients::new(pems, proxy.as_ref(), &names).map_err(StartError)?;
         Ok(Self {
             connections: Arc::new(Connections {
                 ca_files,
                 proxy,
+                names,
                 clients: Mutex::new(clients),
                 is_proxied: Mutex::default(),
             }),
@@ -119,7 +125,7 @@ fn read_all(ca_files: &[PathBuf]) -> Result<Vec<Vec<u8>>, String> {
 }
 
 impl Clients {
-    fn new(pems: Vec<Vec<u8>>, proxy: Option<&Proxy>) -> Result<Self, String> {
+    fn new(pems: Vec<Vec<u8>>, proxy: Option<&Proxy>, names: &Arc<Names>) -> Result<Self, String> {
         let unusable = |why: &dyn fmt::Display| {
             format!(
                 "cannot set up TLS for --store: {why}. Check --fetch-ca, and that the system has CA certificates"
@@ -133,6 +139,7 @@ impl Clients {
                 .tls_backend_preconfigured(tls.clone())
                 .user_agent(concat!("zen-fabric/", env!("CARGO_PKG_VERSION")))
                 .connect_timeout(CONNECT_TIMEOUT)
+                .dns_resolver(Arc::clone(names))
                 .http1_only()
         };
         let (direct, proxied) = match proxy {
@@ -170,7 +177,7 @@ impl Connections {
     fn reload(&self) -> Result<(), String> {
         let pems = read_all(&self.ca_files)?;
         if *self.clients.lock().pems != pems {
-            let clients = Clients::new(pems, self.proxy.as_ref())?;
+            let clients = Clients::new(pems, self.proxy.as_ref(), &self.names)?;
             *self.clients.lock() = clients;
         }
         Ok(())
@@ -209,11 +216,15 @@ impl HttpService for Connector {
             let why = "its URL must begin with https://";
             return Err(HttpError::new_boxed(HttpErrorKind::Connect, why.into()));
         }
+        let host = uri.host().unwrap_or_default().to_ascii_lowercase();
+        let now = SystemClock.instant();
+        if connections.names.note_request(&host, is_https, now) {
+            renew(&host);
+        }
         let clients = connections.clients().await;
         if !is_https || connections.proxy.is_none() {
             return clients.direct.call(request).await;
         }
-        let host = uri.host().unwrap_or_default().to_owned();
         let is_proxied = connections.needs_proxy(&host).await;
         let client = if is_proxied {
             clients.proxied
