@@ -37,6 +37,7 @@ fn report(fallbacks: &IntCounterVec, counts: &FallbackCounts) {
         }
     };
     show("old_answer", counts.old_answers);
+    show("open_connection", counts.open_connections);
 }
 
 /// Returns by how much the counter has risen.

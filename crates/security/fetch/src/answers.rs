@@ -3,7 +3,7 @@
 use std::{
     collections::HashMap,
     io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     time::{Duration, Instant},
 };
 
@@ -41,6 +41,8 @@ const TEMPORARY_FAILURES: [&str; 3] = [
 pub struct Fallback {
     /// True if TLS verifies the name. Otherwise only old loopback addresses are safe: others may have a new owner.
     pub verifies_name: bool,
+    /// Address of a connection that the caller is about to replace. [`io::ErrorKind::WouldBlock`] tells it not to.
+    pub connected_to: Option<IpAddr>,
 }
 
 /// How the process has got along without DNS since its start.
@@ -48,6 +50,7 @@ pub struct Fallback {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FallbackCounts {
     pub old_answers: u64,
+    pub open_connections: u64,
     /// Answers for which their namespace had no room.
     pub unkept_answers: u64,
     /// The last host for which a fallback was used.
@@ -139,6 +142,19 @@ impl Answers {
         host.clone_into(&mut self.counts.last_host);
         Some(addresses)
     }
+
+    /// Returns whether an open connection may stay, and counts that. A late answer without its address ends it.
+    pub(crate) fn keep_connection(&mut self, host: &str, address: IpAddr) -> bool {
+        let may_stay = self.by_host.get(host).is_none_or(|answer| {
+            let may_be_cut = answer.addresses.len() == MAX_ADDRESSES;
+            may_be_cut || answer.addresses.iter().any(|it| it.ip() == address)
+        });
+        if may_stay {
+            self.counts.open_connections += 1;
+            host.clone_into(&mut self.counts.last_host);
+        }
+        may_stay
+    }
 }
 
 #[cfg(test)]
@@ -149,6 +165,7 @@ mod tests {
     fn with_tls() -> Fallback {
         Fallback {
             verifies_name: true,
+            connected_to: None,
         }
     }
 

@@ -62,6 +62,7 @@ pub struct KeepAlive {
     pub(crate) backend: Option<SocketAddr>,
     pub(crate) was_used: bool,
     pub(crate) never_repeats: bool,
+    pub(crate) is_expired: bool,
 }
 
 impl KeepAlive {
@@ -72,6 +73,19 @@ impl KeepAlive {
             never_repeats: true,
             ..Self::default()
         }
+    }
+
+    /// Has the connection replaced by the first request that finds the host's addresses in time.
+    #[doc(hidden)]
+    pub const fn expire(&mut self) {
+        self.is_expired = true;
+    }
+
+    /// After a request, this means that DNS fails.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_expired(&self) -> bool {
+        self.is_expired
     }
 
     /// Returns whether any request may have reached the host.

@@ -315,6 +315,11 @@ impl SsrfGuard {
         headers.insert(HOST, authority.clone());
         let agent = HeaderValue::from_static(concat!("zen-fabric/", env!("CARGO_PKG_VERSION")));
         headers.entry(USER_AGENT).or_insert(agent);
+        let found = if keep_alive.is_expired && keep_alive.connection.is_some() {
+            Box::pin(self.close_expired(target, networks, keep_alive)).await
+        } else {
+            None
+        };
         if let Some(mut idle) = keep_alive.connection.take() {
             // A host may close an idle connection at any moment, so a failure here says nothing about the host.
             let spare = request.clone();
@@ -328,8 +333,13 @@ impl SsrfGuard {
         }
         // This future is boxed, because a new connection is rare and would enlarge the future of every request.
         Box::pin(async {
+            keep_alive.is_expired = false;
+            let addresses = match found {
+                Some(addresses) => addresses,
+                None => self.allowed_addresses(target, networks).await,
+            };
             let socket = self
-                .connect(target, networks, &mut keep_alive.backend)
+                .connect(target, addresses, &mut keep_alive.backend)
                 .await?;
             let mut fresh = Connection::new(socket, authority)
                 .await
@@ -348,10 +358,9 @@ impl SsrfGuard {
     async fn connect(
         &self,
         target: &Target,
-        networks: &[IpNet],
+        addresses: Result<Vec<SocketAddr>, Error>,
         backend: &mut Option<SocketAddr>,
     ) -> Result<Socket, Error> {
-        let addresses = self.allowed_addresses(target, networks).await;
         let connected = match self.proxy_for(target) {
             Some(proxy) if is_for_proxy(&addresses) => proxy.connect(target).await,
             Some(_) | None => self.connect_to_any(addresses?, backend).await,

@@ -68,6 +68,13 @@ impl Lookups {
             if let Some(addresses) = answers.recall(host, fallback, SystemClock.instant()) {
                 return Ok(addresses);
             }
+            let is_missing = matches!(&prompt, Ok(Err(it)) if it.kind() != io::ErrorKind::TimedOut);
+            if let Some(address) = fallback.connected_to
+                && !is_missing
+                && answers.keep_connection(host, address)
+            {
+                return Err(io::ErrorKind::WouldBlock.into());
+            }
         }
         match prompt {
             Ok(result) => result,
@@ -76,6 +83,7 @@ impl Lookups {
     }
 
     /// Returns the result of the running lookup of `host`, or else calls `look_up` on a thread of the namespace's share.
+    /// A temporary failure has the kind `TimedOut`.
     pub(crate) async fn run(
         &self,
         namespace: &str,
@@ -92,10 +100,12 @@ impl Lookups {
             let began_at = SystemClock.instant();
             let start = || {
                 let finished = tokio::task::spawn_blocking(move || {
-                    let result = look_up(&owned_host);
+                    let mut result = look_up(&owned_host);
                     let now = SystemClock.instant();
                     let took = now.saturating_duration_since(began_at);
-                    if !result.as_ref().is_err_and(|it| is_temporary(it, took)) {
+                    if result.as_ref().is_err_and(|it| is_temporary(it, took)) {
+                        result = result.map_err(|it| io::Error::new(io::ErrorKind::TimedOut, it));
+                    } else {
                         let found = result.as_deref().unwrap_or_default();
                         answers.lock().record(&namespace, &owned_host, found, now);
                     }
@@ -178,5 +188,23 @@ mod tests {
         }
         let found = lookups.run_or_fall_back("shop", "gone", plain, failing);
         found.await.unwrap_err();
+    }
+
+    #[tokio::test]
+    async fn an_open_connection_stays_while_dns_fails_unless_the_name_has_moved() {
+        let lookups = Lookups::default();
+        let [pod, other] = [1, 2].map(|last: u8| SocketAddr::from(([192, 0, 2, last], 0)));
+        let fallback = Fallback {
+            verifies_name: false,
+            connected_to: Some(pod.ip()),
+        };
+        for (host, last, stays) in [("same", pod, true), ("moved", other, false)] {
+            let found = lookups.run("shop", host, move |_| Ok(vec![last]));
+            found.await.unwrap();
+            let failing = |_: &str| Err(io::Error::other("Try again"));
+            let found = lookups.run_or_fall_back("shop", host, fallback, failing);
+            let kind = found.await.unwrap_err().kind();
+            assert_eq!(kind == io::ErrorKind::WouldBlock, stays, "{host}");
+        }
     }
 }

@@ -1,22 +1,25 @@
 //! Sends forwarded events to the receiver of an `http` Destination.
 
 mod exchange;
+mod idle;
 mod login;
 mod oauth;
 mod reply;
 mod settings;
 mod token;
 
-use std::{sync::Arc, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use fetch::{KeepAlive, SsrfGuard};
+use fetch::SsrfGuard;
 use http::{HeaderValue, Request, header::AUTHORIZATION};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
-use parking_lot::Mutex;
 
-use self::settings::{Settings, SettingsCache};
+use self::{
+    idle::IdleConnections,
+    settings::{Settings, SettingsCache},
+};
 use super::{
     Shared,
     address::Address,
@@ -41,11 +44,7 @@ use api::{
     Destination,
     destination::{DestinationReason, Http},
 };
-use base::{
-    Millis, PackedEvent,
-    pool::{FairPool, Permit},
-    time::Clock,
-};
+use base::{Millis, PackedEvent, pool::FairPool, time::Clock};
 use delivery::{reply::MAX_REPLY_BYTES, schedule::Failure, shape::Warning, shares::Limit};
 use journal::facts::ForwardProblem;
 
@@ -96,7 +95,7 @@ pub(super) struct HttpReceiver {
     /// `None`: the Destination has no `rateLimit`.
     pub(super) limiter: Option<Arc<Limiter>>,
     pub(super) window: Arc<SharedWindow>,
-    idle: Mutex<Vec<(KeepAlive, Permit)>>,
+    idle: IdleConnections,
 }
 
 impl HttpReceiver {
@@ -131,7 +130,7 @@ impl HttpReceiver {
             client: Arc::clone(client),
             namespace: None,
             may_reply: false,
-            idle: Mutex::default(),
+            idle: IdleConnections::default(),
         })
     }
 
@@ -166,6 +165,20 @@ impl HttpReceiver {
         self.target.uri == other.target.uri && self.target.is_listed == other.target.is_listed
     }
 
+    /// Takes over the connections of the last reading, for the case that DNS fails. Only if nothing has changed by which
+    /// they were allowed or authenticated.
+    pub(super) fn inherit_connections(&mut self, earlier: &Self) {
+        let host = self.target.uri.host().unwrap_or_default();
+        let needs_dns = host.trim_matches(['[', ']']).parse::<IpAddr>().is_err();
+        if needs_dns
+            && self.has_address_of(earlier)
+            && self.target.allowed_networks == earlier.target.allowed_networks
+            && Arc::ptr_eq(&self.settings, &earlier.settings)
+        {
+            self.idle = earlier.idle.for_next_reading();
+        }
+    }
+
     /// Fails if requests would be refused for the receiver's address, so that the status says so before any event.
     pub(super) async fn check_address(&self) -> Result<(), ForwardProblem> {
         let checked = self.target.check_address(&self.settings.guard).await;
@@ -195,7 +208,7 @@ impl HttpReceiver {
     }
 
     pub(super) fn close_idle_connections(&self) {
-        self.idle.lock().clear();
+        self.idle.close_replaceable();
     }
 
     /// Makes the request for the copy of an event, signs it with the time `now`, and sends it.
@@ -320,7 +333,7 @@ impl HttpReceiver {
             client: Arc::new(client),
             namespace: None,
             may_reply: false,
-            idle: Mutex::default(),
+            idle: IdleConnections::default(),
         }
     }
 }

@@ -160,7 +160,10 @@ async fn open(
 ) -> Result<Receiver, NoReceiver> {
     match receiver {
         UncheckedReceiver::Http(http) => {
-            let http = http.open(shared, namespace, address).await?;
+            let mut http = http.open(shared, namespace, address).await?;
+            if let Some(Receiver::Http(current)) = current {
+                http.inherit_connections(current);
+            }
             // A queue that works mustn't wait for DNS at each reading.
             if !matches!(current, Some(Receiver::Http(current)) if current.has_address_of(&http)) {
                 http.check_address().await?;

@@ -1,11 +1,14 @@
 //! Finds the IP addresses of a host to which a request may go.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::{
+    io,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+};
 
 use ipnet::IpNet;
 
 use super::SsrfGuard;
-use crate::{Error, Fallback, address, target::Target};
+use crate::{Error, Fallback, KeepAlive, address, target::Target};
 
 /// Metadata services outside link-local ranges: EC2's, EKS Pod Identity's, Google's and Alibaba's. They are always refused.
 const METADATA_ADDRESSES: [IpAddr; 4] = [
@@ -23,12 +26,40 @@ impl SsrfGuard {
         target: &Target,
         networks: &[IpNet],
     ) -> Result<Vec<SocketAddr>, Error> {
+        self.resolve_and_check(target, networks, None).await
+    }
+
+    /// Closes an expired connection, and returns the addresses for its successor. `None`: DNS fails, so it stays.
+    pub(super) async fn close_expired(
+        &self,
+        target: &Target,
+        networks: &[IpNet],
+        keep_alive: &mut KeepAlive,
+    ) -> Option<Result<Vec<SocketAddr>, Error>> {
+        let connected_to = keep_alive.backend.map(|it| it.ip());
+        let found = self.resolve_and_check(target, networks, connected_to).await;
+        if let Err(Error::Resolve { source, .. }) = &found
+            && source.kind() == io::ErrorKind::WouldBlock
+        {
+            return None;
+        }
+        (keep_alive.connection, keep_alive.backend) = (None, None);
+        Some(found)
+    }
+
+    async fn resolve_and_check(
+        &self,
+        target: &Target,
+        networks: &[IpNet],
+        connected_to: Option<IpAddr>,
+    ) -> Result<Vec<SocketAddr>, Error> {
         if let Some(listener) = self.own_listener {
             return Ok(vec![listener]);
         }
         let (host, options) = (target.host.clone(), &self.inner.options);
         let fallback = Fallback {
             verifies_name: !target.is_http,
+            connected_to,
         };
         let resolving =
             options

@@ -409,6 +409,10 @@ impl Resolve for Outage {
         port: u16,
         fallback: Fallback,
     ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        if fallback.connected_to.is_some() {
+            let keep = io::Error::from(io::ErrorKind::WouldBlock);
+            return Box::pin(std::future::ready(Err(keep)));
+        }
         if fallback.verifies_name {
             return Box::pin(std::future::ready(Ok(vec![self.0])));
         }
@@ -431,4 +435,28 @@ async fn only_https_asks_for_any_old_address_and_the_guard_still_judges_it() {
     assert!(matches!(refused, Err(Error::Refused { .. })));
     let plain = guard.allowed_addresses(&http, &networks).await;
     assert!(matches!(plain, Err(Error::Resolve { .. })));
+}
+
+#[tokio::test]
+async fn an_expired_connection_is_replaced_only_when_dns_answers() {
+    let world = World::new().await;
+    let working = world.guard(&["127.0.0.0/8"]);
+    let failing = SsrfGuard::new(Options {
+        resolver: Arc::new(Outage(world.resolver.address)),
+        ..Options::default()
+    });
+    let mut keep_alive = KeepAlive::default();
+    for (guard, expected) in [
+        (&working, (1, false)),
+        (&failing, (1, true)),
+        (&working, (2, false)),
+    ] {
+        keep_alive.expire();
+        let request = Request::post(format!("https://{HOST}/open"));
+        let request = request.body(Full::default()).unwrap();
+        let response = guard.send(request, BOUNDS, &[], &mut keep_alive);
+        assert_eq!(response.await.unwrap().status(), 200);
+        assert_eq!((world.connections(), keep_alive.is_expired()), expected);
+    }
+    assert_eq!(world.resolver.lookups.load(Ordering::Relaxed), 2);
 }

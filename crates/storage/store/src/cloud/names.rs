@@ -45,7 +45,10 @@ impl Names {
     /// The client also looks up its proxy, which gets a password without TLS.
     fn fallback(&self, host: &str) -> Fallback {
         let verifies_name = self.0.lock().get(host).is_some_and(|it| it.is_always_https);
-        Fallback { verifies_name }
+        Fallback {
+            verifies_name,
+            connected_to: None,
+        }
     }
 }
 

@@ -34,7 +34,7 @@ impl HttpReceiver {
             time: settings.timeout,
             bytes: max_body,
         };
-        let idle = (!transport.needs_new_connection).then(|| self.idle.lock().pop());
+        let idle = (!transport.needs_new_connection).then(|| self.idle.take());
         let (connection, idle_slot) = idle.flatten().unzip();
         let mut connection = connection.unwrap_or_else(KeepAlive::without_repeats);
         let response = self
@@ -46,7 +46,9 @@ impl HttpReceiver {
         if !settings.sends_once && response.is_ok() {
             let slots = &self.client.idle_connections;
             let slot = idle_slot.or_else(|| slots.try_take_in(self.namespace_name(), 1));
-            self.idle.lock().extend(slot.map(|slot| (connection, slot)));
+            if let Some(slot) = slot {
+                self.idle.put(connection, slot);
+            }
         }
         let outcome = *transport.outcome.insert(outcome_of(&response));
         response.map_err(|error| {
