@@ -28,7 +28,7 @@ pub mod gateway {
     pub struct Args {
         #[command(flatten)]
         pub(crate) flags: config::flags::RoleFlags<{ config::GATEWAY_ROLE }>,
-        /// Let each namespace deliver to its own Services, as NAME.NAMESPACE.svc. Needs permission to get Services
+        /// Let each namespace deliver to its own Services, as NAME.NAMESPACE.svc. Needs permission to read Services
         #[arg(long)]
         pub(crate) deliver_to_own_services: bool,
         /// DNS domain of the cluster, which the names of those Services may end with

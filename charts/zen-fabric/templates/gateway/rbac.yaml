@@ -37,7 +37,7 @@ rules:
   # For their cluster IPs.
   - apiGroups: [""]
     resources: [services]
-    verbs: [get]
+    verbs: [get, list, watch]
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

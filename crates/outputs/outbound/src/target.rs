@@ -72,6 +72,8 @@ pub(crate) struct Target {
     pub(crate) is_listed: bool,
     /// True if `allowed_networks` are the cluster IPs of a Service, and no other address may be used.
     is_own_service: bool,
+    /// Set if the URL names a Service of the namespace that has cluster IPs.
+    watched_service: Option<own_service::WatchedService>,
     /// Why the Service that the URL names isn't allowed as such. Its address may still be in `allowed_networks`.
     service_refusal: Option<NotSent>,
     /// The gateway's own listener, if the receiver is the sink of drills.
@@ -142,6 +144,7 @@ impl Target {
             allowed_networks: Vec::new(),
             is_listed: false,
             is_own_service: false,
+            watched_service: None,
             service_refusal: None,
             drill_sink: None,
         })

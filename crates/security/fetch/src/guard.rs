@@ -56,6 +56,8 @@ pub struct SsrfGuard {
     tls: Option<Arc<ClientConfig>>,
     /// A listener of this process that gets every request, whatever its host.
     own_listener: Option<SocketAddr>,
+    /// Addresses that are used instead of a lookup.
+    known_addresses: Option<Arc<[IpAddr]>>,
     /// The namespace against whose share its DNS lookups count. Empty: the operator has named the hosts.
     namespace: Arc<str>,
 }
@@ -93,6 +95,7 @@ impl SsrfGuard {
             is_confined: false,
             tls: None,
             own_listener: None,
+            known_addresses: None,
             namespace: Arc::default(),
         }
     }
@@ -133,6 +136,14 @@ impl SsrfGuard {
             own_listener: Some(listener),
             ..self.direct()
         }
+    }
+
+    /// Makes the client find every host at these addresses, without DNS. They are checked like any others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn at(mut self, addresses: Arc<[IpAddr]>) -> Self {
+        self.known_addresses = Some(addresses);
+        self
     }
 
     /// Returns a client that shares this one's limits, and has its own certificates and TLS sessions.

@@ -10,7 +10,7 @@ use super::{
     no_receiver::{NoReceiver, NoReceiverCause, read_failed},
     objects::ObjectReader,
 };
-use crate::target::Target;
+use crate::target::{Target, own_service::ServiceWatch};
 use api::Destination;
 use ops::kube::failure::Failure;
 
@@ -19,6 +19,7 @@ pub(super) struct Address {
     url: Option<String>,
     /// Set if the URL names a Service of the Destination's namespace, and the gateway allows those.
     service: Option<Result<Arc<Service>, Failure>>,
+    watch: Option<ServiceWatch>,
 }
 
 impl Address {
@@ -37,7 +38,11 @@ impl Address {
             Some(name) => Some(objects.service(name).await),
             None => None,
         };
-        Self { url, service }
+        Self {
+            url,
+            service,
+            watch: objects.service_watch.take(),
+        }
     }
 
     pub(super) fn allow(
@@ -51,6 +56,9 @@ impl Address {
         let (Some(rule), Some(service)) = (&shared.gateway.own_services, &self.service) else {
             return Ok(());
         };
+        if let (Ok(service), Some(watch)) = (service, &self.watch) {
+            target.follow_service(rule, service, watch.clone());
+        }
         let allowed = target.allow_own_service(rule, service.as_deref());
         allowed.map_err(|error| match service {
             Ok(_) => problem_of(&error).into(),

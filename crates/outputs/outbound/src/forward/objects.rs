@@ -4,6 +4,7 @@
 
 mod destinations;
 mod probe;
+mod services;
 #[cfg(test)]
 mod tests;
 
@@ -25,7 +26,8 @@ use tokio::sync::watch;
 
 pub(super) use self::destinations::watch_destinations;
 pub use self::probe::{DestinationProbe, NamespaceProbe};
-use crate::target::RELOAD_EVERY;
+pub(super) use self::services::watch_services;
+use crate::target::{RELOAD_EVERY, own_service::ServiceWatch};
 use api::{Destination, destination::Subscribers};
 use base::{QueueId, time::Clock};
 use ops::kube::{call, failure::Failure};
@@ -52,6 +54,8 @@ pub struct ObjectCache {
     services: Slots<Service>,
     /// The namespaces whose Destinations a watch covers. `None` stands for all.
     watched_scopes: Mutex<BTreeSet<Option<String>>>,
+    /// The same for Services, but only while the watch has had no error.
+    service_scopes: Arc<Mutex<BTreeSet<Option<String>>>>,
     secrets_to_watch: watch::Sender<BTreeSet<ObjectName>>,
     first_uses: Mutex<HashMap<QueueId, Weak<Instant>>>,
 }
@@ -61,11 +65,13 @@ struct Slots<K>(Mutex<BTreeMap<ObjectName, Weak<Slot<K>>>>);
 struct Slot<K> {
     /// Number of changes that watches have reported.
     changes: AtomicU64,
+    /// Set only for Services: `changes` after the last deletion.
+    changes_at_deletion: AtomicU64,
     /// Held during a read, so that others wait for it instead of reading too.
     read_turn: tokio::sync::Mutex<()>,
     /// `None` during a read that replaces an outdated one.
     last: Mutex<Option<Reading<K>>>,
-    /// Set only for Services. No watch keeps them current, so this serves while the API server fails.
+    /// Set only for Services. Their watch counts only while it works, so this serves while the API server fails.
     last_answer: Mutex<Option<Reading<K>>>,
 }
 
@@ -131,6 +137,7 @@ impl<K> Slots<K> {
         known.upgrade().unwrap_or_else(|| {
             let slot = Arc::new(Slot {
                 changes: AtomicU64::new(0),
+                changes_at_deletion: AtomicU64::new(0),
                 read_turn: tokio::sync::Mutex::default(),
                 last: Mutex::new(None),
                 last_answer: Mutex::new(None),
@@ -237,6 +244,8 @@ pub(super) struct ObjectReader<'a> {
     clock: &'a dyn Clock,
     pub(super) namespace: &'a str,
     pub(super) used: UsedObjects,
+    /// Set once a Service was read.
+    pub(super) service_watch: Option<ServiceWatch>,
     /// UID and version of the Destination and of each Secret that was found.
     pub(super) versions: Vec<String>,
     /// Objects that were read before this time may belong to an earlier namespace of the same name.
@@ -267,6 +276,7 @@ impl<'a> ObjectReader<'a> {
             clock,
             namespace,
             used: UsedObjects::default(),
+            service_watch: None,
             versions: Vec::new(),
             not_before: None,
             newest_read_at: None,
@@ -294,7 +304,8 @@ impl<'a> ObjectReader<'a> {
         let name = (self.namespace.to_owned(), name);
         let slot = self.cache.services.get_or_add(name.clone());
         let earlier = slot.last_answer.lock().clone();
-        let is_watched = false;
+        let has_watch = self.cache.has_service_watch(self.namespace);
+        let is_watched = has_watch.holds();
         let reading = self.current_reading(&slot, &name, is_watched, self.not_before);
         let reading = match earlier.filter(|it| Some(it.began_at) >= self.not_before) {
             None => reading.await,
@@ -307,6 +318,7 @@ impl<'a> ObjectReader<'a> {
         if reading.is_answer() {
             *slot.last_answer.lock() = Some(reading.clone());
         }
+        self.service_watch = Some(slot.watch_since(reading.changes_before, has_watch));
         self.note_use(slot, &reading);
         let service = reading.result?;
         // Controllers annotate Services, which is no reason to retry all events at once.

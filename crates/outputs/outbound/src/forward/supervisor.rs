@@ -15,7 +15,7 @@ use super::{
     health::{QueueHealth, problem},
     link::QueueLink,
     metrics::Levels,
-    objects::{UsedObjects, watch_destinations},
+    objects::{UsedObjects, watch_destinations, watch_services},
     order::order_id,
     queue,
 };
@@ -136,7 +136,7 @@ impl Supervisor {
         })
     }
 
-    /// Begins to watch Destinations with the first queue. A gateway that forwards nothing may lack the right.
+    /// Begins to watch Destinations and Services with the first queue. A gateway without one may lack the right.
     fn start_watches(&mut self) {
         let gateway = &self.shared.gateway;
         if !gateway.watches_destinations || std::mem::replace(&mut self.is_watching, true) {
@@ -144,6 +144,14 @@ impl Supervisor {
         }
         let namespaces = gateway.namespaces.iter().cloned().map(Some);
         for scope in namespaces.chain(gateway.namespaces.is_empty().then_some(None)) {
+            if gateway.own_services.is_some() {
+                let (shared, stop) = (Arc::clone(&self.shared), self.stop.clone());
+                let scope = scope.clone();
+                gateway.tasks.spawn("gateway-services", async move {
+                    let watching = Box::pin(watch_services(&shared.gateway, scope));
+                    stop.run_until_cancelled(watching).await;
+                });
+            }
             let (shared, stop) = (Arc::clone(&self.shared), self.stop.clone());
             gateway.tasks.spawn("gateway-destinations", async move {
                 let watching = Box::pin(watch_destinations(&shared.gateway, scope));

@@ -1,6 +1,6 @@
 //! Decides whether a receiver is a Service of its Destination's namespace, and at which addresses. Does no I/O.
 
-use std::net::IpAddr;
+use std::{net::IpAddr, sync::Arc};
 
 use http::Uri;
 use ipnet::IpNet;
@@ -9,6 +9,7 @@ use kube::ResourceExt as _;
 
 use super::{Target, errors::not_sent};
 use api::{annotations::DELIVER_TO, destination::DestinationReason, names::is_subdomain};
+use base::condition::Condition;
 use journal::outgoing::NotSent;
 use ops::kube::failure::Failure;
 
@@ -75,7 +76,47 @@ impl OwnServices {
     }
 }
 
+/// What the watch of Services says about one reading of a Service. Each request asks anew.
+#[derive(Clone)]
+pub(crate) struct ServiceWatch {
+    /// Holds while the watch works, and has reported no change.
+    pub(crate) is_current: Condition,
+    pub(crate) is_deleted: Condition,
+}
+
+#[derive(Clone)]
+pub(super) struct WatchedService {
+    cluster_ips: Arc<[IpAddr]>,
+    watch: ServiceWatch,
+}
+
 impl Target {
+    /// Lets requests go to the Service's cluster IPs without DNS, for as long as `watch` vouches for them.
+    pub(crate) fn follow_service(
+        &mut self,
+        rule: &OwnServices,
+        service: &Service,
+        watch: ServiceWatch,
+    ) {
+        let networks = rule.cluster_ips(service, self.port()).ok();
+        self.watched_service = networks.map(|networks| WatchedService {
+            cluster_ips: networks.iter().map(IpNet::addr).collect(),
+            watch,
+        });
+    }
+
+    pub(super) fn current_cluster_ips(&self) -> Option<Arc<[IpAddr]>> {
+        let service = self.watched_service.as_ref()?;
+        let is_current = service.watch.is_current.holds();
+        is_current.then(|| Arc::clone(&service.cluster_ips))
+    }
+
+    /// Its address may be another team's by now, while a cache of DNS still has it.
+    pub(crate) fn is_service_deleted(&self) -> bool {
+        let service = self.watched_service.as_ref();
+        service.is_some_and(|it| it.watch.is_deleted.holds())
+    }
+
     /// Confines the receiver to the cluster IPs of the Service that its URL names. Call it after `allow_networks`.
     pub(crate) fn allow_own_service(
         &mut self,
@@ -119,7 +160,7 @@ impl Target {
 
 #[cfg(test)]
 mod tests {
-    use std::{io, net::SocketAddr, sync::Arc};
+    use std::{io, net::SocketAddr};
 
     use fetch::{KeepAlive, Resolve, SsrfGuard};
     use futures::future::BoxFuture;
@@ -252,5 +293,35 @@ mod tests {
 
         let refusal = refusal_on_loopback(&target, "http://ci.shop.svc/", Vec::new()).await;
         assert!(refusal.contains("ci.shop.svc is headless"), "{refusal}");
+    }
+
+    #[tokio::test]
+    async fn a_service_needs_dns_only_while_its_watch_fails() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let port = listener.local_addr().unwrap().port();
+        let spec = json!({ "clusterIPs": ["127.0.0.1"], "ports": [{ "port": port }] });
+        let service = json!({ "metadata": { "namespace": "shop" }, "spec": spec });
+        let service: Service = serde_json::from_value(service).unwrap();
+        let mut target = Target::of_url(&format!("http://ci.shop.svc:{port}/")).unwrap();
+        target.allow_own_service(&rule(), Ok(&service)).unwrap();
+        let guard = SsrfGuard::new(fetch::Options {
+            resolver: Arc::new(fetch::NullResolver),
+            ..fetch::Options::default()
+        });
+        for is_watched in [false, true] {
+            let watch = ServiceWatch {
+                is_current: Condition::new(move || is_watched),
+                is_deleted: Condition::new(|| false),
+            };
+            target.follow_service(&rule(), &service, watch);
+            let request = http::Request::post(target.uri.clone());
+            let request = request.body(Full::default()).unwrap();
+            let connection = &mut KeepAlive::default();
+            let has_connected = tokio::select! {
+                accepted = listener.accept() => accepted.is_ok(),
+                _ = target.send(&guard, request, RESPONSE_LIMITS, connection) => false,
+            };
+            assert_eq!(has_connected, is_watched);
+        }
     }
 }

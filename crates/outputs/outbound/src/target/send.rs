@@ -55,6 +55,10 @@ impl Target {
             None if self.is_own_service => Some(guard.confined()),
             None => self.is_listed.then(|| guard.direct()),
         };
+        let direct = direct.map(|guard| match self.current_cluster_ips() {
+            Some(addresses) => guard.at(addresses),
+            None => guard,
+        });
         let guard = direct.as_ref().unwrap_or(guard);
         let sending = guard.send(request, bounds, &self.allowed_networks, connection);
         sending.await

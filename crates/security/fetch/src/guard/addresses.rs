@@ -61,11 +61,14 @@ impl SsrfGuard {
             verifies_name: !target.is_http,
             connected_to,
         };
-        let resolving =
-            options
-                .resolver
-                .resolve_or_fall_back(&self.namespace, &host, target.port, fallback);
-        let mut addresses = match resolving.await {
+        let (resolver, port) = (&options.resolver, target.port);
+        let found: Result<Vec<SocketAddr>, _> = if let Some(known) = &self.known_addresses {
+            Ok(known.iter().map(|ip| SocketAddr::new(*ip, port)).collect())
+        } else {
+            let resolving = resolver.resolve_or_fall_back(&self.namespace, &host, port, fallback);
+            resolving.await
+        };
+        let mut addresses = match found {
             Ok(addresses) => addresses,
             Err(source) => return Err(Error::Resolve { host, source }),
         };

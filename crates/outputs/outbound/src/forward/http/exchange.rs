@@ -29,6 +29,11 @@ impl HttpReceiver {
         max_body: usize,
         transport: &mut Transport,
     ) -> Result<Response<Bytes>, SendResult> {
+        if self.target.is_service_deleted() {
+            let message = format!("the Service {} was deleted: create it again", self.host());
+            let deleted = problem(DestinationReason::AddressRefused, &message);
+            return Err(SendResult::Held(deleted));
+        }
         let settings = &self.settings;
         let bounds = Bounds {
             time: settings.timeout,

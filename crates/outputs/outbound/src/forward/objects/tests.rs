@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use http::{Request, Response};
-use kube::client::Body;
+use kube::{client::Body, core::PartialObjectMetaExt as _, runtime::watcher::Event};
 use serde_json::json;
 
 use super::*;
@@ -155,4 +155,35 @@ async fn an_adopted_queue_gets_the_last_service_while_the_api_server_fails() {
 
     *bench.status.lock() = Some(403);
     bench.reader().service("ci".to_owned()).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn a_watch_vouches_for_a_service_until_it_fails_or_reports_the_deletion() {
+    let bench = Bench::new();
+    let read = async || {
+        let mut reader = bench.reader();
+        reader.service("ci".to_owned()).await.unwrap();
+        reader.service_watch.unwrap()
+    };
+    let before_list = read().await;
+    bench.cache.note_service_event(None, Event::InitDone);
+    let watched = read().await;
+    assert!(watched.is_current.holds() && !before_list.is_current.holds());
+    assert_eq!(bench.requests_before(HOUR), "ci ci");
+    read().await;
+    assert_eq!(bench.requests_before(HOUR), "");
+
+    let metadata = ObjectMeta {
+        namespace: Some("shop".to_owned()),
+        name: Some("ci".to_owned()),
+        ..ObjectMeta::default()
+    };
+    let deleted = Event::Delete(metadata.into_response_partial::<Service>());
+    bench.cache.note_service_event(None, deleted);
+    assert!(watched.is_deleted.holds() && !watched.is_current.holds());
+    let created_again = read().await;
+    assert!(created_again.is_current.holds() && !created_again.is_deleted.holds());
+
+    bench.cache.service_scopes.lock().clear();
+    assert!(!created_again.is_current.holds());
 }
