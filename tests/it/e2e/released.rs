@@ -258,6 +258,10 @@ impl store::Host for Restorer {
         self.0.send(held).then(|_| std::future::pending()).boxed()
     }
 
+    fn wait_for_cores(&self) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
+
     fn local_bytes(&self) -> u64 {
         0
     }

@@ -18,7 +18,7 @@ use std::{
     os::unix::fs::MetadataExt as _,
     path::Path,
     sync::{Arc, OnceLock},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use k8s_openapi::api::core::v1::Namespace;
@@ -73,6 +73,7 @@ pub enum StoreFailure {
 pub struct StoredJournals {
     neighbours: Neighbours,
     choice: Arc<JournalChoice>,
+    started_at: Instant,
     /// The journals that are open, by name. A journal reads this while it holds its own lock.
     open: OpenJournals,
     recovery: Arc<Recovery>,
@@ -129,6 +130,7 @@ impl StoredJournals {
             choice: Arc::clone(&prepared.choice),
             open: Arc::clone(&open),
             registries: JournalRegistries::default(),
+            started_at: environment.clock.instant(),
             keeper: OnceLock::new(),
             start_problem: Mutex::default(),
             keeper_started: CancellationToken::new(),

@@ -173,6 +173,10 @@ impl Host for ExternalHost {
         .boxed()
     }
 
+    fn wait_for_cores(&self) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
+
     fn local_bytes(&self) -> u64 {
         0
     }

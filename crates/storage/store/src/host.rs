@@ -40,6 +40,8 @@ pub trait Host: Send + Sync + 'static {
     fn open(&self, journal: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn RunningJournal>, String>>;
     /// Returns the live bytes of the local journal.
     fn local_bytes(&self) -> u64;
+    /// Waits, for a limited time, until cores would find a journal here. Until then its adopter serves it better.
+    fn wait_for_cores(&self) -> BoxFuture<'_, ()>;
 }
 
 /// All that serves one stored journal.

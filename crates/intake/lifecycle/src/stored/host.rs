@@ -16,7 +16,7 @@ use store::{HeldJournal, Host, JournalFiles, RunningJournal, Usage};
 /// Time for each step of closing. Open requests get 2 s, and the rest is for the commit that marks them as sent.
 const CLOSE_GRACE: Duration = Duration::from_secs(4);
 
-/// Longest wait of a new journal for the cores. Without any, accepting events matters more than their order.
+/// Longest wait of a new journal or gateway for the cores. Without any, accepting events matters more than their order.
 const MAX_CLAIM_WAIT: Duration = Duration::from_secs(30);
 
 /// Interval at which a new journal looks whether the cores have found it.
@@ -70,12 +70,38 @@ impl Host for JournalHost {
         .boxed()
     }
 
+    fn wait_for_cores(&self) -> BoxFuture<'_, ()> {
+        async move {
+            let stored = &self.0;
+            while stored.awaits_cores() {
+                tokio::time::sleep(CLAIM_POLL).await;
+            }
+            if !stored.is_known_to_cores() {
+                warn!(
+                    "asks for its journal back although not all cores have found this gateway; its ordered events wait until they do. Check DNS, and that cores reach this gateway"
+                );
+            }
+        }
+        .boxed()
+    }
+
     fn local_bytes(&self) -> u64 {
         self.0.neighbours.local.wal.live_bytes()
     }
 }
 
 impl StoredJournals {
+    fn is_known_to_cores(&self) -> bool {
+        let Neighbours { ports, local, .. } = &self.neighbours;
+        ports.have_cores_found(&local.wal)
+    }
+
+    /// Returns whether the gateway is so new that a cache of DNS may still hide its address from cores.
+    pub(super) fn awaits_cores(&self) -> bool {
+        let now = self.environment().clock.instant();
+        now < self.started_at + MAX_CLAIM_WAIT && !self.is_known_to_cores()
+    }
+
     /// Opens a restored journal, within the limits of disk and memory that all journals of the gateway share.
     async fn open_journal(&self, held: &HeldJournal) -> Result<Arc<Wal>, String> {
         let journals = &self.neighbours.journals;

@@ -48,7 +48,13 @@ impl StoredJournals {
         let elsewhere = own
             .as_ref()
             .filter(|it| it.state == JournalState::Elsewhere && it.holder != name);
-        let elsewhere = elsewhere.map(|it| format!("{} hasn't handed it back yet", it.holder));
+        let elsewhere = elsewhere.map(|it| {
+            if self.awaits_cores() {
+                format!("{} keeps it until cores have found this gateway", it.holder)
+            } else {
+                format!("{} hasn't handed it back yet", it.holder)
+            }
+        });
         let problem = status.problem.or_else(|| own?.problem).or(elsewhere);
         let why = problem.as_deref().unwrap_or("it isn't open yet");
         Some(format!("its journal in the store is unavailable: {why}"))

@@ -135,6 +135,7 @@ impl Shared {
 
     /// Asks the holder of `epoch` for the journal, again and again: a write for an earlier epoch may arrive late.
     async fn ask_back(&self, name: &str, epoch: u64) -> ! {
+        self.context.host.wait_for_cores().await;
         let (name, epoch) = (wanted_name(name), epoch.to_string().into());
         loop {
             self.context.client.overwrite(&name, &epoch).await;

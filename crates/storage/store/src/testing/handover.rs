@@ -27,6 +27,10 @@ impl Host for Handover {
         async { Ok(Arc::new(IdleJournal) as Arc<dyn RunningJournal>) }.boxed()
     }
 
+    fn wait_for_cores(&self) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
+
     fn local_bytes(&self) -> u64 {
         0
     }

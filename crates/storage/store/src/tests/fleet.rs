@@ -73,6 +73,7 @@ pub(super) struct Gateway {
     pub(super) tasks: Tasks,
     pub(super) journals: Mutex<BTreeMap<String, Arc<RandomJournal>>>,
     pub(super) local_bytes: Mutex<u64>,
+    pub(super) is_unknown_to_cores: Mutex<bool>,
 }
 
 impl Fleet {
@@ -123,6 +124,7 @@ impl Fleet {
             tasks: Tasks::new(),
             journals: Mutex::default(),
             local_bytes: Mutex::default(),
+            is_unknown_to_cores: Mutex::default(),
         })
     }
 
@@ -268,6 +270,15 @@ impl Host for Arc<Gateway> {
             let name = running.journal.name.clone();
             self.journals.lock().insert(name, Arc::clone(&running));
             Ok(running as Arc<dyn RunningJournal>)
+        }
+        .boxed()
+    }
+
+    fn wait_for_cores(&self) -> BoxFuture<'_, ()> {
+        async move {
+            while *self.is_unknown_to_cores.lock() {
+                sleep(Duration::from_millis(100)).await;
+            }
         }
         .boxed()
     }

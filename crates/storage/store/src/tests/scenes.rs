@@ -230,6 +230,26 @@ async fn a_gateway_expects_its_journal_only_while_the_store_could_return_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_gateway_that_cores_have_not_found_takes_its_journal_only_from_a_lost_adopter() {
+    for is_adopter_lost in [false, true] {
+        let (fleet, [adopter, lost]) = fleet_of(["g0", "g1"]).await;
+        lost.kill();
+        fleet.run_for(15).await.unwrap();
+        let owner = fleet.start("g1", empty());
+        *owner.gateway.is_unknown_to_cores.lock() = true;
+        fleet.run_for(20).await.unwrap();
+        assert!(adopter.serves("g1") && owner.keeper.expects_own_journal());
+        if is_adopter_lost {
+            adopter.kill();
+        } else {
+            *owner.gateway.is_unknown_to_cores.lock() = false;
+        }
+        fleet.run_for(20).await.unwrap();
+        assert!(owner.serves("g1"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_gateway_never_expects_a_damaged_journal_while_it_retries() {
     let (fleet, [lost]) = fleet_of(["g0"]).await;
     lost.kill();
