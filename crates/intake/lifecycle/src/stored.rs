@@ -44,6 +44,10 @@ const MAX_START_WAIT: Duration = Duration::from_secs(30);
 /// Interval at which a starting gateway looks whether its own journal has turned out to be damaged.
 const START_POLL: Duration = Duration::from_millis(250);
 
+/// Time before a handover at which a checkpoint is requested: a second until it begins, one until others see it, and
+/// three for its blocks. An earlier one would leave more commits behind it, and a later one would only be in the way.
+const CHECKPOINT_LEAD: Duration = Duration::from_secs(5);
+
 /// The Namespace whose UID names the cluster in each journal's head.
 const CLUSTER_NAMESPACE: &str = "kube-system";
 
@@ -269,7 +273,11 @@ impl StoredJournals {
         };
         keeper.leave();
         let releasing = async {
-            tokio::time::sleep(delay).await;
+            if let Some(wait) = delay.checked_sub(CHECKPOINT_LEAD) {
+                tokio::time::sleep(wait).await;
+                keeper.request_checkpoints();
+            }
+            tokio::time::sleep(delay.min(CHECKPOINT_LEAD)).await;
             keeper.release_adopted().await;
         };
         tokio::join!(draining, releasing);

@@ -201,6 +201,15 @@ impl Keeper {
         self.0.context.leaving.cancel();
     }
 
+    /// Lets each held journal begin a checkpoint within a second, so that its next holder reads few commits.
+    #[doc(hidden)]
+    pub fn request_checkpoints(&self) {
+        let view = self.0.view.lock();
+        for tenure in view.journals.values().filter_map(Journal::tenure) {
+            tenure.request_checkpoint();
+        }
+    }
+
     /// Closes the adopted journals, and lets others take them at once. It takes 12 s at most.
     pub async fn release_adopted(&self) {
         let own = &self.0.context.settings.own_journal;

@@ -72,7 +72,7 @@ pub(crate) struct Tenure {
     running: Mutex<Option<Arc<dyn RunningJournal>>>,
     /// Name of a block that is missing from the store and from the cache.
     lost_block: Mutex<Option<String>>,
-    /// True from a purge's request until a checkpoint begins.
+    /// True from the request of a purge or a stop until a checkpoint begins.
     is_checkpoint_requested: AtomicBool,
     withholds_permits: AtomicBool,
 }
@@ -355,6 +355,10 @@ impl Tenure {
             let trimmed = Arc::clone(&volume);
             blocking(move || trimmed.trim_history_cache()).await?;
         }
+    }
+
+    pub(crate) fn request_checkpoint(&self) {
+        self.is_checkpoint_requested.store(true, Relaxed);
     }
 
     fn is_checkpoint_requested(&self) -> bool {

@@ -328,6 +328,20 @@ async fn a_planned_move_downloads_first_and_the_loser_deletes_its_cache() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_leaving_gateway_writes_one_checkpoint_on_request() {
+    let (fleet, [leaver]) = fleet_of(["g0"]).await;
+    fleet.run_for(30).await.unwrap();
+    let before = fleet.store.head("g0").checkpoint;
+    leaver.keeper.leave();
+    leaver.keeper.request_checkpoints();
+    fleet.run_for(5).await.unwrap();
+    let requested = fleet.store.head("g0").checkpoint;
+    assert_ne!(requested, before);
+    fleet.run_for(10).await.unwrap();
+    assert_eq!(fleet.store.head("g0").checkpoint, requested);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_release_ends_while_the_store_is_down() {
     let (fleet, [pod]) = fleet_of(["g0"]).await;
     fleet.store.weather.lock().is_down = true;
