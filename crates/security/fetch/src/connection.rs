@@ -62,7 +62,16 @@ pub struct KeepAlive {
     pub(crate) backend: Option<SocketAddr>,
     pub(crate) was_used: bool,
     pub(crate) never_repeats: bool,
-    pub(crate) is_expired: bool,
+    pub(crate) replacement: Replacement,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Replacement {
+    #[default]
+    NotDue,
+    Due,
+    /// DNS was slow or has failed. Asking again with each request would slow them all down.
+    Postponed,
 }
 
 impl KeepAlive {
@@ -75,17 +84,17 @@ impl KeepAlive {
         }
     }
 
-    /// Has the connection replaced by the first request that finds the host's addresses in time.
+    /// Has the connection replaced by the next request, if that finds the host's addresses in time.
     #[doc(hidden)]
     pub const fn expire(&mut self) {
-        self.is_expired = true;
+        self.replacement = Replacement::Due;
     }
 
     /// After a request, this means that DNS fails.
     #[doc(hidden)]
     #[must_use]
     pub const fn is_expired(&self) -> bool {
-        self.is_expired
+        !matches!(self.replacement, Replacement::NotDue)
     }
 
     /// Returns whether any request may have reached the host.

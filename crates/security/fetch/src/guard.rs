@@ -24,7 +24,7 @@ use tokio_rustls::TlsConnector;
 use crate::{
     Bounds, Error, Options, Proxy, address,
     backends::FailedBackends,
-    connection::{Connection, KeepAlive, Socket, is_unsent},
+    connection::{Connection, KeepAlive, Replacement, Socket, is_unsent},
     slots::ConcurrencyLimit,
     target::Target,
     trust::{HTTP_1_1, TrustStore},
@@ -326,7 +326,8 @@ impl SsrfGuard {
         headers.insert(HOST, authority.clone());
         let agent = HeaderValue::from_static(concat!("zen-fabric/", env!("CARGO_PKG_VERSION")));
         headers.entry(USER_AGENT).or_insert(agent);
-        let found = if keep_alive.is_expired && keep_alive.connection.is_some() {
+        let is_due = keep_alive.replacement == Replacement::Due;
+        let found = if is_due && keep_alive.connection.is_some() {
             Box::pin(self.close_expired(target, networks, keep_alive)).await
         } else {
             None
@@ -344,7 +345,7 @@ impl SsrfGuard {
         }
         // This future is boxed, because a new connection is rare and would enlarge the future of every request.
         Box::pin(async {
-            keep_alive.is_expired = false;
+            keep_alive.replacement = Replacement::NotDue;
             let addresses = match found {
                 Some(addresses) => addresses,
                 None => self.allowed_addresses(target, networks).await,

@@ -8,7 +8,7 @@ use std::{
 use ipnet::IpNet;
 
 use super::SsrfGuard;
-use crate::{Error, Fallback, KeepAlive, address, target::Target};
+use crate::{Error, Fallback, KeepAlive, address, connection::Replacement, target::Target};
 
 /// Metadata services outside link-local ranges: EC2's, EKS Pod Identity's, Google's and Alibaba's. They are always refused.
 const METADATA_ADDRESSES: [IpAddr; 4] = [
@@ -41,6 +41,7 @@ impl SsrfGuard {
         if let Err(Error::Resolve { source, .. }) = &found
             && source.kind() == io::ErrorKind::WouldBlock
         {
+            keep_alive.replacement = Replacement::Postponed;
             return None;
         }
         (keep_alive.connection, keep_alive.backend) = (None, None);

@@ -446,12 +446,15 @@ async fn an_expired_connection_is_replaced_only_when_dns_answers() {
         ..Options::default()
     });
     let mut keep_alive = KeepAlive::default();
-    for (guard, expected) in [
-        (&working, (1, false)),
-        (&failing, (1, true)),
-        (&working, (2, false)),
+    for (guard, expires, expected) in [
+        (&working, true, (1, false)),
+        (&failing, true, (1, true)),
+        (&working, false, (1, true)),
+        (&working, true, (2, false)),
     ] {
-        keep_alive.expire();
+        if expires {
+            keep_alive.expire();
+        }
         let request = Request::post(format!("https://{HOST}/open"));
         let request = request.body(Full::default()).unwrap();
         let response = guard.send(request, BOUNDS, &[], &mut keep_alive);
