@@ -19,7 +19,7 @@ use object_store::{
 use parking_lot::Mutex;
 use pki::{Trust, pem};
 use reqwest::{NoProxy, Proxy};
-use tokio::{net::lookup_host, time::timeout};
+use tokio::time::timeout;
 use tracing::warn;
 
 use super::{
@@ -189,7 +189,7 @@ impl Connections {
         if let Some(is_proxied) = known {
             return is_proxied;
         }
-        let lookup = lookup_host((host.trim_matches(['[', ']']), 0));
+        let lookup = self.names.look_up(host);
         match timeout(LOOKUP_TIMEOUT, lookup).await {
             Ok(Ok(mut found)) => found.any(|it| fetch::address::check(it.ip(), &[]).is_ok()),
             _ => true,

@@ -50,6 +50,16 @@ impl Names {
             connected_to: None,
         }
     }
+
+    pub(super) fn look_up(&self, host: &str) -> Resolving {
+        let fallback = self.fallback(host);
+        let host = host.trim_matches(['[', ']']).to_owned();
+        Box::pin(async move {
+            let lookup = SystemResolver.resolve_or_fall_back(SHARE, &host, 0, fallback);
+            let addresses: Addrs = Box::new(lookup.await?.into_iter());
+            Ok(addresses)
+        })
+    }
 }
 
 /// Starts a lookup. Its thread records the answer although nobody waits for it.
@@ -60,12 +70,7 @@ pub(super) fn renew(host: &str) {
 
 impl reqwest::dns::Resolve for Names {
     fn resolve(&self, name: Name) -> Resolving {
-        let fallback = self.fallback(name.as_str());
-        Box::pin(async move {
-            let lookup = SystemResolver.resolve_or_fall_back(SHARE, name.as_str(), 0, fallback);
-            let addresses: Addrs = Box::new(lookup.await?.into_iter());
-            Ok(addresses)
-        })
+        self.look_up(name.as_str())
     }
 }
 
