@@ -25,8 +25,9 @@ use ops::kube::{
 /// Wait after a failed watch. Each new one lists all Services, and until then delivery needs DNS.
 const FAILED_RETRY: Duration = Duration::from_secs(2);
 
-/// Wait after a refused watch. An earlier role allows only `get`, and each refusal is a line in the audit log.
-const REFUSED_RETRY: Duration = Duration::from_secs(30);
+/// Wait after a refused watch. An earlier role allows only `get`, and each refusal is a line in the audit log. From 30 s
+/// on, [`LogThrottle`] would take each refusal for a new one.
+const REFUSED_RETRY: Duration = Duration::from_secs(25);
 
 impl Slot<Service> {
     /// Follows a reading that began after `seen` changes.
