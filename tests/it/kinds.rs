@@ -242,7 +242,7 @@ fn reads_what_is_admitted<T: DeserializeOwned>(plural: &str, kind: &str) {
     let specs = any_value(&schema_of(kind)["properties"]["spec"]);
     let mut admitted = 0;
     // The generator doesn't know the rules that span several fields, so a kind with many needs more tries.
-    for tries in 0..5 * TRIES {
+    for tries in 0..10 * TRIES {
         if tries >= TRIES && admitted > ENOUGH {
             break;
         }
