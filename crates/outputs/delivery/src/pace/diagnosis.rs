@@ -6,7 +6,7 @@ use super::{FAILURES_UNTIL_PAUSE, Pace};
 
 /// Number of timeouts for which a service whose responses have grown slow counts as saturated, and not as down. It
 /// still works on the requests that have timed out.
-const SATURATED_FOR_TIMEOUTS: u32 = 4;
+const SATURATED_FOR_TIMEOUTS: u32 = 6;
 
 /// Time after a success in which single failures don't show that the service is down.
 const UP_FOR: Duration = Duration::from_secs(10);
@@ -20,16 +20,20 @@ pub enum Diagnosis {
 }
 
 impl Pace {
+    /// Returns whether requests time out because they have queued up at the service.
+    #[must_use]
+    pub fn is_swamped(&self, now: Duration) -> bool {
+        let lasts = self.settings.timeout * SATURATED_FOR_TIMEOUTS;
+        self.streak.is_last_late && self.window.queued_at().is_some_and(|at| now < at + lasts)
+    }
+
     /// `None`: no request has shown yet what the service takes.
     #[must_use]
     pub fn diagnose(&self, now: Duration) -> Option<Diagnosis> {
         let (streak, window) = (self.streak, self.state().window);
         let is_within = |time, since: Option<Duration>| since.is_some_and(|at| now < at + time);
         let is_down = if streak.is_last_late {
-            !is_within(
-                self.settings.timeout * SATURATED_FOR_TIMEOUTS,
-                self.window.queued_at(),
-            )
+            !self.is_swamped(now)
         } else if streak.count >= FAILURES_UNTIL_PAUSE {
             !is_within(UP_FOR, self.recovered_at)
         } else {

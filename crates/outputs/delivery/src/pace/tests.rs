@@ -229,7 +229,7 @@ fn an_adopted_backlog_slows_no_delivery_that_works() {
 }
 
 #[test]
-fn timeouts_after_ever_slower_responses_show_saturation_for_a_minute() {
+fn timeouts_after_ever_slower_responses_show_saturation_for_six_timeouts() {
     for (last_success_seconds, is_saturated) in [(1, false), (14, true)] {
         let mut trial = Trial::new();
         trial.request(1, Success, 1);
@@ -237,7 +237,7 @@ fn timeouts_after_ever_slower_responses_show_saturation_for_a_minute() {
         trial.request(1, TimedOut, 15);
         let saturated = Some(Diagnosis::Saturated { window: 0.7 });
         assert_eq!(trial.pace.diagnose(trial.now) == saturated, is_saturated);
-        let lasted = 3 * TIMEOUT;
+        let lasted = 5 * TIMEOUT;
         assert_eq!(
             trial.pace.diagnose(trial.now + lasted),
             Some(Diagnosis::Down { lasted })

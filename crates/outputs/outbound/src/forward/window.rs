@@ -199,6 +199,10 @@ impl SharedWindow {
         self.state.lock().pace.rest_left(self.now())
     }
 
+    pub(super) fn is_swamped(&self) -> bool {
+        self.state.lock().pace.is_swamped(self.now())
+    }
+
     pub(super) fn end_rest(&self) {
         self.change(|state, _| state.pace.end_rest());
     }

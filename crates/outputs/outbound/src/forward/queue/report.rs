@@ -50,11 +50,7 @@ impl QueueTask {
         let pacing = self.pacing_wait(now);
         let paced = pacing.as_ref().filter(|(_, lasted)| *lasted >= PACED_AFTER);
         let paced = paced.map(|(problem, _)| Hindrance::Paused(problem));
-        let waited = self
-            .reservations
-            .waited(now)
-            .filter(|_| !self.queue.is_empty());
-        let waited = waited.filter(|it| *it >= PACED_AFTER);
+        let waited = self.window_wait(now);
         let window_problem = waited.and_then(|_| self.window_problem());
         let at_window = window_problem
             .as_ref()
@@ -96,6 +92,15 @@ impl QueueTask {
         self.log_change(&health);
         self.report_at = is_young.then_some(now + REPORT_DELAY);
         self.report_at
+    }
+
+    /// Returns for how long events have waited for the window. `None`: that isn't worth showing.
+    fn window_wait(&self, now: Duration) -> Option<Duration> {
+        let waited = self.reservations.waited(now).unwrap_or_default();
+        // The timeouts of a burst come before any wait, and would look like an outage.
+        let is_shown = waited >= PACED_AFTER
+            || self.schedule.failing_count() > 0 && self.routes.window()?.is_swamped();
+        (is_shown && !self.queue.is_empty()).then_some(waited)
     }
 
     /// Returns why events wait although nothing fails, and for how long they have.
