@@ -62,6 +62,7 @@ spec:
         && object.?status.?evictedDeadLetters == oldObject.?status.?evictedDeadLetters
         && object.?status.?lost == oldObject.?status.?lost
         && object.?status.?journals == oldObject.?status.?journals
+        && object.?status.?incidents == oldObject.?status.?incidents
         && object.?status.?handshakes == oldObject.?status.?handshakes
         && object.?status.?history == oldObject.?status.?history
         && object.?status.?registration == oldObject.?status.?registration
