@@ -92,9 +92,10 @@ fn next_command(incident: &Incident, namespace: &str) -> String {
     if incident.behind_since.is_some() {
         return format!("zen-fabric check -n {namespace}");
     }
-    // A retry by filter leaves expired events out.
-    let is_expired = incident.reason == DestinationReason::Expired;
-    let verb = if is_expired { "get events" } else { "retry" };
+    // A retry by filter leaves expired events out. Those without a reason may be cancelled for crashing the service.
+    let needs_a_look =
+        incident.reason == DestinationReason::Expired || incident.reason == super::DEAD_LETTERS;
+    let verb = if needs_a_look { "get events" } else { "retry" };
     let name = &incident.name;
     format!("zen-fabric {verb} --failed -n {namespace} --destination {name}")
 }

@@ -152,7 +152,7 @@ fn dead_letters_open_an_incident_at_once_and_prolong_it() {
     for (reported, reason, verb) in [
         ("ReceiverRejected", "ReceiverRejected", "retry"),
         ("Expired", "Expired", "get events"),
-        ("private", "DeadLetters", "retry"),
+        ("private", "DeadLetters", "get events"),
     ] {
         let mut shop = Shop::new();
         shop.give_up(reported);
