@@ -174,6 +174,8 @@ pub struct Pace {
     succeeded_at: Option<Duration>,
     /// Time of the last success that followed a failure. A limiter has such all the time.
     recovered_at: Option<Duration>,
+    /// True if the last refusal was a response, and no failed or broken connection.
+    refuses_by_status: bool,
     /// Latest beginning of a successful request.
     success_began_at: Duration,
     rest_until: Duration,
@@ -193,6 +195,7 @@ impl Pace {
             last_began_at: Duration::ZERO,
             succeeded_at: None,
             recovered_at: None,
+            refuses_by_status: false,
             success_began_at: Duration::ZERO,
             rest_until: Duration::ZERO,
         }
@@ -368,6 +371,7 @@ impl Pace {
 
     fn count_refusal(&mut self, outcome: Outcome, now: Duration, jitter: f64) {
         let is_outage = self.extend_streak(false, now);
+        self.refuses_by_status = matches!(outcome, Outcome::RateLimited | Outcome::Unavailable);
         let is_hopeless = self.streak.count >= HOPELESS_AFTER;
         let must_space = is_hopeless || outcome == Outcome::RateLimited;
         self.spacing.count_refusal(must_space, now);

@@ -34,6 +34,8 @@ impl Pace {
         let is_within = |time, since: Option<Duration>| since.is_some_and(|at| now < at + time);
         let is_down = if streak.is_last_late {
             !self.is_swamped(now)
+        } else if !self.refuses_by_status {
+            streak.count > 0
         } else if streak.count >= FAILURES_UNTIL_PAUSE {
             !is_within(UP_FOR, self.recovered_at)
         } else {
@@ -47,8 +49,12 @@ impl Pace {
         // Spacing outlasts an outage by 30 responses, while a slow service is limited by the window alone.
         let was_refused = streak.count > 0 && !streak.is_last_late;
         let has_room = f64::from(self.open + 1) <= window;
-        if was_refused || has_room && self.spacing.has_refused_lately(now) {
-            let requests_per_second = self.gap()?.as_secs_f64().recip();
+        let is_limiting = self.refuses_by_status
+            && is_within(UP_FOR, self.recovered_at)
+            && self.window.is_quick();
+        if was_refused || is_limiting || has_room && self.spacing.has_refused_lately(now) {
+            let gap = self.gap().filter(|_| self.refuses_by_status)?;
+            let requests_per_second = gap.as_secs_f64().recip();
             return Some(Diagnosis::Refusing {
                 requests_per_second,
             });

@@ -259,3 +259,17 @@ fn a_strict_limiter_is_not_down_between_its_successes() {
     trial.request(1, RateLimited, 1);
     assert!(is_down(&trial));
 }
+
+#[test]
+fn a_service_that_keeps_crashing_is_not_taken_for_a_limiter() {
+    let mut trial = Trial::new();
+    trial.request(20, NoConnection, 0);
+    trial.request(1, Success, 0);
+    assert_eq!(trial.pace.diagnose(trial.now), None);
+    trial.request(1, NoConnection, 0);
+    let lasted = Duration::ZERO;
+    assert_eq!(
+        trial.pace.diagnose(trial.now),
+        Some(Diagnosis::Down { lasted })
+    );
+}

@@ -22,6 +22,8 @@ const BASELINE_KEPT_FOR: Duration = Duration::from_mins(5);
 /// A proxy that responds sooner hasn't waited for the service.
 const SHORTEST_LATE_FAILURE: Duration = Duration::from_secs(1);
 
+const QUICK: Duration = Duration::from_millis(250);
+
 #[derive(Debug, Default)]
 pub(super) struct Window {
     /// `None` until the service fails, so that a healthy one gets all of `concurrency` at once.
@@ -45,6 +47,11 @@ impl Window {
     /// Returns the last time at which a success took so long that it must have waited in the service's queue.
     pub(super) const fn queued_at(&self) -> Option<Duration> {
         self.queued_at
+    }
+
+    /// Returns whether the successes since the last restart were too quick to be the reason for any wait.
+    pub(super) fn is_quick(&self) -> bool {
+        !self.slowest_success.is_zero() && self.slowest_success < QUICK
     }
 
     /// Returns whether a 502 to 504 after this time comes from a proxy that has stopped waiting.

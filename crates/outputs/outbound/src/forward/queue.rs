@@ -37,7 +37,10 @@ use self::{
 };
 use super::{EntryOrder, Shared, link::QueueLink, receiver::Receiver};
 use base::{Position, wait::sleep_until};
-use delivery::schedule::{Attempt, AttemptEnd, Limits, Schedule};
+use delivery::{
+    pace::Outcome,
+    schedule::{Attempt, AttemptEnd, Limits, Schedule},
+};
 use journal::facts::ForwardProblem;
 use ops::queue_requests::{Inbox, QueueAction, QueueAnswer, QueueRequest};
 
@@ -73,8 +76,9 @@ struct QueueTask {
     ordered: Option<Ordered>,
     reservations: Reservations,
     admission: Admission,
-    /// The `webhook-id`s of events that were held more than once.
-    breaking_events: BTreeMap<Position, String>,
+    /// The `webhook-id`s of events that were held more than once, each with its last break.
+    breaking_events: BTreeMap<Position, (String, ForwardProblem)>,
+    last_failed_outcome: Option<Outcome>,
     /// How often a broker has failed as a whole on each event, which the schedule doesn't hold against the event.
     interruptions: BTreeMap<Position, u32>,
     /// The dead letters of events that must not be sent again: their request is under way, or the journal has no room.
@@ -140,6 +144,7 @@ fn new_task(queue: &Arc<Queue>) -> QueueTask {
         reservations: Reservations::default(),
         admission: Admission::default(),
         breaking_events: BTreeMap::new(),
+        last_failed_outcome: None,
         schedule: Schedule::default(),
         interruptions: BTreeMap::new(),
         unrepeatable: BTreeMap::new(),

@@ -82,9 +82,12 @@ impl QueueTask {
             source.has_waiting_events |= has_untried;
             open.finish(request.transport.outcome, failure, source, jitter)
         });
+        let Some(failure) = failure else { return };
+        self.last_failed_outcome = request.transport.outcome;
         if let (NextAttempt::AfterHold(_), Some(id)) = (verdict.next, request.suspect) {
             if self.breaking_events.len() < MAX_BREAKING_EVENTS {
-                self.breaking_events.insert(attempt.journal_position, id);
+                self.breaking_events
+                    .insert(attempt.journal_position, (id, failure.clone()));
             }
         } else if request.transport.outcome == Some(Outcome::Rejected) {
             // The service has been mended, and survives the event.
@@ -94,7 +97,13 @@ impl QueueTask {
 
     /// Adds to a failure which event keeps breaking connections, if one does, and how to get rid of it.
     pub(super) fn with_breaking_event(&self, mut failure: ForwardProblem) -> ForwardProblem {
-        if let Some(id) = self.breaking_events.values().next() {
+        if let Some((id, last_break)) = self.breaking_events.values().next() {
+            // The connections that failed after its crash explain nothing once the service is back.
+            if self.last_failed_outcome == Some(Outcome::NoConnection)
+                && self.routes.window().is_some_and(|it| !it.state().is_outage)
+            {
+                failure.message.clone_from(&last_break.message);
+            }
             failure.message = status_text(&format!(
                 "the event {id} keeps breaking connections, and may crash the service. `{}` gives it up: {}",
                 self.queue.cancel_command(id),
@@ -102,6 +111,21 @@ impl QueueTask {
             ));
         }
         failure
+    }
+
+    /// Returns whether the queue's failing events are only too many for a service that works.
+    pub(super) fn fails_by_overload(&self) -> bool {
+        let Some(window) = self.routes.window() else {
+            return false;
+        };
+        let is_limited = || {
+            self.last_failed_outcome == Some(Outcome::RateLimited)
+                && matches!(window.diagnose(), Some((Diagnosis::Refusing { .. }, _)))
+        };
+        self.schedule.failing_count() > 0
+            && self.breaking_events.is_empty()
+            && self.refused_letter.is_none()
+            && (window.is_swamped() || is_limited())
     }
 
     /// Returns why the window holds events back, and for how long the service has been down, if it is.
@@ -114,7 +138,7 @@ impl QueueTask {
             Diagnosis::Refusing {
                 requests_per_second,
             } => format!(
-                "the service refuses some requests, so a gateway sends it at most {requests_per_second:.0} a second. Raise its limit, or set spec.http.rateLimit: {}",
+                "the service refuses some requests, so a gateway sends it at most {requests_per_second:.0} a second. Raise its limit, or set spec.http.rateLimit. It has responded with {}",
                 failure?.message
             ),
             Diagnosis::Saturated { window } => {

@@ -98,8 +98,7 @@ impl QueueTask {
     fn window_wait(&self, now: Duration) -> Option<Duration> {
         let waited = self.reservations.waited(now).unwrap_or_default();
         // The timeouts of a burst come before any wait, and would look like an outage.
-        let is_shown = waited >= PACED_AFTER
-            || self.schedule.failing_count() > 0 && self.routes.window()?.is_swamped();
+        let is_shown = waited >= PACED_AFTER || self.fails_by_overload();
         (is_shown && !self.queue.is_empty()).then_some(waited)
     }
 
@@ -130,6 +129,7 @@ impl QueueTask {
                 Some(Hindrance::Outage(problem, lasted.max(waited)))
             }
             (_, outage @ Some(Hindrance::Outage(..))) => outage,
+            (_, paced) if self.fails_by_overload() => paced,
             (None, _) if has_other_wait => None,
             (Some(own @ Hindrance::Outage(..)), _) if has_own_fault => Some(own),
             (Some(own @ Hindrance::SingleEvents(..)), _) if !own.is_young() => Some(own),
