@@ -2,6 +2,7 @@
 //! compiles and passes is the test. `next` becomes that of the next release.
 #![allow(clippy::needless_update, reason = "later releases add fields")]
 
+mod b0cc6d17;
 mod b26f93dd;
 mod c22b3db2;
 mod next;

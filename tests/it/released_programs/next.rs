@@ -1,20 +1,16 @@
-//! Adds up what several gateways report about an Ingestor, as a program with its own dashboard does.
+//! Lists the Destinations that don't slow down for their service, as a program that reviews manifests does.
 
-use zen_fabric::journal::{
-    facts::{ForwardState, IngestorState},
-    totals,
-};
+use serde_json::{from_value, json};
+use zen_fabric::api::destination::{Http, Pace};
 
 #[test]
-fn the_backlogs_of_gateways_add_up() {
-    let report = |backlog| IngestorState {
-        destinations: vec![ForwardState {
-            name: "billing".to_owned(),
-            backlog,
-            ..ForwardState::default()
-        }],
-        ..IngestorState::default()
+fn only_a_fixed_pace_is_reported() {
+    let is_fixed = |pace: Option<&str>| {
+        let http = json!({ "url": "https://billing.example.com/", "pace": pace });
+        matches!(from_value::<Http>(http).unwrap().pace, Some(Pace::Fixed))
     };
-    let merged = totals::merge([report(3), report(4)]).unwrap();
-    assert_eq!(merged.destinations[0].backlog, 7);
+    assert_eq!(
+        [None, Some("Adaptive"), Some("Fixed")].map(is_fixed),
+        [false, false, true]
+    );
 }
