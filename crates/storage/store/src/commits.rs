@@ -28,8 +28,8 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1);
 const MAX_WAITING_BYTES: usize = 32 << 20;
 
 /// Most memory of a commit that is kept for a later one. The kernel would have to clear and map new memory each time.
-/// A busy journal's commit has up to 12 MiB of the history beside its events.
-const MAX_SPARE_BYTES: usize = 16 << 20;
+/// It is kept only while no commit is open, so it takes the place of that commit's memory.
+const MAX_SPARE_BYTES: usize = MAX_WAITING_BYTES;
 
 /// Size from which a commit is compressed on another thread. A smaller one takes less time than the change of threads.
 const LARGE_COMMIT_BYTES: usize = 32 << 10;

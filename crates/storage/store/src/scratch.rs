@@ -7,10 +7,10 @@ use std::mem;
 
 use parking_lot::{Condvar, Mutex};
 
-/// Most bytes that the process keeps: enough for a commit of 12 MiB beside a block and its compressed form.
-const MAX_KEPT_BYTES: usize = 24 << 20;
+/// Most bytes that the process keeps: enough for a commit of 20 MiB, as at the limit of two CPUs, beside two blocks.
+const MAX_KEPT_BYTES: usize = 48 << 20;
 
-/// Number of blocks that are lent at once. With their compressed forms they take 17 MiB, which the pool can keep.
+/// Number of blocks that are lent at once. With their compressed forms they take 21 MiB, which the pool can keep.
 const MAX_LENT_BLOCKS: usize = 2;
 
 pub(crate) static SCRATCH: ScratchPool = ScratchPool::new(MAX_KEPT_BYTES);
@@ -47,7 +47,7 @@ impl ScratchPool {
         let kept = self.take_nearest(len).filter(|it| it.len() >= len);
         Scratch {
             pool: self,
-            buffer: kept.unwrap_or_else(|| vec![0; len]),
+            buffer: kept.unwrap_or_else(|| vec![0; with_headroom(len)]),
             len,
             is_block: false,
         }
@@ -87,6 +87,12 @@ impl ScratchPool {
             buffers.pop();
         }
     }
+}
+
+/// Returns the size of a new buffer for `len` bytes. Commits differ in size, so without a quarter more, each that is a
+/// little larger than all before would replace the buffer.
+const fn with_headroom(len: usize) -> usize {
+    len + len / 4
 }
 
 impl Scratch<'_> {
@@ -135,10 +141,17 @@ mod tests {
     fn buffers_grow_only_within_the_limit() {
         let pool = ScratchPool::new(100);
         drop(pool.lend(10));
-        drop((pool.lend(60), pool.lend(50)));
+        drop((pool.lend(60), pool.lend(40)));
         assert_eq!(kept(&pool), [50]);
         assert_eq!(pool.lend(101).bytes().len(), 101);
         assert_eq!(kept(&pool), [50]);
+    }
+
+    #[test]
+    fn a_slightly_larger_commit_reuses_the_buffer() {
+        let pool = ScratchPool::new(100);
+        pool.lend(40).bytes_mut().fill(7);
+        assert_eq!(pool.lend(50).bytes()[..40], [7; 40]);
     }
 
     #[test]
@@ -156,6 +169,6 @@ mod tests {
             drop(both);
         });
         drop(commit);
-        assert_eq!(kept(&pool), [10, 10, 30]);
+        assert_eq!(kept(&pool), [10, 10, 30].map(with_headroom));
     }
 }

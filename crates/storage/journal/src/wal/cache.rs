@@ -31,8 +31,8 @@ impl Cache {
         }
     }
 
-    /// Caches a batch of events, and evicts the oldest ones if the cache is too large. Returns the emptied buffer of an
-    /// evicted batch if no reader shares it. The next group commit reuses that buffer, which avoids page faults.
+    /// Caches a batch of events, and evicts the oldest ones if the cache is too large. Returns the largest evicted
+    /// buffer that no reader shares, emptied. The next group commit reuses that buffer, which avoids page faults.
     pub(super) fn push(&mut self, batch: CachedBatch) -> Option<Vec<u8>> {
         self.used_bytes += batch.bytes.len();
         self.batches.push_back(batch);
@@ -46,7 +46,8 @@ impl Cache {
             if oldest.bytes.is_unique() {
                 let mut buffer = Vec::from(oldest.bytes);
                 buffer.clear();
-                spare_buffer = Some(buffer);
+                let candidates = spare_buffer.into_iter().chain([buffer]);
+                spare_buffer = candidates.max_by_key(Vec::capacity);
             }
         }
         spare_buffer
@@ -73,5 +74,25 @@ impl Cache {
     pub(super) fn clear(&mut self) {
         self.batches.clear();
         self.used_bytes = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_largest_evicted_buffer_is_reused() {
+        let mut cache = Cache::new(100);
+        let mut push = |len: usize| {
+            cache.push(CachedBatch {
+                segment: 1,
+                offset: 0,
+                bytes: vec![0; len].into(),
+            })
+        };
+        assert_eq!((push(60), push(10)), (None, None));
+        let spare = push(100).unwrap();
+        assert_eq!((spare.len(), spare.capacity()), (0, 60));
     }
 }

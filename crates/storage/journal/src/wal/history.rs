@@ -2,7 +2,7 @@
 
 use super::{
     entry::{event_size, put_event_head, read_event, read_event_head},
-    format::{CrcSeed, ENTRY_HEADER_LEN, EntryKind, decode_entry, push_entry},
+    format::{CrcSeed, ENTRY_HEADER_LEN, EntryHeader, EntryKind, decode_entry, push_entry},
 };
 use base::{Event, EventWith, Headers, Millis, PackedEvent, Position};
 
@@ -59,20 +59,19 @@ impl Codec {
         let sizes = events
             .iter()
             .map(|(_, it)| ENTRY_HEADER_LEN + event_size(it));
-        let (mut out, mut payload) = (Vec::with_capacity(sizes.sum()), Vec::new());
+        let (mut out, mut head) = (Vec::with_capacity(sizes.sum()), Vec::new());
         for (position, event) in events {
-            payload.clear();
-            put_event_head(&mut payload, event);
-            payload.extend_from_slice(&event.body);
-            let crc = crc32c::crc32c(&payload);
-            push_entry(
-                &mut out,
-                self.0,
-                EntryKind::Event,
-                position.0,
-                &payload,
-                crc,
-            );
+            head.clear();
+            put_event_head(&mut head, event);
+            let header = EntryHeader {
+                len: u32::try_from(head.len() + event.body.len()).unwrap_or(u32::MAX),
+                kind: EntryKind::Event,
+                position: position.0,
+                payload_crc: crc32c::crc32c_append(crc32c::crc32c(&head), &event.body),
+            };
+            out.extend_from_slice(&header.encode(self.0));
+            out.extend_from_slice(&head);
+            out.extend_from_slice(&event.body);
         }
         out
     }

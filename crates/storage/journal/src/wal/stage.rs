@@ -91,7 +91,8 @@ impl StagedBatch {
     /// Creates an empty batch in `buffer`, with memory for `entries` entries of `bytes` bytes in all.
     fn with_capacity(mut buffer: Vec<u8>, bytes: usize, entries: usize) -> Self {
         if buffer.capacity() < bytes {
-            buffer = Vec::with_capacity(bytes);
+            // Growing copies the batch, whereas unused capacity is never touched.
+            buffer = Vec::with_capacity(2 * bytes);
         }
         Self {
             bytes: buffer,
