@@ -52,7 +52,7 @@ pub(super) const SINGLE: [(System, &str); 4] = [
     ),
     (
         System::Bento(bus(1, SyncInterval::Always)),
-        "Bento, which syncs up to 128 requests or 50 ms together",
+        "Bento, which syncs up to 128 requests or 100 ms together",
     ),
     (
         System::ArgoEvents(bus(1, SyncInterval::Always)),

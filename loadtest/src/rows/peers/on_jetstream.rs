@@ -31,6 +31,12 @@ const STREAM: &str = "hooks";
 
 const START_WITHIN: Duration = Duration::from_mins(1);
 
+/// Lets Go collect garbage at a quarter of its usual frequency, which saves each peer CPU and costs it memory.
+const RARE_COLLECTIONS: &str = "GOGC=400";
+
+/// NATS and Argo Events work on one message at a time, so a second thread only looks for work.
+const ONE_THREAD: &str = "GOMAXPROCS=1";
+
 /// When NATS syncs its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SyncInterval {
@@ -85,7 +91,8 @@ impl Peer {
         for (number, server) in peer.servers.clone().into_iter().enumerate() {
             let config = server_config(peer.dir.path(), (number, server), &routes, bus.sync);
             let config = peer.write(&format!("nats-{number}.conf"), &config)?;
-            peer.spawn(find("nats-server")?, vec!["-c".into(), config])?;
+            let command = [find("nats-server")?.into(), "-c".into(), config];
+            peer.spawn(&[RARE_COLLECTIONS, ONE_THREAD], &command)?;
             peer.until_listening(server).await?;
         }
         let client = Box::pin(async_nats::connect(peer.bus_url())).await;
@@ -122,10 +129,13 @@ impl Peer {
         Ok(path.into())
     }
 
-    fn spawn(&mut self, program: PathBuf, args: Vec<OsString>) -> Result<()> {
-        let attempt = format!("start {}", program.display());
-        let process =
-            Process::alone(program, args, self.dir.path().join("log")).attempt(&attempt)?;
+    /// Starts a command with these environment variables, each given as `NAME=value`.
+    fn spawn(&mut self, variables: &[&str], command: &[OsString]) -> Result<()> {
+        let attempt = format!("start {}", command.join(" ".as_ref()).display());
+        let variables = variables.iter().map(OsString::from);
+        let args = variables.chain(command.iter().cloned()).collect();
+        let log = self.dir.path().join("log");
+        let process = Process::alone("env".into(), args, log).attempt(&attempt)?;
         process.start().attempt(attempt)?;
         self.processes.push(process);
         Ok(())
@@ -195,7 +205,8 @@ fn server_config(
 /// Starts one Bento with two streams: from HTTP to NATS, and from NATS to the receiver.
 pub(super) async fn bento(scratch: &Path, bus: Bus, receiver: Receiver) -> Result<Running> {
     let (mut peer, _) = Peer::start(scratch, bus, receiver).await?;
-    let args = vec![
+    let command = [
+        find("bento")?.into(),
         "-c".into(),
         peer.write("general.yaml", include_str!("bento/general.yaml"))?,
         "streams".into(),
@@ -203,7 +214,7 @@ pub(super) async fn bento(scratch: &Path, bus: Bus, receiver: Receiver) -> Resul
         peer.write("accept.yaml", include_str!("bento/accept.yaml"))?,
         peer.write("deliver.yaml", include_str!("bento/deliver.yaml"))?,
     ];
-    peer.spawn(find("bento")?, args)?;
+    peer.spawn(&[RARE_COLLECTIONS], &command)?;
     peer.into_running().await
 }
 
@@ -218,16 +229,16 @@ pub(super) async fn argo_events(scratch: &Path, bus: Bus) -> Result<Running> {
     peer.write("bus.yaml", include_str!("argo-events/bus.yaml"))?;
     peer.write("source.yaml", include_str!("argo-events/source.yaml"))?;
     peer.write("sensor.yaml", include_str!("argo-events/sensor.yaml"))?;
+    let variables = ["LOG_LEVEL=error", RARE_COLLECTIONS, ONE_THREAD];
     let in_root = |role: &str| {
-        let unshare =
-            ["LOG_LEVEL=error", "unshare", "--map-root-user", "--root"].map(OsString::from);
+        let unshare = ["unshare", "--map-root-user", "--root"].map(OsString::from);
         let command = ["/program", role, &format!("/{role}.yaml"), "/bus.yaml"].map(OsString::from);
         [&unshare[..], &[root.clone().into()], &command].concat()
     };
-    peer.spawn("env".into(), in_root("source"))?;
+    peer.spawn(&variables, &in_root("source"))?;
     // The source makes the stream.
     peer.until_listening(peer.endpoint).await?;
-    peer.spawn("env".into(), in_root("sensor"))?;
+    peer.spawn(&variables, &in_root("sensor"))?;
     eventually("the Sensor has subscribed", START_WITHIN, async || {
         let stream = bus
             .get_stream("default")

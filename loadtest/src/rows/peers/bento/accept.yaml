@@ -20,9 +20,11 @@ input:
       count: 128
       # A batch must fit into a message of NATS, which has at most 1 MiB.
       byte_size: 700000
-      # This is the default interval between a gateway's commits.
-      period: 50ms
+      # This is the interval between a gateway's commits in the production guide.
+      period: 100ms
       processors:
         - archive: { format: binary }
+        # Each replica then receives and syncs about a fifth of the bytes.
+        - compress: { algorithm: snappy }
 output:
   nats_jetstream: { urls: ["$BUS"], subject: hooks }

@@ -5,6 +5,7 @@ pipeline:
   # A thread waits until the whole batch that it has split is delivered, so a slow service needs many.
   threads: 256
   processors:
+    - decompress: { algorithm: snappy }
     - unarchive: { format: binary }
     - mapping: |
         let text = content().string()
