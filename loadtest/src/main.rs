@@ -60,6 +60,9 @@ struct Cli {
     /// Length of the phases of the rows real-day and real-day-1000, in percent; short ones miss checkpoints
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     day_percent: u64,
+    /// Milliseconds between a gateway's commits in those rows. The goals are for 100, so use --docs with another value
+    #[arg(long, default_value_t = 100)]
+    day_interval_ms: u64,
     /// Only write the report again, from the stored results
     #[arg(long)]
     render: bool,
@@ -174,6 +177,7 @@ async fn run(cli: &Cli) -> Result<bool> {
         store_mib: cli.store_mib,
         search_events: cli.search_events,
         day_percent: cli.day_percent,
+        day_interval_ms: cli.day_interval_ms,
     };
     if cli.train {
         return Box::pin(rows::train(&bench)).await.map(|()| true);

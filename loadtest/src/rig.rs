@@ -55,6 +55,8 @@ pub(crate) struct Bench {
     pub(crate) search_events: u64,
     /// Length of a real day's phases, in percent of the usual one.
     pub(crate) day_percent: u64,
+    /// The gateways' `--store-interval` on a real day.
+    pub(crate) day_interval_ms: u64,
 }
 
 /// Kubernetes API that the measured process uses.

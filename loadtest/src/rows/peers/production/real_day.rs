@@ -37,8 +37,7 @@ use crate::{
 };
 
 /// The gateways' settings in the production guide, with room for the history of the whole run.
-const FLAGS: [&str; 4] = [
-    "--store-interval=100ms",
+const FLAGS: [&str; 3] = [
     "--secrets-by-name",
     "--keep-removed-history",
     "--history-bytes=2GiB",
@@ -258,9 +257,11 @@ fn scaled(bench: &Bench, seconds: u64) -> u64 {
 
 /// Starts three gateways and three cores, and returns when all Ingestors deliver.
 async fn start_fleet(bench: &Bench, ingestors: usize) -> Result<(Running, ApiServer)> {
+    let mut flags = FLAGS.map(String::from).to_vec();
+    flags.push(format!("--store-interval={}ms", bench.day_interval_ms));
     let setup = Setup {
         has_ring: true,
-        flags: FLAGS.map(String::from).to_vec(),
+        flags,
         ..Setup::default()
     };
     let mut rig = Box::pin(Rig::start(bench, setup)).await?;
