@@ -29,8 +29,8 @@ commonLabels: {}
 podLabels: {}
 podAnnotations: {}
 
-# Pods that end: of the Job that creates the CA, of drills, and of `helm test`. Switch a mesh's proxy off here, if it
-# would keep them from ending.
+# Settings for the Pods that run to completion: the Job that creates the CA, drills, and `helm test`. If a service mesh's
+# sidecar would keep these Pods running, disable it with their annotations or labels.
 jobs:
   podLabels: {}
   podAnnotations: {}

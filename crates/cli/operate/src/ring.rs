@@ -73,8 +73,8 @@ enum Command {
         #[arg(long, value_name = "ZONE", group = "change")]
         zone_down: Option<String>,
     },
-    /// Compare two assignments of buckets to cores: an older `ShardMap` with the current one, or with that of
-    /// another file; without a file, the current one with what the leader would assign
+    /// Compare two assignments of buckets to cores: the `ShardMap` of a file with the current one, or those of two
+    /// files. Without a file, compare the current assignment with the one that the leader would make
     Diff {
         /// A `ShardMap` as `kubectl get shardmap -o yaml` wrote it
         old: Option<PathBuf>,
