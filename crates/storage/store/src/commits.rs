@@ -28,7 +28,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(1);
 const MAX_WAITING_BYTES: usize = 32 << 20;
 
 /// Most memory of a commit that is kept for a later one. The kernel would have to clear and map new memory each time.
-/// It is kept only while no commit is open, so it takes the place of that commit's memory.
+/// Two such buffers take turns, so a busy journal keeps at most as much as it needs while the store is down.
 const MAX_SPARE_BYTES: usize = MAX_WAITING_BYTES;
 
 /// Size from which a commit is compressed on another thread. A smaller one takes less time than the change of threads.

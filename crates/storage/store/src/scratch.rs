@@ -7,7 +7,8 @@ use std::mem;
 
 use parking_lot::{Condvar, Mutex};
 
-/// Most bytes that the process keeps: enough for a commit of 20 MiB, as at the limit of two CPUs, beside two blocks.
+/// Most bytes that the process keeps: enough for a commit of 19 MiB beside two blocks. Larger commits are rare, even at
+/// the limit of two CPUs.
 const MAX_KEPT_BYTES: usize = 48 << 20;
 
 /// Number of blocks that are lent at once. With their compressed forms they take 21 MiB, which the pool can keep.
@@ -69,7 +70,7 @@ impl ScratchPool {
 
     /// Removes the smallest buffer with `len` bytes, or else the largest, whose place a new one takes.
     fn take_nearest(&self, len: usize) -> Option<Vec<u8>> {
-        if len > self.max_bytes {
+        if with_headroom(len) > self.max_bytes {
             return None;
         }
         let mut buffers = self.buffers.lock();
@@ -143,7 +144,7 @@ mod tests {
         drop(pool.lend(10));
         drop((pool.lend(60), pool.lend(40)));
         assert_eq!(kept(&pool), [50]);
-        assert_eq!(pool.lend(101).bytes().len(), 101);
+        assert_eq!(pool.lend(90).bytes().len(), 90);
         assert_eq!(kept(&pool), [50]);
     }
 
