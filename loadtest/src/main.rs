@@ -60,8 +60,8 @@ struct Cli {
     /// Length of the phases of the rows real-day and real-day-1000, in percent; short ones miss checkpoints
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     day_percent: u64,
-    /// Milliseconds between a gateway's commits in those rows. The goals are for 100, so use --docs with another value
-    #[arg(long, default_value_t = 100)]
+    /// Milliseconds between a gateway's commits in those rows. It needs --docs, since the published results are for 100
+    #[arg(long, default_value_t = 100, requires = "docs", value_parser = clap::value_parser!(u64).range(1..=1_000))]
     day_interval_ms: u64,
     /// Only write the report again, from the stored results
     #[arg(long)]

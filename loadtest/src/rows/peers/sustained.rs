@@ -22,8 +22,9 @@ const ROW: &str = "peers-sustained";
 const PARTS: usize = 6;
 const PART: Window = Window::seconds(0, 10);
 
-/// Longest time from the last request of a part that was due until its answer, in seconds. It is 1 % of the part.
-const MAX_LATENESS: f64 = 0.1;
+/// Longest time from the last request of a part that was due until its answer, in seconds. It is 1 % of the part,
+/// and the 100 ms for which Bento's last batch waits without being full.
+const MAX_LATENESS: f64 = 0.2;
 
 /// Largest backlog at the end of a part, in seconds of the rate. It is 1 % of the minute.
 const MAX_BACKLOG: f64 = 0.6;
