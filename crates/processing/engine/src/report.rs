@@ -1,6 +1,6 @@
 //! Writes the statuses of the Ingestors whose buckets (shards) this core owns, at most a fixed number a second.
 //! Conditions are written first, counters when there is room, and unchanged statuses never. A change of
-//! `mere_counts` also waits for tokens of the `budget`.
+//! `mere_counts` also costs tokens of the `budget`, and usually waits for them.
 //!
 //! A status that another owner has written under a higher epoch is not ours to write. That is reported
 //! once, and the Ingestor left alone until its bucket is owned under an epoch above it.
@@ -310,7 +310,7 @@ impl StatusReporter {
         let price = self.price_of_mere_counts(&ingestor, &status, now);
         let pending = Box::new(PendingWrite {
             change,
-            tokens: price.unwrap_or(0),
+            tokens: price.map_or(0, |price| price.tokens),
             owner: Owner {
                 holder: holder.0.to_string(),
                 pod_uid: self.context.pod_uid.clone(),
@@ -320,7 +320,8 @@ impl StatusReporter {
             ingestor,
             status,
         });
-        if price.is_none() || correct_at.is_some_and(|at| at <= now) {
+        let may_wait = price.is_some_and(|price| price.may_wait);
+        if !may_wait || correct_at.is_some_and(|at| at <= now) {
             return WriteDecision::Write(pending);
         }
         self.counts_budget.join_line(uid);

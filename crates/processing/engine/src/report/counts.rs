@@ -6,7 +6,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{StatusReporter, WriteDecision, mere_counts};
+use super::{
+    StatusReporter, WriteDecision,
+    mere_counts::{self, Price},
+};
 use crate::status::{journals::CountsByJournal, waiting::WRITTEN};
 use api::{Ingestor, IngestorStatus};
 use base::{IngestorUid, Millis};
@@ -42,13 +45,13 @@ impl StatusReporter {
         (tally, by_journal)
     }
 
-    /// Returns the tokens that writing `status` costs, or `None` if it must not wait for any.
+    /// Returns what writing `status` costs, or `None` if the budget doesn't apply to it.
     pub(super) fn price_of_mere_counts(
         &self,
         ingestor: &Ingestor,
         status: &IngestorStatus,
         now: Instant,
-    ) -> Option<u32> {
+    ) -> Option<Price> {
         // Until all have reported, `status.journals` stays as it is, and doesn't say whose counts have changed.
         if !self.view.has_all_counts() {
             return None;

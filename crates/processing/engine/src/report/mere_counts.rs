@@ -1,5 +1,5 @@
 //! Decides whether a change of an Ingestor's status has *mere counts*: numbers on which no program acts, and whose
-//! write may therefore wait. It does no I/O.
+//! write may therefore wait. Only a count's first rise never waits, although it costs the same. It does no I/O.
 //!
 //! The fields that may wait are copied into the stored status, which must then equal the new one. So a field that this
 //! file doesn't name never waits.
@@ -14,9 +14,20 @@ use api::{
 };
 use base::{LogId, failing_events::breaking_event_notice};
 
-/// Returns the tokens that writing the status `new` costs, or `None` if more than mere counts change. `answering` has
-/// the journals that this core can reach.
-pub(super) fn price(ingestor: &Ingestor, new: &IngestorStatus, answering: &[LogId]) -> Option<u32> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Price {
+    pub(super) tokens: u32,
+    /// False if the write is due at once, and pays with a debt if need be.
+    pub(super) may_wait: bool,
+}
+
+/// Returns what writing the status `new` costs, or `None` if more than mere counts change. `answering` has the journals
+/// that this core can reach.
+pub(super) fn price(
+    ingestor: &Ingestor,
+    new: &IngestorStatus,
+    answering: &[LogId],
+) -> Option<Price> {
     let stored = ingestor.status.as_ref()?;
     if needs_fresh_counts(ingestor) || !differs_in_mere_counts(stored, new, answering) {
         return None;
@@ -24,7 +35,30 @@ pub(super) fn price(ingestor: &Ingestor, new: &IngestorStatus, answering: &[LogI
     // A Destination copies `sent` into its own status, which is one more write.
     let entries = stored.destinations.iter().zip(&new.destinations);
     let copied = entries.filter(|(stored, new)| stored.sent != new.sent);
-    u32::try_from(1 + copied.count()).ok()
+    Some(Price {
+        tokens: u32::try_from(1 + copied.count()).ok()?,
+        may_wait: !has_first_rise(stored, new),
+    })
+}
+
+/// A total's first rise never waits. For example, `erase` learns from a journal's `accepted` that it has a history.
+/// Both statuses must list the same Destinations, and `new` may only have further journals at its end.
+fn has_first_rise(stored: &IngestorStatus, new: &IngestorStatus) -> bool {
+    let mut pairs = totals(stored).zip(totals(new));
+    new.journals.len() > stored.journals.len() || pairs.any(|(stored, new)| stored == 0 && new != 0)
+}
+
+/// Returns the mere counts that only rise, of the whole Ingestor and of each journal.
+fn totals(status: &IngestorStatus) -> impl Iterator<Item = i64> {
+    let journals = status.journals.iter();
+    let counters = journals.clone().map(|journal| &journal.counters);
+    let queues = journals.flat_map(|journal| &journal.destinations);
+    let entries = status.destinations.iter();
+    counters
+        .chain(&status.counters)
+        .flat_map(|it| [it.accepted, it.observed, it.filtered, it.deduplicated])
+        .chain(queues.flat_map(|it| [it.queued, it.sent]))
+        .chain(entries.flat_map(|it| [it.queued, it.sent]))
 }
 
 /// Returns whether a program acts on the Ingestor's counts. Ordered queues learn from them which gateways may have
@@ -58,6 +92,8 @@ fn differs_in_mere_counts(
             copy_journal(journal, new);
         }
     }
+    let added = new.journals.iter().skip(stored.journals.len());
+    patched.journals.extend(added.cloned());
     copy_sums(&mut patched, &new);
     for waiting in [&mut patched.waiting, &mut new.waiting] {
         waiting.retain(|entry| entry.missing_since.is_some() || !answers(&entry.log));
@@ -69,8 +105,8 @@ fn copy_journal(journal: &mut JournalCounts, new: &JournalCounts) {
     copy_counters(&mut journal.counters, &new.counters);
     journal.backlog = new.backlog;
     for (queue, new) in journal.destinations.iter_mut().zip(&new.destinations) {
-        copy_total(&mut queue.queued, new.queued);
-        copy_total(&mut queue.sent, new.sent);
+        queue.queued = new.queued;
+        queue.sent = new.sent;
         queue.backlog = new.backlog;
     }
 }
@@ -90,8 +126,8 @@ fn copy_sums(status: &mut IngestorStatus, new: &IngestorStatus) {
         history.since.clone_from(&new.since);
     }
     for (entry, new) in status.destinations.iter_mut().zip(&new.destinations) {
-        copy_total(&mut entry.queued, new.queued);
-        copy_total(&mut entry.sent, new.sent);
+        entry.queued = new.queued;
+        entry.sent = new.sent;
         entry.backlog = new.backlog;
         if works_or_fails_briefly(entry) && works_or_fails_briefly(new) {
             entry.reason.clone_from(&new.reason);
@@ -100,18 +136,11 @@ fn copy_sums(status: &mut IngestorStatus, new: &IngestorStatus) {
     }
 }
 
-fn copy_counters(counters: &mut Counters, new: &Counters) {
-    copy_total(&mut counters.accepted, new.accepted);
-    copy_total(&mut counters.observed, new.observed);
-    copy_total(&mut counters.filtered, new.filtered);
-    copy_total(&mut counters.deduplicated, new.deduplicated);
-}
-
-/// A total's first rise never waits. For example, `erase` learns from a journal's `accepted` that it has a history.
-const fn copy_total(total: &mut i64, new: i64) {
-    if *total > 0 {
-        *total = new;
-    }
+const fn copy_counters(counters: &mut Counters, new: &Counters) {
+    counters.accepted = new.accepted;
+    counters.observed = new.observed;
+    counters.filtered = new.filtered;
+    counters.deduplicated = new.deduplicated;
 }
 
 fn was_last_request_refused(status: &IngestorStatus) -> bool {

@@ -34,13 +34,18 @@ fn with(mut object: Value, pointer: &str, value: Value) -> Value {
     object
 }
 
-fn price_among(answering: &[LogId], stored: Value, new: Value) -> Option<u32> {
+fn price_among(answering: &[LogId], stored: Value, new: Value) -> Option<Price> {
     let [stored, new] = [stored, new].map(|it| serde_json::from_value::<Ingestor>(it).unwrap());
     price(&stored, &new.status.unwrap(), answering)
 }
 
-fn price_of(stored: Value, new: Value) -> Option<u32> {
+fn price_of(stored: Value, new: Value) -> Option<Price> {
     price_among(&[LOG], stored, new)
+}
+
+fn waiting_for(tokens: u32) -> Price {
+    let may_wait = true;
+    Price { tokens, may_wait }
 }
 
 fn refusals(time: &str) -> Value {
@@ -49,7 +54,7 @@ fn refusals(time: &str) -> Value {
 
 #[test]
 fn counts_cost_a_token_and_one_for_each_destination_that_copies_them() {
-    assert_eq!(price_of(busy(2), busy(3)), Some(2));
+    assert_eq!(price_of(busy(2), busy(3)), Some(waiting_for(2)));
     for (pointer, value) in [
         ("/status/waiting", json!([])),
         ("/status/destinations/0/reason", json!("ReceiverFails")),
@@ -57,8 +62,16 @@ fn counts_cost_a_token_and_one_for_each_destination_that_copies_them() {
         ("/status/destinations/0/message", json!("503")),
     ] {
         let changed = with(busy(2), pointer, value);
-        assert_eq!(price_of(busy(2), changed.clone()), Some(1), "{pointer}");
-        assert_eq!(price_of(changed, busy(2)), Some(1), "{pointer}");
+        assert_eq!(
+            price_of(busy(2), changed.clone()),
+            Some(waiting_for(1)),
+            "{pointer}"
+        );
+        assert_eq!(
+            price_of(changed, busy(2)),
+            Some(waiting_for(1)),
+            "{pointer}"
+        );
     }
 }
 
@@ -100,7 +113,11 @@ fn the_message_of_a_lasting_failure_never_waits() {
 }
 
 #[test]
-fn zero_is_judged_for_each_journal() {
+fn a_first_rise_in_one_journal_pays_but_never_waits() {
+    let at_once = Price {
+        tokens: 2,
+        may_wait: false,
+    };
     for total in [
         "counters/accepted",
         "counters/observed",
@@ -110,8 +127,20 @@ fn zero_is_judged_for_each_journal() {
         "destinations/0/sent",
     ] {
         let stored = with(busy(2), &format!("/status/journals/0/{total}"), json!(0));
-        assert_eq!(price_of(stored, busy(3)), None, "{total}");
+        assert_eq!(price_of(stored, busy(3)), Some(at_once), "{total}");
     }
+}
+
+#[test]
+fn the_first_event_of_another_journal_pays_but_never_waits() {
+    let (first, log) = (busy(2)["status"]["journals"][0].clone(), LogId(2));
+    let second = with(first.clone(), "/log", json!(log.to_string()));
+    let new = with(busy(2), "/status/journals", json!([first, second]));
+    let at_once = Price {
+        tokens: 1,
+        may_wait: false,
+    };
+    assert_eq!(price_among(&[LOG, log], busy(2), new), Some(at_once));
 }
 
 #[test]
@@ -150,6 +179,6 @@ fn counts_on_which_a_program_acts_never_wait() {
     }
     assert_eq!(
         price_with("/status/refusedRequests", refusals(EARLY)),
-        Some(2)
+        Some(waiting_for(2))
     );
 }
