@@ -1,4 +1,4 @@
-# Publishes a tag such as v0.6.0. Started by hand, it tests and builds all, and publishes nothing.
+# Publishes a tag such as v0.7.0. Started by hand, it tests and builds all, and publishes nothing.
 name: Release
 on:
   push: { tags: ["v*"] }

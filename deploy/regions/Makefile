@@ -40,7 +40,7 @@ check: ## R=region: ask whether its fleet is healthy, and why not
 handover: ## Write handover.yaml, by which the regions know each other, with the certificates of their clusters
 	@./wave.sh handover
 
-promote: ## WAVE=2 CORE=0.7.0, then WAVE=2 GATEWAY=0.7.0: when earlier waves stay healthy, commit the version
+promote: ## WAVE=2 CORE=0.8.0, then WAVE=2 GATEWAY=0.8.0: when earlier waves stay healthy, commit the version
 	@./wave.sh promote "$(WAVE)" "$(CORE)" "$(GATEWAY)"
 
 rollback: ## Revert the newest promotion that stands

@@ -78,7 +78,7 @@ compare() { # region wave
 
 promote() { # wave core gateway
     local wave=$1 role=core version=$2 minutes=${MINUTES:-} region deadline
-    [[ $wave =~ ^[0-9]+$ && (-z $2 || -z $3) && -n $2$3 ]] || die "want WAVE=2 and either CORE=0.7.0 or GATEWAY=0.7.0"
+    [[ $wave =~ ^[0-9]+$ && (-z $2 || -z $3) && -n $2$3 ]] || die "want WAVE=2 and either CORE=0.8.0 or GATEWAY=0.8.0"
     [[ -n $2 ]] || role=gateway version=$3
     [[ $version =~ ^[A-Za-z0-9_][A-Za-z0-9_.-]*$ ]] || die "'$version' is no tag of an image"
     [[ -n $(regions -eq "$wave") ]] || die "no region is in wave $wave"
