@@ -2,10 +2,12 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+mod comment;
 mod compat;
 pub mod contract;
 pub mod crd;
 pub mod migrate;
+mod objects;
 pub mod openapi;
 pub mod validate;
 pub mod verify;

@@ -14,7 +14,11 @@ use std::{fmt::Write as _, path::PathBuf};
 
 use serde_json::Value;
 
-use super::validate::{self, Document, Input};
+use crate::{
+    comment::one_line,
+    objects::kind,
+    validate::{self, Document, Input},
+};
 use command::{Exit, Failure, Streams, cluster::text_at, output::ObjectFormat};
 use ops::escaped::is_terminal_control;
 
@@ -132,7 +136,7 @@ fn convert(object: &Value) -> Result<Vec<Converted>, &'static str> {
     let (group, version) = text_at(object, "/apiVersion")
         .split_once('/')
         .unwrap_or_default();
-    let mut objects = match (group, validate::kind(object)) {
+    let mut objects = match (group, kind(object)) {
         (GROUP, "Ingester") => ingestor::convert(object)?,
         (GROUP, "Observation") => vec![observation::convert(object)],
         _ => return Err("is no Ingester or Observation of zen.kube-zen.io, and is left out"),
@@ -179,12 +183,6 @@ fn append_yaml(
         text.push('\n');
     }
     Ok(())
-}
-
-/// Replaces line breaks and control characters by spaces: a YAML comment ends with its line.
-pub(super) fn one_line(text: &str) -> String {
-    let ends_line = |char: char| char.is_control() || matches!(char, '\u{2028}' | '\u{2029}');
-    text.replace(ends_line, " ")
 }
 
 /// Returns the metadata that users set, which a converted object keeps: name, namespace, labels and annotations.

@@ -31,12 +31,13 @@ use self::{
     lints::Accepted,
     server::{DEFAULT_NAMESPACE, Server, Verdict},
 };
+use crate::objects::kind;
 use api::{
     Destination, RemediationRule, ZenAgentRemediation,
     receiver::{ForwardSpec, ReceiverSpec},
     remediation::{Action, Verify},
 };
-use command::{Exit, Failure, Streams, cluster::text_at, output::Format, request::read_bounded};
+use command::{Exit, Failure, Streams, output::Format, request::read_bounded};
 use decide::forward::SharingCondition;
 use delivery::shape::{MessageShape, Shape};
 
@@ -231,10 +232,6 @@ pub fn validate(inputs: &[Input]) -> Report {
             .extend(its_own.map(|(_, complaint)| complaint.locate(document)));
     }
     report
-}
-
-pub(crate) fn kind(object: &Value) -> &str {
-    text_at(object, "/kind")
 }
 
 fn parse<K: DeserializeOwned>(object: Value) -> Result<K, Complaint> {

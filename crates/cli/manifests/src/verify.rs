@@ -9,7 +9,7 @@
 mod body_changes;
 mod capture;
 mod causes;
-pub(super) mod lookup;
+mod lookup;
 mod report;
 
 use std::{
@@ -24,9 +24,10 @@ use rustls::pki_types::CertificateDer;
 pub(super) use self::capture::CapturedRequest;
 use self::{
     causes::Diagnosis,
-    lookup::{AuthKeys, ObjectSource, load_missing_keys, secret},
+    lookup::{AuthKeys, ObjectSource, load_missing_keys},
     report::{CheckResult, Report},
 };
+use crate::objects::secret;
 use api::{Ingestor, ingestor::Auth, paths};
 use base::time::{Clock as _, SystemClock};
 use command::{

@@ -11,7 +11,7 @@ use regex::Regex;
 use serde_json::Value as Json;
 
 use super::{Complaint, documents::Document, error, server::DEFAULT_NAMESPACE, warning};
-use crate::verify::lookup::secret_data;
+use crate::objects::secret_data;
 use api::{
     DecisionSpec, Ingestor,
     decision::Identity,

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use super::{Complaint, documents::Document, error, kind, lints::Accepted, warning};
+use super::{Complaint, documents::Document, error, lints::Accepted, warning};
+use crate::objects::kind;
 use api::{duration, ingestor::Webhook};
 
 /// Seconds for which Slack waits for a response.

@@ -2,9 +2,8 @@
 
 use serde_json::Value;
 
-use super::{
-    Complaint, documents::Document, error, kind, lints::Accepted, server::DEFAULT_NAMESPACE,
-};
+use super::{Complaint, documents::Document, error, lints::Accepted, server::DEFAULT_NAMESPACE};
+use crate::objects::kind;
 use api::{Ingestor, destination::Subscribers};
 use endpoint::routes::Endpoint;
 use mapping_lints::sharing::why_failing_for;

@@ -15,8 +15,8 @@ use self::{
     ingestor::IngestorRun, reactions::Reaction, request::Service, sample::Sample,
     sharing::SharedDestination,
 };
-use super::{Document, kind};
-use crate::migrate::one_line;
+use super::Document;
+use crate::{comment::one_line, objects::kind};
 use api::Ingestor;
 use delivery::{Item, formats};
 

@@ -3,10 +3,8 @@
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use secrecy::ExposeSecret as _;
 
-use super::{
-    body_changes, build_verifier,
-    lookup::{AuthKeys, secret},
-};
+use super::{body_changes, build_verifier, lookup::AuthKeys};
+use crate::objects::secret;
 use api::ingestor::Auth;
 use judge::verify_any_body;
 use verify::{Bad, EndpointInfo, Rejected, Request, SecretBytes, Verifier};

@@ -1,18 +1,17 @@
 //! Finds the Ingestor of a captured request, and the keys of its `auth`, in a file or in a cluster.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, path::Path, time::Duration};
 
-use base64::{Engine as _, prelude::BASE64_STANDARD};
 use kube::{Client, Resource as _, ResourceExt as _};
-use secrecy::SecretSlice;
 use serde_json::Value;
 
-use crate::validate::{Input, documents, kind};
+use crate::objects::{kind, secret, secret_data};
 use api::{Ingestor, ingestor::Auth, paths};
 use command::{
     Failure,
     cluster::{get_optional, list},
 };
+use decide::documents::{self, Input};
 use ops::kube::failure::Failure as ApiFailure;
 use verify::{Descriptor, Request, SecretBytes, Source, Verifier};
 
@@ -52,10 +51,6 @@ enum Error {
     FetchFailed(String, #[source] Box<fetch::Error>),
     #[error("an Ingestor of the file can't be read")]
     Ingestor(#[source] serde_json::Error),
-}
-
-pub(super) fn secret(bytes: impl Into<Vec<u8>>) -> SecretBytes {
-    Arc::new(SecretSlice::from(bytes.into()))
 }
 
 impl ObjectSource {
@@ -218,28 +213,6 @@ fn parse_ingestor(mut object: Value) -> Result<Ingestor, Failure> {
         metadata.insert("namespace".to_owned(), "default".into());
     }
     serde_json::from_value(object).map_err(|error| Failure::usage(Error::Ingestor(error)))
-}
-
-/// Returns the values of a Secret or a `ConfigMap`.
-pub(crate) fn secret_data(object: &Value) -> BTreeMap<String, SecretBytes> {
-    let (encoded, plain) = match kind(object) {
-        "Secret" => ("data", "stringData"),
-        _ => ("binaryData", "data"),
-    };
-    let entries = |field: &str| {
-        let entries = object
-            .get(field)
-            .and_then(Value::as_object)
-            .into_iter()
-            .flatten();
-        entries.filter_map(|(name, value)| Some((name.clone(), value.as_str()?)))
-    };
-    let decoded = entries(encoded).filter_map(|(name, value)| {
-        let value = BASE64_STANDARD.decode(value).ok()?;
-        Some((name, secret(value)))
-    });
-    let texts = entries(plain).map(|(name, value)| (name, secret(value)));
-    decoded.chain(texts).collect()
 }
 
 /// Returns whether `text` can be the name of a Kubernetes object, and so a part of a URL.

@@ -13,8 +13,9 @@ use super::{
     title,
 };
 use crate::{
-    migrate::one_line,
-    validate::{Document, kind},
+    comment::one_line,
+    objects::kind,
+    validate::Document,
     verify::{self, CapturedRequest},
 };
 use ::verify::Request;

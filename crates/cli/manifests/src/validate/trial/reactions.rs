@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::title;
-use crate::validate::{Document, kind};
+use crate::{objects::kind, validate::Document};
 use api::{Destination, RemediationRule, decision::Identity};
 use decide::names;
 use delivery::{Choice, Item, Rules};

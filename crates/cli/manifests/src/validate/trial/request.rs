@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use http::{HeaderValue, Request, header::AUTHORIZATION};
 use serde::Serialize;
 
-use crate::validate::{Document, kind};
+use crate::{objects::kind, validate::Document};
 use api::{Destination, Ingestor, destination::Http};
 use base::PackedEvent;
 use delivery::shape::{Shape, Warning};

@@ -7,10 +7,10 @@ use http::{
 use serde_json::{Value, value::RawValue};
 
 use crate::{
+    objects::kind,
     validate::{
         Document, Input, decode_text, documents,
         kept::{self, KeptSample},
-        kind,
     },
     verify::{self, CapturedRequest},
 };

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use kube::ResourceExt as _;
 
-use crate::validate::{Document, kind, server::DEFAULT_NAMESPACE};
+use crate::{
+    objects::kind,
+    validate::{Document, server::DEFAULT_NAMESPACE},
+};
 use api::{Destination, Ingestor};
 use base::{LogId, PackedEvent, Position, RecordId};
 use command::cluster::text_at;
