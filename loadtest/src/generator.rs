@@ -38,7 +38,7 @@ pub(crate) use requests::Requests;
 
 /// Schedule by which events are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Pace {
+pub(crate) enum SendMode {
     /// Closed loop: each connection sends its next event as soon as the last one is answered.
     Closed,
     /// Open loop: event n is due at start + n / rate, whatever was answered. Its latency counts from then, so that a
@@ -48,7 +48,7 @@ pub(crate) enum Pace {
     Random(u32),
 }
 
-impl Pace {
+impl SendMode {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -155,32 +155,32 @@ impl Sender {
     }
 
     /// Sends events, and returns when all are answered. Other tasks of the runtime go on meanwhile.
-    pub(crate) fn send(&mut self, pace: Pace, window: Window) -> Result<Outcome> {
-        let sent = tokio::task::block_in_place(|| self.run(pace, window, &AtomicBool::new(false)));
+    pub(crate) fn send(&mut self, mode: SendMode, window: Window) -> Result<Outcome> {
+        let sent = tokio::task::block_in_place(|| self.run(mode, window, &AtomicBool::new(false)));
         sent.attempt("send events")
     }
 
     /// Starts to send events in the background.
-    pub(crate) fn start(mut self, pace: Pace, window: Window) -> Sending {
+    pub(crate) fn start(mut self, mode: SendMode, window: Window) -> Sending {
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = Arc::clone(&stop);
         let thread = tokio::task::spawn_blocking(move || {
-            let outcome = self.run(pace, window, &stopped);
+            let outcome = self.run(mode, window, &stopped);
             (self, outcome)
         });
         Sending { stop, thread }
     }
 
-    /// Returns how many events have ever arrived, plus those refused in this run. `None`: no receiver sets the pace.
+    /// Returns how many events have ever arrived, plus those refused in this run. `None`: no receiver sets the mode.
     fn ended(&self) -> Option<u64> {
         let arrived = count(self.paced_by.as_ref()?.lock().arrivals.len());
         Some(arrived + self.ledger.rejections.values().sum::<u64>())
     }
 
-    fn run(&mut self, pace: Pace, window: Window, stop: &AtomicBool) -> io::Result<Outcome> {
+    fn run(&mut self, mode: SendMode, window: Window, stop: &AtomicBool) -> io::Result<Outcome> {
         let first = self.ledger.sent();
         let mut run = Run::open(self)?;
-        run.send_all(pace, window, stop)?;
+        run.send_all(mode, window, stop)?;
         let start = run.start;
         let (from, seconds) = (start.after(window.warm_up), window.measure.as_secs_f64());
         let until = from.after(window.measure);
@@ -233,36 +233,38 @@ impl<'a> Run<'a> {
         })
     }
 
-    fn send_all(&mut self, pace: Pace, window: Window, stop: &AtomicBool) -> io::Result<()> {
+    fn send_all(&mut self, mode: SendMode, window: Window, stop: &AtomicBool) -> io::Result<()> {
         let end = self.start.after(window.warm_up + window.measure);
         let mut events = Vec::with_capacity(self.connections.len().max(1));
         let ended_before = self.sender.ended().unwrap_or_default();
-        let schedule = match pace {
-            Pace::Random(rate) => random_schedule(rate, end.since(self.start)),
-            Pace::Closed | Pace::Open(_) => Vec::new(),
+        let schedule = match mode {
+            SendMode::Random(rate) => random_schedule(rate, end.since(self.start)),
+            SendMode::Closed | SendMode::Open(_) => Vec::new(),
         };
         let start = self.start;
-        let time_of = |number: u64| match pace {
-            Pace::Closed => None,
-            Pace::Open(rate) => Some(start.after(due_at(number, rate))),
-            Pace::Random(_) => Some(start.after(*schedule.get(usize::try_from(number).ok()?)?)),
+        let time_of = |number: u64| match mode {
+            SendMode::Closed => None,
+            SendMode::Open(rate) => Some(start.after(due_at(number, rate))),
+            SendMode::Random(_) => Some(start.after(*schedule.get(usize::try_from(number).ok()?)?)),
         };
         loop {
             let now = Moment::now();
-            let due = match pace {
+            let due = match mode {
                 _ if stop.load(Ordering::Relaxed) => self.sent,
-                Pace::Closed if now >= end => self.sent,
-                Pace::Closed => match self.sender.ended() {
+                SendMode::Closed if now >= end => self.sent,
+                SendMode::Closed => match self.sender.ended() {
                     Some(ended) => ended - ended_before + count(self.connections.len()),
                     None => window.at_most,
                 },
-                Pace::Random(_) => count(schedule.partition_point(|at| *at <= now.since(start))),
+                SendMode::Random(_) => {
+                    count(schedule.partition_point(|at| *at <= now.since(start)))
+                }
                 // An event that is due exactly at the end is not part of the window.
-                Pace::Open(rate) => due_by(now.min(Moment(end.0 - 1)).since(self.start), rate),
+                SendMode::Open(rate) => due_by(now.min(Moment(end.0 - 1)).since(self.start), rate),
             };
             let due = due.min(window.at_most);
             while self.sent < due
-                && let Some(index) = self.take_idle(pace)
+                && let Some(index) = self.take_idle(mode)
             {
                 let intended = time_of(self.sent).unwrap_or_else(Moment::now);
                 self.send(index, intended)?;
@@ -281,10 +283,10 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn take_idle(&mut self, pace: Pace) -> Option<usize> {
-        match pace {
-            Pace::Random(_) => self.idle.pop_front(),
-            Pace::Closed | Pace::Open(_) => self.idle.pop_back(),
+    fn take_idle(&mut self, mode: SendMode) -> Option<usize> {
+        match mode {
+            SendMode::Random(_) => self.idle.pop_front(),
+            SendMode::Closed | SendMode::Open(_) => self.idle.pop_back(),
         }
     }
 

@@ -54,15 +54,15 @@ fn schedule_is_due_when_it_says() {
 
 #[test]
 fn every_event_is_sent_and_acknowledged_once() {
-    for (pace, closes) in [
-        (Pace::Closed, false),
-        (Pace::Open(2_000), false),
-        (Pace::Closed, true),
+    for (mode, closes) in [
+        (SendMode::Closed, false),
+        (SendMode::Open(2_000), false),
+        (SendMode::Closed, true),
     ] {
         let mut sender = Sender::new(server(closes), 8, "uid", Requests::github("load"));
         let stop = AtomicBool::new(false);
-        let outcome = sender.run(pace, Window::events(500), &stop).unwrap();
-        assert!(outcome.errors.is_empty(), "{pace:?}: {:?}", outcome.errors);
+        let outcome = sender.run(mode, Window::events(500), &stop).unwrap();
+        assert!(outcome.errors.is_empty(), "{mode:?}: {:?}", outcome.errors);
         assert_eq!(
             (sender.ledger.sent(), sender.ledger.acknowledged()),
             (500, 500)
@@ -81,7 +81,7 @@ fn open_loop_sends_all_that_is_due() {
             ..Window::seconds(0, 0)
         };
         let stop = AtomicBool::new(false);
-        let outcome = sender.run(Pace::Open(15_000), window, &stop).unwrap();
+        let outcome = sender.run(SendMode::Open(15_000), window, &stop).unwrap();
         assert_eq!(
             sender.ledger.acknowledged(),
             usize::try_from(15 * millis).unwrap()
@@ -93,7 +93,7 @@ fn open_loop_sends_all_that_is_due() {
 #[test]
 fn random_pace_sends_its_rate() {
     let mut sender = Sender::new(server(false), 4, "", Requests::github("load"));
-    let outcome = sender.send(Pace::Random(50), Window::seconds(0, 1));
+    let outcome = sender.send(SendMode::Random(50), Window::seconds(0, 1));
     assert_eq!(outcome.unwrap().latencies.len(), 50);
 }
 
@@ -101,6 +101,8 @@ fn random_pace_sends_its_rate() {
 fn paced_closed_loop_waits_for_the_receiver() {
     let mut sender = Sender::new(server(false), 4, "", Requests::github("load"));
     sender.paced_by = Some(Arc::default());
-    sender.send(Pace::Closed, Window::seconds(0, 2)).unwrap();
+    sender
+        .send(SendMode::Closed, Window::seconds(0, 2))
+        .unwrap();
     assert_eq!(sender.ledger.sent(), 4);
 }

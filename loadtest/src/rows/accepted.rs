@@ -10,7 +10,7 @@ use harness::{
 use zen_fabric::ops::samples::Samples;
 
 use crate::{
-    generator::{Pace, Requests, Sender, Window},
+    generator::{Requests, SendMode, Sender, Window},
     nginx::Nginx,
     rig::{Api, Bench, PACED, Rig, float, path_of, webhook},
 };
@@ -31,7 +31,7 @@ struct Answers {
 
 impl Answers {
     fn take_turn(&mut self, sender: &mut Sender) -> Result<()> {
-        let outcome = sender.send(Pace::Closed, TURN)?;
+        let outcome = sender.send(SendMode::Closed, TURN)?;
         self.latencies.extend(outcome.latencies.values());
         self.seconds += TURN.measure.as_secs_f64();
         for (what, count) in outcome.errors {
@@ -107,7 +107,7 @@ async fn open_loop(bench: &Bench) -> Result<Measured> {
     let mut sender = rig
         .create_endpoint(&webhook("load", PACED), CONNECTIONS)
         .await?;
-    let outcome = sender.send(Pace::Open(15_000), Window::seconds(5, 60))?;
+    let outcome = sender.send(SendMode::Open(15_000), Window::seconds(5, 60))?;
     rig.check_counters(&sender).await?;
     let what = "accepted, open loop, 15,000/s for 60 s";
     Ok(

@@ -16,7 +16,7 @@ use zen_fabric::ops::tasks::Tasks;
 
 use super::visible::{Arrivals, all_seen, watch};
 use crate::{
-    generator::{Pace, Window},
+    generator::{SendMode, Window},
     rig::{Api, Bench, Rig, webhook},
 };
 
@@ -40,7 +40,7 @@ async fn latency(bench: &Bench) -> Result<Measured> {
     let receivers = start_receivers(&rig, &tasks).await?;
     watch(&rig.load, &visible, &tasks);
     let mut sender = rig.create_endpoint(&webhook("load", None), 16).await?;
-    let outcome = sender.send(Pace::Open(200), Window::seconds(5, 30))?;
+    let outcome = sender.send(SendMode::Open(200), Window::seconds(5, 30))?;
     for arrivals in receivers.iter().chain([&visible]) {
         all_seen(arrivals, sender.ledger.acknowledged()).await?;
     }
@@ -90,7 +90,7 @@ async fn write_rate(bench: &Bench) -> Result<Measured> {
 /// Lets events wait in a new, paused Ingestor, and returns how many Observations a second are then written.
 async fn write_backlog(rig: &Rig, name: &str) -> Result<f64> {
     let mut sender = rig.create_endpoint(&webhook(name, Some(0)), 64).await?;
-    sender.send(Pace::Closed, Window::events(EVENTS))?;
+    sender.send(SendMode::Closed, Window::events(EVENTS))?;
     let resume = json!({ "spec": { "output": { "observation": { "maxPerMinute": null } } } });
     rig.load.merge(INGESTORS, name, &resume).await?;
     let uid = &sender.ledger.targets[0].uid;

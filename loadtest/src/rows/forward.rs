@@ -22,7 +22,7 @@ use harness::{
 use serde_json::{Value, json};
 
 use crate::{
-    generator::{Pace, Requests, Sender, Window},
+    generator::{Requests, SendMode, Sender, Window},
     nginx::Nginx,
     rig::{Api, Bench, Rig, TIMEOUT, float, webhook},
 };
@@ -123,7 +123,7 @@ impl Cost {
     ) -> Result<()> {
         let cpu = || processes.iter().copied().map(cpu_of).sum::<f64>();
         let (cpu_before, start) = (cpu(), Moment::now());
-        sender.send(Pace::Closed, Window::events(events))?;
+        sender.send(SendMode::Closed, Window::events(events))?;
         arrival.await?;
         rig.until_drained().await?;
         self.events += float(events);
@@ -220,7 +220,7 @@ async fn at_half_rate(
     )]
     let rate = (floor_rate / 2.0) as u32;
     let (requests, sent) = (receiver.received.lock().requests, sender.ledger.sent());
-    let outcome = sender.send(Pace::Open(rate), Window::seconds(0, 20))?;
+    let outcome = sender.send(SendMode::Open(rate), Window::seconds(0, 20))?;
     let last_answer = Moment::now();
     until_it_has(receiver, requests + sender.ledger.sent() - sent).await?;
     let what = "last request to an empty backlog, at half the rate of dropped events";
@@ -263,7 +263,7 @@ async fn memory(bench: &Bench, ingestors: usize, destinations_each: usize) -> Re
 
 fn fill_share(sender: &mut Sender) -> Result<()> {
     for _ in 0..30 {
-        let outcome = sender.send(Pace::Closed, Window::events(EVENTS))?;
+        let outcome = sender.send(SendMode::Closed, Window::events(EVENTS))?;
         if outcome.errors.contains_key("429") {
             return Ok(());
         }

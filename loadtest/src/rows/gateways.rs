@@ -14,7 +14,7 @@ use harness::{
 use tempfile::TempDir;
 
 use crate::{
-    generator::{Outcome, Pace, Requests, Sender, Window},
+    generator::{Outcome, Requests, SendMode, Sender, Window},
     rig::{Bench, path_of},
 };
 
@@ -61,7 +61,7 @@ impl Rig {
         let mut sender = self.sender(target, gateway)?;
         while sender.ledger.sent() < events {
             let window = Window::events(events - sender.ledger.sent());
-            require_no_errors(&sender.send(Pace::Closed, window)?)?;
+            require_no_errors(&sender.send(SendMode::Closed, window)?)?;
         }
         let store = self.forwarding.status(gateway).await?.store;
         match store.map_or(0, |it| it.local_waiting) {

@@ -14,12 +14,12 @@ use serde_json::json;
 use zen_fabric::{api::tenant, ops::samples::Samples};
 
 use crate::{
-    generator::{Outcome, Pace, Requests, Sender, Window},
+    generator::{Outcome, Requests, SendMode, Sender, Window},
     rig::{Api, Bench, PACED, Rig, float, path_of, webhook},
 };
 
 /// Rate of the sender that is measured.
-const OURS: Pace = Pace::Open(500);
+const OURS: SendMode = SendMode::Open(500);
 
 /// Rate of unsigned requests.
 const FLOOD: u32 = 20_000;
@@ -67,7 +67,7 @@ async fn unsigned(bench: &Bench) -> Result<Measured> {
     let sender = rig.create_endpoint(&webhook("load", PACED), 16).await?;
     let requests = Requests::new(&path_of("load"), "Idempotency-Key", |_| String::new());
     let strangers = Sender::new(rig.node.address("gateway")?, 400, "", requests);
-    let beside = turns(&rig, sender, strangers, Pace::Open(FLOOD), "401").await?;
+    let beside = turns(&rig, sender, strangers, SendMode::Open(FLOOD), "401").await?;
     let (ratio, others) = (beside.p99_ratio, beside.refused_per_second);
     let more = beside.growth;
     Ok(Measured {
@@ -87,7 +87,7 @@ async fn tenants(bench: &Bench) -> Result<Measured> {
     let rig = bench.start(Api::Embedded, 1).await?;
     let sender = rig.create_endpoint(&webhook("load", PACED), 16).await?;
     let loud = noisy_tenant(&rig).await?;
-    let beside = turns(&rig, sender, loud, Pace::Closed, "429").await?;
+    let beside = turns(&rig, sender, loud, SendMode::Closed, "429").await?;
     let (ratio, refused) = (beside.p99_ratio, beside.refused_per_second);
     Ok(Measured {
         row: "tenants".to_owned(),
@@ -132,7 +132,7 @@ async fn turns(
     rig: &Rig,
     mut ours: Sender,
     mut others: Sender,
-    pace: Pace,
+    mode: SendMode,
     refused: &str,
 ) -> Result<Comparison> {
     let memory = || rig.node.pid().map_or(0, |pid| memory_of(pid).current);
@@ -143,7 +143,7 @@ async fn turns(
     for _ in 0..ROUNDS {
         quiet.add(ours.send(OURS, TURN)?);
         let before = memory();
-        let sending = others.start(pace, Window::seconds(0, 60));
+        let sending = others.start(mode, Window::seconds(0, 60));
         beside.add(ours.send(OURS, TURN)?);
         growth = growth.max(memory().saturating_sub(before) >> 20);
         let (again, outcome) = sending.stop().await?;

@@ -14,7 +14,7 @@ use harness::{
 use serde_json::{Value, json};
 
 use crate::{
-    generator::{Pace, Window},
+    generator::{SendMode, Window},
     rig::{Api, Bench, float, webhook},
 };
 
@@ -27,7 +27,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let rig = bench.start(Api::Real, 1).await?;
     let mut sender = rig.create_endpoint(&webhook("load", None), 256).await?;
     // One event makes the object that the bare client then copies.
-    sender.send(Pace::Closed, Window::events(1))?;
+    sender.send(SendMode::Closed, Window::events(1))?;
     rig.until_drained().await?;
     let sample = rig.load.list(OBSERVATIONS).await?.pop();
     let sample = sample.ok_or_else(|| Error::new("find the Observation of the first event"))?;
@@ -37,7 +37,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
 
     let pace = |max: Option<u32>| json!({ "spec": { "output": { "observation": { "maxPerMinute": max } } } });
     rig.load.merge(INGESTORS, "load", &pace(Some(0))).await?;
-    sender.send(Pace::Closed, Window::events(EVENTS))?;
+    sender.send(SendMode::Closed, Window::events(EVENTS))?;
     rig.load.merge(INGESTORS, "load", &pace(None)).await?;
     let uid = sender.ledger.targets.first().map(|key| key.uid.clone());
     let uid = uid.unwrap_or_default();

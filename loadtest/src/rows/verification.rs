@@ -22,7 +22,7 @@ use zen_fabric::{
 };
 
 use crate::{
-    generator::{Pace, Requests, Sender, Window},
+    generator::{Requests, SendMode, Sender, Window},
     rig::{Api, Bench, PACED, Rig, path_of, webhook},
 };
 
@@ -78,7 +78,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
         // Another one begins each time.
         turns.rotate_left(round % 3);
         for (sender, rates) in turns {
-            let outcome = sender.send(Pace::Closed, Window::seconds(1, 4))?;
+            let outcome = sender.send(SendMode::Closed, Window::seconds(1, 4))?;
             if !outcome.errors.is_empty() {
                 return Err(Error::new(format!("send events: {:?}", outcome.errors)));
             }

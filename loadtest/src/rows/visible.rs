@@ -20,7 +20,7 @@ use zen_fabric::{
 };
 
 use crate::{
-    generator::{Pace, Window},
+    generator::{SendMode, Window},
     rig::{self, Bench, TIMEOUT, webhook},
 };
 
@@ -40,7 +40,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let mut sender = rig
         .create_endpoint(&webhook("load", None), CONNECTIONS)
         .await?;
-    let outcome = sender.send(Pace::Open(PER_SECOND), WINDOW)?;
+    let outcome = sender.send(SendMode::Open(PER_SECOND), WINDOW)?;
     all_seen(&seen, sender.ledger.acknowledged()).await?;
     rig.until_drained().await?;
     tasks.stop(Duration::from_secs(1)).await.ok();

@@ -76,7 +76,7 @@ impl Outcome {
     }
 }
 
-/// An open request, until [`Pace::finish`] or [`Pace::abandon`] gets it.
+/// An open request, until [`Pacer::finish`] or [`Pacer::abandon`] gets it.
 #[derive(Debug)]
 pub struct Request {
     began_at: Duration,
@@ -162,7 +162,7 @@ struct FailureStreak {
 
 /// The pace of all queues of a gateway that send to one Destination. Times are measured from any fixed start.
 #[derive(Debug)]
-pub struct Pace {
+pub struct Pacer {
     pub settings: Settings,
     window: Window,
     spacing: Spacing,
@@ -181,7 +181,7 @@ pub struct Pace {
     rest_until: Duration,
 }
 
-impl Pace {
+impl Pacer {
     #[must_use]
     pub fn new(settings: Settings) -> Self {
         Self {
@@ -241,7 +241,7 @@ impl Pace {
         }
     }
 
-    /// Counts a request as open, also one that didn't wait for [`Pace::check`].
+    /// Counts a request as open, also one that didn't wait for [`Pacer::check`].
     pub fn begin(&mut self, now: Duration) -> Request {
         self.open += 1;
         self.last_began_at = now;

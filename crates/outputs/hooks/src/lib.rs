@@ -12,9 +12,9 @@ mod gitea;
 pub mod github;
 pub mod gitlab;
 pub mod health;
-pub mod pace;
 pub mod pending;
 pub mod plan;
+pub mod throttle;
 mod wanted;
 
 pub use gitea::ManualSettings;

@@ -1,4 +1,4 @@
-//! Sends the copies in a journal's forward queues to their Destinations. Cores take part only in `pacing`.
+//! Sends the copies in a journal's forward queues to their Destinations. Cores take part only in `limits_and_order`.
 //!
 //! ```text
 //!  journal ──ready──▶ supervisor ──wakes──▶ a task for each queue: read ─▶ send ─▶ mark as sent
@@ -14,6 +14,7 @@ mod health;
 mod http;
 mod large_bodies;
 mod limiter;
+mod limits_and_order;
 mod link;
 mod lookup;
 mod metrics;
@@ -21,7 +22,6 @@ mod no_receiver;
 mod objects;
 mod open_writes;
 mod order;
-mod pacing;
 mod pools;
 mod queue;
 mod receiver;
@@ -48,7 +48,8 @@ use prometheus::Registry;
 use rand::{SeedableRng as _, rngs::SmallRng};
 
 use self::{
-    broker::BrokerPool, http::HttpClient, metrics::Metrics, pacing::Pacing, supervisor::Supervisor,
+    broker::BrokerPool, http::HttpClient, limits_and_order::LimitsAndOrder, metrics::Metrics,
+    supervisor::Supervisor,
 };
 pub use self::{
     objects::{DestinationProbe, NamespaceProbe, ObjectCache, ObjectName},
@@ -213,7 +214,7 @@ struct Shared {
     gateway: Forwarder,
     http: Arc<HttpClient>,
     brokers: BrokerPool,
-    pacing: Arc<Pacing>,
+    limits_and_order: Arc<LimitsAndOrder>,
     /// Seeds the generator of each task.
     random: Mutex<SmallRng>,
     metrics: Metrics,
@@ -222,7 +223,7 @@ struct Shared {
 impl Shared {
     fn new(gateway: Forwarder, registry: &Registry) -> prometheus::Result<Self> {
         Ok(Self {
-            pacing: Arc::new(Pacing::new(&gateway)),
+            limits_and_order: Arc::new(LimitsAndOrder::new(&gateway)),
             http: Arc::new(HttpClient::new(
                 &gateway.fetch,
                 &gateway.pools,
@@ -267,11 +268,11 @@ impl Forwarder {
     pub fn start(self, registry: &Registry) -> prometheus::Result<Arc<dyn Paced>> {
         let tasks = self.tasks.clone();
         let shared = Shared::new(self, registry)?;
-        let pacing = Arc::clone(&shared.pacing);
+        let limits_and_order = Arc::clone(&shared.limits_and_order);
         let mut supervisor = Supervisor::new(Arc::new(shared));
         // Cores must not see an Ingestor of a restarted gateway without its counts.
         supervisor.review_queues();
         tasks.spawn("gateway-forward", supervisor.run());
-        Ok(pacing)
+        Ok(limits_and_order)
     }
 }

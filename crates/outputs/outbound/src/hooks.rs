@@ -13,7 +13,7 @@ use tracing::{Instrument as _, info, info_span, warn};
 
 pub use self::client::{GuardedTransport, Transport};
 use self::{
-    client::{Client, MAX_CALLS, Paces},
+    client::{Client, MAX_CALLS, Throttles},
     round::Rounds,
 };
 use crate::pool::{FairPool, Member};
@@ -79,7 +79,7 @@ pub struct Registrar(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     gateway: Surroundings,
-    paces: Paces,
+    throttles: Throttles,
     calls: FairPool,
     running: Mutex<HashMap<IngestorUid, Running>>,
 }
@@ -105,7 +105,7 @@ impl Registrar {
     pub fn new(gateway: Surroundings) -> Self {
         Self(Arc::new(Shared {
             gateway,
-            paces: Paces::default(),
+            throttles: Throttles::default(),
             calls: FairPool::new(MAX_CALLS),
             running: Mutex::default(),
         }))
@@ -169,9 +169,9 @@ impl Task {
             health.record_failure(failure);
             return self.publish(&health.report);
         }
-        let pace = self.shared.paces.of(&wanted, gateway.clock.instant());
+        let throttle = self.shared.throttles.of(&wanted, gateway.clock.instant());
         let mut rounds = Rounds::new(
-            Client::new(&wanted, gateway, pace, Arc::clone(&self.calls)),
+            Client::new(&wanted, gateway, throttle, Arc::clone(&self.calls)),
             health,
         );
         loop {

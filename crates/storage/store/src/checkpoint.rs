@@ -42,7 +42,7 @@ const MAX_SPREAD: Duration = Duration::from_secs(10);
 const MAX_BLOCKS_IN_TURN: u64 = 8;
 
 #[derive(Clone, Copy)]
-pub(crate) enum Pace<'a> {
+pub(crate) enum UploadMode<'a> {
     /// The journal is closed until the checkpoint is stored.
     Urgent,
     /// Commits go on. Behind all blocks at once, they would wait for the link or the store's CPU.
@@ -98,7 +98,7 @@ impl Snapshot {
     }
 }
 
-impl Pace<'_> {
+impl UploadMode<'_> {
     const fn blocks_at_once(self) -> usize {
         match self {
             Self::Urgent => PARALLEL_URGENT_BLOCKS,
@@ -196,15 +196,15 @@ impl Volume {
     /// Uploads the changed blocks, and then the checkpoint that names all blocks.
     pub(crate) async fn upload_checkpoint(
         self: &Arc<Self>,
-        mut pace: Pace<'_>,
+        mut mode: UploadMode<'_>,
     ) -> Result<Uploaded, Fault> {
         let checkpoint = loop {
             let snapshot = self.snapshot().await?;
-            if let Some(checkpoint) = self.upload_blocks(&snapshot, pace).await? {
+            if let Some(checkpoint) = self.upload_blocks(&snapshot, mode).await? {
                 break checkpoint;
             }
-            if matches!(pace, Pace::Spread { .. }) {
-                pace = Pace::Background;
+            if matches!(mode, UploadMode::Spread { .. }) {
+                mode = UploadMode::Background;
             }
         };
         let id = CheckpointId {
@@ -247,17 +247,17 @@ impl Volume {
     async fn upload_blocks(
         self: &Arc<Self>,
         snapshot: &Snapshot,
-        pace: Pace<'_>,
+        mode: UploadMode<'_>,
     ) -> Result<Option<Checkpoint>, Fault> {
         let context = &self.context;
         let began_at = context.now();
         let block_sizes = snapshot.changed_block_sizes();
         let changed_bytes: u64 = block_sizes.iter().sum();
-        let mut delays = pace
+        let mut delays = mode
             .delays(&block_sizes, context.sizes.block_bytes)
             .into_iter();
-        let window = &Semaphore::new(pace.bytes_at_once(changed_bytes) as usize);
-        let next_is_due = self.wait_until_checkpoint_is_due(move || pace.is_next_requested());
+        let window = &Semaphore::new(mode.bytes_at_once(changed_bytes) as usize);
+        let next_is_due = self.wait_until_checkpoint_is_due(move || mode.is_next_requested());
         let next_is_due = &next_is_due.boxed().shared();
         let mut uploads = Vec::new();
         for (number, file) in snapshot.files.iter().enumerate() {
@@ -277,7 +277,7 @@ impl Volume {
                 });
             }
         }
-        let mut uploads = stream::iter(uploads).buffer_unordered(pace.blocks_at_once());
+        let mut uploads = stream::iter(uploads).buffer_unordered(mode.blocks_at_once());
         let mut uploaded = BTreeMap::new();
         while let Some((place, block)) = uploads.next().await {
             let Some(block) = block? else {
@@ -380,11 +380,11 @@ mod tests {
     use super::*;
 
     fn spread(block_sizes: &[u64], previous_interval_s: u64) -> Vec<Duration> {
-        let pace = Pace::Spread {
+        let mode = UploadMode::Spread {
             previous_interval: Duration::from_secs(previous_interval_s),
             is_requested: &|| false,
         };
-        pace.delays(block_sizes, BLOCK_BYTES)
+        mode.delays(block_sizes, BLOCK_BYTES)
     }
 
     #[test]
@@ -406,8 +406,8 @@ mod tests {
 
     #[test]
     fn takeovers_and_purges_have_no_pauses() {
-        for pace in [Pace::Urgent, Pace::Background] {
-            assert_eq!(pace.delays(&[5_000; 80], BLOCK_BYTES), [Duration::ZERO; 80]);
+        for mode in [UploadMode::Urgent, UploadMode::Background] {
+            assert_eq!(mode.delays(&[5_000; 80], BLOCK_BYTES), [Duration::ZERO; 80]);
         }
     }
 }

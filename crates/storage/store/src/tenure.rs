@@ -28,7 +28,7 @@ pub(crate) use self::timing::TakeoverTimes;
 use crate::{
     HeldJournal, Lease, RunningJournal,
     cache::Area,
-    checkpoint::{Pace, Uploaded},
+    checkpoint::{UploadMode, Uploaded},
     context::{Context, blocking, random_id},
     disk::StoredDisk,
     format::{JOINED, head_name},
@@ -290,7 +290,7 @@ impl Tenure {
         self.spawn_for(volume, "store commits", async move {
             committing.run_commits().await
         });
-        let first = volume.upload_checkpoint(Pace::Urgent).await?;
+        let first = volume.upload_checkpoint(UploadMode::Urgent).await?;
         // A successor looks for commits only in the epoch of the head's checkpoint.
         if !planted!(ServeBeforeCheckpoint) {
             self.publish(&first).await;
@@ -347,17 +347,17 @@ impl Tenure {
             if let Some(running) = running.filter(|it| volume.does_compaction_pay(it.usage())) {
                 running.compact().await;
             }
-            let pace = if self.is_checkpoint_requested.swap(false, Relaxed) {
-                Pace::Background
+            let mode = if self.is_checkpoint_requested.swap(false, Relaxed) {
+                UploadMode::Background
             } else {
-                Pace::Spread {
+                UploadMode::Spread {
                     previous_interval: self.context.now().saturating_duration_since(began_at),
                     is_requested: &is_requested,
                 }
             };
             began_at = self.context.now();
             purge_mark = self.running().map_or(0, |it| it.purge_mark());
-            current = volume.upload_checkpoint(pace).await?;
+            current = volume.upload_checkpoint(mode).await?;
             if planted!(CleanBeforePublish) {
                 volume.keep_up(&current).await?;
             }

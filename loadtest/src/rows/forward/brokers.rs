@@ -14,7 +14,7 @@ use zen_fabric::testing::brokers::{Broker, Kind, Mode, Topic};
 
 use super::{CONNECTIONS, Cost, TURNS, dropper, forwarder};
 use crate::{
-    generator::{Pace, Sender, Window},
+    generator::{SendMode, Sender, Window},
     rig::{Api, Bench, Rig, TIMEOUT, float},
 };
 
@@ -108,7 +108,7 @@ async fn backlog(rig: &Rig, kafka: &Broker, events: u64) -> Result<Measured> {
     let mut spec = kafka.destination_spec(TOPIC);
     spec["enabled"] = false.into();
     let mut sender = create_way(rig, "backlog", spec).await?;
-    sender.send(Pace::Closed, Window::events(events))?;
+    sender.send(SendMode::Closed, Window::events(events))?;
     rig.until_drained().await?;
     let before = acknowledged(rig, &HttpClient::default()).await?;
     let enabled = json!({ "spec": { "enabled": true } });

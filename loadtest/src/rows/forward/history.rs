@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::{CONNECTIONS, Cost, EVENTS, TURNS, forwarder};
 use crate::{
-    generator::{Pace, Sender, Window},
+    generator::{SendMode, Sender, Window},
     rig::{Api, Bench, Rig, float, webhook},
 };
 
@@ -184,7 +184,7 @@ async fn footprint(bench: &Bench, keeps: bool) -> Result<(Footprint, Vec<Search>
 }
 
 async fn send(rig: &Rig, sender: &mut Sender, events: u64) -> Result<()> {
-    sender.send(Pace::Closed, Window::events(events))?;
+    sender.send(SendMode::Closed, Window::events(events))?;
     rig.until_drained().await
 }
 

@@ -12,7 +12,7 @@ use http::StatusCode;
 
 use super::{forwarder, until_it_has};
 use crate::{
-    generator::{Pace, Window},
+    generator::{SendMode, Window},
     rig::{Api, Bench},
 };
 
@@ -55,7 +55,7 @@ async fn arrival(
     }
     let ingestor = forwarder("forward", &names);
     let mut sender = rig.create_endpoint(&ingestor, 16).await?;
-    let outcome = sender.send(Pace::Open(200), Window::seconds(0, 20))?;
+    let outcome = sender.send(SendMode::Open(200), Window::seconds(0, 20))?;
     let is_good = |number: &u64| behavior(*number).is_some_and(|status| status.is_success());
     let good = (0..sender.ledger.sent()).filter(is_good).count();
     until_it_has(&measured, count(good)).await?;

@@ -13,7 +13,7 @@ use zen_fabric::ops::samples::Samples;
 
 use super::forwarder;
 use crate::{
-    generator::{Pace, Window},
+    generator::{SendMode, Window},
     rig::{Api, Bench},
 };
 
@@ -40,7 +40,7 @@ pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> 
     let mut errors = BTreeMap::new();
     for _ in 0..TURNS {
         for (sender, latencies) in senders.iter_mut().zip(&mut latencies) {
-            let turn = sender.send(Pace::Open(200), Window::seconds(0, 2))?;
+            let turn = sender.send(SendMode::Open(200), Window::seconds(0, 2))?;
             latencies.extend(turn.latencies.values());
             for (error, count) in turn.errors {
                 *errors.entry(error).or_default() += count;

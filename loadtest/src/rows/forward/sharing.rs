@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::{CONNECTIONS, Cost, EVENTS, TURNS, forwarder, until_it_has};
 use crate::{
-    generator::{Pace, Sender, Window},
+    generator::{SendMode, Sender, Window},
     rig::{Api, Bench, Rig, TIMEOUT, float},
 };
 
@@ -97,7 +97,7 @@ async fn p99_at(
     )]
     let rate = (deliveries / float(copies)).ceil() as u32;
     let (requests, before) = (receiver.received.lock().requests, sender.ledger.sent());
-    let outcome = sender.send(Pace::Open(rate), Window::seconds(0, 20))?;
+    let outcome = sender.send(SendMode::Open(rate), Window::seconds(0, 20))?;
     let sent = sender.ledger.sent() - before;
     until_it_has(receiver, requests + sent * copies).await?;
     Ok(percentile(&outcome.latencies, 99))

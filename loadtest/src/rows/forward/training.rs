@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::{CONNECTIONS, Cost, dropper, forwarder};
 use crate::{
-    generator::{Pace, Requests, Sender, Window},
+    generator::{Requests, SendMode, Sender, Window},
     rig::{Api, Bench, TIMEOUT, path_of, webhook},
     rows::{gateways::require_no_errors, peers::production},
 };
@@ -28,8 +28,8 @@ pub(crate) async fn run(bench: &Bench) -> Result<()> {
 async fn as_in_production(bench: &Bench) -> Result<()> {
     let (mut rig, mut sender) = production::start_fleet(bench, 1_024).await?;
     // Enough for a checkpoint of each journal.
-    require_no_errors(&sender.send(Pace::Closed, Window::events(66_000))?)?;
-    require_no_errors(&sender.send(Pace::Open(200), Window::seconds(0, 5))?)?;
+    require_no_errors(&sender.send(SendMode::Closed, Window::events(66_000))?)?;
+    require_no_errors(&sender.send(SendMode::Open(200), Window::seconds(0, 5))?)?;
     rig.until_requests(sender.ledger.sent()).await?;
     let gateways = rig.forwarding.fleet.gateways();
     try_join_all(gateways.map(|it| it.drain(TIMEOUT)))
@@ -55,7 +55,7 @@ async fn plain(bench: &Bench) -> Result<()> {
     let wrong_signature = |_: &[u8]| format!("X-Hub-Signature-256: sha256={:064}\r\n", 0);
     let forged = Requests::new(&path_of("forward"), "X-GitHub-Delivery", wrong_signature);
     let mut forger = Sender::new(rig.node.address("gateway")?, CONNECTIONS, "", forged);
-    forger.send(Pace::Closed, Window::seconds(0, 2))?;
+    forger.send(SendMode::Closed, Window::seconds(0, 2))?;
     rig.node.drain(TIMEOUT).await.map(drop)
 }
 

@@ -16,7 +16,7 @@ use harness::{
 
 use super::{GATEWAYS, Rig, require_no_errors};
 use crate::{
-    generator::{Pace, Sender, Window},
+    generator::{SendMode, Sender, Window},
     rig::{Bench, float},
 };
 
@@ -73,7 +73,7 @@ impl Contender {
         let each = events / count(GATEWAYS);
         for gateway in self.addresses()? {
             self.sender.gateway = gateway;
-            require_no_errors(&self.sender.send(Pace::Closed, Window::events(each))?)?;
+            require_no_errors(&self.sender.send(SendMode::Closed, Window::events(each))?)?;
         }
         self.end_turn(cpu_before, start).await
     }
@@ -82,7 +82,7 @@ impl Contender {
     async fn take_turn_together(&mut self, events: u64) -> Result<()> {
         self.sender.other_gateways = self.addresses()?.split_off(1);
         let (cpu_before, start) = (self.cpu(), Moment::now());
-        require_no_errors(&self.sender.send(Pace::Closed, Window::events(events))?)?;
+        require_no_errors(&self.sender.send(SendMode::Closed, Window::events(events))?)?;
         self.end_turn(cpu_before, start).await
     }
 

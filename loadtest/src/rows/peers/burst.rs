@@ -14,7 +14,7 @@ use super::{
     on_jetstream::{Bus, SyncInterval},
 };
 use crate::{
-    generator::{Pace, Window},
+    generator::{SendMode, Window},
     rig::{Bench, float},
     rows::gateways::require_no_errors,
 };
@@ -160,7 +160,7 @@ pub(crate) async fn measure_replicated(bench: &Bench) -> Result<Vec<Measured>> {
         let first = running.sender.ledger.sent();
         let light_load = running
             .sender
-            .send(Pace::Open(LIGHT_RATE), Window::seconds(0, 10));
+            .send(SendMode::Open(LIGHT_RATE), Window::seconds(0, 10));
         require_no_errors(&light_load?)?;
         running.until_delivered().await?;
         let delays = running.delays_since(first);
@@ -188,7 +188,7 @@ pub(super) async fn start_warm(bench: &Bench, system: System) -> Result<Running>
 pub(super) async fn send_burst(running: &mut Running, window: Window) -> Result<Burst> {
     let (cpu_before, sent_before) = (running.cpu(), running.sender.ledger.sent());
     let start = Moment::now();
-    let outcome = running.sender.send(Pace::Closed, window)?;
+    let outcome = running.sender.send(SendMode::Closed, window)?;
     require_no_errors(&outcome)?;
     let pids = running.pids.iter().chain(&running.storage_pids);
     let memory: u64 = pids.copied().map(proportional_memory_of).sum();

@@ -22,7 +22,7 @@ use super::{
     on_jetstream,
 };
 use crate::{
-    generator::{Pace, Requests, Sender, Window},
+    generator::{Requests, SendMode, Sender, Window},
     rig::{Bench, float, path_of},
     rows::gateways::{Rig, require_no_errors},
 };
@@ -202,7 +202,7 @@ async fn take_turn(running: &mut Running, load: Load) -> Result<Turn> {
     for _ in 0..MAX_BURSTS {
         let start = Moment::now();
         let window = Window::events(load.events);
-        require_no_errors(&running.sender.send(Pace::Closed, window)?)?;
+        require_no_errors(&running.sender.send(SendMode::Closed, window)?)?;
         running.until_delivered().await?;
         seconds += start.elapsed().as_secs_f64();
         if running.wait_for_checkpoints().await {

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     chart,
-    generator::{Pace, Window},
+    generator::{SendMode, Window},
     rig::{Bench, float},
 };
 
@@ -94,9 +94,9 @@ async fn highest_rate(running: &mut Running, mut rate: f64, what: &str) -> Resul
 
 /// Sends at a rate for a minute. If requests fail or are answered late, or a backlog grows, it stops and says so.
 fn try_rate(running: &mut Running, rate: f64) -> Result<Option<String>> {
-    let pace = Pace::per_second(rate);
+    let mode = SendMode::per_second(rate);
     for part in 1..=PARTS {
-        let outcome = running.sender.send(pace, PART)?;
+        let outcome = running.sender.send(mode, PART)?;
         let lateness = outcome.elapsed.saturating_sub(PART.measure).as_secs_f64();
         let backlog = float(running.backlog()) / rate;
         if !outcome.errors.is_empty() || lateness > MAX_LATENESS || backlog > MAX_BACKLOG {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{FAILURES_UNTIL_PAUSE, Pace};
+use super::{FAILURES_UNTIL_PAUSE, Pacer};
 
 /// Number of timeouts for which a service whose responses have grown slow counts as saturated, and not as down. It
 /// still works on the requests that have timed out.
@@ -19,7 +19,7 @@ pub enum Diagnosis {
     Saturated { window: f64 },
 }
 
-impl Pace {
+impl Pacer {
     /// Returns whether requests time out because they have queued up at the service.
     #[must_use]
     pub fn is_swamped(&self, now: Duration) -> bool {

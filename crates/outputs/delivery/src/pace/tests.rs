@@ -12,7 +12,7 @@ pub(super) const SETTINGS: Settings = Settings {
 };
 
 struct Trial {
-    pace: Pace,
+    pacer: Pacer,
     now: Duration,
     queue: QueueFailures,
     /// The overtaken event of all requests. `None`: each has a new event.
@@ -23,7 +23,7 @@ struct Trial {
 impl Trial {
     fn new() -> Self {
         Self {
-            pace: Pace::new(SETTINGS),
+            pacer: Pacer::new(SETTINGS),
             now: Duration::ZERO,
             queue: QueueFailures::default(),
             overtaken: None,
@@ -33,7 +33,7 @@ impl Trial {
 
     fn begin(&mut self) -> Request {
         self.now += Duration::from_millis(1);
-        self.pace.begin(self.now)
+        self.pacer.begin(self.now)
     }
 
     fn finish(&mut self, request: Request, outcome: Outcome, seconds: u64) -> Verdict {
@@ -48,7 +48,7 @@ impl Trial {
             queue: &mut self.queue,
             has_waiting_events: self.has_waiting_events,
         };
-        self.pace.finish(request, outcome, source, self.now, 0.0)
+        self.pacer.finish(request, outcome, source, self.now, 0.0)
     }
 
     /// Makes requests one after the other, and returns the last verdict.
@@ -61,11 +61,11 @@ impl Trial {
     }
 
     fn window(&self) -> f64 {
-        self.pace.state().window
+        self.pacer.state().window
     }
 
     fn rest_millis(&self) -> u128 {
-        self.pace.rest_left(self.now).as_millis()
+        self.pacer.rest_left(self.now).as_millis()
     }
 }
 
@@ -74,7 +74,7 @@ fn a_service_that_is_slow_or_rejects_events_is_not_limited() {
     let mut trial = Trial::new();
     trial.request(10, Success, 14);
     assert_eq!(trial.request(500, Rejected, 0), Verdict::REJECTION);
-    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+    assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn a_service_that_sheds_load_while_it_works_has_no_outage_but_a_dead_node_has() 
     trial.request(1, NoConnection, 0);
     assert_eq!(trial.window(), 1.0);
     trial.finish(open, NoConnection, 3);
-    assert!(trial.pace.state().is_outage);
+    assert!(trial.pacer.state().is_outage);
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn an_event_that_always_gets_502_is_at_fault_unless_the_connection_fails() {
     assert!(!trial.request(2, Unavailable, 0).is_rejection);
     assert!(trial.request(1, Unavailable, 0).is_rejection);
     trial.request(50, Unavailable, 0);
-    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+    assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
     assert!(!trial.request(1, NoConnection, 0).is_rejection);
 }
 
@@ -166,16 +166,16 @@ fn a_service_that_refuses_at_random_has_an_outage_only_after_forty_refusals() {
     trial.request(2, Unavailable, 0);
     trial.overtaken = None;
     trial.request(39, Unavailable, 0);
-    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+    assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
     trial.request(1, Unavailable, 0);
-    assert!(trial.pace.state().is_outage);
+    assert!(trial.pacer.state().is_outage);
 }
 
 #[test]
 fn closed_idle_connections_are_no_refusals() {
     let mut trial = Trial::new();
     assert_eq!(trial.request(50, Broken, 0).next, NextAttempt::AtOnce);
-    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+    assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
 }
 
 #[test]
@@ -192,26 +192,26 @@ fn a_gap_counts_from_a_request_and_not_from_its_reservation() {
     trial.request(41, RateLimited, 0);
     trial.request(1, Success, 0);
     let gap = Duration::from_millis(200);
-    assert_eq!(trial.pace.check(0, trial.now), Err(Wait::For(gap)));
-    assert_eq!(trial.pace.check(0, trial.now + gap), Ok(()));
+    assert_eq!(trial.pacer.check(0, trial.now), Err(Wait::For(gap)));
+    assert_eq!(trial.pacer.check(0, trial.now + gap), Ok(()));
     assert_eq!(
-        trial.pace.check(1, trial.now + gap),
+        trial.pacer.check(1, trial.now + gap),
         Err(Wait::ForOtherRequests)
     );
     let refusing = Diagnosis::Refusing {
         requests_per_second: 5.0,
     };
-    assert_eq!(trial.pace.diagnose(trial.now), Some(refusing));
+    assert_eq!(trial.pacer.diagnose(trial.now), Some(refusing));
 }
 
 #[test]
 fn a_fixed_pace_probes_and_is_restored_by_one_success() {
     let mut trial = Trial::new();
-    trial.pace.settings.is_fixed = true;
+    trial.pacer.settings.is_fixed = true;
     trial.request(50, TimedOut, 15);
     assert_eq!((trial.window(), trial.rest_millis()), (1.0, 5_000));
     trial.request(1, Success, 0);
-    assert_eq!(trial.pace.check(1_000, trial.now), Ok(()));
+    assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
 }
 
 #[test]
@@ -219,11 +219,11 @@ fn an_adopted_backlog_slows_no_delivery_that_works() {
     let mut trial = Trial::new();
     trial.request(1, Success, 0);
     trial
-        .pace
+        .pacer
         .expect_backlog(trial.now + Duration::from_secs(59));
     assert_eq!(trial.window(), f64::INFINITY);
     trial
-        .pace
+        .pacer
         .expect_backlog(trial.now + Duration::from_secs(60));
     assert_eq!(trial.window(), 1.0);
 }
@@ -236,10 +236,10 @@ fn timeouts_after_ever_slower_responses_show_saturation_for_six_timeouts() {
         trial.request(1, Success, last_success_seconds);
         trial.request(1, TimedOut, 15);
         let saturated = Some(Diagnosis::Saturated { window: 0.7 });
-        assert_eq!(trial.pace.diagnose(trial.now) == saturated, is_saturated);
+        assert_eq!(trial.pacer.diagnose(trial.now) == saturated, is_saturated);
         let lasted = 5 * TIMEOUT;
         assert_eq!(
-            trial.pace.diagnose(trial.now + lasted),
+            trial.pacer.diagnose(trial.now + lasted),
             Some(Diagnosis::Down { lasted })
         );
     }
@@ -248,8 +248,12 @@ fn timeouts_after_ever_slower_responses_show_saturation_for_six_timeouts() {
 #[test]
 fn a_strict_limiter_is_not_down_between_its_successes() {
     let mut trial = Trial::new();
-    let is_down =
-        |trial: &Trial| matches!(trial.pace.diagnose(trial.now), Some(Diagnosis::Down { .. }));
+    let is_down = |trial: &Trial| {
+        matches!(
+            trial.pacer.diagnose(trial.now),
+            Some(Diagnosis::Down { .. })
+        )
+    };
     trial.request(1, Success, 0);
     trial.request(40, Unavailable, 0);
     assert!(is_down(&trial));
@@ -265,11 +269,11 @@ fn a_service_that_keeps_crashing_is_not_taken_for_a_limiter() {
     let mut trial = Trial::new();
     trial.request(20, NoConnection, 0);
     trial.request(1, Success, 0);
-    assert_eq!(trial.pace.diagnose(trial.now), None);
+    assert_eq!(trial.pacer.diagnose(trial.now), None);
     trial.request(1, NoConnection, 0);
     let lasted = Duration::ZERO;
     assert_eq!(
-        trial.pace.diagnose(trial.now),
+        trial.pacer.diagnose(trial.now),
         Some(Diagnosis::Down { lasted })
     );
 }

@@ -1,4 +1,4 @@
-//! The part of a schedule that only queues of HTTP Destinations have: they share a [`Pace`](crate::pace::Pace), and
+//! The part of a schedule that only queues of HTTP Destinations have: they share a [`Pacer`](crate::pace::Pacer), and
 //! slow down by themselves if the service rejects all their events.
 
 use std::time::Duration;

@@ -111,7 +111,7 @@ impl HttpReceiver {
         let (client, mut secret_data) = (&shared.http, None);
         let limiter = |spec| {
             shared
-                .pacing
+                .limits_and_order
                 .limiter(destination.uid().unwrap_or_default(), Limit::of(spec))
         };
         if let Some(reference) = referenced_secret(&destination.spec) {

@@ -138,7 +138,7 @@ impl Supervisor {
         let policy = gateway.policy_of(id);
         let opened_at = gateway.objects.first_use_by(id, gateway.clock.instant());
         let link = QueueLink::new(id.clone(), spec, policy, opened_at);
-        self.shared.pacing.orders.add_queue(&link);
+        self.shared.limits_and_order.orders.add_queue(&link);
         Some(SupervisedQueue {
             link: Arc::new(link),
             task: None,
@@ -250,11 +250,11 @@ impl Supervisor {
 
     /// Forgets what no queue uses any more, and updates the Secrets to watch.
     fn sweep(&mut self) {
-        let (shared, orders) = (&self.shared, &self.shared.pacing.orders);
+        let (shared, orders) = (&self.shared, &self.shared.limits_and_order.orders);
         orders.expire_unknown_queues();
         shared.brokers.sweep();
         shared.http.sweep();
-        shared.pacing.sweep();
+        shared.limits_and_order.sweep();
         if self.activity.take_sweep() {
             orders.retain_queues(|id| self.queues.contains_key(id));
             shared.gateway.objects.sweep();
@@ -268,7 +268,11 @@ impl Supervisor {
         if let Some(link) = link.filter(|it| it.policy.lock().order == EntryOrder::Ordered) {
             let order = order_id(&link.spec);
             state.name = order.to_string();
-            let is_broken = self.shared.pacing.orders.has_unordered_successor(&order);
+            let is_broken = self
+                .shared
+                .limits_and_order
+                .orders
+                .has_unordered_successor(&order);
             state.recent_problem = is_broken.then(|| ForwardProblem {
                 reason: ORDER_BROKEN.to_owned(),
                 message: format!(

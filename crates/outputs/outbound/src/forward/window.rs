@@ -1,4 +1,4 @@
-//! Lets all queues of a gateway that send to one HTTP Destination take turns within its [`Pace`].
+//! Lets all queues of a gateway that send to one HTTP Destination take turns within its [`Pacer`].
 
 use std::{
     collections::HashMap,
@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 
 use base::time::Clock;
 use delivery::pace::{
-    Diagnosis, NextAttempt, Outcome, Pace, PaceState, Request, Settings, Source, Verdict, Wait,
+    Diagnosis, NextAttempt, Outcome, PaceState, Pacer, Request, Settings, Source, Verdict, Wait,
 };
 use journal::facts::ForwardProblem;
 
@@ -29,14 +29,14 @@ impl Windows {
     ) -> Arc<SharedWindow> {
         let mut windows = self.0.lock();
         if let Some(window) = windows.get(&uid).and_then(Weak::upgrade) {
-            window.change(|state, _| state.pace.settings = settings);
+            window.change(|state, _| state.pacer.settings = settings);
             return window;
         }
         let window = Arc::new(SharedWindow {
             clock: Arc::clone(clock),
             started_at: clock.instant(),
             state: Mutex::new(State {
-                pace: Pace::new(settings),
+                pacer: Pacer::new(settings),
                 reserved: 0,
                 waiting_queues: 0,
                 last_failure: None,
@@ -60,7 +60,7 @@ pub(super) struct SharedWindow {
 }
 
 struct State {
-    pace: Pace,
+    pacer: Pacer,
     /// Number of [`Reservation`]s.
     reserved: u32,
     waiting_queues: u32,
@@ -98,7 +98,7 @@ impl OpenRequest {
         };
         self.window.change(|state, now| {
             source.has_waiting_events |= state.waiting_queues > 0;
-            let verdict = state.pace.finish(request, outcome, source, now, jitter);
+            let verdict = state.pacer.finish(request, outcome, source, now, jitter);
             if failure.is_some() && !verdict.is_rejection && verdict.next != NextAttempt::AtOnce {
                 state.last_failure = failure.cloned();
             }
@@ -110,7 +110,7 @@ impl OpenRequest {
 impl Drop for OpenRequest {
     fn drop(&mut self) {
         if let Some(request) = self.request.take() {
-            self.window.change(|state, _| state.pace.abandon(request));
+            self.window.change(|state, _| state.pacer.abandon(request));
         }
     }
 }
@@ -178,7 +178,7 @@ impl SharedWindow {
         queues_ahead: u32,
     ) -> Result<Reservation, Wait> {
         state
-            .pace
+            .pacer
             .check(state.reserved + queues_ahead, self.now())?;
         state.reserved += 1;
         Ok(Reservation(Arc::clone(self)))
@@ -186,38 +186,41 @@ impl SharedWindow {
 
     pub(super) fn begin_request(self: &Arc<Self>) -> OpenRequest {
         OpenRequest {
-            request: Some(self.state.lock().pace.begin(self.now())),
+            request: Some(self.state.lock().pacer.begin(self.now())),
             window: Arc::clone(self),
         }
     }
 
     pub(super) fn state(&self) -> PaceState {
-        self.state.lock().pace.state()
+        self.state.lock().pacer.state()
     }
 
     pub(super) fn rest_left(&self) -> Duration {
-        self.state.lock().pace.rest_left(self.now())
+        self.state.lock().pacer.rest_left(self.now())
     }
 
     pub(super) fn is_swamped(&self) -> bool {
-        self.state.lock().pace.is_swamped(self.now())
+        self.state.lock().pacer.is_swamped(self.now())
     }
 
     pub(super) fn end_rest(&self) {
-        self.change(|state, _| state.pace.end_rest());
+        self.change(|state, _| state.pacer.end_rest());
     }
 
     /// Starts slowly if a queue that begins to send has an event of this age, which is more than the timeout.
     pub(super) fn expect_backlog(&self, age: Duration) {
-        let pace = &mut self.state.lock().pace;
-        if age > pace.settings.timeout {
-            pace.expect_backlog(self.now());
+        let pacer = &mut self.state.lock().pacer;
+        if age > pacer.settings.timeout {
+            pacer.expect_backlog(self.now());
         }
     }
 
     /// Returns why events wait, and the last failure that was the service's fault.
     pub(super) fn diagnose(&self) -> Option<(Diagnosis, Option<ForwardProblem>)> {
         let state = self.state.lock();
-        Some((state.pace.diagnose(self.now())?, state.last_failure.clone()))
+        Some((
+            state.pacer.diagnose(self.now())?,
+            state.last_failure.clone(),
+        ))
     }
 }

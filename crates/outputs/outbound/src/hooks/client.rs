@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use fetch::{Bounds, KeepAlive, SsrfGuard};
 use futures::{FutureExt as _, future::BoxFuture};
-use hooks::{Failure, Wanted, call::Call, pace::Pace};
+use hooks::{Failure, Wanted, call::Call, throttle::TokenThrottle};
 use http::{Method, Request, Response};
 use http_body_util::Full;
 use ipnet::IpNet;
@@ -83,25 +83,25 @@ impl Transport for GuardedTransport {
 }
 
 /// Locked during a request.
-type SharedPace = Arc<tokio::sync::Mutex<Pace>>;
+type SharedThrottle = Arc<tokio::sync::Mutex<TokenThrottle>>;
 
-/// The pace of each token, by a hash of host and token.
+/// The throttle of each token, by a hash of host and token.
 #[derive(Debug, Default)]
-pub(super) struct Paces(Mutex<HashMap<[u8; 32], SharedPace>>);
+pub(super) struct Throttles(Mutex<HashMap<[u8; 32], SharedThrottle>>);
 
-impl Paces {
-    /// Returns the pace of a hook's token. Forgets the tokens that no task uses, once their pause is over.
-    pub(super) fn of(&self, wanted: &Wanted, now: Instant) -> SharedPace {
+impl Throttles {
+    /// Returns the throttle of a hook's token. Forgets the tokens that no task uses, once their pause is over.
+    pub(super) fn of(&self, wanted: &Wanted, now: Instant) -> SharedThrottle {
         let token = wanted.credentials.token.expose_secret();
         let key = Sha256::new().chain_update(wanted.host());
         let key = key.chain_update(token).finalize();
-        let has_to_wait = |pace: &SharedPace| {
-            let pace = pace.try_lock();
-            pace.is_ok_and(|pace| !pace.wait(&Method::POST, now).is_zero())
+        let has_to_wait = |throttle: &SharedThrottle| {
+            let throttle = throttle.try_lock();
+            throttle.is_ok_and(|throttle| !throttle.wait(&Method::POST, now).is_zero())
         };
-        let mut paces = self.0.lock();
-        paces.retain(|_, pace| Arc::strong_count(pace) > 1 || has_to_wait(pace));
-        Arc::clone(paces.entry(key.into()).or_default())
+        let mut throttles = self.0.lock();
+        throttles.retain(|_, throttle| Arc::strong_count(throttle) > 1 || has_to_wait(throttle));
+        Arc::clone(throttles.entry(key.into()).or_default())
     }
 }
 
@@ -110,7 +110,7 @@ pub(super) struct Client<'a> {
     pub(super) wanted: &'a Wanted,
     pub(super) clock: &'a dyn Clock,
     transport: &'a dyn Transport,
-    pace: SharedPace,
+    throttle: SharedThrottle,
     calls: Arc<Member>,
     connection: KeepAlive,
 }
@@ -119,14 +119,14 @@ impl<'a> Client<'a> {
     pub(super) fn new(
         wanted: &'a Wanted,
         gateway: &'a Surroundings,
-        pace: SharedPace,
+        throttle: SharedThrottle,
         calls: Arc<Member>,
     ) -> Self {
         Self {
             wanted,
             clock: &*gateway.clock,
             transport: &*gateway.transport,
-            pace,
+            throttle,
             calls,
             connection: KeepAlive::default(),
         }
@@ -156,9 +156,9 @@ impl<'a> Client<'a> {
         bytes: usize,
     ) -> Result<Option<Response<Bytes>>, Failure> {
         let request = call.request(self.wanted)?;
-        let pace = Arc::clone(&self.pace);
-        let mut pace = pace.lock().await;
-        let wait = pace.wait(&call.method, self.clock.instant());
+        let throttle = Arc::clone(&self.throttle);
+        let mut throttle = throttle.lock().await;
+        let wait = throttle.wait(&call.method, self.clock.instant());
         if wait > MAX_WAIT {
             return Err(self.rate_limited());
         }
@@ -169,11 +169,11 @@ impl<'a> Client<'a> {
             )));
         };
         // The task may be stopped during the request.
-        self.record_request(&mut pace, call);
+        self.record_request(&mut throttle, call);
         let time = TIMEOUT;
         let (bounds, connection) = (Bounds { bytes, time }, &mut self.connection);
         let answer = self.transport.send(request, bounds, connection).await;
-        self.record_request(&mut pace, call);
+        self.record_request(&mut throttle, call);
         let now = self.clock.instant();
         let answer = match answer {
             Ok(answer) => answer,
@@ -181,16 +181,16 @@ impl<'a> Client<'a> {
             Err(error) => return Err(self.to_failure(&error)),
         };
         let date = date::of(answer.headers()).unwrap_or_else(|| self.clock.now());
-        if pace.record_answer(&answer, retry_after(&answer, date), date, now) {
+        if throttle.record_answer(&answer, retry_after(&answer, date), date, now) {
             return Err(self.rate_limited());
         }
         Ok(Some(answer))
     }
 
     /// Gitea asks for no pause between writes, and one in a rotation would send its events through two hooks.
-    fn record_request(&self, pace: &mut Pace, call: &Call) {
+    fn record_request(&self, throttle: &mut TokenThrottle, call: &Call) {
         if self.wanted.provider != HookProvider::Gitea {
-            pace.record_request(&call.method, self.clock.instant());
+            throttle.record_request(&call.method, self.clock.instant());
         }
     }
 

@@ -10,7 +10,7 @@ use harness::{
 use zen_fabric::{ops::samples::Samples, testing::store::Traffic};
 
 use crate::{
-    generator::{Pace, Window},
+    generator::{SendMode, Window},
     rig::float,
     rows::{gateways::require_no_errors, peers::Running},
 };
@@ -59,7 +59,7 @@ impl Phase {
 /// Sends at a rate, or rests if that is 0.
 pub(super) async fn run(
     running: &mut Running,
-    pace: fn(u32) -> Pace,
+    mode: fn(u32) -> SendMode,
     rate: u32,
     seconds: u64,
 ) -> Result<Phase> {
@@ -67,7 +67,7 @@ pub(super) async fn run(
     let (start, cpu_before) = (Moment::now(), running.cpu());
     let window = Window::seconds(0, seconds);
     if rate > 0 {
-        require_no_errors(&running.sender.send(pace(rate), window)?)?;
+        require_no_errors(&running.sender.send(mode(rate), window)?)?;
     } else {
         tokio::time::sleep(window.measure).await;
     }
@@ -107,7 +107,7 @@ fn bill(phase: &Phase, checkpoint_requests_per_commit: f64, rate: u32, goal: &Ba
 
 pub(super) async fn measure(running: &mut Running, results: &mut Results) -> Result<()> {
     let (rate, seconds, goal) = BUSY;
-    let busy = run(running, Pace::Open, rate, seconds).await?;
+    let busy = run(running, SendMode::Open, rate, seconds).await?;
     let per_commit = busy.of_checkpoints / busy.commits;
     let what = "request to its arrival at a service, at 200/s";
     results.add([
@@ -115,7 +115,7 @@ pub(super) async fn measure(running: &mut Running, results: &mut Results) -> Res
         bill(&busy, per_commit, rate, &goal),
     ])?;
     for (rate, seconds, goal) in QUIET {
-        let phase = run(running, Pace::Open, rate, seconds).await?;
+        let phase = run(running, SendMode::Open, rate, seconds).await?;
         results.add([bill(&phase, per_commit, rate, &goal)])?;
     }
     Ok(())
@@ -123,7 +123,7 @@ pub(super) async fn measure(running: &mut Running, results: &mut Results) -> Res
 
 /// Stops Bento afterwards.
 pub(super) async fn delay_of_bento(mut bento: Running) -> Result<Measured> {
-    let phase = run(&mut bento, Pace::Open, BUSY.0, 10).await?;
+    let phase = run(&mut bento, SendMode::Open, BUSY.0, 10).await?;
     let what = "Bento: request to its arrival at a service, at 200/s";
     let measured = Measured::from_samples(ROW, what, "ms", &phase.delays, &Bar::NONE);
     Ok(measured.with("millicores, with NATS", phase.millicores.round()))

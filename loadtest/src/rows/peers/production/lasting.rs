@@ -10,7 +10,7 @@ use harness::{
 
 use super::{CONNECTIONS, Running, SMALL, Turn, start_bento, start_ours, summarize, turns};
 use crate::{
-    generator::{Pace, Window},
+    generator::{SendMode, Window},
     rig::Bench,
     rows::gateways::require_no_errors,
 };
@@ -62,7 +62,7 @@ pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> 
     for (part, goal) in FIXED_RATES {
         let rate = part * our_limit;
         let window = Window::seconds(0, PHASE.as_secs());
-        let outcome = ours.sender.send(Pace::per_second(rate), window)?;
+        let outcome = ours.sender.send(SendMode::per_second(rate), window)?;
         ours.until_delivered().await?;
         let what = format!("response at {rate:.0}/s");
         let response = Measured::from_samples(ROW, &what, "ms", &outcome.latencies, &goal);
@@ -72,7 +72,11 @@ pub(crate) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> 
 }
 
 async fn send_portion(running: &mut Running) -> Result<()> {
-    require_no_errors(&running.sender.send(Pace::Closed, Window::events(PORTION))?)?;
+    require_no_errors(
+        &running
+            .sender
+            .send(SendMode::Closed, Window::events(PORTION))?,
+    )?;
     running.until_delivered().await
 }
 
@@ -92,7 +96,7 @@ async fn hold_limit(running: &mut Running) -> Result<Turn> {
 async fn time_to_service(running: &mut Running, subject: &str) -> Result<Measured> {
     let first = running.sender.ledger.sent();
     let window = Window::seconds(0, LIGHT_SECONDS);
-    require_no_errors(&running.sender.send(Pace::Open(LIGHT_RATE), window)?)?;
+    require_no_errors(&running.sender.send(SendMode::Open(LIGHT_RATE), window)?)?;
     running.until_delivered().await?;
     let what = format!("{subject} to its arrival at a service, at {LIGHT_RATE}/s");
     let delays = running.delays_since(first);

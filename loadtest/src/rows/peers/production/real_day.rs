@@ -25,7 +25,7 @@ use super::{
     running_fleet, sender_to_ring,
 };
 use crate::{
-    generator::{Pace, Requests, Window},
+    generator::{Requests, SendMode, Window},
     rig::{Bench, TIMEOUT, float},
     rows::{
         gateways::{Rig, require_no_errors},
@@ -292,7 +292,9 @@ async fn warm_up(running: &mut Running, paths: &[String]) -> Result<()> {
     let start = Moment::now();
     loop {
         let window = Window::seconds(0, seconds);
-        let outcome = running.sender.send(Pace::Random(WARM_UP_RATE), window)?;
+        let outcome = running
+            .sender
+            .send(SendMode::Random(WARM_UP_RATE), window)?;
         running.until_delivered().await?;
         if outcome.errors.is_empty() || start.elapsed() > TIMEOUT {
             return require_no_errors(&outcome).attempt("warm a system up");
@@ -307,7 +309,7 @@ const fn connections_for(rate: u32) -> usize {
 
 async fn hold_rate(running: &mut Running, rate: u32, seconds: u64) -> Result<Phase> {
     running.sender.connections = connections_for(rate);
-    bill::run(running, Pace::Random, rate, seconds).await
+    bill::run(running, SendMode::Random, rate, seconds).await
 }
 
 /// Sends as fast as the system delivers. Also returns the number of refused events.
@@ -318,7 +320,7 @@ async fn hold_limit(running: &mut Running, seconds: u64) -> Result<(Turn, u64)> 
     let arrived_before = running.received.lock().arrivals.len();
     let outcome = running
         .sender
-        .send(Pace::Closed, Window::seconds(0, seconds))?;
+        .send(SendMode::Closed, Window::seconds(0, seconds))?;
     let arrived = count(running.received.lock().arrivals.len() - arrived_before);
     running.until_delivered().await?;
     if running.traffic.is_some() {

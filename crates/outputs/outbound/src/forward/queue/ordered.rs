@@ -53,7 +53,7 @@ pub(super) struct Ordered {
 impl Ordered {
     pub(super) fn new(queue: Arc<Queue>) -> Self {
         Self {
-            shared: queue.shared.pacing.orders.new_lanes(&queue.link),
+            shared: queue.shared.limits_and_order.orders.new_lanes(&queue.link),
             queue,
             begun: HashMap::new(),
             is_sorting: false,

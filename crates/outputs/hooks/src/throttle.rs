@@ -21,12 +21,12 @@ const MAX_PAUSE: Duration = Duration::from_hours(1);
 const RESERVE_DIVISOR: u64 = 5;
 
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Pace {
+pub struct TokenThrottle {
     next_write_at: Option<Instant>,
     paused_until: Option<Instant>,
 }
 
-impl Pace {
+impl TokenThrottle {
     /// Returns how long a request has to wait.
     #[must_use]
     pub fn wait(&self, method: &Method, now: Instant) -> Duration {

@@ -26,20 +26,20 @@ struct KeptLimiter {
     used_at: Instant,
 }
 
-pub(super) struct Pacing {
+pub(super) struct LimitsAndOrder {
     clock: Arc<dyn Clock>,
     /// By the Destination's UID.
     limiters: Mutex<HashMap<String, KeptLimiter>>,
     pub(super) orders: Orders,
 }
 
-impl fmt::Debug for Pacing {
+impl fmt::Debug for LimitsAndOrder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Pacing").finish_non_exhaustive()
+        f.debug_struct("LimitsAndOrder").finish_non_exhaustive()
     }
 }
 
-impl Pacing {
+impl LimitsAndOrder {
     pub(super) fn new(gateway: &Forwarder) -> Self {
         Self {
             clock: Arc::clone(&gateway.clock),
@@ -78,7 +78,7 @@ impl Pacing {
     }
 }
 
-impl Paced for Pacing {
+impl Paced for LimitsAndOrder {
     fn pace(&self, asks: Vec<Ask>) -> PaceAnswer {
         let mut answer = PaceAnswer {
             time: Some(self.clock.now()),
