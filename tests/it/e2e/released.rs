@@ -5,7 +5,7 @@
 //! `b26f93dd.tar.xz` also has format 1 of the history, with 30 events that wait for a Destination.
 //! `033c0f6d.tar.xz` adds format 1 of their attempts. `033c0f6d-store.tar.xz` has a bucket in format 1 and its key.
 //! The two archives of `c22b3db2` have the same events, as 0.4.0 has stored them. So have those of `b0cc6d17`, which is
-//! 0.5.0, and whose bucket is in format 2.
+//! 0.5.0, and of `71edd4ec`, which is 0.6.0. Their buckets are in format 2.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -196,6 +196,7 @@ async fn a_history_without_attempts_opens_whole_and_no_outcome_is_guessed() {
 const AFTER_033C0F6D: Millis = Millis(1_798_614_000_000);
 const AFTER_C22B3DB2: Millis = Millis(1_798_744_800_000);
 const AFTER_B0CC6D17: Millis = Millis(1_798_895_800_000);
+const AFTER_71EDD4EC: Millis = Millis(1_799_057_480_000);
 
 /// Returns the deliveries of all events that a history has of an Ingestor.
 async fn deliveries(history: &History, ingestor: &str) -> Vec<Delivery> {
@@ -218,6 +219,7 @@ async fn a_history_with_attempts_opens_whole() {
     open_history_with_attempts("033c0f6d.tar.xz", AFTER_033C0F6D).await;
     open_history_with_attempts("c22b3db2.tar.xz", AFTER_C22B3DB2).await;
     open_history_with_attempts("b0cc6d17.tar.xz", AFTER_B0CC6D17).await;
+    open_history_with_attempts("71edd4ec.tar.xz", AFTER_71EDD4EC).await;
 }
 
 async fn open_history_with_attempts(archive: &str, now: Millis) {
@@ -280,7 +282,10 @@ async fn a_bucket_of_format_1_opens_whole() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bucket_of_format_2_opens_whole() {
-    open_bucket("b0cc6d17-store.tar.xz", AFTER_B0CC6D17).await;
+    tokio::join!(
+        open_bucket("b0cc6d17-store.tar.xz", AFTER_B0CC6D17),
+        open_bucket("71edd4ec-store.tar.xz", AFTER_71EDD4EC)
+    );
 }
 
 async fn open_bucket(archive: &str, now: Millis) {
