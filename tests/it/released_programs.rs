@@ -9,3 +9,5 @@ mod c22b3db2;
 mod release_033c0f6d;
 #[path = "released_programs/71edd4ec.rs"]
 mod release_71edd4ec;
+#[path = "released_programs/71edd4ec_journal.rs"]
+mod release_71edd4ec_journal;
