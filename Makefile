@@ -12,17 +12,18 @@ CARGO_TEST := $(CARGO) test --no-fail-fast --config 'target."cfg(unix)".runner=[
 TEST := $(CARGO_TEST) --workspace --exclude zen-fabric-same-features --features zen-fabric/testing
 # Tests the crates $(1) alone. support/same-features explains the first package.
 TEST_CRATES = $(CARGO_TEST) --tests $(addprefix -p zen-fabric-,same-features $(1))
-# The measuring tools, which only `make test-all` tests.
-LEFT_OUT ?= --exclude chaos --exclude harness --exclude lab --exclude loadtest
+# The lines of tests/long.txt of one kind. That file says what they mean.
+LISTED = $(shell sed -n 's/^$(1) //p' tests/long.txt)
+LONG_TESTS := $(call LISTED,test)
+LONG_PACKAGES := $(call LISTED,package)
+SKIP_MANUAL := $(addprefix --skip ,$(call LISTED,manual))
+LONG_SELECTION = --include-ignored $(SKIP_MANUAL) $(or $(T),$(LONG_TESTS))
+# Tests the workspace without the packages of `make test-long`.
+TEST_PRODUCT := $(TEST) $(addprefix --exclude ,$(LONG_PACKAGES))
+TEST_LONG_PACKAGES := $(CARGO_TEST) --tests $(addprefix -p ,zen-fabric-same-features $(LONG_PACKAGES))
 SIMULATORS := gateways sim
-TEST_FILES = $(wildcard $(foreach dir,. crates/*/* $(if $(LEFT_OUT),,chaos lab loadtest support/*),$(dir)/tests/*.rs $(dir)/tests/*/main.rs))
+TEST_FILES = $(wildcard $(foreach dir,. crates/*/*,$(dir)/tests/*.rs $(dir)/tests/*/main.rs))
 OTHER_PROGRAMS = $(filter-out it $(SIMULATORS),$(basename $(notdir $(TEST_FILES:/main.rs=))))
-# Parts of the names of the tests that `make seeds` runs.
-SEEDED := simulation:: tests::mistakes:: tests::permits:: tests::takeovers::
-# Flags with which `make test-all` keeps its other parts from running those tests again.
-SKIP_SEEDED :=
-# Only `make sim-mutants` and `make journal-crash` run these, which take long.
-SKIP_LONG := --skip mutants:: --skip that_hide
 LOADTEST := target/harness/loadtest
 CHAOS := target/harness/chaos
 # The programs that the rows in ARGS need. Unless ARGS begins with a row, all rows may run.
@@ -42,7 +43,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-seeded test-unseeded test-all test-ignored test-with-tools tools data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -68,7 +69,7 @@ build: ## Build the release binary
 
 check: check-code test-docs ## Formatting, lints, docs, and the types of the web UI's scripts; needs npm and shellcheck
 
-check-code: check-format check-shell lint-code lint-rival check-page
+check-code: check-format check-shell lint-code check-page
 
 check-quick: check-format crates ## Formatting and lints of the product alone, without tests and docs
 	$(CARGO) clippy --bin zen-fabric --all-features -- -D warnings
@@ -105,7 +106,7 @@ lint-code: crates
 	@# The packages without a library, which test-docs doesn't see.
 	$(CLIPPY) RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --all-features --bin lab --bin loadtest
 
-# Has a build folder of its own, so `make -j2 check` runs it while `lint` leaves a CPU idle.
+# The rival has its own versions of kube and k8s-openapi. Checking them takes over a CPU-minute, so `make test-long` does it.
 lint-rival:
 	$(CARGO) clippy --locked --manifest-path chaos/rival/Cargo.toml --target-dir target/chaos/rival -- -D warnings
 
@@ -114,21 +115,21 @@ test: test-programs ## Test the whole product; needs Rust and a C compiler alone
 	@$(MAKE) --jobs=3 --keep-going test-it test-rest test-simulators
 
 test-one: crates ## Build and run all tests of one crate, such as IN=store, or one program of tests/, such as IN=it (default); T=filter
-	$(if $(wildcard crates/*/$(IN)/Cargo.toml),$(call TEST_CRATES,$(IN)) -- --include-ignored $(SKIP_LONG),$(TEST) --test $(or $(IN),it) --) $(T)
+	$(if $(wildcard crates/*/$(IN)/Cargo.toml),$(call TEST_CRATES,$(IN)) -- --include-ignored $(SKIP_MANUAL),$(TEST) --test $(or $(IN),it) --) $(T)
 
 test-programs: crates
-	$(TEST) $(LEFT_OUT) --tests --no-run
+	$(TEST_PRODUCT) --tests --no-run
 	@./tools/crates.sh keep
 
 test-it:
-	$(TEST) --test it -- $(SKIP_SEEDED) $(T)
+	$(TEST) --test it -- $(T)
 
 test-rest:
-	$(TEST) $(LEFT_OUT) --lib --bins $(addprefix --test ,$(OTHER_PROGRAMS)) -- $(SKIP_SEEDED) $(T)
+	$(TEST_PRODUCT) --lib --bins $(addprefix --test ,$(OTHER_PROGRAMS)) -- $(T)
 
 # Simulations don't mind waiting for a CPU, and tests on the real clock do.
 test-simulators:
-	nice $(TEST) $(addprefix --test ,$(SIMULATORS)) -- $(SKIP_SEEDED) $(T)
+	nice $(TEST) $(addprefix --test ,$(SIMULATORS)) -- $(T)
 
 test-busy: crates ## Run the tests of processes and fleets on the embedded API N times (default 3) beside busy loops, to find races; needs npm, and micromamba or conda
 	./tools/provide.sh seaweedfs minio garage azurite
@@ -144,33 +145,45 @@ test-times: ## List the N slowest tests (default 30), by their latest run
 test-fast: crates ## Run a selection of end-to-end tests, for each promise and main feature: tests/it/fast.txt
 	$(TEST) --test fast -- $(or $(T),--exact $$(grep -v '^#' tests/it/fast.txt))
 
-seeds test-all: export ZEN_FAN_OUT_SEEDS ?= 12
-seeds test-all: export ZEN_FORWARD_SEEDS ?= 200
-seeds test-all: export ZEN_GATEWAY_SEEDS ?= 200
-seeds test-all: export ZEN_STORE_SEEDS ?= 200
-seeds: crates ## Build and run only the simulations of fan-out, forwarding, gateways and store, with CI's seeds and their planted mistakes
-	$(call TEST_CRATES,fan-out lifecycle outbound store) -- --include-ignored $(SEEDED)
-
-test-all: export LEFT_OUT :=
-test-all: test-programs ## Also run CI's seeds, planted mistakes, the measuring tools' tests, and those that need programs or data of others
-	@$(MAKE) --jobs=2 --keep-going test-unseeded $(if $(T),,test-seeded SKIP_SEEDED='$(addprefix --skip ,$(SEEDED))')
-
-# In all packages, so that every test which the others skip runs here.
-test-seeded:
-	./tools/phase.sh seeds nice $(TEST) --tests -- --include-ignored $(SEEDED)
-
-test-unseeded:
-	@./tools/phase.sh test $(MAKE) test
-	@./tools/phase.sh test-ignored $(MAKE) test-ignored
-
 # Dozens of API servers start here. Rarer garbage collection saves each a tenth of its CPU, for 200 MB.
 test-ignored: export GOGC ?= 400
-test-ignored: test-programs tools data
+test-ignored: test-programs tools data ## Run the tests that need a real API server, Helm, NATS, SeaweedFS, a browser or data of others, and the doc tests
 	@$(MAKE) --jobs=2 --keep-going test-with-tools test-docs
 
 test-with-tools:
 	@# test-docs runs the test of the public API.
-	$(TEST) --tests -- --ignored $(SKIP_LONG) --skip public_api:: $(SKIP_SEEDED) $(T)
+	$(TEST_PRODUCT) --tests -- --ignored $(addprefix --skip ,$(LONG_TESTS)) $(SKIP_MANUAL) --skip public_api:: $(T)
+
+test-long: ## Run what tests/long.txt keeps out of CI: many seeds, planted mistakes, the measuring tools' tests, Kafka, Gitea and further stores. A pass is recorded in .ci/long-run.txt
+	@# Without this make's flags, because a run with --ignore-errors would be recorded as a pass.
+	@MAKEFLAGS= ./tools/long-run.sh record make --no-print-directory long-suite
+
+long-suite:
+	@./tools/phase.sh build $(MAKE) --jobs=2 long-programs tools tools-long data
+	@$(MAKE) --jobs=2 --keep-going long-simulations long-processes long-packages lint-rival
+
+long-programs: test-programs
+	$(TEST_LONG_PACKAGES) --no-run
+
+seeds long-simulations: export ZEN_FAN_OUT_SEEDS ?= 12
+seeds long-simulations: export ZEN_FORWARD_SEEDS ?= 200
+seeds long-simulations: export ZEN_GATEWAY_SEEDS ?= 200
+seeds long-simulations: export ZEN_STORE_SEEDS ?= 200
+seeds: crates ## Build and run only the simulations of fan-out, forwarding, gateways and store, with the seeds and planted mistakes of `make test-long`
+	$(call TEST_CRATES,fan-out lifecycle outbound store) -- $(LONG_SELECTION)
+
+# Every program but `it`.
+long-simulations:
+	./tools/phase.sh simulations nice $(TEST_PRODUCT) --lib --bins $(addprefix --test ,$(OTHER_PROGRAMS) $(SIMULATORS)) -- $(LONG_SELECTION)
+
+long-processes:
+	./tools/phase.sh processes $(TEST) --test it -- $(LONG_SELECTION)
+
+long-packages:
+	./tools/phase.sh measuring-tools $(TEST_LONG_PACKAGES) -- --include-ignored $(T)
+
+test-all: ## Run `make test`, `make test-ignored` and `make test-long`, one after the other
+	@$(MAKE) --jobs=1 --keep-going test test-ignored test-long
 
 test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare the public Rust API with contracts/rust-api.txt
 	RUSTDOC="$(CURDIR)/tools/rustdoc.sh" nice $(TEST) --doc
@@ -179,8 +192,11 @@ test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare th
 public-api: ## Add new paths of the kinds, below api::, to contracts/rust-api.txt; removes none
 	@UPDATE_GOLDEN=1 $(MAKE) test-docs
 
-tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, Kafka, Gitea, SeaweedFS, MinIO, Garage, Azurite and mdBook (from KUBEBUILDER_ASSETS, the user's cache, Go, Maven or conda-forge)
-	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server kafka gitea seaweedfs minio garage azurite mdbook
+tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, SeaweedFS and mdBook (from KUBEBUILDER_ASSETS, the user's cache, Go or conda-forge)
+	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server seaweedfs mdbook
+
+tools-long: ## Provide Kafka, Gitea, MinIO, Garage and Azurite, which only `make test-long` needs (from the user's cache, Maven, npm or conda-forge)
+	./tools/provide.sh kafka gitea minio garage azurite
 
 data: ## Provide the test data of other projects, buf, a generator of clients, Mermaid, and the page's browser driver (from the user's cache, or fetched with Go and npm)
 	./tools/provide.sh cel-spec go-playground octokit page receivers bolt buf openapi-client mermaid

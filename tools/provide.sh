@@ -228,16 +228,16 @@ make() { # name folder
     ) 9>"$2/.lock"
 }
 
-# How to get what `look_up` has found.
+# How to get `name`, which `look_up` has found.
 advice() {
     case $how in
     build_helm | build_for_node | build_own) echo "'make tools' builds it with Go 1.26 or later, from a Go module proxy." ;;
     build) echo "'make tools' builds it with Go 1.26 or later, from a Go module proxy; or set KUBEBUILDER_ASSETS to a folder with ${programs[*]}. The tests that need no API server run with 'make test'." ;;
     fetch_module) echo "'make data' fetches it with Go 1.26 or later, from a Go module proxy." ;;
-    *_npm) echo "'make data' fetches it with npm." ;;
-    *_maven) echo "'make tools' fetches it with Maven, and it runs on Java 17 or later." ;;
+    *_npm) echo "'tools/provide.sh $name' fetches it with npm." ;;
+    *_maven) echo "'tools/provide.sh $name' fetches it with Maven, and it runs on Java 17 or later." ;;
     *_pip) echo "'tools/provide.sh $pin' fetches it with Python 3 and pip." ;;
-    *_conda) echo "'make tools' fetches it from conda-forge with micromamba or conda: install one of them." ;;
+    *_conda) echo "'tools/provide.sh $name' fetches it from conda-forge with micromamba or conda: install one of them." ;;
     esac
 }
 

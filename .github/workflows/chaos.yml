@@ -1,4 +1,4 @@
-# Runs every chaos scenario in its short form. That takes too long for each change; `.ci/run` has three of them.
+# Runs every chaos scenario in its short form. That takes too long for each change; `make test-long` has a few of them.
 name: Chaos
 on:
   schedule: [{ cron: "43 3 * * 0" }]

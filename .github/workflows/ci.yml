@@ -9,6 +9,10 @@ on:
         description: "`source` builds Kubernetes and Helm in the versions of their go.mod"
         type: string
         default: binaries
+      target:
+        description: A target of make, which runs in place of the usual tests and lints
+        type: string
+        default: ""
 permissions: { contents: read }
 jobs:
   test:
@@ -17,6 +21,7 @@ jobs:
     timeout-minutes: 180
     env:
       ZEN_TOOLS: ${{ inputs.tools || 'binaries' }}
+      TARGET: ${{ inputs.target }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
@@ -37,6 +42,6 @@ jobs:
           path: |
             ~/.cache/zen-fabric/*
             !~/.cache/zen-fabric/crates
-          key: ${{ env.ZEN_TOOLS }}-${{ hashFiles('tools/**') }}
+          key: ${{ env.ZEN_TOOLS }}-${{ env.TARGET }}-${{ hashFiles('tools/**') }}
           restore-keys: ${{ env.ZEN_TOOLS }}-
-      - run: .ci/run
+      - run: .ci/run ${TARGET:+"$TARGET"}

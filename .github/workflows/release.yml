@@ -18,10 +18,14 @@ jobs:
     needs: changelog
     uses: ./.github/workflows/ci.yml
     with: { tools: source }
+  test-long:
+    needs: changelog
+    uses: ./.github/workflows/ci.yml
+    with: { tools: source, target: test-long }
   audit:
     uses: ./.github/workflows/audit.yml
   publish:
-    needs: [test, audit]
+    needs: [test, test-long, audit]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     permissions: { contents: write, packages: write }

@@ -121,7 +121,7 @@ async fn create_leftover(objects: &Objects) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn drill_replaces_the_leader() {
     harness::program::install_crypto();
     let scratch = tempfile::tempdir().expect("a temporary folder");

@@ -38,31 +38,31 @@ async fn run(name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn killed_cores_are_replaced() {
     run("kill").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn killed_gateway_loses_nothing() {
     run("crash").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn forwarded_events_survive_kills() {
     run("forward").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn confirmed_events_survive_lost_volumes() {
     run("lost-volume").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn ordered_events_keep_their_order_through_kills() {
     run("order").await;
 }

@@ -1,4 +1,4 @@
-//! A real Kafka or NATS server for tests, on the loopback interface. `make tools` provides both.
+//! A real Kafka or NATS server for tests, on the loopback interface. `make tools tools-long` provides them.
 
 mod kafka;
 mod nats;

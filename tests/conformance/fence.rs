@@ -115,7 +115,7 @@ const NOT_ITSELF: &str = "status.owner names another pod than the one that write
 /// An Ingestor moves from one core to another and back. A core that has lost the Ingestor can't write its
 /// status any more.
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn stale_owner_writes_nothing() {
     let (admin, ingestor, [one, two]) = world().await;
 
@@ -166,7 +166,7 @@ async fn stale_owner_writes_nothing() {
 /// The admission policy checks the UID of the Pod that writes a status, not only its name: a Pod that is created
 /// again under the same name has another UID.
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn a_pod_is_its_uid() {
     let (_, ingestor, [one, two]) = world().await;
     let mut owner = one.owner(1);
@@ -183,7 +183,7 @@ async fn a_pod_is_its_uid() {
 
 /// Nobody but a core may write an Ingestor's status, whatever their role allows, because administrators rely on it.
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn nobody_else_writes_a_status() {
     let (admin, ingestor, [one, _]) = world().await;
     let waits = |gateway: &str, log: &str| json!({ "gateway": gateway, "log": log, "events": 5 });

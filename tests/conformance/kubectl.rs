@@ -216,7 +216,7 @@ fn ingestor() -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn applies_a_definition_and_waits_for_it() {
     compare(async |kubectl| {
         let definition = WIDGET.replace("conformance.test", "kubectl.test");
@@ -240,7 +240,7 @@ async fn applies_a_definition_and_waits_for_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn applies_an_ingestor_and_shows_it() {
     compare(async |kubectl| {
         kubectl.pipe("apply -f -", &ingestor()).await;
@@ -269,7 +269,7 @@ async fn applies_an_ingestor_and_shows_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn creates_changes_and_deletes_observations() {
     compare(async |kubectl| {
         for name in ["a", "b", "c"] {
@@ -307,7 +307,7 @@ async fn creates_changes_and_deletes_observations() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn applies_what_a_backup_holds() {
     compare(async |kubectl| {
         let list = |objects: [String; 2]| {
@@ -324,7 +324,7 @@ async fn applies_what_a_backup_holds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn says_what_is_wrong() {
     compare(async |kubectl| {
         kubectl.run("get obs missing").await;
@@ -355,7 +355,7 @@ async fn says_what_is_wrong() {
 /// `kubectl explain` describes the kinds in the same way on both API servers. The test explains only specs, because
 /// the embedded API describes `apiVersion`, `kind` and `metadata` in fewer words.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn explains_the_kinds() {
     compare(async |kubectl| {
         for what in [
@@ -379,7 +379,7 @@ async fn explains_the_kinds() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn handles_core_kinds() {
     compare(async |kubectl| {
         kubectl.run("create configmap settings --from-literal=a=1 --from-literal=b=2").await;
@@ -409,7 +409,7 @@ async fn handles_core_kinds() {
 
 /// `kubectl get --watch` prints the existing objects and then each change, one per row.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn watches() {
     compare(async |kubectl| {
         kubectl.pipe("create -f -", &observation("a")).await;

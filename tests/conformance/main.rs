@@ -1,4 +1,4 @@
-//! Test cases for the behavior of a Kubernetes API. They run on the embedded API and, by `make test-all`, on a real
+//! Test cases for the behavior of a Kubernetes API. They run on the embedded API and, by `make test-ignored`, on a real
 //! kube-apiserver; both must give the same observable result. The module [`unsupported`] tests
 //! the features that the embedded API deliberately lacks.
 //!

@@ -34,14 +34,14 @@ pub(crate) async fn bench() -> Bench {
     Bench::new(client, NamespaceCleaner::Test).await
 }
 
-crate::cases::every_case!(ignore = "needs kube-apiserver: make test-all");
+crate::cases::every_case!(ignore = "needs kube-apiserver: make test-ignored");
 
 /// An Observation's free-form map `details` must not change, but a real API server accepts it if keys at the map's
 /// top level are renamed, for example `a` to `b`, even with other values. It refuses a new value for an existing
 /// key, another number of keys, and every change below the top level. This project's embedded API refuses all of
 /// these changes.
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn details_at_the_top_may_be_renamed() {
     let t = bench().await;
     let mut codes = Vec::new();

@@ -40,7 +40,7 @@ async fn wait_for_ready_reason(t: &Bench, path: &str, reason: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn condition_grants_missing_right() {
     // The engine would write into the statuses of other tests' Ingestors.
     let cluster = RealCluster::start().await.unwrap();

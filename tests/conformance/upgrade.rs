@@ -84,7 +84,7 @@ async fn assert_writable(t: &Bench, path: &str, made: &Value) {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn observations_outlive_an_upgrade_and_a_rollback() {
     let t = crate::real::bench().await;
     t.install(&definition(false)).await;

@@ -144,7 +144,7 @@ async fn observations(t: &Bench) -> usize {
 
 /// A `ResourceQuota` limits the Observations of a namespace. Events beyond it wait until there is room.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn events_wait_for_quota() {
     let cluster = RealCluster::start().await.unwrap();
     let t = &install_with_roles(&cluster).await;
@@ -182,7 +182,7 @@ async fn events_wait_for_quota() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn works_with_shipped_roles() {
     let cluster = RealCluster::start().await.unwrap();
     let t = &install_with_roles(&cluster).await;
@@ -228,7 +228,7 @@ async fn works_with_shipped_roles() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver and kubectl: make test-all"]
+#[ignore = "needs kube-apiserver and kubectl: make test-ignored"]
 async fn secrets_by_name_need_only_the_commands_in_the_status() {
     let cluster = RealCluster::start().await.unwrap();
     let t = &install_with_roles(&cluster).await;

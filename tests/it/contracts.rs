@@ -28,7 +28,7 @@ fn files_match_the_program() {
 }
 
 #[test]
-#[ignore = "needs buf: make test-all"]
+#[ignore = "needs buf: make test-ignored"]
 fn messages_stay_as_they_were_released() {
     let buf = provided::find("buf").unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -57,7 +57,7 @@ fn as_openapi(schema: &Value) -> Value {
 }
 
 #[test]
-#[ignore = "needs oasdiff: make test-all"]
+#[ignore = "needs oasdiff: make test-ignored"]
 fn documents_stay_as_they_were_released() {
     let program = provided::find("oasdiff").unwrap();
     let dir = tempfile::tempdir().unwrap();

@@ -24,7 +24,7 @@ fn release() -> Command {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn release_is_complete() {
     let helm = provided::find("helm").unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -95,7 +95,7 @@ fn release_is_complete() {
 }
 
 /// Prepares a copy of one of the repository's scripts in `dir`, where `programs` only record how they were called. A
-/// call that begins with `failing` fails.
+/// call that begins with the words of `failing` fails.
 fn with_recorders(dir: &Path, script: &[&str], programs: &[&str], failing: &str) -> Command {
     let write = |name: &str, text: &str| {
         let path = dir.join(name);
@@ -103,11 +103,16 @@ fn with_recorders(dir: &Path, script: &[&str], programs: &[&str], failing: &str)
         fs::write(&path, text).unwrap();
         fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
     };
-    for file in [script[0], "tools/phase.sh", "charts/zen-fabric/Chart.yaml"] {
+    for file in [
+        script[0],
+        "tools/long-run.sh",
+        "tools/phase.sh",
+        "charts/zen-fabric/Chart.yaml",
+    ] {
         write(file, &read(file));
     }
     write("tools/provide.sh", "#!/bin/sh\necho helm helm\n");
-    let record = r#"call="${0##*/} $*"; echo "$call" >>"$CALLS"; [[ $call != "$FAILING"* ]]"#;
+    let record = r#"call="${0##*/} $*"; echo "$call" >>"$CALLS"; [[ "$call " != "$FAILING "* ]]"#;
     for program in programs {
         write(
             &format!("bin/{program}"),
@@ -144,7 +149,8 @@ fn ci_fails_with_any_phase() {
         "make -j2 tools",
         "make test-programs",
         "make check",
-        "make test-all",
+        "make test",
+        "make test-ignored",
     ] {
         let dir = tempfile::tempdir().unwrap();
         let programs = ["apt-get", "cargo", "make", "sudo"];
@@ -154,6 +160,19 @@ fn ci_fails_with_any_phase() {
         assert!(!output.status.success(), "{failing}");
         assert_contains(&String::from_utf8_lossy(&output.stdout), "s of CPU, FAILED");
     }
+}
+
+/// A pull request must not fail because somebody else hasn't run the long suite.
+#[test]
+fn ci_only_warns_without_a_record_of_the_long_suite() {
+    let dir = tempfile::tempdir().unwrap();
+    stdout_of(Command::new("git").arg("init").arg(dir.path()));
+    let programs = ["apt-get", "cargo", "make", "sudo"];
+    let mut ci = with_recorders(dir.path(), &[".ci/run"], &programs, "nothing");
+    assert_contains(
+        &stdout_of(&mut ci),
+        "warning: 'make test-long' hasn't passed",
+    );
 }
 
 #[test]
@@ -183,7 +202,7 @@ fn release_refuses_other_tag() {
 }
 
 #[test]
-#[ignore = "needs actionlint: make test-all"]
+#[ignore = "needs actionlint: make test-ignored"]
 fn workflows_are_valid() {
     let actionlint = provided::find("actionlint").unwrap();
     let workflows = fs::read_dir(root().join(".github/workflows")).unwrap();

@@ -44,6 +44,7 @@ mod interceptor;
 mod journal;
 mod kinds;
 mod kubeconfig;
+mod long_suite;
 mod page;
 mod peer;
 mod privileges;

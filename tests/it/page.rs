@@ -28,7 +28,7 @@ fn node_command(packages: &str, scenario: &str, argument: &str) -> Command {
 }
 
 #[test]
-#[ignore = "needs npm and chromium: make test-all"]
+#[ignore = "needs npm and chromium: make test-ignored"]
 fn a_security_team_sees_findings_and_proposals() {
     let kubectl = provided::find("kubectl").unwrap();
     let mut path = kubectl.parent().unwrap().as_os_str().to_owned();
@@ -39,25 +39,25 @@ fn a_security_team_sees_findings_and_proposals() {
 }
 
 #[test]
-#[ignore = "needs npm and chromium: make test-all"]
+#[ignore = "needs npm and chromium: make test-ignored"]
 fn a_team_finds_and_resends_its_events() {
     run_in_browser("team.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
 }
 
 #[test]
-#[ignore = "needs npm and chromium: make test-all"]
+#[ignore = "needs npm and chromium: make test-ignored"]
 fn an_admin_port_has_mapping_objects_and_fleet() {
     run_in_browser("admin.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
 }
 
 #[test]
-#[ignore = "needs npm and chromium: make test-all"]
+#[ignore = "needs npm and chromium: make test-ignored"]
 fn a_reply_is_never_a_page_and_the_ui_says_what_the_sender_got() {
     run_in_browser("replies.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
 }
 
 #[test]
-#[ignore = "needs bolt: make test-all"]
+#[ignore = "needs bolt: make test-ignored"]
 fn a_bolt_app_answers_through_the_gateway_as_it_does_directly() {
     run_with("bolt", "bolt.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
 }

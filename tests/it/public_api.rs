@@ -211,7 +211,7 @@ fn a_hidden_member_stays_unlisted_unless_it_breaks_literals() {
 }
 
 #[test]
-#[ignore = "needs rustdoc's description of the crates: make test-all"]
+#[ignore = "needs rustdoc's description of the crates: make test-ignored"]
 fn listing_has_just_the_public_paths() {
     let (crates, mut public) = (Crates::read(), BTreeSet::new());
     let library = &crates.0["zen_fabric"];

@@ -16,7 +16,7 @@ use self::world::{COLORS, REMEDIATIONS, World, config_map, remediation};
 use crate::{command::zen_fabric, common::assert_contains};
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn approval_needs_right_and_own_name() {
     let world = World::new().await;
     let team = world.namespace("approved").await;
@@ -56,7 +56,7 @@ async fn approval_needs_right_and_own_name() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn changed_target_is_proposed_again() {
     let world = World::new().await;
     let team = world.namespace("changed").await;
@@ -89,7 +89,7 @@ async fn changed_target_is_proposed_again() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn obstacles_are_reported_first() {
     let world = World::new().await;
     let team = world.namespace("wrong").await;

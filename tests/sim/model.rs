@@ -280,7 +280,7 @@ fn no_way_breaks_a_rule() {
 }
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn mutants_are_found() {
     let mutants = [
         (Mutation::StartOnAcknowledgement, 0),

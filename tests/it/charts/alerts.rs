@@ -659,7 +659,7 @@ fn title(alert: &Value) -> String {
 }
 
 #[test]
-#[ignore = "needs helm and promql: make test-all"]
+#[ignore = "needs helm and promql: make test-ignored"]
 fn alerts_fire_only_when_due() {
     let rules = rules();
     let alerts = rules["groups"][0]["rules"].as_array().unwrap();
@@ -790,7 +790,7 @@ const WORSE: &[(&[&str], &str)] = &[
 ];
 
 #[test]
-#[ignore = "needs promql: make test-all"]
+#[ignore = "needs promql: make test-ignored"]
 fn worse_region_is_found() {
     let expression = read("deploy/regions/worse.promql");
     let queries = WORSE.iter().map(|(series, _)| query(&expression, series));
@@ -807,7 +807,7 @@ fn worse_region_is_found() {
 }
 
 #[test]
-#[ignore = "needs promql: make test-all"]
+#[ignore = "needs promql: make test-ignored"]
 fn dashboard_and_documents_have_valid_promql() {
     let dashboard =
         read("charts/zen-fabric/files/dashboard.json").replace("$__rate_interval", "5m");
@@ -825,7 +825,7 @@ fn dashboard_and_documents_have_valid_promql() {
 
 /// `helm upgrade --reuse-values` renders the chart without the defaults that the installed release didn't have.
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn delivery_objective_may_be_missing() {
     let with = |value: &str| {
         let objective = format!("--set=monitoring.rules.objectives.delivery={value}");
@@ -837,7 +837,7 @@ fn delivery_objective_may_be_missing() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn each_alert_has_a_runbook() {
     let rules = rules();
     let mut names = BTreeSet::new();

@@ -116,7 +116,7 @@ const SETS: &[&[&str]] = &[
 ];
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn a_real_server_takes_the_charts() {
     let world = World(RealCluster::start().await.unwrap());
     let namespace = json!({

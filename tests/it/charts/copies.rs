@@ -24,7 +24,7 @@ fn chart_uses_known_flags() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn copies_match_the_chart() {
     let made = tempfile::tempdir().unwrap();
     stdout_of(Command::new(root().join("tools/charts.sh")).arg(made.path()));

@@ -155,7 +155,7 @@ fn allows(policies: &[Value], direction: &str, end: End, other: End, port: u16) 
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn policies_allow_only_needed_flows() {
     let values = [
         "--set=networkPolicy.enabled=true",
@@ -178,7 +178,7 @@ fn policies_allow_only_needed_flows() {
 
 /// `null` stands for `helm upgrade --reuse-values` from a release without that value.
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn peers_of_the_api_server_reach_metrics_and_the_chosen_port_for_teams() {
     for (peers, admits_kube_system) in [("null", true), ("[]", false)] {
         let text = render(&[
@@ -200,7 +200,7 @@ fn peers_of_the_api_server_reach_metrics_and_the_chosen_port_for_teams() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn test_pod_and_drill_reach_gateways_that_admit_few_others() {
     for forwards in [true, false] {
         let mut policies = objects(&render(&[
@@ -223,7 +223,7 @@ fn test_pod_and_drill_reach_gateways_that_admit_few_others() {
 
 /// With Amazon's VPC CNI, a rule without peers loses against the `except` of another rule.
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn resolvers_are_named_unless_the_user_chooses_them() {
     let chosen = r#"[{"ipBlock":{"cidr":"192.0.2.53/32"}}]"#;
     for (dns, is_named) in [("[]", true), (chosen, false)] {
@@ -247,7 +247,7 @@ fn resolvers_are_named_unless_the_user_chooses_them() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn a_drill_under_policies_sends_to_the_service() {
     for (values, expected) in [
         ("drill.kind=gateway", true),

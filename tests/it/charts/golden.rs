@@ -39,7 +39,7 @@ fn by_template(text: &str) -> BTreeMap<String, String> {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn the_default_values_render_as_ever() {
     let mut rendered = by_template(&render(&[]));
     // These are compared with their copies in deploy/.
@@ -75,7 +75,7 @@ pub(super) fn values_files(cases: &[&str]) -> Vec<PathBuf> {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn values_change_as_recorded() {
     let default = lines(&render(&[]));
     for case in files(CASES, "yaml") {
@@ -97,7 +97,7 @@ fn values_change_as_recorded() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn every_name_follows_the_chosen_one() {
     let text = render(&["--set=fullnameOverride=events"]);
     for role in ["core", "gateway", "journal", "certify", "check", "peer-ca"] {
@@ -107,7 +107,7 @@ fn every_name_follows_the_chosen_one() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn openshift_chooses_the_groups_of_volumes() {
     let default = render(&[]);
     let openshift = render(&["--api-versions=security.openshift.io/v1"]);
@@ -116,7 +116,7 @@ fn openshift_chooses_the_groups_of_volumes() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn monitoring_follows_the_cluster() {
     let automatic = "--set=monitoring.podMonitor.enabled=auto,monitoring.rules.enabled=auto";
     let without = render(&[automatic]);
@@ -127,7 +127,7 @@ fn monitoring_follows_the_cluster() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn helm_4_renders_the_same() {
     let three = charts();
     let four = Charts::new(provided::find("helm4").unwrap());
@@ -141,7 +141,7 @@ fn helm_4_renders_the_same() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn without_a_number_of_gateways_teams_find_them_and_a_budget_guards_them() {
     let text = render(&[
         "--set=gateway.replicas=null,core.replicas=1,teams.enabled=true",

@@ -121,7 +121,7 @@ pub(super) fn cores_can_only_mark_a_gateway_as_not_ready(world: &World) {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn marks_are_off_by_default_and_need_a_store() {
     assert!(!render(&[]).contains("lost-gateways"));
     let refusal = charts().template(&[MARK]).unwrap_err();

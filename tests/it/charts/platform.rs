@@ -13,7 +13,7 @@ use super::{
 use crate::common::assert_contains;
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn labels_reach_every_object_and_pod() {
     let cases = ["ha", "regions", "drill", "remediation", "platform"];
     let mut pods = 0;
@@ -43,7 +43,7 @@ fn labels_reach_every_object_and_pod() {
 
 /// `helm upgrade --reuse-values` renders the chart without the defaults that the installed release didn't have.
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn later_values_may_be_missing() {
     let later = "commonLabels podLabels podAnnotations jobs teams gateway.trustedCa gateway.extraVolumes \
         gateway.extraVolumeMounts core.extraVolumes core.extraVolumeMounts gateway.service.loadBalancerSourceRanges \
@@ -58,7 +58,7 @@ fn later_values_may_be_missing() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn a_parent_chart_switches_it_on_and_off() {
     let parent = tempfile::tempdir().unwrap();
     copy(&charts().chart(), &parent.path().join("charts/zen-fabric"));
@@ -81,7 +81,7 @@ fn a_parent_chart_switches_it_on_and_off() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn argo_cd_keeps_the_definitions() {
     let mut definitions = objects(&render(&["--set=crds.enabled=true"]));
     definitions.retain(|object| object["kind"] == "CustomResourceDefinition");
@@ -94,7 +94,7 @@ fn argo_cd_keeps_the_definitions() {
 
 /// Argo CD takes a default that the API server adds to an item of a list for a difference.
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn route_has_the_defaults_of_the_api_server() {
     let parents = json!([{ "name": "public" }, { "name": "mesh", "group": "", "kind": "Service" }]);
     let parents = format!("--set-json=gateway.httpRoute.parentRefs={parents}");

@@ -17,7 +17,7 @@ fn yaml_blocks(page: &str) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn the_guides_values_give_the_recommended_set_up_on_each_cloud() {
     let [values] = yaml_blocks("docs/production.md").try_into().unwrap();
     let clouds = yaml_blocks("docs/store.md");

@@ -17,7 +17,7 @@ use crate::{
 };
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn every_region_renders() {
     let folder = root().join("deploy/regions");
     for region in ["eu", "us"] {
@@ -31,7 +31,7 @@ fn every_region_renders() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn make_argo_cd_and_flux_install_the_production_set_up() {
     let world = World::new();
     let make = |setup: &str| {
@@ -157,7 +157,7 @@ impl World {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn make_prints_objects_and_nothing_else() {
     let world = World::new();
     let mut make = world.command("make");
@@ -178,7 +178,7 @@ fn make_prints_objects_and_nothing_else() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn handover_introduces_regions() {
     let world = World::new();
     world.make("handover").unwrap();

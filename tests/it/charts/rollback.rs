@@ -29,7 +29,7 @@ fn rendered_flags(values: &[std::path::PathBuf]) -> BTreeSet<String> {
 }
 
 #[test]
-#[ignore = "needs Helm: make test-all"]
+#[ignore = "needs Helm: make test-ignored"]
 fn the_step_for_a_rollback_names_each_flag_that_older_programs_lack() {
     let known = flags(read("tests/data/released/flags-066fefcf.txt").split_whitespace());
     let of_defaults = rendered_flags(&[root().join("charts/zen-fabric/values.yaml")]);

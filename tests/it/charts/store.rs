@@ -22,7 +22,7 @@ fn gateways(arguments: &[&str]) -> Value {
 
 /// Argo CD renders the chart like this, without a cluster in which it could look the number up.
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn autoscaling_begins_with_all_gateways() {
     for (replicas, expected) in [("1", 2), ("4", 4), ("null", 2)] {
         let replicas = format!("--set=gateway.replicas={replicas}");
@@ -32,7 +32,7 @@ fn autoscaling_begins_with_all_gateways() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn the_disruption_budget_follows_the_minimum() {
     let has_budget = |values| {
         let text = render(&[STORE, AUTOSCALING, values]);
@@ -44,7 +44,7 @@ fn the_disruption_budget_follows_the_minimum() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn teams_reach_every_gateway_that_the_autoscaler_may_add() {
     let text = render(&[
         STORE,
@@ -63,7 +63,7 @@ fn teams_reach_every_gateway_that_the_autoscaler_may_add() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn a_stopping_gateway_has_time_to_hand_its_journals_over() {
     let times = "--set=gateway.preStopSeconds=60,gateway.gracePeriodSeconds=26";
     for (arguments, seconds) in [(&[times][..], 86), (&[times, STORE], 96)] {
@@ -153,7 +153,7 @@ const MISTAKES_WITH_AUTOSCALING: &[(&str, &[&str])] = &[
 ];
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn mistake_is_explained() {
     for (values, parts) in MISTAKES {
         assert_refused(&format!("{STORE},{values}"), parts);
@@ -165,7 +165,7 @@ fn mistake_is_explained() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn only_a_store_limits_the_gateways_to_eight() {
     let most = "--set=gateway.replicas=8,gateway.autoscaling.maxReplicas=8";
     assert_eq!(gateways(&[STORE, AUTOSCALING, most])["replicas"], 8);

@@ -14,7 +14,7 @@ pub(super) fn assert_refused(argument: &str, parts: &[&str]) {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn invalid_value_is_named_by_its_path() {
     for (path, value) in [
         ("core.replicas", "three"),
@@ -119,7 +119,7 @@ const MISTAKES: &[(&str, &[&str])] = &[
 ];
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn mistake_is_explained() {
     for (values, parts) in MISTAKES {
         assert_refused(&format!("--set={values}"), parts);
@@ -130,7 +130,7 @@ fn mistake_is_explained() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn the_port_for_teams_is_unprivileged_and_unused() {
     let teams = "teams.enabled=true,teams.subjects[0].kind=Group,teams.subjects[0].name=developers";
     for port in [443, 8081, 8088] {
@@ -139,7 +139,7 @@ fn the_port_for_teams_is_unprivileged_and_unused() {
 }
 
 #[test]
-#[ignore = "needs helm: make test-all"]
+#[ignore = "needs helm: make test-ignored"]
 fn each_route_serves_the_urls_and_sizes_that_senders_are_given() {
     let url = "--set=gateway.publicUrl=https://api.example.com/webhooks";
     let ingress = "gateway.ingress.enabled=true,gateway.ingress.host=api.example.com";

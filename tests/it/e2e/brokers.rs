@@ -272,7 +272,7 @@ fn assert_is_the_request(stored: &Stored) {
 }
 
 #[tokio::test]
-#[ignore = "needs Kafka: make test-all"]
+#[ignore = "needs Kafka: make test-long"]
 async fn kafka_gets_requests_over_tls_and_its_refusals_are_explained() {
     let _alone = ONE_KAFKA.lock().await;
     let kafka = start(Kind::Kafka, Mode::Secured).await;
@@ -326,7 +326,7 @@ async fn kafka_gets_requests_over_tls_and_its_refusals_are_explained() {
 }
 
 #[tokio::test]
-#[ignore = "needs nats-server: make test-all"]
+#[ignore = "needs nats-server: make test-ignored"]
 async fn nats_gets_requests_over_tls_and_its_refusals_are_explained() {
     let nats = start(Kind::Nats, Mode::Secured).await;
     let shop = Shop::start(&[&nats.address]).await;
@@ -385,14 +385,14 @@ async fn check_both_size_limits(shop: &Shop, broker: &Broker) {
 }
 
 #[tokio::test]
-#[ignore = "needs nats-server: make test-all"]
+#[ignore = "needs nats-server: make test-ignored"]
 async fn only_an_event_that_is_too_large_for_nats_becomes_a_dead_letter() {
     let nats = start(Kind::Nats, Mode::Open).await;
     check_both_size_limits(&Shop::start(&[&nats.address]).await, &nats).await;
 }
 
 #[tokio::test]
-#[ignore = "needs Kafka: make test-all"]
+#[ignore = "needs Kafka: make test-long"]
 async fn only_the_events_that_kafka_refuses_become_dead_letters() {
     let _alone = ONE_KAFKA.lock().await;
     let kafka = start(Kind::Kafka, Mode::Open).await;
@@ -427,7 +427,7 @@ async fn only_the_events_that_kafka_refuses_become_dead_letters() {
 }
 
 #[tokio::test]
-#[ignore = "needs nats-server: make test-all"]
+#[ignore = "needs nats-server: make test-ignored"]
 async fn more_destinations_than_clients_take_turns() {
     let nats = start(Kind::Nats, Mode::Open).await;
     nats.create("hooks", Topic::default()).await.unwrap();
@@ -515,7 +515,7 @@ async fn the_list_of_brokers_takes_only_hosts_with_ports() {
 }
 
 #[tokio::test]
-#[ignore = "needs nats-server: make test-all"]
+#[ignore = "needs nats-server: make test-ignored"]
 async fn more_busy_destinations_than_a_namespace_has_clients_take_turns() {
     let nats = start(Kind::Nats, Mode::Open).await;
     nats.create("hooks", Topic::default()).await.unwrap();

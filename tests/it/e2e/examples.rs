@@ -80,7 +80,7 @@ fn golden(name: &str) -> [BTreeSet<String>; 2] {
 }
 
 #[tokio::test]
-#[ignore = "needs kubectl: make test-all"]
+#[ignore = "needs kubectl: make test-ignored"]
 async fn samples_apply_and_observe() {
     let program = provided::find("kubectl").unwrap();
     let (home, dev) = Dev::fresh(&[]).await;
@@ -164,7 +164,7 @@ fn command(sample: &str, begin: &str) -> String {
 }
 
 #[tokio::test]
-#[ignore = "needs curl and python3: make test-all"]
+#[ignore = "needs curl and python3: make test-ignored"]
 async fn template_scripts_work() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let client = dev.client().await;

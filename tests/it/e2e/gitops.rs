@@ -111,7 +111,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver and helm: make test-all"]
+#[ignore = "needs kube-apiserver and helm: make test-ignored"]
 async fn helm_fails_on_faults_and_passes_a_pause() {
     let address = closed_port();
     let cluster = Cluster {

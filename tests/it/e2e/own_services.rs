@@ -44,7 +44,7 @@ async fn until_ready_is(client: &Client, name: &str, status: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn a_team_may_name_its_own_service_and_learns_all_faults_at_once() {
     let cluster = RealCluster::start().await.unwrap();
     let client = cluster.client(&User::admin()).unwrap();

@@ -14,7 +14,7 @@ fn blocks(page: &str, language: &str) -> String {
 }
 
 #[tokio::test]
-#[ignore = "needs kubectl: make test-all"]
+#[ignore = "needs kubectl: make test-ignored"]
 async fn the_tutorial_leads_from_init_to_an_undone_quarantine() {
     let (home, dev) = Dev::fresh(&[]).await;
     let home = home.path();

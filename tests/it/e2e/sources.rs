@@ -9,7 +9,7 @@ use crate::{
 };
 
 #[tokio::test]
-#[ignore = "needs kubectl: make test-all"]
+#[ignore = "needs kubectl: make test-ignored"]
 async fn the_commands_of_the_sample_show_a_source() {
     let kubectl = provided::find("kubectl").unwrap();
     let (dir, dev) = Dev::fresh(&[]).await;

@@ -17,7 +17,7 @@ use zen_fabric::testing::store::Store;
 use self::world::World;
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver, helm and network namespaces: make test-all"]
+#[ignore = "needs kube-apiserver, helm and network namespaces: make test-ignored"]
 async fn only_those_with_the_right_see_events() {
     if network::run_in_own_namespace("e2e::teams::only_those_with_the_right_see_events") {
         return;
@@ -36,7 +36,7 @@ async fn only_those_with_the_right_see_events() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver, helm and network namespaces: make test-all"]
+#[ignore = "needs kube-apiserver, helm and network namespaces: make test-ignored"]
 async fn commands_ask_all_gateways() {
     if network::run_in_own_namespace("e2e::teams::commands_ask_all_gateways") {
         return;
@@ -51,7 +51,7 @@ async fn commands_ask_all_gateways() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver, helm and network namespaces: make test-all"]
+#[ignore = "needs kube-apiserver, helm and network namespaces: make test-ignored"]
 async fn a_team_erases_at_all_gateways() {
     if network::run_in_own_namespace("e2e::teams::a_team_erases_at_all_gateways") {
         return;
@@ -61,7 +61,7 @@ async fn a_team_erases_at_all_gateways() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver, helm, chromium and network namespaces: make test-all"]
+#[ignore = "needs kube-apiserver, helm, chromium and network namespaces: make test-ignored"]
 async fn a_laptop_reaches_all_gateways() {
     if network::run_in_own_namespace("e2e::teams::a_laptop_reaches_all_gateways") {
         return;
@@ -72,7 +72,7 @@ async fn a_laptop_reaches_all_gateways() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver, helm, SeaweedFS and network namespaces: make test-all"]
+#[ignore = "needs kube-apiserver, helm, SeaweedFS and network namespaces: make test-ignored"]
 async fn commands_ask_all_journals() {
     if network::run_in_own_namespace("e2e::teams::commands_ask_all_journals") {
         return;

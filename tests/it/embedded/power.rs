@@ -198,7 +198,7 @@ async fn full_disk_is_reported() {
 }
 
 #[tokio::test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 async fn planted_mistakes_are_found() {
     for mistake in [
         LogMistake::NoSync,

@@ -135,8 +135,18 @@ async fn a_trickle_into_a_region_shows_and_other_counts_follow_by_themselves() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_crowd_of_ingestors_holds_up_nothing_and_is_exact_after_a_takeover() {
+    take_over_beside(CROWD).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "takes minutes: make test-long"]
 async fn a_thousand_ingestors_hold_up_nothing_and_are_exact_after_a_takeover() {
-    let (mut bench, engine) = without_tokens(1_000).await;
+    take_over_beside(1_000).await;
+}
+
+async fn take_over_beside(crowd: u64) {
+    let (mut bench, engine) = without_tokens(crowd).await;
     block_an_event(&bench).await;
     release_the_event(&bench).await;
     engine.stopped().cancel();

@@ -39,7 +39,7 @@ fn generate(dir: &Path, generator: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs openapi-client: make test-all"]
+#[ignore = "needs openapi-client: make test-ignored"]
 async fn sends_events_and_reads_answers() {
     let generator = provided::find("openapi-client").unwrap();
     let world = World::new().await;

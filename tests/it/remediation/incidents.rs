@@ -22,7 +22,7 @@ const RULE: &str = "zen.watcher.io/v1/remediationrules/paint";
 
 /// The cases share an API server, whose start takes longer than most of them.
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn rules_outlast_incidents() {
     let world = World::new().await;
     tokio::join!(

@@ -80,7 +80,7 @@ fn assert_one_job_each(jobs: &[Value], events: usize) {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn rule_reports_obstacles_then_starts() {
     let world = World::new().await;
     let team = world.namespace("scans").await;
@@ -174,7 +174,7 @@ async fn readiness(team: &Team) -> Value {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn refused_template_waits_and_refused_event_fails_alone() {
     let world = World::new().await;
     let team = world.namespace("policed").await;
@@ -209,7 +209,7 @@ async fn refused_template_waits_and_refused_event_fails_alone() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn event_that_names_no_cron_job_fails_alone() {
     let world = World::new().await;
     let team = world.namespace("chosen").await;
@@ -227,7 +227,7 @@ async fn event_that_names_no_cron_job_fails_alone() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn hourly_limit_holds_across_cores() {
     let world = World::new().await;
     let team = world.namespace("hourly").await;
@@ -266,7 +266,7 @@ async fn survives(world: &World, name: &str, death: Death) -> bool {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn death_at_any_call_doubles_no_job() {
     let world = World::new().await;
     let case = async |name: String, death| survives(&world, &name, death).await;
@@ -274,7 +274,7 @@ async fn death_at_any_call_doubles_no_job() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn limit_holds_while_cores_die() {
     let number = std::env::vars().find(|(name, _)| name == "ZEN_JOBS");
     let events = number.map_or(EVENTS, |(_, number)| number.parse().unwrap());

@@ -170,7 +170,7 @@ async fn survives(world: &World, name: &str, action: &Value, death: Death) -> bo
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn death_at_any_call_changes_once() {
     let world = World::new().await;
     let actions = [

@@ -30,7 +30,7 @@ fn with_password(version: &str, kind: &str) -> Value {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn refusal_shows_no_password() {
     let world = World::new().await;
     let labels = "spec: { template: { metadata: { labels: { app: web } } } }";
@@ -78,7 +78,7 @@ async fn quote_password_unless(team: &Team, expression: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn refusal_after_a_passed_dry_run_shows_no_password() {
     let world = World::new().await;
     let team = world.namespace("late").await;
@@ -94,7 +94,7 @@ async fn refusal_after_a_passed_dry_run_shows_no_password() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn text_of_a_policy_shows_no_password_and_reaches_no_chat() {
     let world = World::new().await;
     let team = world.namespace("quoted").await;
@@ -111,7 +111,7 @@ async fn text_of_a_policy_shows_no_password_and_reaches_no_chat() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn plan_hides_and_undo_restores() {
     let world = World::new().await;
     let team = world.namespace("planned").await;

@@ -69,7 +69,7 @@ pub(super) async fn green_doors(team: &Team) -> usize {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn limits_hold_while_cores_die() {
     let world = World::new().await;
     let team = world.namespace("ruled").await;
@@ -116,7 +116,7 @@ async fn limits_hold_while_cores_die() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn automatic_rule_needs_approve_right() {
     let world = World::new().await;
     let team = world.namespace("written").await;

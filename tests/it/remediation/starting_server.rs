@@ -42,7 +42,7 @@ fn starting_client(inner: Client, team: &Team) -> Client {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-all"]
+#[ignore = "needs kube-apiserver: make test-ignored"]
 async fn remediation_outlasts_a_starting_server() {
     let world = World::new().await;
     let team = world.namespace("starting").await;

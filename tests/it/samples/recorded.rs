@@ -66,7 +66,7 @@ fn outcome(mapping: &Compiled, header: &str, event: &str, body: Bytes) -> Option
 }
 
 #[test]
-#[ignore = "needs go-playground: make test-all"]
+#[ignore = "needs go-playground: make test-ignored"]
 fn recorded_payloads_have_their_golden_observations() {
     const TABLE: &str = "tests/data/go-playground/golden.tsv";
     let folder = provided::find("go-playground").unwrap();
@@ -92,7 +92,7 @@ fn recorded_payloads_have_their_golden_observations() {
 }
 
 #[test]
-#[ignore = "needs octokit: make test-all"]
+#[ignore = "needs octokit: make test-ignored"]
 fn githubs_examples_have_their_golden_observations() {
     let payloads = samples::github_payloads();
     assert_eq!(payloads.len(), 329);

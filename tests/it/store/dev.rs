@@ -32,7 +32,7 @@ async fn until_listed(command: &str, data: &Path, count: usize) -> Vec<Value> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn events_dead_letters_and_history_survive_a_kill_and_a_deleted_cache() {
     let (store, dir) = (shared_store().await, tempfile::tempdir().unwrap());
     let (link, data) = (store.link().await.unwrap(), dir.path().join("data"));
@@ -105,7 +105,7 @@ async fn events_dead_letters_and_history_survive_a_kill_and_a_deleted_cache() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn a_change_fails_in_an_outage_and_holds_up_no_other_command() {
     let (store, dir) = (shared_store().await, tempfile::tempdir().unwrap());
     let (link, data) = (store.link().await.unwrap(), dir.path().join("data"));

@@ -9,7 +9,7 @@ use crate::common::{eventually, has_text};
 const FLAGS: &str = "--history-bytes=64MiB";
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn no_cache_and_no_object_keeps_an_erased_event() {
     let mut fleet = Fleet::start("erasure", 2, FLAGS).await;
     let keeping = json!({ "output": { "keepFor": "1h" } });

@@ -12,7 +12,7 @@ use super::{
 use crate::common::{assert_contains, eventually};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn an_outages_events_move_into_the_store_and_stay_one_event_each() {
     let mut fleet = Fleet::without_gateways("local", 1).await;
     fleet
@@ -64,7 +64,7 @@ async fn an_outages_events_move_into_the_store_and_stay_one_event_each() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn a_cache_that_is_set_aside_is_delivered_once() {
     let mut fleet = Fleet::start("cache-before", 1, "").await;
     fleet.service.go_down();

@@ -12,7 +12,7 @@ use crate::common::eventually;
 const ALL: &[usize] = &[0, 1, 2];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn events_arrive_in_order_after_the_loss_of_one_gateway_and_of_all() {
     let mut fleet = Fleet::start("loss", 3, REQUIRE).await;
     fleet.service.go_down();
@@ -62,7 +62,7 @@ async fn events_arrive_in_order_after_the_loss_of_one_gateway_and_of_all() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn a_gateway_that_freezes_or_loses_the_store_is_replaced_until_it_is_back() {
     let mut fleet = Fleet::start("freeze", 2, "").await;
     let first_epoch = fleet.gateways[0].until_available().await;

@@ -9,7 +9,7 @@ use crate::common::eventually;
 const ALL: &[usize] = &[0, 1, 2];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn three_gateways_become_one_and_three_while_the_service_is_down() {
     let mut fleet = Fleet::start("scale", 3, REQUIRE).await;
     fleet.service.go_down();
@@ -46,7 +46,7 @@ async fn three_gateways_become_one_and_three_while_the_service_is_down() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn the_store_is_turned_on_off_and_on_with_a_backlog() {
     let mut fleet = Fleet::without_gateways("on-off", 1).await;
     fleet.service.go_down();

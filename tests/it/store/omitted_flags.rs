@@ -15,7 +15,7 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn a_history_outlives_its_flag_and_its_volume() {
     let mut fleet = Fleet::without_gateways("omitted-history", 1).await;
     let keeping = json!({ "output": { "keepFor": "1h" } });
@@ -58,7 +58,7 @@ async fn reports_without_store(fleet: &mut Fleet) -> (String, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn check_and_the_page_name_a_store_that_was_left_until_it_is_drained() {
     let mut fleet = Fleet::start("left-behind", 1, "").await;
     fleet.service.go_down();

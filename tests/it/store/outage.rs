@@ -16,7 +16,7 @@ const BOTH: &[usize] = &[0, 1];
 const PAST_ADOPTION: Duration = Duration::from_secs(12);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn with_prefer_events_pass_an_outage_and_a_scale_down_leaves_only_ordered_ones_on_the_volume()
 {
     let mut fleet = Fleet::start("prefer", 2, "").await;
@@ -68,7 +68,7 @@ async fn until_backlog(fleet: &Fleet, events: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn with_require_senders_get_503_and_with_prefer_an_outage_prevents_no_restart() {
     let mut fleet = Fleet::start("require", 1, "--store-mode=require").await;
     let mut sent = fleet.send(ORDERED, &[0], 2).await;

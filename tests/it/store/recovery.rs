@@ -32,7 +32,7 @@ fn id_of(events: &[Value], number: u64) -> &str {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn a_lost_regions_events_join_the_live_queue_in_order_and_its_return_repeats_none() {
     let (mut eu, mut us) = tokio::join!(
         Fleet::without_gateways("eu", 2),
@@ -110,7 +110,7 @@ async fn a_lost_regions_events_join_the_live_queue_in_order_and_its_return_repea
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn a_replacement_gets_waiting_events_and_on_request_dead_letters_but_never_cancelled_or_expired_ones()
  {
     let (mut old, mut new) = tokio::join!(
@@ -195,7 +195,7 @@ async fn a_replacement_gets_waiting_events_and_on_request_dead_letters_but_never
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn an_entry_that_drops_its_oldest_events_drops_none_for_a_move() {
     let (mut eu, mut us) = tokio::join!(
         Fleet::without_gateways("lossless", 1),

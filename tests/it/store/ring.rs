@@ -34,7 +34,7 @@ async fn fleet_with_ring(prefix: &'static str, own_flags: &[&str]) -> Fleet {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn each_sender_at_three_gateways_gets_its_own_reply() {
     let fleet = fleet_with_ring("replies", &[""; 3]).await;
     let ask_all = async |numbers: std::ops::Range<u64>| {
@@ -61,7 +61,7 @@ async fn each_sender_at_three_gateways_gets_its_own_reply() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn adopted_and_local_journals_recognise_repeats() {
     // An event that moves into the store leaves its id on the disk, so the gateway that is lost stores none there.
     let mut fleet = fleet_with_ring("ring", &["", REQUIRE]).await;

@@ -142,19 +142,19 @@ async fn events_survive_a_kill_and_a_wipe(kind: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs MinIO: make test-all"]
+#[ignore = "needs MinIO: make test-long"]
 async fn events_in_minio_survive_a_kill_and_a_wipe() {
     events_survive_a_kill_and_a_wipe("minio").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Azurite: make test-all"]
+#[ignore = "needs Azurite: make test-long"]
 async fn events_in_azurite_survive_a_kill_and_a_wipe() {
     events_survive_a_kill_and_a_wipe("azurite").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs Garage: make test-all"]
+#[ignore = "needs Garage: make test-long"]
 async fn garage_is_refused() {
     let site = Site::start("garage").await;
     let mut gateway = site.gateway("gateway-0");

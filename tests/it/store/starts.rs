@@ -75,7 +75,7 @@ async fn stays_unready(gateway: Process, cause: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn wrong_settings_are_named_and_change_no_journal() {
     let mut fleet = Fleet::start("starts", 1, "").await;
     let epoch = fleet.gateways[0].until_available().await;
@@ -124,7 +124,7 @@ async fn wrong_settings_are_named_and_change_no_journal() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-all"]
+#[ignore = "needs SeaweedFS: make test-ignored"]
 async fn a_ninth_journal_is_refused() {
     let (store, cluster) = (super::shared_store().await, Cluster::new().await);
     let installation = Installation::new(&cluster.kubeconfig).await;

@@ -308,7 +308,7 @@ fn order_and_limits_hold() {
 }
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn each_planted_mistake_is_found() {
     for mistake in [
         Mistake::ClockDespiteUnreadEvents,

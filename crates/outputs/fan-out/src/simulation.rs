@@ -99,7 +99,7 @@ fn each_team_gets_exactly_its_events_in_every_history() {
 }
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn every_planted_mistake_is_found() {
     // The seed at which each search begins only saves time, and its remainder chooses the plot.
     let cases: [(Mistakes, u64, &str); 5] = [

@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "needs git"]
+    #[ignore = "needs git: make test-long"]
     fn program_has_the_commit_of_its_build() {
         let dir = tempfile::tempdir().unwrap();
         let run = |script: &str| shell(dir.path(), script);

@@ -394,7 +394,7 @@ fn play(incident: &Incident, alerts: &[Value]) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs helm and promql: make test-all"]
+#[ignore = "needs helm and promql: make test-ignored"]
 fn incidents_fire_their_alerts_and_no_others() {
     let rules = rules();
     let alerts = rules["groups"][0]["rules"].as_array().unwrap();

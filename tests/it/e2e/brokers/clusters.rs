@@ -57,14 +57,14 @@ async fn survives_the_loss_of_members(kind: Kind, kills: usize) {
 }
 
 #[tokio::test]
-#[ignore = "needs Kafka: make test-all"]
+#[ignore = "needs Kafka: make test-long"]
 async fn three_kafka_brokers_lose_no_event() {
     let _alone = ONE_KAFKA.lock().await;
     survives_the_loss_of_members(Kind::Kafka, pick(3, 1)).await;
 }
 
 #[tokio::test]
-#[ignore = "needs nats-server: make test-all"]
+#[ignore = "needs nats-server: make test-ignored"]
 async fn three_nats_servers_lose_no_event() {
     survives_the_loss_of_members(Kind::Nats, pick(3, 1)).await;
 }

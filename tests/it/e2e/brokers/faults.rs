@@ -172,14 +172,14 @@ async fn outage(shop: &Shop, broker: &Broker, ledger: &Ledger) {
 }
 
 #[tokio::test]
-#[ignore = "needs Kafka: make test-all"]
+#[ignore = "needs Kafka: make test-long"]
 async fn kafka_loses_nothing_and_repeats_have_the_same_id() {
     let _alone = ONE_KAFKA.lock().await;
     survives_kills_and_an_outage(Kind::Kafka).await;
 }
 
 #[tokio::test]
-#[ignore = "needs nats-server: make test-all"]
+#[ignore = "needs nats-server: make test-ignored"]
 async fn jetstream_loses_and_doubles_nothing() {
     survives_kills_and_an_outage(Kind::Nats).await;
 }

@@ -21,7 +21,7 @@ fn own_headers() -> Value {
 }
 
 #[tokio::test]
-#[ignore = "needs Kafka: make test-all"]
+#[ignore = "needs Kafka: make test-long"]
 async fn kafka_gets_compressed_batches_with_own_headers_in_new_partitions() {
     let _alone = ONE_KAFKA.lock().await;
     let kafka = start(Kind::Kafka, Mode::Open).await;
@@ -75,7 +75,7 @@ async fn kafka_gets_compressed_batches_with_own_headers_in_new_partitions() {
 }
 
 #[tokio::test]
-#[ignore = "needs Kafka: make test-all"]
+#[ignore = "needs Kafka: make test-long"]
 async fn a_quota_of_kafka_makes_no_duplicates() {
     let _alone = ONE_KAFKA.lock().await;
     let kafka = start(Kind::Kafka, Mode::Open).await;
@@ -99,7 +99,7 @@ async fn a_quota_of_kafka_makes_no_duplicates() {
 }
 
 #[tokio::test]
-#[ignore = "needs Kafka: make test-all"]
+#[ignore = "needs Kafka: make test-long"]
 async fn a_wrong_advertised_address_is_named() {
     let _alone = ONE_KAFKA.lock().await;
     let kafka = start(Kind::Kafka, Mode::Misadvertised).await;
@@ -111,7 +111,7 @@ async fn a_wrong_advertised_address_is_named() {
 }
 
 #[tokio::test]
-#[ignore = "needs nats-server: make test-all"]
+#[ignore = "needs nats-server: make test-ignored"]
 async fn nats_gets_a_subject_from_the_event_and_a_bad_one_holds_up_no_other() {
     let nats = start(Kind::Nats, Mode::Open).await;
     nats.create("hooks", Topic::default()).await.unwrap();
@@ -153,7 +153,7 @@ async fn nats_gets_a_subject_from_the_event_and_a_bad_one_holds_up_no_other() {
 }
 
 #[tokio::test]
-#[ignore = "needs nats-server: make test-all"]
+#[ignore = "needs nats-server: make test-ignored"]
 async fn nats_with_handshake_first_needs_its_field() {
     let nats = start(Kind::Nats, Mode::HandshakeFirst).await;
     nats.create("hooks", Topic::default()).await.unwrap();
@@ -173,7 +173,7 @@ async fn nats_with_handshake_first_needs_its_field() {
 }
 
 #[tokio::test]
-#[ignore = "needs nats-server: make test-all"]
+#[ignore = "needs nats-server: make test-ignored"]
 async fn a_stream_without_acknowledgements_is_not_called_unreachable() {
     let nats = start(Kind::Nats, Mode::Open).await;
     let silent = Topic {

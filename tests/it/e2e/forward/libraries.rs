@@ -36,7 +36,7 @@ pub(super) fn judge(service: &Recorder, request: &Request<Bytes>, script: &str) 
 }
 
 #[tokio::test]
-#[ignore = "needs receivers: make test-all"]
+#[ignore = "needs receivers: make test-ignored"]
 async fn the_providers_libraries_accept_what_is_forwarded_during_a_rotation() {
     let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let values =
@@ -126,7 +126,7 @@ impl Shop {
 }
 
 #[tokio::test]
-#[ignore = "needs receivers: make test-all"]
+#[ignore = "needs receivers: make test-ignored"]
 async fn the_sample_sends_a_cloud_event_in_binary_mode() {
     let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let urls = [("http://events.demo.svc:8080", &*service.url)];

@@ -140,7 +140,7 @@ impl Drop for GiteaServer {
 }
 
 #[tokio::test]
-#[ignore = "needs gitea"]
+#[ignore = "needs gitea: make test-long"]
 async fn a_push_at_gitea_becomes_an_observation() {
     let gitea = GiteaServer::start().await;
     let (_dir, _dev, shop) = Shop::in_dev(&gitea.url).await;
@@ -171,7 +171,7 @@ async fn a_push_at_gitea_becomes_an_observation() {
 }
 
 #[tokio::test]
-#[ignore = "needs gitea"]
+#[ignore = "needs gitea: make test-long"]
 async fn two_regions_adopt_a_hook_with_its_filter_and_create_no_other() {
     let gitea = GiteaServer::start().await;
     let by_hand = json!({
@@ -324,7 +324,7 @@ impl Fleet {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs gitea"]
+#[ignore = "needs gitea: make test-long"]
 async fn rotations_refuse_and_lose_no_event() {
     let fleet = Fleet::start("5m").await;
     let (is_done, opened, began) = (AtomicBool::new(false), Mutex::new(0), Instant::now());
@@ -361,7 +361,7 @@ async fn rotations_refuse_and_lose_no_event() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs gitea"]
+#[ignore = "needs gitea: make test-long"]
 async fn kills_during_rotations_leave_one_hook_that_sends() {
     let mut fleet = Fleet::start("1s").await;
     let (kills, mut random) = (short_or_full(2, 20), Seeded::new(59));

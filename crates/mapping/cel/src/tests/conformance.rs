@@ -144,7 +144,7 @@ fn verdict(test: &Message) -> Result<(), String> {
 }
 
 #[test]
-#[ignore = "needs cel-spec: make test-all"]
+#[ignore = "needs cel-spec: make test-ignored"]
 fn spec_cases_pass_or_are_listed() {
     let folder = provided::find("cel-spec").unwrap();
     let list = include_str!("../../../../../tests/data/cel-spec/differences.txt");

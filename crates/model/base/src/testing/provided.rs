@@ -1,4 +1,4 @@
-//! Finds the test data and the programs of other projects, which `make tools data` provides.
+//! Finds the test data and the programs of other projects, which `make tools tools-long data` provides.
 
 use std::{path::PathBuf, process::Command};
 

@@ -30,7 +30,7 @@ fn a_search_with_summaries_equals_one_without() {
 }
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn the_seeds_find_each_mistake() {
     use Mistake::*;
     const MISTAKES: Mistakes = &[

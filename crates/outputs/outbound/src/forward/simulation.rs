@@ -128,7 +128,7 @@ async fn no_request_begins_without_the_lease() {
 }
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn each_planted_mistake_breaks_its_promise() {
     use {Mistake::*, Promise::*};
     // The search begins with a seed that is known to find the mistake.

@@ -577,7 +577,7 @@ const RARE_MUTANTS: [(Mutant, u64); 3] = [
 ];
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn planted_mistakes_are_found() {
     assert_found(&MUTANTS);
 }

@@ -157,7 +157,7 @@ async fn read(bucket: &Bucket) -> Result<(), String> {
 }
 
 #[tokio::test]
-#[ignore = "needs unshare and ip: make test-all"]
+#[ignore = "needs unshare and ip: make test-ignored"]
 async fn old_credentials_serve_while_the_token_service_fails() {
     if run_in_own_namespace("old_credentials_serve_while_the_token_service_fails") {
         return;
@@ -191,7 +191,7 @@ async fn old_credentials_serve_while_the_token_service_fails() {
 }
 
 #[tokio::test]
-#[ignore = "needs unshare and ip: make test-all"]
+#[ignore = "needs unshare and ip: make test-ignored"]
 async fn a_refusal_or_a_missing_token_is_not_blamed_on_the_store() {
     if run_in_own_namespace("a_refusal_or_a_missing_token_is_not_blamed_on_the_store") {
         return;

@@ -65,7 +65,7 @@ fn simulate_for(mistake: Mistake, seed: u64) -> Verdict {
 }
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn every_planted_mistake_is_found() {
     let mut missed = Vec::new();
     for mistake in Mistake::ALL {

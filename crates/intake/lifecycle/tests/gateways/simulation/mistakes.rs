@@ -44,7 +44,7 @@ fn assert_all_are_found<Plot: Copy>(
 }
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn episodes_find_the_mistakes_in_ring_and_store() {
     use Episode::*;
     let cases: [(Mistakes, Episode, &str); 12] = [
@@ -71,7 +71,7 @@ fn episodes_find_the_mistakes_in_ring_and_store() {
 }
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn steps_find_the_mistakes_in_order_moves_purges_and_erasure() {
     use Step::*;
     let cases: [(Mistakes, &[Step], &str); 12] = [
@@ -130,7 +130,7 @@ fn steps_find_the_mistakes_in_order_moves_purges_and_erasure() {
 }
 
 #[test]
-#[ignore = "plants mistakes: make test-all"]
+#[ignore = "plants mistakes: make test-long"]
 fn an_outage_finds_a_floor_that_passes_an_open_write() {
     use Step::*;
     let cases: [(Mistakes, &[Step], &str); 2] = [
