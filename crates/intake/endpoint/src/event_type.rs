@@ -5,6 +5,7 @@ use std::{borrow::Cow, fmt};
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use crate::routes::Endpoint;
+use base::Headers;
 use decide::{
     body, media,
     names::{EVENT_TYPE_HEADER, MAX_TYPE_CHARS},
@@ -30,6 +31,12 @@ impl TypeSource {
         let as_header = |_no_pointer| Self::Header(text.to_ascii_lowercase());
         Pointer::parse(text).map_or_else(as_header, Self::Field)
     }
+}
+
+/// Returns headers in the form to which [`record`] can add.
+pub fn editable(headers: &impl Headers) -> Vec<Header<'_>> {
+    let pairs = headers.pairs();
+    pairs.map(|(name, value)| (name, value.into())).collect()
 }
 
 /// Adds the event's type to the headers that are stored. Those have no credentials, so none can become a type.

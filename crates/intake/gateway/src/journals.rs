@@ -27,7 +27,7 @@ use api::decision::QueueSpec;
 use base::{LogId, condition::Condition, disk::Disk, locks::FairLock, tasks::Tasks};
 use history::History;
 use journal::{
-    Journal, Parts,
+    Appender, Journal, Parts, appender_of,
     facts::FactSource,
     pace::Paced,
     port::{Letters, Log},
@@ -53,6 +53,7 @@ pub(crate) struct Pools {
 pub(crate) struct OpenJournal {
     pub(crate) id: LogId,
     pub(crate) log: Arc<dyn Log>,
+    pub(crate) appender: Arc<dyn Appender>,
     pub(crate) dead_letters: Arc<dyn Letters>,
     /// `None` for the local journal, which has each spec before a route does.
     pub(crate) specs: Option<SpecRecorder>,
@@ -82,6 +83,7 @@ impl OpenJournal {
         Self {
             id: process.journal.log(),
             log: Arc::<Parts<_>>::clone(&parts),
+            appender: appender_of(&process.journal),
             dead_letters: parts,
             specs: None,
             statuses: Arc::new(statuses),

@@ -9,12 +9,12 @@ use futures::future::{try_join, try_join_all};
 
 use crate::{GatewayJournal, shared::SharedQueues};
 use base::{
-    Event, Millis, Origin, PackedEvent, Position, QueueId, SpecDigest, condition::Condition,
+    Group, Millis, Origin, PackedEvent, Position, QueueId, SpecDigest, condition::Condition,
     planted,
 };
 use decide::forward::owed::with_debts;
 use journal::{
-    AppendError, Journal as _, SubscriptionError,
+    AppendError, Journal as _, SubscriptionError, appender_of,
     erasure::hold_off,
     forward::ForwardQueues,
     wal::{COMMIT_SHARE_BYTES, Wal},
@@ -209,7 +209,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns the events as the target gets them.
-    async fn read(&self) -> Result<(Vec<Event>, Settlement<'a>), SubscriptionError> {
+    async fn read(&self) -> Result<(Vec<PackedEvent>, Settlement<'a>), SubscriptionError> {
         let mut copies = Vec::new();
         let mut settlement = Settlement::default();
         for run in self
@@ -220,9 +220,15 @@ impl<'a> Batch<'a> {
                 continue;
             };
             let positions: Vec<_> = run.iter().map(|(_, position)| *position).collect();
-            let events = source.journal.queues.read(&source.id, &positions).await?;
+            let events = source
+                .journal
+                .queues
+                .read_stored(&source.id, &positions)
+                .await?;
             for (position, event) in positions.into_iter().zip(events) {
-                let Some(event) = event else { continue };
+                let Some(event) = event.map(|it| it.event) else {
+                    continue;
+                };
                 let split = self
                     .shared
                     .and_then(|it| it.split(source.journal.wal.log(), &event, position));
@@ -232,7 +238,7 @@ impl<'a> Batch<'a> {
                     continue;
                 };
                 if !split.moving.is_empty() {
-                    copies.push(base::unpacked(&with_debts(&event, &split.moving)));
+                    copies.push(with_debts(&event, &split.moving));
                 }
                 if split.staying.is_empty() {
                     settlement.taken.push((source, position));
@@ -252,7 +258,7 @@ impl<'a> Batch<'a> {
         own: &Arc<Wal>,
         target: &QueueId,
         accepted_at: Option<Millis>,
-        before_append: impl FnOnce(&[Event]),
+        before_append: impl FnOnce(&[PackedEvent]),
     ) -> Result<Moved, Error> {
         let spec = own.spec_in_force(target).ok_or(Error::TargetDeleted)?;
         // Only the gateway's local journal is both a source and erasable, and its batches have one queue.
@@ -269,21 +275,25 @@ impl<'a> Batch<'a> {
         if planted!(MoveAppendsOnlyLastEvent) {
             copies = Vec::from_iter(copies.pop());
         }
-        if let Some((last, others)) = copies.split_last() {
+        let events = copies.len() as u64;
+        if events > 0 {
             before_append(&copies);
+        }
+        if let Some(group) = Group::of_all(copies) {
+            let appender = appender_of(&(Arc::<Wal>::clone(own) as _));
             if planted!(MarksBeforeAppend) {
                 settlement.store().await?;
             }
-            Arc::clone(own).append_group(others, last).await?;
+            appender.append(&group).await?;
             if planted!(MoveLeavesSourceUnmarked) {
                 // The next round would do this. If no round marked it, the move would never end.
-                Arc::clone(own).append_group(others, last).await?;
+                appender.append(&group).await?;
             }
         }
         settlement.store().await?;
         drop(no_erasures);
         Ok(Moved {
-            events: copies.len() as u64,
+            events,
             in_part: settlement.amended.len() as u64,
         })
     }
@@ -305,16 +315,16 @@ async fn mark_moved(taken: &[(&SourceQueue, Position)]) -> Result<(), Subscripti
 }
 
 fn moved_copy(
-    mut event: Event,
+    mut event: PackedEvent,
     target: &QueueId,
     spec: SpecDigest,
     accepted_at: Option<Millis>,
-) -> Event {
+) -> PackedEvent {
     // A journal marks its own dead letter at that position as replayed.
     if let Origin::Replay { letter } = &mut event.origin {
         letter.record.position = Position::NO_DEAD_LETTER;
     }
-    Event {
+    PackedEvent {
         ingestor: target.clone(),
         spec,
         key: None,

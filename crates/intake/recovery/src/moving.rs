@@ -21,7 +21,7 @@ use crate::{
     sources::Sources,
     survey::DeadLetters,
 };
-use base::{Event, LetterId, Millis, QueueId, SpecDigest};
+use base::{LetterId, Millis, PackedEvent, QueueId, SpecDigest};
 use journal::{AppendError, Journal as _};
 use ops::{
     admin::{events::replay_event, token::TOKEN_FILE},
@@ -274,7 +274,7 @@ fn routes(found: &[Found], request: &Request, planner: &Planner<'_>) -> Vec<Rout
 }
 
 /// A cache's events keep their time of acceptance, but their entries in the history stay behind.
-fn note_gap_in_history(own: &GatewayJournal, target: &QueueId, copies: &[Event]) {
+fn note_gap_in_history(own: &GatewayJournal, target: &QueueId, copies: &[PackedEvent]) {
     if let Some(history) = &own.history
         && let Some((ingestor, _)) = target.split_forward_queue()
         && let Some(newest) = copies.iter().map(|it| it.accepted_at).max()
@@ -376,7 +376,7 @@ impl Route {
         if batch.is_empty() {
             return self.retry_dead_letters().await.map_err(TryAgain);
         }
-        let announce = |copies: &[Event]| {
+        let announce = |copies: &[PackedEvent]| {
             if matches!(request.source, Source::Cache(_)) {
                 note_gap_in_history(&own, &target, copies);
             }

@@ -6,7 +6,7 @@ use crate::{
     batch::{Batch, MAX_BYTES, SourceQueue},
     plan::Stay,
 };
-use base::{Event, LogId, Millis, Origin, Position};
+use base::{LogId, Millis, Origin, PackedEvent, Position};
 use decide::forward::owed::{Cause, Certainty, Debt, NamespaceHash};
 use fan_out::{Name, Roster};
 use journal::{Journal as _, SubscriptionError};
@@ -60,7 +60,7 @@ pub(crate) trait Targets: Fn(&Team) -> Result<Option<NamespaceHash>, Stay> + Syn
 impl<F: Fn(&Team) -> Result<Option<NamespaceHash>, Stay> + Sync> Targets for F {}
 
 impl SharedQueues {
-    fn debts(&self, log: LogId, event: &Event, position: Position) -> Option<Vec<Debt>> {
+    fn debts(&self, log: LogId, event: &PackedEvent, position: Position) -> Option<Vec<Debt>> {
         let none = Roster::default();
         let mut debts = self
             .rosters
@@ -87,9 +87,15 @@ impl SharedQueues {
                 return Ok(());
             };
             source.after = Some(*last);
-            let events = source.journal.queues.read(&source.id, &positions).await?;
+            let events = source
+                .journal
+                .queues
+                .read_stored(&source.id, &positions)
+                .await?;
             for (position, event) in positions.into_iter().zip(events) {
-                let Some(event) = event else { continue };
+                let Some(event) = event.map(|it| it.event) else {
+                    continue;
+                };
                 self.count(log, &event, position, target_of);
                 let split = self.split(log, &event, position);
                 self.staying += u64::from(split.is_some_and(|it| it.leaves_source_unchanged()));
@@ -100,7 +106,7 @@ impl SharedQueues {
     pub(crate) fn count(
         &mut self,
         log: LogId,
-        event: &Event,
+        event: &PackedEvent,
         position: Position,
         target_of: &impl Targets,
     ) {
@@ -120,7 +126,12 @@ impl SharedQueues {
     }
 
     /// `None`: the event moves as it is. Unreadable names then make a dead letter here.
-    pub(crate) fn split(&self, log: LogId, event: &Event, position: Position) -> Option<Split> {
+    pub(crate) fn split(
+        &self,
+        log: LogId,
+        event: &PackedEvent,
+        position: Position,
+    ) -> Option<Split> {
         let mut split = Split::default();
         for debt in self.debts(log, event, position)? {
             match self.teams.get(&Team::of(&debt)).map(|it| &it.target) {

@@ -20,10 +20,10 @@ pub enum Origin {
 /// An accepted event. It holds all that processing needs, so that processing it again gives the same result.
 pub type Event = EventWith<Vec<(Box<str>, Box<str>)>>;
 
-/// An event while its request is served, whose headers it borrows.
+/// An event with borrowed headers. Only the released `append_packed_group` takes one.
 pub type BorrowedEvent<'a> = EventWith<&'a [(&'a str, Cow<'a, str>)]>;
 
-/// The copy of an event on its way into a forward queue, or from there to its Destination.
+/// An event in the form that it has from its verification until it is sent.
 pub type PackedEvent = EventWith<PackedHeaders>;
 
 /// An accepted event, with its headers in one of several forms.
@@ -50,6 +50,72 @@ pub struct EventWith<H> {
     pub body: Bytes,
 }
 
+/// An event and its copies for forward queues, which a journal stores in one write: all of them, or none.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Group {
+    /// They get the positions directly in front of the event's, in this order.
+    pub copies: Vec<PackedEvent>,
+    /// It has the idempotency key. A repeated delivery stores no copy.
+    pub event: PackedEvent,
+    /// True if the same write may end the event, since its Ingestor makes no Observations.
+    pub is_filtered: bool,
+}
+
+impl Group {
+    #[must_use]
+    pub const fn new(copies: Vec<PackedEvent>, event: PackedEvent) -> Self {
+        Self {
+            copies,
+            event,
+            is_filtered: false,
+        }
+    }
+
+    /// Returns the group that stores these events in their order. `None`: there is none.
+    #[must_use]
+    pub fn of_all(mut events: Vec<PackedEvent>) -> Option<Self> {
+        let last = events.pop()?;
+        Some(Self::new(events, last))
+    }
+
+    /// Returns about the size of the write.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let all = self.copies.iter().chain([&self.event]);
+        all.map(|it| it.headers.packed_len() + it.body.len()).sum()
+    }
+}
+
+/// Returns the event of a request, without a head. The gateway that stores it sets the time, and the spec with the
+/// key's window.
+#[must_use]
+pub fn new_event(
+    ingestor: IngestorUid,
+    event_id: Arc<str>,
+    key: Option<KeyHash>,
+    payload: PayloadDigest,
+    body: Bytes,
+) -> PackedEvent {
+    PackedEvent {
+        ingestor,
+        spec: SpecDigest([0; 32]),
+        event_id,
+        key: key.map(|hash| Key {
+            hash,
+            window: Duration::ZERO,
+            named: false,
+        }),
+        payload,
+        accepted_at: Millis::default(),
+        origin: Origin::Request,
+        traceparent: None,
+        headers: PackedHeaders::default(),
+        query: Box::default(),
+        body,
+    }
+}
+
 /// Returns a copy of `event` that has other headers.
 #[must_use]
 pub fn with_headers<H, Other>(event: &EventWith<H>, headers: Other) -> EventWith<Other> {
@@ -70,7 +136,7 @@ pub fn with_headers<H, Other>(event: &EventWith<H>, headers: Other) -> EventWith
 
 #[must_use]
 pub fn packed(event: &EventWith<impl Headers>) -> PackedEvent {
-    with_headers(event, event.headers.pairs().collect())
+    with_headers(event, event.headers.to_packed())
 }
 
 #[must_use]

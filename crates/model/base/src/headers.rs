@@ -32,6 +32,10 @@ pub trait Headers {
             put_text(out, value);
         }
     }
+
+    fn to_packed(&self) -> PackedHeaders {
+        self.pairs().collect()
+    }
 }
 
 impl<N: AsRef<str>, V: AsRef<str>> Headers for Vec<(N, V)> {
@@ -116,6 +120,10 @@ impl Headers for PackedHeaders {
 
     fn pack_into(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.bytes);
+    }
+
+    fn to_packed(&self) -> PackedHeaders {
+        self.clone()
     }
 }
 

@@ -29,8 +29,8 @@ pub mod time;
 pub mod wait;
 
 pub use event::{
-    BorrowedEvent, Event, EventWith, Key, KeyHash, Letter, Origin, PackedEvent, Record, packed,
-    unpacked, with_headers,
+    BorrowedEvent, Event, EventWith, Group, Key, KeyHash, Letter, Origin, PackedEvent, Record,
+    new_event, packed, unpacked, with_headers,
 };
 pub use headers::{HeaderPacker, Headers, PackedHeaders};
 pub use ids::{

@@ -144,12 +144,12 @@ impl Batch {
         for run in self.events.chunk_by(|one, next| one.queue == next.queue) {
             let Some(first) = run.first() else { continue };
             let positions: Vec<_> = run.iter().map(|it| it.position).collect();
-            let copies = fan_out.queues.read_packed(&first.queue, &positions).await?;
+            let copies = fan_out.queues.read_stored(&first.queue, &positions).await?;
             let log = fan_out.log_id;
             all.extend(positions.into_iter().zip(copies).map(|(position, copy)| {
                 Some(Read {
                     record: RecordId { log, position },
-                    copy: copy?,
+                    copy: copy?.event,
                     replay_time: None,
                 })
             }));

@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, fmt, sync::Arc, time::Instant};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use base::{IngestorUid, Millis, PackedEvent, QueueId, RecordId, locks::FairLock};
+use base::{Group, IngestorUid, Millis, PackedEvent, QueueId, RecordId, locks::FairLock};
 use decide::forward::{SharedEvent, TeamVariable};
-use journal::{facts::SubscriptionReport, fan_out::Group};
+use journal::facts::SubscriptionReport;
 
 /// Names a Destination or an Ingestor, and is written as `namespace/name`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -11,12 +11,12 @@ use crate::{
     lanes::Lane,
     verdict::{Fate, Judge, Judgement, Member},
 };
-use base::{Millis, locks::FairLock, planted};
+use base::{Group, Millis, locks::FairLock, planted};
 use decide::forward::{
     LARGE_BODY, SharedEvent, SharingCondition,
     owed::{Debt, debts_of},
 };
-use journal::{AppendError, fan_out::Group, wal::COMMIT_SHARE_BYTES};
+use journal::{AppendError, wal::COMMIT_SHARE_BYTES};
 
 /// A team whose turn it is.
 pub(crate) struct Recipient {

@@ -2,8 +2,6 @@
 
 mod recipients;
 
-use std::sync::Arc;
-
 use self::recipients::Recipients;
 use crate::{
     Found, History, KeptEvent, Refusal,
@@ -13,7 +11,7 @@ use crate::{
     search::{MAX_EVENTS, Step},
 };
 use api::{DecisionSpec, ingestor::Strategy};
-use base::{Event, IngestorUid, LetterId, Origin, SpecDigest};
+use base::{Event, Group, IngestorUid, LetterId, Origin, SpecDigest, packed};
 use decide::{
     forward::{
         self, CompiledQueue,
@@ -21,7 +19,7 @@ use decide::{
     },
     pipeline::WHOLE,
 };
-use journal::AppendError;
+use journal::{AppendError, appender_of};
 use ops::{
     admin::{
         history::{OBSERVATIONS, Progress, ResendAnswer, ResendRequest, parse_run_name},
@@ -96,7 +94,8 @@ impl History {
             )));
         }
         let (answer, copies) = self.copies_of(found, request, target, uid, run).await?;
-        let Some((last, others)) = copies.split_last().filter(|_| !request.dry_run) else {
+        let group = Group::of_all(copies.iter().map(packed).collect());
+        let Some(group) = group.filter(|_| !request.dry_run) else {
             return Ok(answer);
         };
         let resent = copies
@@ -104,10 +103,7 @@ impl History {
             .map(|it| (&request.selection.ingestor, &it.event_id));
         Access::before_change(user, "resend").log(&resent.collect());
         let remarks: Vec<_> = copies.iter().filter_map(|it| self.remark_on(it)).collect();
-        match Arc::clone(&self.gateway.journal)
-            .append_group(others, last)
-            .await
-        {
+        match appender_of(&self.gateway.journal).append(&group).await {
             Ok(_) => {
                 // A second run then sees that the team's copy waits.
                 let teams = request

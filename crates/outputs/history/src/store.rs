@@ -32,8 +32,8 @@ use crate::{
     summary::Shape,
 };
 use api::decision::Identity;
-use base::{IngestorUid, LogId, Millis, PackedEvent, Position, disk::Disk};
-use journal::{Tally, facts::HistoryState};
+use base::{IngestorUid, LogId, Millis, Position, disk::Disk};
+use journal::{StoredEvent, Tally, facts::HistoryState};
 
 /// Size at which a new file begins. A search holds one file in memory.
 const FILE_BYTES: u64 = 8 * 1_024 * 1_024;
@@ -64,7 +64,7 @@ pub(crate) struct Owner {
 pub(crate) struct Batch {
     /// Number of the queue's events in front of these.
     pub(crate) number: u64,
-    pub(crate) events: Vec<(Position, PackedEvent)>,
+    pub(crate) events: Vec<(Position, StoredEvent)>,
 }
 
 pub(crate) struct Store {
@@ -368,7 +368,7 @@ impl Store {
         let last_time = batch
             .events
             .iter()
-            .map(|(_, event)| event.accepted_at)
+            .map(|(_, it)| it.event.accepted_at)
             .max();
         let last_time = last_time.unwrap_or_default();
         match result {
@@ -390,11 +390,11 @@ impl Store {
     fn try_append(&mut self, uid: &IngestorUid, batch: &Batch) -> io::Result<bool> {
         self.agenda.note_change(uid);
         let folder = self.folder.clone().map_err(io::Error::other)?;
-        let encoded = folder.codec.encode_packed(&batch.events);
+        let encoded = folder.codec.encode_stored(&batch.events);
         if !self.make_room(&folder, Some(uid), encoded.len() as u64)? {
             return Ok(false);
         }
-        let times = batch.events.iter().map(|(_, event)| event.accepted_at);
+        let times = batch.events.iter().map(|(_, it)| it.event.accepted_at);
         let extent = Extent {
             position: batch.events.first().map(|(at, _)| *at).unwrap_or_default(),
             from: times.clone().min().unwrap_or_default(),

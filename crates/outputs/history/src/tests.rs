@@ -43,6 +43,10 @@ fn turn() -> Turn {
     SearchTurns::default().wait().now_or_never().unwrap()
 }
 
+fn stored(event: &Event) -> journal::StoredEvent {
+    journal::StoredEvent::encode(base::packed(event))
+}
+
 fn event(ingestor: &str, body: String, accepted_at: Millis) -> Event {
     Event {
         ingestor: uid(ingestor).forward_queue(HISTORY_QUEUE),
@@ -129,8 +133,7 @@ impl Bench {
         let positions = self.next_position..self.next_position + count;
         self.next_position += count;
         let body = |n| format!(r#"{{"n":{n},"pad":"{}"}}"#, "x".repeat(padding));
-        let packed = |n| base::packed(&event(ingestor, body(n), self.now));
-        let events = positions.map(|n| (Position(n), packed(n)));
+        let events = positions.map(|n| (Position(n), stored(&event(ingestor, body(n), self.now))));
         let tally = self.tallies.get_mut(ingestor).unwrap();
         let number = tally.requests;
         tally.requests += count;

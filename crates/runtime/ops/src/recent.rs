@@ -11,7 +11,7 @@ use std::{
     task::Poll,
 };
 
-use base::{Event, IngestorUid, Millis, QueueId, Record, RecordId};
+use base::{Event, IngestorUid, Millis, PackedEvent, QueueId, Record, RecordId, packed, unpacked};
 use bytes::Bytes;
 use futures::{
     FutureExt as _,
@@ -162,6 +162,13 @@ impl Recent {
     /// whether the copy has the payload.
     #[must_use]
     pub fn copy(&self, event: &Event) -> Option<(Event, bool)> {
+        self.copy_packed(&packed(event))
+    }
+
+    /// Like [`Recent::copy`], for the form that a gateway has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn copy_packed(&self, event: &PackedEvent) -> Option<(Event, bool)> {
         if !self.is_on() || !self.store.lock().take_copy_budget(event) {
             return None;
         }
@@ -174,7 +181,7 @@ impl Recent {
         };
         let copy = Event {
             body,
-            ..event.clone()
+            ..unpacked(event)
         };
         Some((copy, has_payload))
     }
@@ -229,7 +236,7 @@ impl Recent {
 impl EventStore {
     /// Counts an event against the limit of copies per second, and returns whether it may be copied for the web page.
     /// An Ingestor's first event of each second always may.
-    fn take_copy_budget(&mut self, event: &Event) -> bool {
+    fn take_copy_budget(&mut self, event: &PackedEvent) -> bool {
         let second = event.accepted_at.0.div_euclid(1_000);
         let events = self.by_ingestor.get(&event.ingestor);
         let is_first_this_second = events.is_none_or(|events| events.newest_second != second);

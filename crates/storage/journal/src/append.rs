@@ -1,8 +1,10 @@
-//! Defines the results of storing an event in the journal.
+//! Defines how a gateway stores an event in the journal, and the results of that.
 
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 
-use base::{RecordId, SpecDigest};
+use futures::future::BoxFuture;
+
+use base::{Group, RecordId, SpecDigest};
 
 /// Result of storing an event in the journal by [`Log::append`](crate::port::Log::append).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,4 +49,12 @@ pub struct EarlierDelivery {
     pub spec: SpecDigest,
     /// True if the name of the event's Observation follows from its id, as in [`Key::named`](base::Key::named).
     pub named: bool,
+}
+
+pub type Appending = BoxFuture<'static, Result<Appended, AppendError>>;
+
+/// The way by which gateways store events. [`appender_of`](crate::appender_of) returns that of any journal.
+pub trait Appender: Send + Sync + fmt::Debug + 'static {
+    /// Stores a group durably. The event may become durable even if the future is dropped.
+    fn append(&self, group: &Group) -> Appending;
 }

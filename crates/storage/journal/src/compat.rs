@@ -1,4 +1,7 @@
 //! Keeps the names of earlier releases, so that programs which use them still compile. New code uses none of them.
+//! `adapter` serves the journals that such programs implement.
+
+pub(crate) mod adapter;
 
 pub use crate::NewsCursor as Heard;
 pub use crate::{

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, io, sync::Weak, time::Duration};
 use futures::future::BoxFuture;
 
 use crate::AppendError;
-use base::{Event, Headers as _, IngestorUid, Millis, PackedEvent, Position, QueueId, RecordId};
+use base::{Group, IngestorUid, Millis, PackedEvent, Position, QueueId, RecordId};
 
 /// Number of idempotency keys that a journal remembers for a subscriber, so that 100 teams don't evict the keys of
 /// other Ingestors.
@@ -13,16 +13,6 @@ pub const KEYS_PER_SUBSCRIBER: usize = 1_024;
 
 /// For each queue of a publisher, the position of the last event that was offered. A missing queue has offered none.
 pub type Cursors = BTreeMap<QueueId, Position>;
-
-/// An event and its copies, which are stored in one write.
-#[derive(Debug)]
-pub struct Group {
-    pub copies: Vec<PackedEvent>,
-    /// It has the idempotency key.
-    pub event: Event,
-    /// True if the same write ends the event, since its Ingestor makes no Observations.
-    pub is_filtered: bool,
-}
 
 /// The result of [`FanOutLog::append_groups`].
 #[derive(Debug, Default)]
@@ -88,16 +78,4 @@ pub trait FanOutLog: Send + Sync + fmt::Debug + 'static {
 
     /// Replaces that file durably.
     fn save_cursors(&self, json: Vec<u8>) -> BoxFuture<'_, io::Result<()>>;
-}
-
-impl Group {
-    /// Returns about the size of the write.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        let copies = self.copies.iter();
-        let copies: usize = copies
-            .map(|it| it.headers.packed_len() + it.body.len())
-            .sum();
-        copies + self.event.headers.packed_len() + self.event.body.len()
-    }
 }

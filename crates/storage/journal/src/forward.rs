@@ -8,8 +8,9 @@ use std::{fmt, num::NonZeroUsize, sync::Arc, time::Duration};
 use futures::{FutureExt as _, future::BoxFuture};
 
 use crate::{
-    LetterSummary, SubscriptionError, Tally,
+    LetterSummary, StoredEvent, SubscriptionError, Tally,
     changes::{ChangeSet, Cursor},
+    compat::adapter,
     erasure::ErasableLog,
     fan_out::FanOutLog,
 };
@@ -128,6 +129,16 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
             let events = self.read(queue, positions).await?;
             Ok(events.iter().map(|it| it.as_ref().map(packed)).collect())
         })
+    }
+
+    /// Reads events like [`ForwardQueues::read`], each with its entry. Gateways read only this way.
+    #[doc(hidden)]
+    fn read_stored<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>> {
+        adapter::read_stored(self, queue, positions).boxed()
     }
 
     /// Stores durably that these events were sent.

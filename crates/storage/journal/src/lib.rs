@@ -47,11 +47,13 @@ mod whole;
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
-pub use append::{AppendError, Appended, EarlierDelivery};
+pub use append::{AppendError, Appended, Appender, Appending, EarlierDelivery};
+pub use compat::adapter::appender_of;
 pub use ends::{EventOutcome, ItemCounts, ItemTally, OutcomeKind, Tally};
 pub use letter::{DeadLetter, LetterSummary};
 pub use parts::Parts;
 pub use source::{Claim, Local, News, NewsCursor, Subscription};
+pub use wal::StoredEvent;
 pub use whole::{Journal, Source};
 
 use base::{

@@ -6,9 +6,9 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 
 use crate::{
-    AppendError, Appended, DeadLetter, Epoch, Event, EventOutcome, Holder, IngestorUid, Journal,
-    KeyHash, LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, Source,
-    SpecDigest, SpecText, Stats, Subscription, SubscriptionError, Tally,
+    AppendError, Appended, Appender, Appending, DeadLetter, Epoch, Event, EventOutcome, Holder,
+    IngestorUid, Journal, KeyHash, LetterId, LetterSummary, LogId, Millis, News, NewsCursor,
+    RecordId, Share, Source, SpecDigest, SpecText, Stats, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     facts::IngestorState,
@@ -30,43 +30,20 @@ macro_rules! as_the_whole_does {
             self.0.$name($($argument),*)
         })*
     };
+    ($(fn $name:ident(self: Arc<Self> $(, $argument:ident: $type:ty)*);)*) => {
+        $(fn $name(self: Arc<Self> $(, $argument: $type)*) -> Appending {
+            Arc::clone(&self.0).$name($($argument),*)
+        })*
+    };
 }
 
 #[deny(clippy::missing_trait_methods)]
 impl Log for Parts<dyn Journal> {
-    /// Appends `event` with these headers, by forwarding to the wrapped [`Journal`]. `Parts` adapts a whole journal to
-    /// narrower traits; [`Log`] is the one for storing events.
-    fn append_with(
-        self: Arc<Self>,
-        event: Event,
-        headers: &[(&str, Cow<'_, str>)],
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        Arc::clone(&self.0).append_with(event, headers)
-    }
-
-    fn append_group(
-        self: Arc<Self>,
-        copies: &[Event],
-        event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        Arc::clone(&self.0).append_group(copies, event)
-    }
-
-    fn append_filtered_group(
-        self: Arc<Self>,
-        copies: &[Event],
-        event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        Arc::clone(&self.0).append_filtered_group(copies, event)
-    }
-
-    fn append_packed_group(
-        self: Arc<Self>,
-        copies: &[PackedEvent],
-        event: &BorrowedEvent<'_>,
-        is_filtered: bool,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        Arc::clone(&self.0).append_packed_group(copies, event, is_filtered)
+    as_the_whole_does! {
+        fn append_with(self: Arc<Self>, event: Event, headers: &[(&str, Cow<'_, str>)]);
+        fn append_group(self: Arc<Self>, copies: &[Event], event: &Event);
+        fn append_filtered_group(self: Arc<Self>, copies: &[Event], event: &Event);
+        fn append_packed_group(self: Arc<Self>, copies: &[PackedEvent], event: &BorrowedEvent<'_>, is_filtered: bool);
     }
 
     as_the_whole_does! {
@@ -75,6 +52,7 @@ impl Log for Parts<dyn Journal> {
         fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
         fn forget(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Result<(), AppendError>>;
         fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
+        fn appender(&self) -> Option<Arc<dyn Appender>>;
         fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>>;
         fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool;
         fn subscribe(&self, holder: Holder) -> Result<Arc<dyn Subscription>, SubscriptionError>;

@@ -18,9 +18,9 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::watch;
 
 use crate::{
-    AppendError, Appended, DeadLetter, Epoch, Event, EventOutcome, Holder, IngestorUid, KeyHash,
-    LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, SpecDigest,
-    SpecText, Stats, Subscription, SubscriptionError, Tally,
+    AppendError, Appended, Appender, Appending, DeadLetter, Epoch, Event, EventOutcome, Holder,
+    IngestorUid, KeyHash, LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId,
+    Share, SpecDigest, SpecText, Stats, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     facts::IngestorState,
@@ -40,7 +40,7 @@ pub fn owned(headers: &[(&str, Cow<'_, str>)]) -> Vec<(Box<str>, Box<str>)> {
 }
 
 /// Returns the answer of a journal without forward queues to [`Log::append_group`].
-pub(crate) fn no_forward_queues() -> BoxFuture<'static, Result<Appended, AppendError>> {
+pub(crate) fn no_forward_queues() -> Appending {
     let why = "this journal has no queues for Destinations";
     async { Err(AppendError::Disk(why.to_owned())) }.boxed()
 }
@@ -71,32 +71,20 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
     fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
 
     /// Stores an event like [`Log::append`], with `headers` instead of its own, so that they usually needn't be copied.
-    fn append_with(
-        self: Arc<Self>,
-        event: Event,
-        headers: &[(&str, Cow<'_, str>)],
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+    fn append_with(self: Arc<Self>, event: Event, headers: &[(&str, Cow<'_, str>)]) -> Appending {
         let headers = owned(headers);
         async move { self.append(Event { headers, ..event }).await }.boxed()
     }
 
     /// Stores `event` like [`Log::append`], together with its `copies` for forward queues: all of them, or none. A
     /// repeated delivery stores no copy. The copies get the positions directly in front of the event's, in their order.
-    fn append_group(
-        self: Arc<Self>,
-        _copies: &[Event],
-        _event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+    fn append_group(self: Arc<Self>, _copies: &[Event], _event: &Event) -> Appending {
         no_forward_queues()
     }
 
     /// Stores a group like [`Log::append_group`], for an `event` whose spec filters everything. The journal may end the
     /// event as filtered in the same write, so that no core has to fetch it.
-    fn append_filtered_group(
-        self: Arc<Self>,
-        copies: &[Event],
-        event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+    fn append_filtered_group(self: Arc<Self>, copies: &[Event], event: &Event) -> Appending {
         self.append_group(copies, event)
     }
 
@@ -107,13 +95,19 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
         copies: &[PackedEvent],
         event: &BorrowedEvent<'_>,
         is_filtered: bool,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+    ) -> Appending {
         let copies: Vec<_> = copies.iter().map(unpacked).collect();
         if is_filtered {
             self.append_filtered_group(&copies, &unpacked(event))
         } else {
             self.append_group(&copies, &unpacked(event))
         }
+    }
+
+    /// Returns the way by which gateways store events. `None`: they call the methods above.
+    #[doc(hidden)]
+    fn appender(&self) -> Option<Arc<dyn Appender>> {
+        None
     }
 
     /// Opens the queues in which copies wait for Destinations. `None`: this journal has none.

@@ -17,6 +17,7 @@
 //! - `stage` collects what waits for the next commit, `engine` makes it durable, and `apply` then
 //!   updates the index and answers those who wait.
 
+mod append;
 mod apply;
 mod batch;
 mod cache;
@@ -64,14 +65,13 @@ use self::{
     disk::{OpenDirError, RealDisk},
     engine::{Engine, lock},
     format::EntryKind,
-    index::keys::KeySlot,
-    read::ReadResult,
     recover::CURRENT_SPEC_FLAG,
-    stage::{Effect, EncodedEvent, StageResult},
+    stage::Effect,
 };
-use super::{AppendError, Appended, EarlierDelivery, Event, IngestorUid, LogId, SpecDigest};
+use super::{AppendError, IngestorUid, LogId, SpecDigest};
 use base::{disk, time::Clock};
 
+pub use entry::StoredEvent;
 #[cfg(feature = "testing")]
 pub use options::Mutant;
 pub use options::{Durability, Options, OptionsError};
@@ -230,78 +230,6 @@ impl Wal {
         let committer = lock(&self.committer).take();
         committer::finish(&self.engine, committer);
         self.engine.disk.release();
-    }
-
-    /// Appends an event and waits until it is durable. `may_replay_again` matters only if the event replays a dead
-    /// letter: it skips the check that the dead letter wasn't replayed before.
-    async fn append_event(
-        &self,
-        event: Event,
-        may_replay_again: bool,
-    ) -> Result<Appended, AppendError> {
-        let max_bytes = self.engine.options.record_bytes;
-        let encoded = EncodedEvent::new(&event, may_replay_again, max_bytes)?;
-        // Free the event: what follows needs only its encoded form.
-        drop(event);
-        let attempt = self.engine.admit(&[], &encoded, None)?;
-        self.finish_append(&[], &encoded, attempt).await
-    }
-
-    /// Waits until an encoded event is durable, or turns out to be a duplicate delivery (`Replayed`). `attempt` is the
-    /// result of the caller's attempt to add the event to the next group commit. If that commit is full or writes the
-    /// same idempotency key, this function waits for it and tries again.
-    async fn finish_append(
-        &self,
-        copies: &[EncodedEvent],
-        encoded: &EncodedEvent,
-        mut attempt: StageResult,
-    ) -> Result<Appended, AppendError> {
-        let mut large_turn = None;
-        loop {
-            match attempt {
-                StageResult::Staged(commit, id) => {
-                    commit.wait().await?;
-                    return Ok(Appended::Accepted(id));
-                }
-                // The commit's result is ignored: the next attempt looks up the idempotency key again.
-                StageResult::RetryAfter(commit) => drop(commit.wait().await),
-                StageResult::NeedsTurn => {
-                    let waiting = self.engine.wait_for_large_turn(&encoded.ingestor);
-                    large_turn = Some(waiting.await);
-                }
-                StageResult::KnownKey {
-                    known_key,
-                    is_same_payload,
-                } => match self.read_earlier_delivery(&known_key).await? {
-                    Some(earlier) if is_same_payload => return Ok(Appended::Replayed(earlier)),
-                    Some(earlier) => return Err(AppendError::Conflict(earlier)),
-                    None => {}
-                },
-            }
-            attempt = self.engine.admit(copies, encoded, large_turn.as_ref())?;
-        }
-    }
-
-    /// Reads the first delivery that had this idempotency key. `None`: its entry was moved or lost, so try again.
-    async fn read_earlier_delivery(
-        &self,
-        key: &KeySlot,
-    ) -> Result<Option<EarlierDelivery>, AppendError> {
-        let entry = match self.engine.read_key_entry(key.location).await {
-            Some(ReadResult::Failed(error)) => return Err(AppendError::Disk(error.to_string())),
-            None => return Err(AppendError::Disk("reading a key's entry failed".to_owned())),
-            Some(entry) => entry,
-        };
-        let earlier = entry.earlier_delivery(self.engine.record_id(key.position));
-        if earlier.is_none() {
-            // An unreadable entry that hasn't moved is lost, so its key is forgotten.
-            let index = &mut self.engine.state().index;
-            let current = index.keys.by_position(key.position);
-            if current.is_some_and(|current| current.location == key.location) {
-                index.forget_idempotency_key(key.position);
-            }
-        }
-        Ok(earlier)
     }
 
     /// Stores a decision spec durably and puts it in force for the Ingestor, unless it is in force already.

@@ -9,9 +9,9 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::watch;
 
 use crate::{
-    AppendError, Appended, DeadLetter, Epoch, Event, EventOutcome, Holder, IngestorUid, KeyHash,
-    LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId, Share, SpecDigest,
-    SpecText, Stats, Subscription, SubscriptionError, Tally,
+    AppendError, Appended, Appender, Appending, DeadLetter, Epoch, Event, EventOutcome, Holder,
+    IngestorUid, KeyHash, LetterId, LetterSummary, LogId, Millis, News, NewsCursor, RecordId,
+    Share, SpecDigest, SpecText, Stats, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     facts::IngestorState,
@@ -36,30 +36,18 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
 
     /// Appends `event` with `headers` instead of its own. They are passed borrowed so that a journal can encode them
     /// without a copy; this default copies them.
-    fn append_with(
-        self: Arc<Self>,
-        event: Event,
-        headers: &[(&str, Cow<'_, str>)],
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+    fn append_with(self: Arc<Self>, event: Event, headers: &[(&str, Cow<'_, str>)]) -> Appending {
         let headers = owned(headers);
         async move { self.append(Event { headers, ..event }).await }.boxed()
     }
 
     /// Stores an event with its copies, as [`Log::append_group`] does. The default refuses them.
-    fn append_group(
-        self: Arc<Self>,
-        _copies: &[Event],
-        _event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+    fn append_group(self: Arc<Self>, _copies: &[Event], _event: &Event) -> Appending {
         no_forward_queues()
     }
 
     /// Stores an event with its copies, as [`Log::append_filtered_group`] does.
-    fn append_filtered_group(
-        self: Arc<Self>,
-        copies: &[Event],
-        event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+    fn append_filtered_group(self: Arc<Self>, copies: &[Event], event: &Event) -> Appending {
         self.append_group(copies, event)
     }
 
@@ -70,13 +58,19 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
         copies: &[PackedEvent],
         event: &BorrowedEvent<'_>,
         is_filtered: bool,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+    ) -> Appending {
         let copies: Vec<_> = copies.iter().map(unpacked).collect();
         if is_filtered {
             self.append_filtered_group(&copies, &unpacked(event))
         } else {
             self.append_group(&copies, &unpacked(event))
         }
+    }
+
+    /// Returns the way by which gateways store events. `None`: they call the methods above.
+    #[doc(hidden)]
+    fn appender(&self) -> Option<Arc<dyn Appender>> {
+        None
     }
 
     fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>> {
@@ -138,48 +132,27 @@ macro_rules! as_a_part_does {
             $part::$name(self $(, $argument)*)
         })*
     };
+    ($($part:ident: fn $name:ident(self: Arc<Self> $(, $argument:ident: $type:ty)*);)*) => {
+        $(fn $name(self: Arc<Self> $(, $argument: $type)*) -> Appending {
+            $part::$name(self $(, $argument)*)
+        })*
+    };
 }
 
 #[deny(clippy::missing_trait_methods)]
 impl<T: Log + Endpoints + Intake + Letters> Journal for T {
-    /// Appends `event` with these borrowed headers. Forwards to [`Log`], the part of a journal that stores events.
-    fn append_with(
-        self: Arc<Self>,
-        event: Event,
-        headers: &[(&str, Cow<'_, str>)],
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        Log::append_with(self, event, headers)
-    }
-
-    fn append_group(
-        self: Arc<Self>,
-        copies: &[Event],
-        event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        Log::append_group(self, copies, event)
-    }
-
-    fn append_filtered_group(
-        self: Arc<Self>,
-        copies: &[Event],
-        event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        Log::append_filtered_group(self, copies, event)
-    }
-
-    fn append_packed_group(
-        self: Arc<Self>,
-        copies: &[PackedEvent],
-        event: &BorrowedEvent<'_>,
-        is_filtered: bool,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        Log::append_packed_group(self, copies, event, is_filtered)
+    as_a_part_does! {
+        Log: fn append_with(self: Arc<Self>, event: Event, headers: &[(&str, Cow<'_, str>)]);
+        Log: fn append_group(self: Arc<Self>, copies: &[Event], event: &Event);
+        Log: fn append_filtered_group(self: Arc<Self>, copies: &[Event], event: &Event);
+        Log: fn append_packed_group(self: Arc<Self>, copies: &[PackedEvent], event: &BorrowedEvent<'_>, is_filtered: bool);
     }
 
     as_a_part_does! {
         Log: fn log(&self) -> LogId;
         Log: fn put_spec(&self, ingestor: &IngestorUid, text: Arc<str>) -> BoxFuture<'_, Result<SpecDigest, AppendError>>;
         Log: fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>>;
+        Log: fn appender(&self) -> Option<Arc<dyn Appender>>;
         Log: fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>>;
         Log: fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool;
         Intake: fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>>;

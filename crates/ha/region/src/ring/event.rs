@@ -10,7 +10,9 @@ use crate::{
     codec::{self, ForwardedEvent, Malformed, Terms, printable},
     pb::{self, store_response::Step},
 };
-use base::{Headers as _, IngestorUid, KeyHash, PackedHeaders, PayloadDigest};
+use base::{
+    Headers as _, IngestorUid, KeyHash, PackedEvent, PackedHeaders, PayloadDigest, new_event,
+};
 
 /// Maximum size of a message, in bytes: a whole body, and the room that regions have for a head.
 pub(super) const MAX_MESSAGE_BYTES: usize = MAX_BODY_BYTES + codec::MAX_MESSAGE_BYTES;
@@ -27,20 +29,15 @@ const INCOMPLETE: Malformed = Malformed("an event has its head, key, digest and 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RingEvent {
     pub namespace: String,
-    pub ingestor: IngestorUid,
     /// Digest of the Ingestor's outputs. An owner with another one could omit a Destination.
     pub output: u64,
-    pub event_id: Arc<str>,
-    pub key: KeyHash,
+    /// It has a key. The owner gives it its own time and spec.
+    pub event: PackedEvent,
     /// These two are as in [`ForwardedEvent`].
     pub apart: bool,
     pub rewritten: bool,
-    pub traceparent: Option<Box<str>>,
-    pub headers: PackedHeaders,
-    pub query: Box<str>,
-    pub body: Bytes,
-    /// `None`: it has come by `Store`, so `headers` may lack the event's type too.
-    pub digest: Option<PayloadDigest>,
+    /// False if it has come by `Store`. Then the body's digest is missing, and the event's type may be.
+    pub has_digest: bool,
     pub client: Option<IpAddr>,
     pub request_id: Option<String>,
     /// Seconds of `Prefer: wait`.
@@ -104,52 +101,63 @@ impl RingEvent {
 
     /// Returns the bytes that the event counts against the limit of those under way.
     pub(super) fn size(&self) -> u32 {
-        let bytes = self.body.len() + self.headers.packed_len() + CALL_OVERHEAD;
+        let bytes = self.event.body.len() + self.event.headers.packed_len() + CALL_OVERHEAD;
         u32::try_from(bytes).unwrap_or(u32::MAX)
+    }
+
+    fn key_bytes(&self) -> Bytes {
+        let key = self.event.key.map(|it| Bytes::copy_from_slice(&it.hash.0));
+        key.unwrap_or_default()
     }
 
     /// Returns the event's part of a batch, without its number. `None`: it needs a call of its own.
     pub(super) fn to_batched(&self, owner_uptime: u64) -> Option<pb::BatchedEvent> {
-        let fits = self.body.len() <= MAX_BATCHED_BODY_BYTES && !self.has_waiting_sender();
-        let digest = self.digest.filter(|_| fits)?;
+        let fits = self.event.body.len() <= MAX_BATCHED_BODY_BYTES && !self.has_waiting_sender();
+        if !fits || !self.has_digest {
+            return None;
+        }
         Some(pb::BatchedEvent {
             number: 0,
             served: owner_uptime,
             namespace: self.namespace.clone(),
-            ingestor_uid: self.ingestor.0.as_ref().to_owned(),
+            ingestor_uid: self.event.ingestor.0.as_ref().to_owned(),
             output: self.output,
-            event_id: self.event_id.as_ref().to_owned(),
-            key: Bytes::copy_from_slice(&self.key.0),
+            event_id: self.event.event_id.as_ref().to_owned(),
+            key: self.key_bytes(),
             apart: self.apart,
             rewritten: self.rewritten,
             client: self.client.map(|address| address.to_string()),
             request_id: self.request_id.clone(),
-            traceparent: self.traceparent.as_deref().map(str::to_owned),
-            headers: self.headers.to_bytes(),
-            header_count: u32::try_from(self.headers.pairs().len()).ok()?,
-            query: self.query.as_ref().to_owned(),
-            body: self.body.clone(),
-            digest: Bytes::copy_from_slice(&digest.0),
+            traceparent: self.event.traceparent.as_deref().map(str::to_owned),
+            headers: self.event.headers.to_bytes(),
+            header_count: u32::try_from(self.event.headers.pairs().len()).ok()?,
+            query: self.event.query.as_ref().to_owned(),
+            body: self.event.body.clone(),
+            digest: Bytes::copy_from_slice(&self.event.payload.0),
         })
     }
 
     pub(super) fn from_batched(mut event: pb::BatchedEvent) -> Result<Self, Malformed> {
         let headers = PackedHeaders::split_from(&mut event.headers, event.header_count as usize);
+        let request = new_event(
+            IngestorUid(event.ingestor_uid.into()),
+            codec::decode_id(event.event_id)?,
+            Some(KeyHash(*event.key.first_chunk().ok_or(INCOMPLETE)?)),
+            PayloadDigest(*event.digest.first_chunk().ok_or(INCOMPLETE)?),
+            event.body,
+        );
         Ok(Self {
             namespace: event.namespace,
-            ingestor: IngestorUid(event.ingestor_uid.into()),
             output: event.output,
-            event_id: codec::decode_id(event.event_id)?,
-            key: KeyHash(*event.key.first_chunk().ok_or(INCOMPLETE)?),
+            event: PackedEvent {
+                traceparent: codec::decode_traceparent(event.traceparent),
+                headers: headers.ok_or(INCOMPLETE)?,
+                query: event.query.into(),
+                ..request
+            },
             apart: event.apart,
             rewritten: event.rewritten,
-            traceparent: codec::decode_traceparent(event.traceparent),
-            headers: headers.ok_or(INCOMPLETE)?,
-            query: event.query.into(),
-            body: event.body,
-            digest: Some(PayloadDigest(
-                *event.digest.first_chunk().ok_or(INCOMPLETE)?,
-            )),
+            has_digest: true,
             client: event.client.and_then(|address| address.parse().ok()),
             request_id: event.request_id,
             wait_seconds: None,
@@ -159,24 +167,24 @@ impl RingEvent {
     }
 
     pub(super) fn to_piece(&self, owner_uptime: u64) -> pb::Piece {
-        let headers = self.headers.pairs();
+        let headers = self.event.headers.pairs();
         let event = ForwardedEvent {
             namespace: self.namespace.clone(),
             // An owner finds the Ingestor by its UID.
             name: String::new(),
-            event_id: Arc::clone(&self.event_id),
+            event_id: Arc::clone(&self.event.event_id),
             apart: self.apart,
             rewritten: self.rewritten,
-            traceparent: self.traceparent.clone(),
+            traceparent: self.event.traceparent.clone(),
             headers: (headers.map(|(name, value)| (name.into(), value.into()))).collect(),
-            query: self.query.clone(),
-            body: self.body.clone(),
+            query: self.event.query.clone(),
+            body: self.event.body.clone(),
         };
         let mut head = codec::encode_head(&event, Terms::default(), owner_uptime);
         head.output = Some(self.output);
         head.ring = Some(pb::RingHead {
-            ingestor_uid: self.ingestor.0.as_ref().to_owned(),
-            key: Bytes::copy_from_slice(&self.key.0),
+            ingestor_uid: self.event.ingestor.0.as_ref().to_owned(),
+            key: self.key_bytes(),
             client: self.client.map(|address| address.to_string()),
             request_id: self.request_id.clone(),
             wait_seconds: self.wait_seconds,
@@ -199,19 +207,25 @@ impl RingEvent {
         }
         let output = head.output.ok_or(INCOMPLETE)?;
         let event = codec::decode_event(head, piece.body)?;
+        let request = new_event(
+            IngestorUid(ring.ingestor_uid.into()),
+            event.event_id,
+            Some(KeyHash(*ring.key.first_chunk().ok_or(INCOMPLETE)?)),
+            PayloadDigest([0; 32]),
+            event.body,
+        );
         Ok(Self {
             namespace: event.namespace,
-            ingestor: IngestorUid(ring.ingestor_uid.into()),
             output,
-            event_id: event.event_id,
-            key: KeyHash(*ring.key.first_chunk().ok_or(INCOMPLETE)?),
+            event: PackedEvent {
+                traceparent: event.traceparent,
+                headers: event.headers.to_packed(),
+                query: event.query,
+                ..request
+            },
             apart: event.apart,
             rewritten: event.rewritten,
-            traceparent: event.traceparent,
-            headers: event.headers.pairs().collect(),
-            query: event.query,
-            body: event.body,
-            digest: None,
+            has_digest: false,
             client: ring.client.and_then(|address| address.parse().ok()),
             request_id: ring.request_id,
             wait_seconds: ring.wait_seconds,

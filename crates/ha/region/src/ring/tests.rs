@@ -19,8 +19,8 @@ use tower::{BoxError, ServiceExt as _};
 
 use super::{Dialer, OwnerOutcome, Ring, RingEvent, RingHost, SenderAnswer, Transport};
 use base::{
-    IngestorUid, KeyHash, LogId, Millis, PackedHeaders, PayloadDigest, tasks::Tasks,
-    testing::clock::RuntimeClock,
+    IngestorUid, KeyHash, LogId, Millis, PackedEvent, PackedHeaders, PayloadDigest, new_event,
+    tasks::Tasks, testing::clock::RuntimeClock,
 };
 
 const COMMIT: Duration = Duration::from_millis(20);
@@ -41,10 +41,10 @@ impl RingHost for Owner {
     fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome> {
         self.0.lock().push((Instant::now(), event.clone()));
         let answer = SenderAnswer {
-            event_id: event.event_id.to_string(),
+            event_id: event.event.event_id.to_string(),
             ..SenderAnswer::default()
         };
-        match &*event.event_id {
+        match &*event.event.event_id {
             "conflict" => ready(OwnerOutcome::Conflict).boxed(),
             "slow" => std::future::pending().boxed(),
             _ => (sleep(COMMIT).map(|()| OwnerOutcome::Stored(answer, None))).boxed(),
@@ -116,7 +116,7 @@ impl Pair {
     }
 
     async fn store(&self, event: RingEvent) -> String {
-        let peer = self.caller.owner(&event.key).unwrap();
+        let peer = self.caller.owner(&event.event.key.unwrap().hash).unwrap();
         match peer
             .store(&self.caller, &event, Duration::from_secs(3))
             .await
@@ -132,19 +132,25 @@ impl Pair {
 }
 
 fn event(id: &str) -> RingEvent {
+    let (key, digest) = (Some(KeyHash([1; 16])), PayloadDigest([2; 32]));
     RingEvent {
         namespace: "shop".to_owned(),
-        ingestor: IngestorUid("uid".into()),
         output: 7,
-        event_id: id.into(),
-        key: KeyHash([1; 16]),
+        event: PackedEvent {
+            traceparent: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
+            headers: PackedHeaders::from_iter([("a", "Müller"), ("a", "")]),
+            query: "b=1".into(),
+            ..new_event(
+                IngestorUid("uid".into()),
+                id.into(),
+                key,
+                digest,
+                "{}".into(),
+            )
+        },
         apart: true,
         rewritten: false,
-        traceparent: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
-        headers: PackedHeaders::from_iter([("a", "Müller"), ("a", "")]),
-        query: "b=1".into(),
-        body: "{}".into(),
-        digest: Some(PayloadDigest([2; 32])),
+        has_digest: true,
         client: Some([192, 0, 2, 1].into()),
         request_id: Some("request".to_owned()),
         wait_seconds: None,
@@ -173,19 +179,17 @@ async fn events_share_batches_and_each_gets_its_own_outcome() {
 
 #[tokio::test(start_paused = true)]
 async fn a_large_event_a_waiting_sender_and_an_earlier_release_get_a_call() {
-    let large = RingEvent {
-        body: vec![1; 100_000].into(),
-        ..event("a")
-    };
+    let mut large = event("a");
+    large.event.body = vec![1; 100_000].into();
     let waiting = RingEvent {
         wait_seconds: Some(1),
         ..event("a")
     };
-    for (has_stream, sent) in [(true, large), (true, waiting), (false, event("a"))] {
+    for (has_stream, mut sent) in [(true, large), (true, waiting), (false, event("a"))] {
         let pair = Pair::start(has_stream).await;
         assert_eq!(pair.store(sent.clone()).await, "a");
-        let digest = None;
-        assert_eq!(pair.received(), [RingEvent { digest, ..sent }]);
+        (sent.has_digest, sent.event.payload) = (false, PayloadDigest([0; 32]));
+        assert_eq!(pair.received(), [sent]);
     }
 }
 

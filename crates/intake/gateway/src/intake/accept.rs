@@ -13,7 +13,7 @@ use tracing::{Instrument as _, Span};
 
 use super::{
     deliver::{StoreOutcome, VerifiedRequest},
-    head::StoredHead,
+    head::with_head,
     region::{self, RegionChoice},
     reply::reply_deadline,
     ring::Holder,
@@ -25,7 +25,7 @@ use crate::{
     intake::Intake,
     request::{self, PendingRequest, certificates, random_uuid},
 };
-use base::{Millis, RecordId};
+use base::{Millis, PackedEvent, RecordId, new_event};
 use decide::body;
 use endpoint::{
     encoding, handshake,
@@ -85,7 +85,6 @@ impl Intake {
         verified.reply_deadline = reply_deadline(route, pending.arrived_at);
         verified.wait_seconds = prefer::wait_seconds(&head.headers, self.limits.max_wait.as_secs());
         let submission = Submission {
-            head: &StoredHead::of_request(head, route, &verified.body),
             route,
             spec,
             verified: &verified,
@@ -220,18 +219,20 @@ impl Intake {
         let (delivery, on_changed_body) = identify(&route.ingestor, &route.endpoint, sources)?;
         context::record_event(span, &route.ingestor.0, &delivery.event_id);
         let traceparent = context::traceparent_to_store(span, context::traceparent(head));
+        let (ingestor, body) = (route.ingestor.clone(), unpacked.unwrap_or(raw_body));
+        let event = PackedEvent {
+            accepted_at: now,
+            traceparent: traceparent.map(String::into_boxed_str),
+            ..new_event(ingestor, delivery.event_id, delivery.key, digest, body)
+        };
         Ok(VerifiedRequest {
+            event: with_head(event, head, route),
             on_changed_body,
-            delivery,
-            digest,
-            verified_at: now,
             client: Some(client),
             request_id: None,
             wait_seconds: None,
             reply_deadline: None,
-            traceparent: traceparent.map(String::into_boxed_str),
             format,
-            body: unpacked.unwrap_or(raw_body),
         })
     }
 

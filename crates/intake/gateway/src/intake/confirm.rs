@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures::FutureExt as _;
 
 use super::{Intake, closed_problem};
-use crate::request::random_uuid;
-use base::{BorrowedEvent, Event, Key, KeyHash, PackedEvent, Position, RecordId, unpacked};
+use crate::{journals::OpenJournal, request::random_uuid};
+use base::{Group, Key, KeyHash, PackedEvent, Position, RecordId};
 use endpoint::{
     problem::{Kind, Problem},
     routes::{Route, Spec},
@@ -25,23 +25,20 @@ const MAX_COPIES_SEARCHED: usize = 32;
 /// The copy of an event for which its sender waits.
 #[derive(Debug)]
 pub(super) struct AwaitedCopy {
-    copy: Event,
+    copy: PackedEvent,
     /// Number of positions by which it lies before the event's own record.
     distance: u64,
 }
 
 impl AwaitedCopy {
-    /// Gives a key to the one of an event's `copies` that is for `destination`. `None`: it gets no copy.
-    pub(super) fn mark(
-        copies: &mut [PackedEvent],
-        event: &BorrowedEvent<'_>,
-        destination: &str,
-    ) -> Option<Self> {
+    /// Gives a key to the one of an event's copies that is for `destination`. `None`: it gets no copy.
+    pub(super) fn mark(group: &mut Group, destination: &str) -> Option<Self> {
+        let Group { copies, event, .. } = group;
         let queue = event.ingestor.forward_queue(destination);
         let mut backwards = copies.iter_mut().rev().zip(1..);
         let (copy, distance) = backwards.find(|(copy, _)| copy.ingestor == queue)?;
         copy.key = Some(event.key.unwrap_or_else(unique_key));
-        let copy = unpacked(copy);
+        let copy = copy.clone();
         Some(Self { copy, distance })
     }
 
@@ -55,12 +52,13 @@ impl AwaitedCopy {
     /// the copy is stored anew. Other Destinations get nothing.
     pub(super) async fn find_or_store(
         self: Box<Self>,
-        journal: &dyn Log,
+        journal: &OpenJournal,
     ) -> Result<RecordId, AppendError> {
         let mut copy = self.copy;
         let mut given_up = 0;
         loop {
-            let earlier = match journal.append(copy.clone()).await {
+            let group = Group::new(Vec::new(), copy.clone());
+            let earlier = match journal.appender.append(&group).await {
                 Ok(Appended::Accepted(record)) => return Ok(record),
                 // Some providers change the body when they repeat a delivery.
                 Ok(Appended::Replayed(earlier)) | Err(AppendError::Conflict(earlier)) => {
@@ -68,7 +66,7 @@ impl AwaitedCopy {
                 }
                 Err(error) => return Err(error),
             };
-            let ended = journal.ended(earlier).now_or_never();
+            let ended = journal.log.ended(earlier).now_or_never();
             if ended.is_none_or(|outcome| is_accepted(outcome.as_ref())) {
                 return Ok(earlier);
             }

@@ -1,14 +1,13 @@
 //! Stores an event of an Ingestor with queues: copies for Destinations and for the history, and its own record.
 
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{borrow::Cow, time::Duration};
 
-use futures::future::BoxFuture;
 use tokio::time::{sleep, timeout};
 
 use super::{accept::run_blocking_if, confirm::AwaitedCopy};
 use crate::journals::OpenJournal;
 use api::{condition::Reason, ingestor::FORWARD_MESSAGE};
-use base::{BorrowedEvent, QueueId};
+use base::{PackedEvent, QueueId};
 use decide::{
     forward::{
         self, CompiledQueue,
@@ -17,15 +16,13 @@ use decide::{
     text::clip,
 };
 use endpoint::routes::{Route, Spec};
-use journal::{AppendError, Appended, facts::ForwardProblem};
+use journal::{Appending, facts::ForwardProblem};
 use outbound::forward::IngestorTable as _;
 
 /// Time for which a sender waits until a new queue has read its Destination. Then the event is queued, as it is when
 /// `when` fails.
 const MAX_READ_WAIT: Duration = Duration::from_secs(3);
 const READ_POLL: Duration = Duration::from_millis(25);
-
-type Storing = BoxFuture<'static, Result<Appended, AppendError>>;
 
 impl OpenJournal {
     pub(super) fn report_failed_expressions(&self, errors: &[(QueueId, String)]) {
@@ -81,10 +78,10 @@ impl OpenJournal {
     /// the copy for which the sender waits.
     pub(super) async fn store_with_copies(
         &self,
-        event: BorrowedEvent<'_>,
+        event: PackedEvent,
         (route, spec): (&Route, &Spec),
         request_id: Option<&str>,
-    ) -> (Storing, Vec<QueueId>, Option<Box<AwaitedCopy>>) {
+    ) -> (Appending, Vec<QueueId>, Option<Box<AwaitedCopy>>) {
         let mut queues = Cow::Borrowed(&*spec.forward_queues);
         if queues.iter().any(|it| self.may_be_filtered_publisher(it)) {
             queues = Box::pin(self.without_publishers_filters(&spec.forward_queues))
@@ -101,16 +98,15 @@ impl OpenJournal {
         };
         let arrival = Arrival::Request(request_id);
         let build = || EventRecords::new(event, arrival, queues, spec.only_forwards);
-        let mut records = run_blocking_if(is_slow, build);
+        let EventRecords {
+            mut group, errors, ..
+        } = run_blocking_if(is_slow, build);
         drop(lock);
-        self.report_failed_expressions(&records.errors);
+        self.report_failed_expressions(&errors);
         let after = route.endpoint.after.as_ref();
-        let awaited =
-            after.and_then(|(name, _)| AwaitedCopy::mark(&mut records.copies, &records.own, name));
-        let journal = Arc::clone(&self.log);
-        let storing =
-            journal.append_packed_group(&records.copies, &records.own, records.is_filtered);
-        let queues = records.copies.into_iter().map(|copy| copy.ingestor);
+        let awaited = after.and_then(|(name, _)| AwaitedCopy::mark(&mut group, name));
+        let storing = self.appender.append(&group);
+        let queues = group.copies.into_iter().map(|copy| copy.ingestor);
         (storing, queues.collect(), awaited.map(Box::new))
     }
 }

@@ -2,7 +2,6 @@
 
 use std::{net::IpAddr, sync::Arc, time::Instant};
 
-use bytes::Bytes;
 use decide::pipeline::WHOLE;
 use futures::{StreamExt as _, stream};
 use tracing::{info, warn};
@@ -13,15 +12,9 @@ use crate::{
     intake::{confirm::AwaitedCopy, store::Submission},
     journals::OpenJournal,
 };
-use base::{
-    Event, Key, LetterId, Millis, Origin, PayloadDigest, RecordId, SpecDigest, planted,
-    with_headers,
-};
-use endpoint::{
-    replay::{self, Changed, Delivery},
-    routes::{Route, Spec},
-};
-use journal::{AppendError, Appended, EarlierDelivery, port::owned, wal::COMMIT_SHARE_BYTES};
+use base::{Group, Key, KeyHash, LetterId, Origin, PackedEvent, RecordId, SpecDigest, planted};
+use endpoint::replay::{self, Changed, Delivery};
+use journal::{AppendError, Appended, EarlierDelivery, wal::COMMIT_SHARE_BYTES};
 use ops::admin::events::replay_event;
 use outbound::forward::{OpenWrite, PendingReply};
 
@@ -32,11 +25,10 @@ const MAX_SINGLE_REPLAYS: usize = 16;
 /// A verified request, ready to be stored in the journal as an event.
 #[derive(Clone, Debug)]
 pub(super) struct VerifiedRequest<'a> {
-    pub(super) delivery: Delivery,
+    /// Each journal stores it by the spec that it has recorded.
+    pub(super) event: PackedEvent,
     /// Meaning of a reused id with another body: the same event, another event, or a sender's mistake.
     pub(super) on_changed_body: Changed,
-    pub(super) digest: PayloadDigest,
-    pub(super) verified_at: Millis,
     /// Address of the client. `None`: another region has verified the request.
     pub(super) client: Option<IpAddr>,
     /// The `X-Request-Id` of the answer. `None`: another region answers.
@@ -45,9 +37,7 @@ pub(super) struct VerifiedRequest<'a> {
     pub(super) wait_seconds: Option<u64>,
     /// Set if the Ingestor has `reply`.
     pub(super) reply_deadline: Option<Instant>,
-    pub(super) traceparent: Option<Box<str>>,
     pub(super) format: ResponseFormat,
-    pub(super) body: Bytes,
 }
 
 /// Result of storing a delivered event in the journal.
@@ -91,25 +81,23 @@ impl VerifiedRequest<'_> {
         VerifiedRequest { request_id, ..self }
     }
 
-    /// Builds the journal's event, without its headers. `spec` and `payload` are digests. `key` is the idempotency key,
-    /// which holds for `window`. Its flag `named` says that the Observation's name follows from the event's id.
-    fn event(&self, delivery: &Delivery, query: &str, route: &Route, spec: &Spec) -> Event {
-        Event {
-            ingestor: route.ingestor.clone(),
-            spec: spec.digest,
-            event_id: Arc::clone(&delivery.event_id),
+    pub(super) fn key(&self) -> Option<KeyHash> {
+        self.event.key.map(|it| it.hash)
+    }
+}
+
+impl Submission<'_> {
+    /// Returns the event as a journal with this spec stores it under the id and key of `delivery`.
+    fn event(self, delivery: Delivery) -> PackedEvent {
+        PackedEvent {
+            spec: self.spec.digest,
+            event_id: delivery.event_id,
             key: delivery.key.map(|hash| Key {
                 hash,
-                window: route.window(),
-                named: spec.named,
+                window: self.route.window(),
+                named: self.spec.named,
             }),
-            payload: self.digest,
-            accepted_at: self.verified_at,
-            origin: Origin::Request,
-            traceparent: self.traceparent.clone(),
-            headers: Vec::new(),
-            query: query.into(),
-            body: self.body.clone(),
+            ..self.verified.event.clone()
         }
     }
 }
@@ -123,17 +111,7 @@ impl OpenJournal {
         submission: Submission<'_>,
         memory: Option<BodyMemory>,
     ) -> Result<Delivered, AppendError> {
-        let Submission {
-            head,
-            route,
-            spec,
-            verified,
-            ..
-        } = submission;
-        let append = |delivery: &Delivery, memory| {
-            let event = verified.event(delivery, &head.query, route, spec);
-            self.append(event, submission, memory)
-        };
+        let (route, verified) = (submission.route, submission.verified);
         // It stays out of the append, which outlives a sender that hangs up.
         let register = |delivery: &Delivery| {
             let (deadline, (destination, _)) =
@@ -149,16 +127,20 @@ impl OpenJournal {
                     .register(key, deadline),
             ))
         };
-        let mut pending = register(&verified.delivery);
-        let (appended, memory) = append(&verified.delivery, memory).await;
+        let delivery = Delivery {
+            event_id: Arc::clone(&verified.event.event_id),
+            key: verified.key(),
+        };
+        let mut pending = register(&delivery);
+        let (appended, memory) = self.append(delivery, submission, memory).await;
         let is_conflict = matches!(appended, Err(AppendError::Conflict(_)));
         if !is_conflict || verified.on_changed_body != Changed::Other {
             return appended.map(|it| it.with_pending_reply(pending));
         }
-        let id = &verified.delivery.event_id;
-        let by_body = replay::with_body(&route.ingestor, id, &verified.digest);
+        let event = &verified.event;
+        let by_body = replay::with_body(&route.ingestor, &event.event_id, &event.payload);
         pending = register(&by_body);
-        let (appended, _) = append(&by_body, memory).await;
+        let (appended, _) = self.append(by_body, submission, memory).await;
         appended.map(|it| it.with_pending_reply(pending))
     }
 
@@ -167,7 +149,7 @@ impl OpenJournal {
     /// is the body's reservation, which is held until the end and returned with the result.
     async fn append(
         self: &Arc<Self>,
-        event: Event,
+        delivery: Delivery,
         submission: Submission<'_>,
         memory: Option<BodyMemory>,
     ) -> AppendOutcome {
@@ -177,27 +159,23 @@ impl OpenJournal {
             verified,
             ..
         } = submission;
-        let headers = submission.head.headers.as_slice();
+        let event = submission.event(delivery);
         let is_duplicate_despite_body = verified.on_changed_body == Changed::Same;
         let store = Arc::clone(self);
         let id = Arc::clone(&event.event_id);
-        let mut preview = self.preview(&event, &route.endpoint.title, || owned(headers));
+        let mut preview = self.preview(&event, &route.endpoint.title);
         if let Some(preview) = &mut preview {
             preview.client = verified.client;
             preview.request_id = verified.request_id.map(Box::from);
         }
         let open_write = self.begin_write(submission);
         let (storing, forward_queues, awaited) = if spec.forward_queues.is_empty() {
-            (
-                Arc::clone(&self.log).append_with(event, headers),
-                Vec::new(),
-                None,
-            )
+            let group = Group::new(Vec::new(), event);
+            (self.appender.append(&group), Vec::new(), None)
         } else {
-            let event = with_headers(&event, headers);
             Box::pin(self.store_with_copies(event, (route, spec), verified.request_id)).await
         };
-        let replay_by = (spec.digest, verified.body.len());
+        let replay_by = (spec.digest, verified.event.body.len());
         let appending = Box::pin(async move {
             let stored = storing.await;
             drop(open_write);
@@ -239,7 +217,7 @@ impl OpenJournal {
         }
         Some(
             self.open_writes
-                .begin(&it.route.ingestor, it.verified.verified_at),
+                .begin(&it.route.ingestor, it.verified.event.accepted_at),
         )
     }
 
@@ -270,7 +248,7 @@ impl OpenJournal {
             (Some(awaited), StoreOutcome::Stored(own, _)) if is_new => {
                 Some(awaited.record_before(*own))
             }
-            (Some(awaited), _) => Some(Box::pin(awaited.find_or_store(&*self.log)).await?),
+            (Some(awaited), _) => Some(Box::pin(awaited.find_or_store(self)).await?),
         };
         Ok(Delivered {
             outcome,

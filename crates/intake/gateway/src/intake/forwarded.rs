@@ -2,57 +2,47 @@
 //!
 //! Two flags say what a reused id with another body is: a new event (`apart`), a duplicate (`rewritten`), or a conflict.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use http::request::Parts;
 
-use super::{deliver::VerifiedRequest, store::Submission};
+use super::{deliver::VerifiedRequest, head::with_head, store::Submission};
 use crate::answer::ResponseFormat;
-use base::{Headers as _, KeyHash, Millis, time::Clock};
+use base::{Headers as _, Millis, PackedEvent, new_event, time::Clock, unpacked};
 use endpoint::{
-    replay::{self, Changed, Delivery},
+    event_type,
+    replay::{self, Changed},
     routes::Route,
 };
-use journal::port::owned;
 use region::{ForwardedEvent, ring::RingEvent};
 use verify::sign::payload_digest;
 
 impl Submission<'_> {
     pub(super) fn to_forwarded(self) -> ForwardedEvent {
         let (endpoint, verified) = (&self.route.endpoint, self.verified);
+        let event = unpacked(&verified.event);
         ForwardedEvent {
             namespace: endpoint.namespace.clone(),
             name: endpoint.name.clone(),
-            event_id: Arc::clone(&verified.delivery.event_id),
+            event_id: event.event_id,
             apart: verified.on_changed_body == Changed::Other,
             rewritten: verified.on_changed_body == Changed::Same,
-            traceparent: verified.traceparent.clone(),
-            headers: owned(&self.head.headers),
-            query: self.head.query.clone(),
-            body: verified.body.clone(),
+            traceparent: event.traceparent,
+            headers: event.headers,
+            query: event.query,
+            body: event.body,
         }
     }
 
-    pub(super) fn to_ring_event(
-        self,
-        key: KeyHash,
-        output: u64,
-        reply_within: Option<Duration>,
-    ) -> RingEvent {
+    pub(super) fn to_ring_event(self, output: u64, reply_within: Option<Duration>) -> RingEvent {
         let (endpoint, verified) = (&self.route.endpoint, self.verified);
         RingEvent {
             namespace: endpoint.namespace.clone(),
-            ingestor: self.route.ingestor.clone(),
             output,
-            event_id: Arc::clone(&verified.delivery.event_id),
-            key,
+            event: verified.event.clone(),
             apart: verified.on_changed_body == Changed::Other,
             rewritten: verified.on_changed_body == Changed::Same,
-            traceparent: verified.traceparent.clone(),
-            headers: self.head.headers.pairs().collect(),
-            query: self.head.query.clone(),
-            body: verified.body.clone(),
-            digest: Some(verified.digest),
+            has_digest: true,
             client: verified.client,
             request_id: verified.request_id.map(str::to_owned),
             wait_seconds: verified.wait_seconds,
@@ -75,40 +65,48 @@ impl<'a> VerifiedRequest<'a> {
         event: ForwardedEvent,
         route: &Route,
         now: Millis,
-    ) -> Result<(Parts, Self), &'static str> {
+    ) -> Result<Self, &'static str> {
         let head = rebuild_head(&event).ok_or("its header can't be read")?;
-        let verified = Self {
-            delivery: replay::handed_over_delivery(&route.ingestor, &event.event_id, &head.headers),
+        let (ingestor, digest) = (route.ingestor.clone(), payload_digest(&event.body));
+        let delivery = replay::handed_over_delivery(&ingestor, &event.event_id, &head.headers);
+        let request = PackedEvent {
+            accepted_at: now,
+            traceparent: event.traceparent,
+            ..new_event(
+                ingestor,
+                delivery.event_id,
+                delivery.key,
+                digest,
+                event.body,
+            )
+        };
+        Ok(Self {
+            event: with_head(request, &head, route),
             on_changed_body: changed_by(event.rewritten, event.apart),
-            digest: payload_digest(&event.body),
-            verified_at: now,
             client: None,
             request_id: None,
             wait_seconds: None,
             reply_deadline: None,
-            traceparent: event.traceparent,
             format: ResponseFormat::Json,
-            body: event.body,
-        };
-        Ok((head, verified))
+        })
     }
 
-    pub(super) fn of_ring_event(event: &'a RingEvent, clock: &dyn Clock) -> Self {
+    pub(super) fn of_ring_event(ring: &'a RingEvent, route: &Route, clock: &dyn Clock) -> Self {
+        let mut event = ring.event.clone();
+        event.accepted_at = clock.now();
+        if !ring.has_digest {
+            let mut headers = event_type::editable(&ring.event.headers);
+            event_type::record(&route.endpoint, &mut headers, &event.body);
+            (event.headers, event.payload) = (headers.to_packed(), payload_digest(&event.body));
+        }
         Self {
-            delivery: Delivery {
-                event_id: Arc::clone(&event.event_id),
-                key: Some(event.key),
-            },
-            on_changed_body: changed_by(event.rewritten, event.apart),
-            digest: event.digest.unwrap_or_else(|| payload_digest(&event.body)),
-            verified_at: clock.now(),
-            client: event.client,
-            request_id: event.request_id.as_deref(),
-            wait_seconds: event.wait_seconds,
-            reply_deadline: event.reply_within.map(|left| clock.instant() + left),
-            traceparent: event.traceparent.clone(),
+            event,
+            on_changed_body: changed_by(ring.rewritten, ring.apart),
+            client: ring.client,
+            request_id: ring.request_id.as_deref(),
+            wait_seconds: ring.wait_seconds,
+            reply_deadline: ring.reply_within.map(|left| clock.instant() + left),
             format: ResponseFormat::Json,
-            body: event.body.clone(),
         }
     }
 }

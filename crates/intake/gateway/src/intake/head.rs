@@ -8,43 +8,26 @@ use decide::{
 };
 use http::{HeaderMap, Method, header::CONTENT_TYPE, request::Parts};
 
-use base::Headers as _;
+use base::{Headers as _, PackedEvent};
 use endpoint::{encoding, event_type, media, routes::Route};
-use region::ring::RingEvent;
 
-#[derive(Debug)]
-pub(super) struct StoredHead<'a> {
-    /// The event's type is among them.
-    pub(super) headers: Vec<(&'a str, Cow<'a, str>)>,
-    pub(super) query: Box<str>,
-}
-
-impl<'a> StoredHead<'a> {
-    pub(super) fn of_request(head: &'a Parts, route: &Route, body: &[u8]) -> Self {
-        let mut headers = stored_headers(&head.headers, route);
-        if let Some(assumed) = media::assumed_type(&head.headers) {
-            headers.retain(|(name, _)| *name != CONTENT_TYPE.as_str());
-            headers.push((CONTENT_TYPE.as_str(), assumed.into()));
-        }
-        let of_packed_body = encoding::headers_of_packed_body(&head.headers);
-        headers.retain(|(name, _)| !of_packed_body.contains(name) && *name != METHOD_HEADER);
-        if head.method != Method::POST {
-            headers.push((METHOD_HEADER, head.method.as_str().into()));
-        }
-        event_type::record(&route.endpoint, &mut headers, body);
-        let query = stored_query(head.uri.query().unwrap_or_default(), route);
-        Self { headers, query }
+/// Returns an event with the headers and the query of its request. Its type is among those headers.
+pub(super) fn with_head(event: PackedEvent, head: &Parts, route: &Route) -> PackedEvent {
+    let mut headers = stored_headers(&head.headers, route);
+    if let Some(assumed) = media::assumed_type(&head.headers) {
+        headers.retain(|(name, _)| *name != CONTENT_TYPE.as_str());
+        headers.push((CONTENT_TYPE.as_str(), assumed.into()));
     }
-
-    /// The gateway that has verified the request has chosen these already.
-    pub(super) fn of_ring_event(event: &'a RingEvent, route: &Route) -> Self {
-        let pairs = event.headers.pairs();
-        let mut headers = pairs.map(|(name, value)| (name, value.into())).collect();
-        if event.digest.is_none() {
-            event_type::record(&route.endpoint, &mut headers, &event.body);
-        }
-        let query = event.query.clone();
-        Self { headers, query }
+    let of_packed_body = encoding::headers_of_packed_body(&head.headers);
+    headers.retain(|(name, _)| !of_packed_body.contains(name) && *name != METHOD_HEADER);
+    if head.method != Method::POST {
+        headers.push((METHOD_HEADER, head.method.as_str().into()));
+    }
+    event_type::record(&route.endpoint, &mut headers, &event.body);
+    PackedEvent {
+        headers: headers.to_packed(),
+        query: stored_query(head.uri.query().unwrap_or_default(), route),
+        ..event
     }
 }
 

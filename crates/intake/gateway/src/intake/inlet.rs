@@ -1,16 +1,15 @@
 //! Stores a shared event for one subscriber, in the same form as a request to a webhook of its own.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use crate::{catalog::subscriptions::SubscriberSettings, journals::OpenJournal};
-use base::{Event, Headers as _, IngestorUid, Key, Millis, PackedEvent, RecordId, with_headers};
+use base::{Group, Headers as _, IngestorUid, Key, Millis, PackedEvent, RecordId, with_headers};
 use decide::forward::{
     SharedEvent, StoredPolicy,
     records::{Arrival, EventRecords},
 };
 use endpoint::{event_type, routes::Spec};
 use fan_out::Inlet;
-use journal::fan_out::Group;
 
 pub(crate) struct SubscriberInlet {
     pub(crate) journal: Arc<OpenJournal>,
@@ -21,26 +20,23 @@ pub(crate) struct SubscriberInlet {
 }
 
 impl SubscriberInlet {
-    /// Returns the request's headers with the event's type.
-    fn headers_of<'a>(&self, request: &'a Event) -> Vec<(&'a str, Cow<'a, str>)> {
-        let mut headers = request
-            .headers
-            .pairs()
-            .map(|(name, value)| (name, value.into()))
-            .collect();
+    /// Returns the sender's request with the event's type.
+    fn request_of(&self, shared: &SharedEvent<'_>) -> PackedEvent {
+        let request = shared.request();
+        let mut headers = event_type::editable(&request.headers);
         event_type::record_from(&self.settings.event_type_from, &mut headers, &request.body);
-        headers
+        with_headers(request, headers.to_packed())
     }
 }
 
 impl Inlet for SubscriberInlet {
     fn groups(&self, shared: &SharedEvent<'_>, now: Millis) -> Vec<Group> {
-        let (spec, request) = (&self.spec, shared.request());
+        let spec = &self.spec;
         let key = Key {
             named: spec.named,
             ..shared.key(now)
         };
-        let mut event = with_headers(request, self.headers_of(request));
+        let mut event = self.request_of(shared);
         (event.ingestor, event.spec, event.key) = (self.uid.clone(), spec.digest, Some(key));
         let records = EventRecords::new(
             event,
@@ -49,7 +45,7 @@ impl Inlet for SubscriberInlet {
             spec.only_forwards,
         );
         self.journal.report_failed_expressions(&records.errors);
-        fan_out::writes_of(records)
+        fan_out::writes_of(records.group)
     }
 
     fn is_ordered(&self) -> bool {
@@ -63,15 +59,14 @@ impl Inlet for SubscriberInlet {
         let Some((last, earlier)) = writes.split_last().filter(|_| is_watched) else {
             return;
         };
-        let shared = SharedEvent::new(publishers_copy, id);
-        let request = shared.request();
-        let event = Event {
-            query: request.query.clone(),
-            body: request.body.clone(),
-            ..with_headers(&last.event, Vec::new())
+        let request = self.request_of(&SharedEvent::new(publishers_copy, id));
+        let event = PackedEvent {
+            headers: request.headers,
+            query: request.query,
+            body: request.body,
+            ..last.event.clone()
         };
-        let headers = || journal::port::owned(&self.headers_of(request));
-        if let Some(preview) = journal.preview(&event, &self.settings.title, headers) {
+        if let Some(preview) = journal.preview(&event, &self.settings.title) {
             let queues = earlier.iter().map(|it| &it.event.ingestor);
             let queues = queues.chain(last.copies.iter().map(|it| &it.ingestor));
             let is_repeat = false;

@@ -11,7 +11,6 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Intake,
     deliver::VerifiedRequest,
-    head::StoredHead,
     reply,
     store::{NotStored, Reach, Stored, Submission, open_spec},
 };
@@ -80,9 +79,8 @@ impl RingOwner {
             return Err("too many senders wait there".to_owned());
         }
         let (has_waiting_sender, clock) = (event.has_waiting_sender(), &self.intake.clock);
-        let verified = VerifiedRequest::of_ring_event(&event, &**clock);
+        let verified = VerifiedRequest::of_ring_event(&event, &route, &**clock);
         let submission = Submission {
-            head: &StoredHead::of_ring_event(&event, &route),
             route: &route,
             spec,
             verified: &verified,
@@ -133,7 +131,7 @@ fn matching_route(
 ) -> Result<Arc<Route>, &'static str> {
     let manifest = intake
         .manifests
-        .get(&event.ingestor)
+        .get(&event.event.ingestor)
         .ok_or(OTHER_MANIFEST)?;
     let after = manifest.route.endpoint.after.as_ref().map(|(name, _)| name);
     if manifest.digests.output != event.output
@@ -144,7 +142,7 @@ fn matching_route(
         return Err(OTHER_MANIFEST);
     }
     // Otherwise each retry of the sender would wait in the same blocked queue.
-    let queue = after.map(|it| journal.statuses.queue_sample(&event.ingestor, it));
+    let queue = after.map(|it| journal.statuses.queue_sample(&event.event.ingestor, it));
     if queue.is_some_and(|it| it.behind_for.is_some()) {
         return Err("its queue for response.after is blocked");
     }

@@ -3,7 +3,7 @@
 use std::{net::IpAddr, sync::Arc};
 
 use crate::journals::OpenJournal;
-use base::{Event, QueueId, Record, RecordId};
+use base::{Event, PackedEvent, QueueId, Record, RecordId, unpacked};
 use ops::recent::{AwaitedOutcome, RecentEvent};
 
 /// Copies of an event, which wait until the journal has it.
@@ -17,23 +17,18 @@ pub(super) struct Preview {
 }
 
 impl OpenJournal {
-    /// `None`: nobody would see the event, so its `headers` aren't copied either.
+    /// `None`: nobody would see the event, so it isn't copied either.
     pub(super) fn preview(
         &self,
-        event: &Event,
+        event: &PackedEvent,
         ingestor_name: &Arc<str>,
-        headers: impl Fn() -> Vec<(Box<str>, Box<str>)>,
     ) -> Option<Box<Preview>> {
-        let with_headers = |event| Event {
-            headers: headers(),
-            ..event
-        };
         let is_tapped = self.taps.is_open(&event.ingestor);
-        let recent = self.recent.copy(event);
+        let recent = self.recent.copy_packed(event);
         (is_tapped || recent.is_some()).then(|| {
             Box::new(Preview {
-                for_listeners: is_tapped.then(|| with_headers(event.clone())),
-                for_web_ui: recent.map(|(event, has_payload)| (with_headers(event), has_payload)),
+                for_listeners: is_tapped.then(|| unpacked(event)),
+                for_web_ui: recent,
                 ingestor_name: Arc::clone(ingestor_name),
                 client: None,
                 request_id: None,

@@ -7,7 +7,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     deliver::VerifiedRequest,
-    head::StoredHead,
     ring::Holder,
     store::{NotStored, Reach, Submission, open_spec},
 };
@@ -237,9 +236,8 @@ impl Intake {
         if terms.home_output.is_some_and(|home| home != output) {
             return Err("its outputs differ from those of the event's home".to_owned());
         }
-        let (head, verified) = VerifiedRequest::of_forwarded(event, route, self.clock.now())?;
+        let verified = VerifiedRequest::of_forwarded(event, route, self.clock.now())?;
         let submission = Submission {
-            head: &StoredHead::of_request(&head, route, &verified.body),
             route,
             spec,
             verified: &verified,

@@ -10,7 +10,6 @@ use tracing::debug;
 use super::{
     Intake,
     confirm::not_delivered_problem,
-    head::StoredHead,
     store::{NotStored, Reach, Stored, Submission},
 };
 use crate::{
@@ -82,9 +81,9 @@ impl Intake {
     /// `None`: the request stays here.
     pub(super) fn other_owner(&self, submission: Submission<'_>) -> Option<OtherOwner> {
         let (joined, route, verified) = (self.ring.get()?, submission.route, submission.verified);
-        let (key, manifest) = (verified.delivery.key?, self.manifests.get(&route.ingestor)?);
+        let (key, manifest) = (verified.key()?, self.manifests.get(&route.ingestor)?);
         // The clocks of several owners could swap the ordered events of one sender.
-        if manifest.has_ordered_entry || verified.body.len() > MAX_BODY_BYTES {
+        if manifest.has_ordered_entry || verified.event.body.len() > MAX_BODY_BYTES {
             return None;
         }
         let owner = joined.ring.owner(&key);
@@ -93,7 +92,7 @@ impl Intake {
             return None;
         };
         let reply_within = verified.reply_deadline.map(|it| self.time_until(it));
-        let event = Box::new(submission.to_ring_event(key, manifest.digests.output, reply_within));
+        let event = Box::new(submission.to_ring_event(manifest.digests.output, reply_within));
         let joined = joined.clone();
         Some(OtherOwner {
             joined,
@@ -114,7 +113,6 @@ impl Intake {
         let verified = submission.verified.clone().with_request_id(None);
         let running = Box::pin(async move {
             let submission = Submission {
-                head: &StoredHead::of_ring_event(&owner.event, &route),
                 route: &route,
                 spec: &spec,
                 verified: &verified.with_request_id(owner.event.request_id.as_deref()),

@@ -16,7 +16,6 @@ use tokio::time::sleep;
 use super::{
     Intake, closed_problem, confirm,
     deliver::{Delivered, StoreOutcome, VerifiedRequest},
-    head::StoredHead,
     ring::Holder,
 };
 use crate::{
@@ -44,7 +43,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// A verified request on its way into a journal.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Submission<'a> {
-    pub(super) head: &'a StoredHead<'a>,
     pub(super) route: &'a Arc<Route>,
     pub(super) spec: &'a Spec,
     pub(super) verified: &'a VerifiedRequest<'a>,
@@ -166,7 +164,7 @@ impl Intake {
 
     /// Returns the journal of this gateway that has an earlier delivery with the request's key.
     pub(super) fn remembering_journal(&self, it: Submission<'_>) -> Option<Arc<OpenJournal>> {
-        let (key, now) = (it.verified.delivery.key?, it.verified.verified_at);
+        let (key, now) = (it.verified.key()?, it.verified.event.accepted_at);
         let stored = self.choice.stored();
         let open = stored.iter().filter(|it| !it.closing.is_cancelled());
         let remembers =
@@ -283,7 +281,7 @@ impl Intake {
 /// Returns whether an ordered or shared event could enter a journal in front of one that a local journal may have
 /// acknowledged. That happens after a stall, while the earlier event still waits for room in a commit.
 fn could_overtake_stalled_write(journal: &OpenJournal, it: Submission<'_>) -> bool {
-    let stalled_before = it.verified.verified_at.minus(STALL_TIMEOUT);
+    let stalled_before = it.verified.event.accepted_at.minus(STALL_TIMEOUT);
     if !journal
         .open_writes
         .has_any_before(&it.route.ingestor, stalled_before)

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, pin::pin};
 
 use base::{
-    IngestorUid, LetterId, LogId, PayloadDigest, RecordId,
+    Event, IngestorUid, LetterId, LogId, PayloadDigest, RecordId,
     testing::{clock::ManualClock, disk::SimDisk, simulation::with_mistakes},
 };
 use futures::FutureExt as _;

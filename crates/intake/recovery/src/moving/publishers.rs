@@ -114,7 +114,12 @@ impl Route {
         for (journal, id) in self.dead_letters.iter().filter(|_| with_letters) {
             if let Some(letter) = journal.wal.letter(*id).await {
                 // Its retry is queued behind all cursors.
-                shared.count(id.record.log, &letter.event, Position(u64::MAX), target_of);
+                shared.count(
+                    id.record.log,
+                    &base::packed(&letter.event),
+                    Position(u64::MAX),
+                    target_of,
+                );
             }
         }
         self.shared = Some(shared);

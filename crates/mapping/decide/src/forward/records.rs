@@ -1,7 +1,7 @@
 //! Builds all that a journal stores for one event: a copy for each Destination and the history, and its own record.
 
 use super::{CompiledQueue, SharedEvent};
-use base::{EventWith, Headers, PackedEvent, QueueId};
+use base::{Group, Headers as _, PackedEvent, PackedHeaders, QueueId};
 
 // Notes are stored as headers with names that no sender can use, so that the journal's encoding serves.
 pub const DESTINATIONS_NOTE: &str = ":destinations";
@@ -21,22 +21,18 @@ pub enum Arrival<'a> {
 
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct EventRecords<H> {
-    /// In the order of their queues, so that of the history is the last.
-    pub copies: Vec<PackedEvent>,
-    /// The Ingestor's own record, which follows the copies and has the idempotency key.
-    pub own: EventWith<H>,
-    /// True if the write of `own` also ends it, since the Ingestor makes no Observations.
-    pub is_filtered: bool,
+pub struct EventRecords {
+    /// The Ingestor's own record, and the copies in the order of their queues, so that of the history is the last.
+    pub group: Group,
     /// The queues whose expression has failed, each with the message for the status.
     pub errors: Vec<(QueueId, String)>,
 }
 
-impl<H: Headers + Default> EventRecords<H> {
+impl EventRecords {
     /// Evaluates the expressions of `queues`, which may take long for a large body.
     #[must_use]
     pub fn new(
-        mut event: EventWith<H>,
+        mut event: PackedEvent,
         arrival: Arrival<'_>,
         queues: &[CompiledQueue],
         only_forwards: bool,
@@ -48,14 +44,14 @@ impl<H: Headers + Default> EventRecords<H> {
         annotate_packed(&mut copies.events, request_id);
         if only_forwards {
             // The record only counts the event and keeps its idempotency key, which needs the real body's digest.
-            event.headers = H::default();
+            event.headers = PackedHeaders::default();
             event.query = Box::default();
             event.body = "{}".into();
         }
+        let mut group = Group::new(copies.events, event);
+        group.is_filtered = only_forwards;
         Self {
-            copies: copies.events,
-            own: event,
-            is_filtered: only_forwards,
+            group,
             errors: copies.errors,
         }
     }

@@ -17,7 +17,7 @@ use api::{
     decision::{Identity, QueueEntry},
 };
 use base::{
-    Event, IngestorUid, Millis, Origin, PackedEvent, PayloadDigest, RecordId, SpecDigest,
+    Event, Group, IngestorUid, Millis, Origin, PackedEvent, PayloadDigest, RecordId, SpecDigest,
     locks::FairLock, testing::disk::SimDisk,
 };
 use decide::forward::{
@@ -28,7 +28,6 @@ use decide::forward::{
 use journal::{
     Journal as _,
     facts::SubscriptionReport,
-    fan_out::Group,
     wal::{Options, Wal, simulated::run_committer},
 };
 
@@ -83,8 +82,13 @@ pub(super) fn shared_copy(number: usize, body: &Value, accepted_at: Millis) -> E
         query: "".into(),
         body: body.to_string().into(),
     };
-    let records = EventRecords::new(request, Arrival::Request(None), &publisher, true);
-    base::unpacked(&records.copies[0])
+    let records = EventRecords::new(
+        base::packed(&request),
+        Arrival::Request(None),
+        &publisher,
+        true,
+    );
+    base::unpacked(&records.group.copies[0])
 }
 
 pub(super) fn destination() -> Name {
@@ -303,19 +307,14 @@ struct OneQueue(IngestorUid, SpecDigest, CompiledQueue);
 
 impl Inlet for OneQueue {
     fn groups(&self, shared: &SharedEvent<'_>, now: Millis) -> Vec<Group> {
-        let event = Event {
+        let event = PackedEvent {
             ingestor: self.0.clone(),
             spec: self.1,
             key: Some(shared.key(now)),
-            ..shared.request().clone()
+            ..base::packed(shared.request())
         };
         let queues = std::slice::from_ref(&self.2);
-        writes_of(EventRecords::new(
-            event,
-            Arrival::Shared(shared),
-            queues,
-            true,
-        ))
+        writes_of(EventRecords::new(event, Arrival::Shared(shared), queues, true).group)
     }
 
     fn is_ordered(&self) -> bool {

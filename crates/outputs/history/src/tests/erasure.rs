@@ -27,7 +27,7 @@ impl Bench {
         bench.keep(HOOK, 3, 0);
         let mut batch = bench.accept(HOOK, 3, 0);
         let event_id = ID.into();
-        batch.events[1].1 = base::packed(&Event {
+        batch.events[1].1 = stored(&Event {
             event_id,
             ..event(HOOK, ADDRESS.to_owned(), START)
         });
@@ -143,7 +143,7 @@ fn with_late_event(ingestor: &'static str, lateness: Duration) -> Bench {
     bench.wait(HOUR / 2);
     for (body, age) in [(ADDRESS, Duration::ZERO), ("late", lateness)] {
         let mut batch = bench.accept(ingestor, 1, 0);
-        batch.events[0].1 = base::packed(&event(ingestor, body.to_owned(), bench.now.minus(age)));
+        batch.events[0].1 = stored(&event(ingestor, body.to_owned(), bench.now.minus(age)));
         assert!(bench.write(ingestor, &batch));
         bench.restart(LOG, 64 * MIB);
     }
@@ -174,8 +174,7 @@ fn a_late_event_hides_no_newer_one_from_an_erasure() {
         let mut bench = with_late_event(HOOK, lateness);
         // With a third file, the first is no neighbour of the last.
         let mut batch = bench.accept(HOOK, 1, 0);
-        batch.events[0].1 =
-            base::packed(&event(HOOK, "late".to_owned(), bench.now.minus(lateness)));
+        batch.events[0].1 = stored(&event(HOOK, "late".to_owned(), bench.now.minus(lateness)));
         assert!(bench.write(HOOK, &batch));
         // The first erasure learns where the files end, and the second relies on that.
         for (id, remaining) in [("header/absent", 1), ("header/one", 0)] {

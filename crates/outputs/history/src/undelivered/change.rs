@@ -231,11 +231,11 @@ impl Undelivered<'_> {
         };
         let copy = gateway
             .queues
-            .read(queue, &[position])
+            .read_stored(queue, &[position])
             .await?
             .pop()
             .flatten();
-        Ok(copy.and_then(|copy| {
+        Ok(copy.map(|it| it.event).and_then(|copy| {
             Some(WaitingCopy {
                 queue,
                 position,

@@ -228,8 +228,11 @@ impl Undelivered<'_> {
         for queue in self.filled_queues() {
             for position in queues.waiting_accepted_at(&queue, &times) {
                 // One at a time, since each may have 25 MiB.
-                let copies = queues.read(&queue, &[position]).await.map_err(failed)?;
-                for copy in copies.into_iter().flatten() {
+                let copies = queues
+                    .read_stored(&queue, &[position])
+                    .await
+                    .map_err(failed)?;
+                for copy in copies.into_iter().flatten().map(|it| it.event) {
                     let indexes = chosen.indexes_of(copy.accepted_at, &copy.event_id);
                     found.extend(indexes.into_iter().map(|event| FoundCopy {
                         event,

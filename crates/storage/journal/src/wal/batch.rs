@@ -49,11 +49,11 @@ async fn stage_events(
                 counts.too_large += 1;
                 continue;
             }
-            encoded => encoded?,
+            encoded => encoded?.into(),
         };
         let mut large_turn = None;
         loop {
-            match engine.admit(&[], &encoded, large_turn.as_ref())? {
+            match engine.admit(&encoded, large_turn.as_ref())? {
                 StageResult::Staged(commit, _) => {
                     counts.accepted += 1;
                     if large_turn.is_some() {

@@ -12,9 +12,10 @@ use std::sync::Arc;
 use crate::{EventOutcome, ItemCounts, ItemTally, OutcomeKind, Tally};
 use base::{Epoch, Holder, IngestorUid, LetterId, LogId, Position, RecordId, SpecDigest};
 
+pub use event::StoredEvent;
 pub(super) use event::{
-    StoredOrigin, event_size, put_event_head, read_event, read_event_head, read_head_and_body_len,
-    read_packed_event, window_millis,
+    StoredOrigin, encode_event, event_size, put_event_head, read_event, read_event_head,
+    read_head_and_body_len, window_millis,
 };
 use fields::{FieldReader, put_count, put_prefixed, put_u32, put_u64};
 pub(super) use key::{COMPACT_KEY_FIXED, CompactKey, put_key, read_key};

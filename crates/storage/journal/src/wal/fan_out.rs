@@ -10,20 +10,20 @@ use super::{
     index::{Index, Ingestor},
     notes_file::{read_file, replace_file},
     read::run_blocking,
-    stage::{EncodedEvent, StageResult},
+    stage::{EncodedGroup, StageResult},
 };
 use crate::{
     AppendError,
-    fan_out::{Cursors, FanOutLog, Group, StoredGroups, VolumeReservation},
+    fan_out::{Cursors, FanOutLog, StoredGroups, VolumeReservation},
 };
-use base::{IngestorUid, Millis, PackedEvent, Position, QueueId, RecordId, locks::FairGuard};
+use base::{
+    Group, IngestorUid, Millis, PackedEvent, Position, QueueId, RecordId, locks::FairGuard,
+};
 
 const CURSORS_FILE: &str = "fan-out.json";
 
 #[derive(Debug)]
 pub(super) struct WalFanOut(pub(super) Arc<Engine>);
-
-type EncodedGroup = (Vec<EncodedEvent>, EncodedEvent);
 
 /// The first groups of a list, which one commit writes or the journal has already.
 #[derive(Default)]
@@ -35,24 +35,11 @@ struct StagedRun {
 }
 
 impl WalFanOut {
-    fn encode(&self, group: &Group) -> Result<EncodedGroup, AppendError> {
-        let (may_replay_again, max_bytes) = (true, self.0.options.record_bytes);
-        let copies = group.copies.iter();
-        let copies = copies.map(|it| EncodedEvent::new(it, may_replay_again, max_bytes));
-        let event = EncodedEvent::new(&group.event, may_replay_again, max_bytes)?;
-        let event = if group.is_filtered {
-            event.filtered()
-        } else {
-            event
-        };
-        Ok((copies.collect::<Result<_, _>>()?, event))
-    }
-
     /// Holds the lock throughout, so that no group is in a later commit than one that may still fail.
     fn stage(&self, groups: &[EncodedGroup], mut large_turn: Option<&FairGuard>) -> StagedRun {
         let (state, mut run) = (&mut *self.0.state(), StagedRun::default());
-        for (copies, event) in groups {
-            match self.0.admit_locked(state, copies, event, large_turn.take()) {
+        for group in groups {
+            match self.0.admit_locked(state, group, large_turn.take()) {
                 Ok(StageResult::Staged(commit, id)) => {
                     run.records.push(Some(id));
                     run.commit = Some(commit);
@@ -74,7 +61,7 @@ impl WalFanOut {
     ) -> Result<(), AppendError> {
         let (mut encoded, mut unencodable) = (Vec::new(), Ok(()));
         for group in groups {
-            match self.encode(group) {
+            match self.0.encode(group) {
                 Ok(group) => encoded.push(group),
                 Err(error) => {
                     unencodable = Err(error);
@@ -83,7 +70,7 @@ impl WalFanOut {
             }
         }
         let mut large_turn = None;
-        while let Some(rest @ [(_, next), ..]) = encoded.get(records.len()..) {
+        while let Some(rest @ [next, ..]) = encoded.get(records.len()..) {
             let run = self.stage(rest, large_turn.as_ref());
             if let Some(commit) = run.commit {
                 commit.wait().await?;
@@ -93,7 +80,7 @@ impl WalFanOut {
             match run.obstacle.transpose()? {
                 Some(StageResult::RetryAfter(commit)) => drop(commit.wait().await),
                 Some(StageResult::NeedsTurn) => {
-                    large_turn = Some(self.0.wait_for_large_turn(&next.ingestor).await);
+                    large_turn = Some(self.0.wait_for_large_turn(&next.event.ingestor).await);
                 }
                 Some(StageResult::Staged(..) | StageResult::KnownKey { .. }) | None => {}
             }

@@ -1,10 +1,10 @@
 //! Encodes the files of the history: the journal's entries of events, one after the other, with nothing around them.
 
 use super::{
-    entry::{event_size, put_event_head, read_event, read_event_head},
-    format::{CrcSeed, ENTRY_HEADER_LEN, EntryHeader, EntryKind, decode_entry, push_entry},
+    entry::{StoredEvent, read_event, read_event_head},
+    format::{CrcSeed, ENTRY_HEADER_LEN, EntryKind, decode_entry, push_entry},
 };
-use base::{Event, EventWith, Headers, Millis, PackedEvent, Position};
+use base::{Event, Millis, PackedEvent, Position, packed};
 
 /// Takes the place of an erased event. Readers of every release count it, and can't decode it.
 const ERASED: &[u8] = &[0xFF; 4];
@@ -45,35 +45,34 @@ impl Codec {
     /// Returns the entries of these events.
     #[must_use]
     pub fn encode(self, events: &[(Position, Event)]) -> Vec<u8> {
-        self.encode_any(events)
+        let encode =
+            |(position, event): &(_, Event)| (*position, StoredEvent::encode(packed(event)));
+        self.encode_stored(&events.iter().map(encode).collect::<Vec<_>>())
     }
 
     /// Like [`Codec::encode`], for events whose headers are as the journal has them.
     #[doc(hidden)]
     #[must_use]
     pub fn encode_packed(self, events: &[(Position, PackedEvent)]) -> Vec<u8> {
-        self.encode_any(events)
+        let encode = |(position, event)| (position, StoredEvent::encode(event));
+        self.encode_stored(&events.iter().cloned().map(encode).collect::<Vec<_>>())
     }
 
-    fn encode_any(self, events: &[(Position, EventWith<impl Headers>)]) -> Vec<u8> {
-        let sizes = events
-            .iter()
-            .map(|(_, it)| ENTRY_HEADER_LEN + event_size(it));
-        let (mut out, mut head) = (Vec::with_capacity(sizes.sum()), Vec::new());
+    /// Returns entries with the payloads that these events had in the journal. Only the headers are new.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn encode_stored(self, events: &[(Position, StoredEvent)]) -> Vec<u8> {
+        let sizes = events.iter().map(|(_, it)| it.payload.len());
+        let mut out = Vec::with_capacity(sizes.map(|it| ENTRY_HEADER_LEN + it).sum());
         for (position, event) in events {
-            head.clear();
-            put_event_head(&mut head, event);
-            let header = EntryHeader {
-                len: u32::try_from(head.len() + event.body.len()).unwrap_or(u32::MAX),
-                kind: EntryKind::Event,
-                position: position.0,
-                payload_crc: crc32c::crc32c_append(crc32c::crc32c(&head), &event.body),
-            };
-            out.extend_from_slice(&header.encode(self.0));
-            out.extend_from_slice(&head);
-            out.extend_from_slice(&event.body);
+            self.push(&mut out, *position, &event.payload);
         }
         out
+    }
+
+    fn push(self, out: &mut Vec<u8>, position: Position, payload: &[u8]) {
+        let crc = crc32c::crc32c(payload);
+        push_entry(out, self.0, EntryKind::Event, position.0, payload, crc);
     }
 
     /// Returns a file without its damaged bytes, and without the events for whose time and id `is_erased` holds.
@@ -87,9 +86,7 @@ impl Codec {
         {
             let head = read_event_head(payload);
             let is_chosen = head.is_some_and(|it| is_erased(it.accepted_at, it.event_id));
-            let payload = if is_chosen { ERASED } else { payload };
-            let crc = crc32c::crc32c(payload);
-            push_entry(&mut out, self.0, EntryKind::Event, position.0, payload, crc);
+            self.push(&mut out, position, if is_chosen { ERASED } else { payload });
         }
         out
     }

@@ -1,57 +1,34 @@
 //! Implements the journal's traits (`Log`, `Endpoints`, `Intake` and `Letters`) for the journal on disk.
 
-use std::{borrow::Cow, future, sync::Arc};
+use std::{borrow::Cow, sync::Arc};
 
 use futures::{FutureExt as _, future::BoxFuture};
 
 use super::{
-    Wal, batch, committer,
-    engine::lock,
-    index::Ingestor,
-    read,
-    stage::{EncodedEvent, StageResult},
-    subscription,
+    Wal, append::WalAppender, batch, committer, engine::lock, index::Ingestor, read, subscription,
 };
 use crate::{
-    AppendError, Appended, DeadLetter, Epoch, Event, EventOutcome, Holder, IngestorUid, KeyHash,
-    LetterId, LetterSummary, LogId, Millis, RecordId, Share, SpecDigest, SpecText, Stats,
-    Subscription, SubscriptionError, Tally,
+    AppendError, Appended, Appender, Appending, DeadLetter, Epoch, Event, EventOutcome, Holder,
+    IngestorUid, KeyHash, LetterId, LetterSummary, LogId, Millis, RecordId, Share, SpecDigest,
+    SpecText, Stats, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     forward::ForwardQueues,
     port::{Endpoints, Intake, Letters, Log},
 };
-use base::{BorrowedEvent, EventWith, Headers, PackedEvent, with_headers};
+use base::{BorrowedEvent, EventWith, Group, Headers, PackedEvent, packed, with_headers};
 
 impl Wal {
-    fn encode(&self, event: &EventWith<impl Headers>) -> Result<EncodedEvent, AppendError> {
-        let (may_replay_again, max_bytes) = (true, self.engine.options.record_bytes);
-        EncodedEvent::new(event, may_replay_again, max_bytes)
-    }
-
-    /// Adds an event and its copies to the next group commit at once. The future waits until they are durable.
-    fn append_encoded(
-        self: Arc<Self>,
-        copies: Result<Vec<EncodedEvent>, AppendError>,
-        event: Result<EncodedEvent, AppendError>,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        let staging = copies.and_then(|copies| {
-            let event = event?;
-            let attempt = self.engine.admit(&copies, &event, None)?;
-            Ok((copies, event, attempt))
-        });
-        match staging {
-            Err(error) => future::ready(Err(error)).boxed(),
-            // The usual case. The future doesn't keep the events, which saves memory while many requests wait.
-            Ok((.., StageResult::Staged(commit, id))) => async move {
-                commit.wait().await?;
-                Ok(Appended::Accepted(id))
-            }
-            .boxed(),
-            Ok((copies, event, attempt)) => {
-                async move { self.finish_append(&copies, &event, attempt).await }.boxed()
-            }
-        }
+    /// Serves the released methods that append, whose events have other forms.
+    fn append_as_group(
+        &self,
+        copies: &[EventWith<impl Headers>],
+        event: &EventWith<impl Headers>,
+        is_filtered: bool,
+    ) -> Appending {
+        let mut group = Group::new(copies.iter().map(packed).collect(), packed(event));
+        group.is_filtered = is_filtered;
+        WalAppender(Arc::clone(&self.engine)).append(&group)
     }
 }
 
@@ -79,38 +56,20 @@ impl Log for Wal {
 
     fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>> {
         // `true` is `may_replay_again`, which matters only for replays of dead letters.
-        self.append_event(event, true).boxed()
+        self.engine.append_event(event, true).boxed()
     }
 
-    /// Appends `event` with these borrowed headers, which saves copying them. The event is encoded and added to the
-    /// next group commit at once; the returned future waits until it is durable.
-    fn append_with(
-        self: Arc<Self>,
-        event: Event,
-        headers: &[(&str, Cow<'_, str>)],
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        let encoded = self.encode(&with_headers(&event, headers));
-        self.append_encoded(Ok(Vec::new()), encoded)
+    fn append_with(self: Arc<Self>, event: Event, headers: &[(&str, Cow<'_, str>)]) -> Appending {
+        let copies: [Event; 0] = [];
+        self.append_as_group(&copies, &with_headers(&event, headers), false)
     }
 
-    fn append_group(
-        self: Arc<Self>,
-        copies: &[Event],
-        event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        let copies = copies.iter().map(|copy| self.encode(copy)).collect();
-        let event = self.encode(event);
-        self.append_encoded(copies, event)
+    fn append_group(self: Arc<Self>, copies: &[Event], event: &Event) -> Appending {
+        self.append_as_group(copies, event, false)
     }
 
-    fn append_filtered_group(
-        self: Arc<Self>,
-        copies: &[Event],
-        event: &Event,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        let copies = copies.iter().map(|copy| self.encode(copy)).collect();
-        let event = self.encode(event).map(EncodedEvent::filtered);
-        self.append_encoded(copies, event)
+    fn append_filtered_group(self: Arc<Self>, copies: &[Event], event: &Event) -> Appending {
+        self.append_as_group(copies, event, true)
     }
 
     fn append_packed_group(
@@ -118,13 +77,12 @@ impl Log for Wal {
         copies: &[PackedEvent],
         event: &BorrowedEvent<'_>,
         is_filtered: bool,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        let copies = copies.iter().map(|copy| self.encode(copy)).collect();
-        let mut event = self.encode(event);
-        if is_filtered {
-            event = event.map(EncodedEvent::filtered);
-        }
-        self.append_encoded(copies, event)
+    ) -> Appending {
+        self.append_as_group(copies, event, is_filtered)
+    }
+
+    fn appender(&self) -> Option<Arc<dyn Appender>> {
+        Some(Arc::new(WalAppender(Arc::clone(&self.engine))))
     }
 
     fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>> {
@@ -249,7 +207,7 @@ impl Letters for Wal {
             if self.engine.replays_erased_letter(&event) {
                 return Err(AppendError::AlreadyReplayed);
             }
-            match self.append_event(event, force).await? {
+            match self.engine.append_event(event, force).await? {
                 Appended::Accepted(id) => Ok(id),
                 // This variant means a duplicate delivery, which can't occur without an idempotency key.
                 Appended::Replayed(earlier) => Ok(earlier.record),

@@ -19,7 +19,7 @@ use bytes::Bytes;
 
 use self::shares::CommitShares;
 pub(super) use self::{
-    admit::{EncodedEvent, StageResult},
+    admit::{EncodedEvent, EncodedGroup, StageResult},
     effect::{ClaimReply, Effect, MovedEntry, send_reply},
 };
 use super::{

@@ -133,6 +133,23 @@ impl Stepped {
     }
 }
 
+/// The history's files had these bytes when it still encoded each event anew.
+#[test]
+fn the_history_gets_the_entries_that_the_queue_has() {
+    let (journal, [_, queue, _]) = (Stepped::open(&SimDisk::new(1), options()), ids());
+    let ([mut copy, _], own) = group(1, 100);
+    copy.headers = vec![("a".into(), "Müller".into()), ("a".into(), "".into())];
+    (copy.query, copy.traceparent) = ("b=1".into(), Some("00-1".into()));
+    accepted(journal.drive(Arc::clone(&journal.wal).append_group(&[copy.clone()], &own)));
+    let position = journal.positions(&queue)[0];
+    let read = journal.drive(journal.queues.read_stored(&queue, &[position]));
+    let stored = read.unwrap().remove(0).unwrap();
+    let codec = zen_fabric_journal::wal::history::Codec::new(42);
+    let file = codec.encode_stored(&[(position, stored)]);
+    assert_eq!(codec.decode(&file)[0].event().as_ref(), Some(&copy));
+    assert_eq!(file, codec.encode(&[(position, copy)]));
+}
+
 #[test]
 fn cores_never_see_a_queue_and_a_repeat_makes_no_copy() {
     let journal = Stepped::open(&SimDisk::new(1), options());

@@ -156,9 +156,9 @@ impl World {
     fn append(&mut self) {
         self.bench.wait(Duration::from_millis(20));
         let mut batch = self.bench.accept(HOOK, 1 + self.random.below(5), 0);
-        for (_, packed) in &mut batch.events {
+        for (_, stored) in &mut batch.events {
             let event = self.new_event();
-            *packed = base::packed(&event);
+            *stored = crate::tests::stored(&event);
             self.attempt(&event, false);
         }
         if self.random.chance(15) {

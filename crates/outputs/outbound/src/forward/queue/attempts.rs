@@ -59,9 +59,9 @@ impl Queue {
             .shared
             .gateway
             .queues
-            .read_packed(&self.link.id, &[position])
+            .read_stored(&self.link.id, &[position])
             .await;
-        let copy = copies.ok()?.pop()??;
+        let copy = copies.ok()?.pop()??.event;
         let mut line = self.begin_line(&copy, number);
         if let Some(awaited) = self.begin_reply(&copy, position) {
             awaited.record_if_missed(&mut line);

@@ -216,14 +216,17 @@ async fn sort(
     }
     let _memory = queue.budget.take(request_cost(bytes)).await;
     let gateway = &queue.shared.gateway;
-    let copies = gateway.queues.read(&queue.link.id, &positions).await?;
+    let copies = gateway
+        .queues
+        .read_stored(&queue.link.id, &positions)
+        .await?;
     let (now, mut lanes) = (gateway.clock.now(), shared.lanes.lock());
     for (position, copy) in positions.into_iter().zip(copies) {
         match copy.zip(queue.find(position)) {
             Some((copy, _)) if queue.is_replay(position) => {
-                lanes.add_replay(lane_of(&copy), position);
+                lanes.add_replay(lane_of(&copy.event), position);
             }
-            Some((copy, event)) => lanes.add(lane_of(&copy), position, event, now),
+            Some((copy, event)) => lanes.add(lane_of(&copy.event), position, event, now),
             None => lanes.skip(position),
         }
     }

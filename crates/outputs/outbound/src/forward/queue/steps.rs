@@ -29,7 +29,7 @@ use delivery::{
     schedule::{Attempt, AttemptEnd, Backlog, Queued},
 };
 use journal::{
-    SubscriptionError,
+    StoredEvent, SubscriptionError,
     facts::{ForwardProblem, ReplyMode},
     forward::QueuedCopy,
 };
@@ -178,12 +178,12 @@ impl Queue {
             .shared
             .gateway
             .queues
-            .read_packed(&self.link.id, &positions)
+            .read_stored(&self.link.id, &positions)
             .await
         {
             Ok(copies) => {
-                let to_event = |(copy, permit): (Option<PackedEvent>, _)| {
-                    copy.map_or(ReadEvent::Gone, |copy| ReadEvent::Copy(copy, permit))
+                let to_event = |(copy, permit): (Option<StoredEvent>, _)| {
+                    copy.map_or(ReadEvent::Gone, |it| ReadEvent::Copy(it.event, permit))
                 };
                 copies.into_iter().zip(permits).map(to_event).collect()
             }

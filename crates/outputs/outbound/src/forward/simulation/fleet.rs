@@ -186,8 +186,9 @@ impl Fleet {
             query: Box::default(),
             body: vec![0; body_bytes].into(),
         };
-        let records = EventRecords::new(event, Arrival::Request(None), &[queue], true);
-        let copy = base::unpacked(&records.copies[0]);
+        let records =
+            EventRecords::new(base::packed(&event), Arrival::Request(None), &[queue], true);
+        let copy = base::unpacked(&records.group.copies[0]);
         let sender = (spec.destination == REPLYING && !is_replay).then(|| {
             let key = (copy.ingestor.clone(), copy.event_id.clone());
             gateway
@@ -196,8 +197,13 @@ impl Fleet {
         });
         match gateway.queues.complete(gateway.queues.wal.append(copy)) {
             Ok(Appended::Accepted(record)) => {
-                self.ledger
-                    .note_copy(spec, records.own.ingestor, record, is_replay, sender);
+                self.ledger.note_copy(
+                    spec,
+                    records.group.event.ingestor,
+                    record,
+                    is_replay,
+                    sender,
+                );
                 Some(record)
             }
             refused => {

@@ -23,7 +23,7 @@ use base::{
     locks::FairGuard,
 };
 use journal::{
-    LetterSummary, SubscriptionError, Tally,
+    LetterSummary, StoredEvent, SubscriptionError, Tally,
     changes::{ChangeSet, Cursor},
     erasure::ErasableLog,
     fan_out::FanOutLog,
@@ -164,6 +164,15 @@ impl ForwardQueues for Queues {
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<PackedEvent>>, SubscriptionError>> {
         self.read_by(self.real.read_packed(queue, positions), queue, positions)
+            .boxed()
+    }
+
+    fn read_stored<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>> {
+        self.read_by(self.real.read_stored(queue, positions), queue, positions)
             .boxed()
     }
 

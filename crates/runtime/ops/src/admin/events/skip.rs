@@ -14,9 +14,10 @@ use api::destination::DestinationReason;
 use base::{
     Event, Letter, Position, QueueId,
     time::{Clock as _, SystemClock},
+    unpacked,
 };
 use decide::forward::{WEBHOOK_ID_HEADER, header};
-use journal::{SubscriptionError, forward::ForwardQueues};
+use journal::{StoredEvent, SubscriptionError, forward::ForwardQueues};
 
 /// Bytes of events that are read together with the next one.
 const BATCH_BYTES: u32 = 1_024 * 1_024;
@@ -112,10 +113,11 @@ impl<'a> Search<'a> {
             }
             positions.push(next.position);
         }
-        let copies = self.queues.read(&queue, &positions).await?;
-        let is_wanted = |copy: &Event| header(copy, WEBHOOK_ID_HEADER) == Some(webhook_id);
+        let copies = self.queues.read_stored(&queue, &positions).await?;
+        let is_wanted =
+            |copy: &StoredEvent| header(&copy.event, WEBHOOK_ID_HEADER) == Some(webhook_id);
         let mut read = positions.into_iter().zip(copies);
         let found = read.find(|(_, copy)| copy.as_ref().is_some_and(is_wanted));
-        Ok(found.and_then(|(position, copy)| Some((position, copy?))))
+        Ok(found.and_then(|(position, copy)| Some((position, unpacked(&copy?.event)))))
     }
 }

@@ -6,7 +6,7 @@ use super::{
 };
 use base::{
     Event, EventWith, Headers, IngestorUid, Key, KeyHash, LetterId, Millis, Origin, PackedEvent,
-    PackedHeaders, PayloadDigest, QueueId, SpecDigest,
+    PackedHeaders, PayloadDigest, QueueId, SpecDigest, unpacked,
 };
 
 const HAS_KEY: u8 = 1;
@@ -55,6 +55,13 @@ pub(in crate::wal) fn event_size(event: &EventWith<impl Headers>) -> usize {
         + event.body.len()
         // The digests, the key, the origin, the times and the lengths.
         + 160
+}
+
+pub(in crate::wal) fn encode_event(event: &PackedEvent) -> Vec<u8> {
+    let mut payload = Vec::with_capacity(event_size(event));
+    put_event_head(&mut payload, event);
+    payload.extend_from_slice(&event.body);
+    payload
 }
 
 /// Encodes an event up to its body, which must follow.
@@ -133,38 +140,48 @@ pub(in crate::wal) fn read_event_head(payload: &[u8]) -> Option<EventHead<'_>> {
     parse_event_head(&mut FieldReader(payload)).map(|(head, _)| head)
 }
 
-/// An event that is decoded up to its headers.
-struct EventStart<'a> {
+/// An encoded event, split into its parts.
+struct EventParts<'a> {
     head: EventHead<'a>,
     traceparent: Option<&'a str>,
     header_count: usize,
+    headers: &'a [u8],
+    query: &'a str,
+    body: &'a [u8],
 }
 
-impl<'a> EventStart<'a> {
-    fn parse(fields: &mut FieldReader<'a>) -> Option<Self> {
-        let (head, flags) = parse_event_head(fields)?;
+impl<'a> EventParts<'a> {
+    fn parse(payload: &'a [u8]) -> Option<Self> {
+        let mut fields = FieldReader(payload);
+        let (head, flags) = parse_event_head(&mut fields)?;
         let traceparent = if flags & HAS_TRACEPARENT == 0 {
             None
         } else {
             Some(fields.text()?)
         };
+        // A header takes at least 8 bytes: the lengths of its name and its value.
+        let (header_count, rest) = (fields.list_len(8)?, fields.0);
+        for _ in 0..header_count {
+            let (_name, _value) = (fields.bytes()?, fields.bytes()?);
+        }
         Some(Self {
             head,
             traceparent,
-            // A header takes at least 8 bytes: the lengths of its name and its value.
-            header_count: fields.list_len(8)?,
+            header_count,
+            headers: rest.get(..rest.len() - fields.0.len())?,
+            query: fields.text()?,
+            body: fields.0,
         })
     }
 
-    fn into_event<H>(
+    /// `keep` turns the headers and the body into bytes of their own, or into slices of the payload.
+    fn into_event(
         self,
         ingestor: IngestorUid,
-        headers: H,
-        query: &str,
-        body: Bytes,
-    ) -> EventWith<H> {
+        keep: impl Fn(&[u8]) -> Bytes,
+    ) -> Option<PackedEvent> {
         let head = self.head;
-        EventWith {
+        Some(PackedEvent {
             ingestor,
             spec: head.spec_digest,
             event_id: head.event_id.into(),
@@ -180,44 +197,45 @@ impl<'a> EventStart<'a> {
                 StoredOrigin::Replay(letter) => Origin::Replay { letter },
             },
             traceparent: self.traceparent.map(Box::from),
-            headers,
-            query: query.into(),
-            body,
-        }
+            headers: PackedHeaders::split_from(&mut keep(self.headers), self.header_count)?,
+            query: self.query.into(),
+            body: keep(self.body),
+        })
     }
 }
 
 pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
-    let mut fields = FieldReader(payload);
-    let start = EventStart::parse(&mut fields)?;
-    let mut headers = Vec::with_capacity(start.header_count);
-    for _ in 0..start.header_count {
-        headers.push((fields.text()?.into(), fields.text()?.into()));
-    }
-    let (ingestor, query) = (IngestorUid(start.head.ingestor.into()), fields.text()?);
+    let parts = EventParts::parse(payload)?;
+    let ingestor = IngestorUid(parts.head.ingestor.into());
     // Copied, so that one record doesn't keep its whole batch in memory.
-    let body = Bytes::copy_from_slice(fields.0);
-    Some(start.into_event(ingestor, headers, query, body))
+    Some(unpacked(
+        &parts.into_event(ingestor, Bytes::copy_from_slice)?,
+    ))
 }
 
-/// Decodes an event of `queue`. Its headers and its body are slices of `payload`.
-pub(in crate::wal) fn read_packed_event(payload: &Bytes, queue: &QueueId) -> Option<PackedEvent> {
-    let mut fields = FieldReader(payload);
-    let start = EventStart::parse(&mut fields)?;
-    let mut rest = payload.slice_ref(fields.0);
-    let headers = PackedHeaders::split_from(&mut rest, start.header_count)?;
-    let mut fields = FieldReader(&rest);
-    let query = fields.text()?;
-    Some(start.into_event(queue.clone(), headers, query, rest.slice_ref(fields.0)))
+/// An event that was read from a queue, with the payload of its entry.
+#[derive(Clone, Debug)]
+pub struct StoredEvent {
+    pub event: PackedEvent,
+    pub(in crate::wal) payload: Bytes,
+}
+
+impl StoredEvent {
+    #[must_use]
+    pub fn encode(event: PackedEvent) -> Self {
+        let payload = encode_event(&event).into();
+        Self { event, payload }
+    }
+
+    /// Decodes an event of `queue`. Its headers and its body are slices of `payload`.
+    pub(in crate::wal) fn decode(payload: Bytes, queue: &QueueId) -> Option<Self> {
+        let event =
+            EventParts::parse(&payload)?.into_event(queue.clone(), |it| payload.slice_ref(it))?;
+        Some(Self { event, payload })
+    }
 }
 
 /// Decodes the head of an event, and the length of its body.
 pub(in crate::wal) fn read_head_and_body_len(payload: &[u8]) -> Option<(EventHead<'_>, usize)> {
-    let mut fields = FieldReader(payload);
-    let start = EventStart::parse(&mut fields)?;
-    for _ in 0..start.header_count {
-        let (_name, _value) = (fields.text()?, fields.text()?);
-    }
-    let _query = fields.text()?;
-    Some((start.head, fields.0.len()))
+    EventParts::parse(payload).map(|it| (it.head, it.body.len()))
 }

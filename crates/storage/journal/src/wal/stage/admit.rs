@@ -17,7 +17,7 @@ use crate::{
     },
 };
 use base::{
-    Epoch, EventWith, Headers, IngestorUid, KeyHash, Millis, Origin, RecordId, SpecDigest,
+    Epoch, EventWith, Group, Headers, IngestorUid, KeyHash, Millis, Origin, RecordId, SpecDigest,
     locks::FairGuard,
 };
 
@@ -68,6 +68,20 @@ pub(in crate::wal) struct EncodedEvent {
     may_replay_again: bool,
     /// True if the write that stores the event also ends it as filtered.
     is_filtered: bool,
+}
+
+/// A [`Group`] that is ready for the next group commit.
+#[derive(Debug)]
+pub(in crate::wal) struct EncodedGroup {
+    copies: Vec<EncodedEvent>,
+    pub(in crate::wal) event: EncodedEvent,
+}
+
+impl From<EncodedEvent> for EncodedGroup {
+    fn from(event: EncodedEvent) -> Self {
+        let copies = Vec::new();
+        Self { copies, event }
+    }
 }
 
 /// Result of an attempt to add an event to the next group commit.
@@ -124,11 +138,6 @@ impl EncodedEvent {
         })
     }
 
-    pub(in crate::wal) fn filtered(mut self) -> Self {
-        self.is_filtered = true;
-        self
-    }
-
     const fn payload_len(&self) -> usize {
         self.head.len() + self.body.len()
     }
@@ -141,26 +150,34 @@ impl Drop for EncodedEvent {
 }
 
 impl Engine {
+    pub(in crate::wal) fn encode(&self, group: &Group) -> Result<EncodedGroup, AppendError> {
+        let (may_replay_again, max_bytes) = (true, self.options.record_bytes);
+        let encode = |event| EncodedEvent::new(event, may_replay_again, max_bytes);
+        let copies = group.copies.iter().map(encode).collect::<Result<_, _>>()?;
+        let mut event = encode(&group.event)?;
+        event.is_filtered = group.is_filtered;
+        Ok(EncodedGroup { copies, event })
+    }
+
     /// Adds an event and its copies for forward queues to the next group commit. None is added if the event's
     /// idempotency key came before, if the journal lacks one of their specs, or if there is no room for all.
     pub(in crate::wal) fn admit(
         &self,
-        copies: &[EncodedEvent],
-        encoded: &EncodedEvent,
+        group: &EncodedGroup,
         large_turn: Option<&FairGuard>,
     ) -> Result<StageResult, AppendError> {
-        self.admit_locked(&mut self.state(), copies, encoded, large_turn)
+        self.admit_locked(&mut self.state(), group, large_turn)
     }
 
     pub(in crate::wal) fn admit_locked(
         &self,
         state: &mut State,
-        copies: &[EncodedEvent],
-        encoded: &EncodedEvent,
+        group: &EncodedGroup,
         large_turn: Option<&FairGuard>,
     ) -> Result<StageResult, AppendError> {
-        let group = || copies.iter().chain([encoded]);
-        let len: usize = group().map(|it| it.payload_len() + ENTRY_HEADER_LEN).sum();
+        let (copies, encoded) = (&group.copies, &group.event);
+        let all = || copies.iter().chain([encoded]);
+        let len: usize = all().map(|it| it.payload_len() + ENTRY_HEADER_LEN).sum();
         state.check_accepting()?;
         let ingestor = state.index.intern_ingestor(&encoded.ingestor);
         if let Some(key) = &encoded.key {
@@ -176,7 +193,7 @@ impl Engine {
             }
         }
         let has_spec = |it: &EncodedEvent| state.index.spec(&it.spec).is_some_and(Spec::has_text);
-        if let Some(without_spec) = group().find(|it| !has_spec(it)) {
+        if let Some(without_spec) = all().find(|it| !has_spec(it)) {
             return Err(AppendError::UnknownSpec(without_spec.spec));
         }
         if let StoredOrigin::Replay(letter) = encoded.origin

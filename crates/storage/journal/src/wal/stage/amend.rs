@@ -47,9 +47,7 @@ impl Engine {
         } else {
             None
         };
-        let mut payload = Vec::with_capacity(size);
-        entry::put_event_head(&mut payload, event);
-        payload.extend_from_slice(&event.body);
+        let payload = entry::encode_event(event);
         loop {
             match self.stage_amendment(position.0, event, &payload)? {
                 Staging::EventIsGone => return Ok(()),

@@ -10,7 +10,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
 
 use self::spare_room::SpareRoom;
@@ -23,7 +22,7 @@ use crate::{
     forward::{Discarded, ForwardQueues, LetterCounts, OwnerFilter, QueuedCopy},
     wal::{
         engine::{Engine, lock},
-        entry::{self, single_item_counts},
+        entry::{StoredEvent, single_item_counts},
         fan_out::WalFanOut,
         index::{letter_notes::DiscardLimit, queue::QueuedEvent, to_u64},
         read::{EntrySource, ReadResult, read_copies, run_blocking},
@@ -32,7 +31,7 @@ use crate::{
 };
 use base::{
     Event, Holder, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId,
-    locks::FairGuard,
+    locks::FairGuard, unpacked,
 };
 
 /// Number of events that are discarded with one entry, which then has 400 KiB. The sender marks as many at once.
@@ -73,11 +72,12 @@ fn outcome(position: Position, end: OutcomeKind, letters: Vec<Letter>) -> EventO
 }
 
 impl WalForwardQueues {
+    /// Reads events, and returns each in the form that `convert` gives it.
     async fn read_events<E: Clone>(
         &self,
         queue: &QueueId,
         positions: &[Position],
-        decode: fn(&Bytes, &QueueId) -> Option<E>,
+        convert: fn(StoredEvent) -> E,
     ) -> Result<Vec<Option<E>>, SubscriptionError> {
         let engine = &self.subscription.engine;
         let (queue_id, sources) = {
@@ -97,7 +97,7 @@ impl WalForwardQueues {
         let mut events = Vec::with_capacity(positions.len());
         for (position, entry) in positions.iter().zip(entries) {
             let event = match entry {
-                ReadResult::Payload(_, payload) => decode(&payload, queue),
+                ReadResult::Payload(_, payload) => StoredEvent::decode(payload, queue),
                 ReadResult::Damaged => None,
                 ReadResult::Failed(error) => {
                     return Err(SubscriptionError::Disk(error.to_string()));
@@ -106,7 +106,7 @@ impl WalForwardQueues {
             if event.is_none() && !engine.confirm_damaged(queue_id, position.0) {
                 return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
-            events.push(event);
+            events.push(event.map(convert));
         }
         Ok(events)
     }
@@ -267,7 +267,7 @@ impl ForwardQueues for WalForwardQueues {
         queue: &'a QueueId,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<Event>>, SubscriptionError>> {
-        self.read_events(queue, positions, |payload, _| entry::read_event(payload))
+        self.read_events(queue, positions, |it| unpacked(&it.event))
             .boxed()
     }
 
@@ -276,8 +276,15 @@ impl ForwardQueues for WalForwardQueues {
         queue: &'a QueueId,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<PackedEvent>>, SubscriptionError>> {
-        self.read_events(queue, positions, entry::read_packed_event)
-            .boxed()
+        self.read_events(queue, positions, |it| it.event).boxed()
+    }
+
+    fn read_stored<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>> {
+        self.read_events(queue, positions, |it| it).boxed()
     }
 
     fn mark_sent<'a>(
