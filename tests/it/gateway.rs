@@ -6,6 +6,7 @@ mod bad_requests;
 mod client_certificates;
 mod contract;
 mod deleted_ingestors;
+mod delivery_threads;
 mod drain;
 mod fields;
 mod generated_client;

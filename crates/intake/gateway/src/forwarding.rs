@@ -124,6 +124,18 @@ pub(super) fn start_history(
 }
 
 impl PreparedGateway {
+    /// Makes the gateway deliver on threads of its own, and not on the runtime that serves its senders.
+    ///
+    /// # Errors
+    /// The threads can't be started.
+    #[doc(hidden)]
+    pub fn with_delivery_threads(mut self) -> Result<Self, Error> {
+        self.forwarding
+            .start_queue_threads()
+            .map_err(Error::Thread)?;
+        Ok(self)
+    }
+
     /// Lets senders get the replies of services on this machine, in each Namespace without `zen.io/reply-from`.
     #[doc(hidden)]
     #[must_use]

@@ -114,7 +114,7 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
-    #[error("start the gateway's thread for refused senders")]
+    #[error("start the gateway's threads")]
     Thread(#[source] io::Error),
     #[error("register the gateway's metrics")]
     Metrics(#[from] prometheus::Error),
@@ -172,6 +172,7 @@ pub struct PreparedGateway {
     has_default_history_limit: bool,
     own_services: Option<outbound::OwnServices>,
     choice: Arc<JournalChoice>,
+    forwarding: outbound::forward::Pools,
 }
 
 impl PreparedGateway {
@@ -198,6 +199,7 @@ impl PreparedGateway {
             has_default_history_limit: false,
             own_services: None,
             choice: Arc::default(),
+            forwarding: outbound::forward::Pools::default(),
         })
     }
 
@@ -240,7 +242,7 @@ impl PreparedGateway {
         let pools = Pools {
             metrics: metrics.clone(),
             large_body_lock: Arc::default(),
-            forwarding: outbound::forward::Pools::default(),
+            forwarding: self.forwarding,
             history: history::SharedLimit::default(),
             stored_search_turns: history::SearchTurns::default(),
             subscribers: Arc::default(),

@@ -1,6 +1,9 @@
 //! Runs work that blocks or computes for long on a thread of its own, so that it holds up no task.
 
-use tokio::{runtime::Handle, task::JoinError};
+use tokio::{
+    runtime::{Handle, RuntimeFlavor},
+    task::JoinError,
+};
 
 /// Runs `work`, which goes on if the future is dropped. Without a runtime, and in a simulation, it runs on this thread.
 ///
@@ -12,6 +15,16 @@ pub async fn run<T: Send + 'static>(
     match Handle::try_current() {
         Ok(runtime) if !is_inline() => runtime.spawn_blocking(work).await,
         Ok(_) | Err(_) => Ok(work()),
+    }
+}
+
+/// Runs a computation. If it is long, such as hashing a large body, another thread takes over the other tasks of
+/// this thread meanwhile, so that only the caller's task waits.
+pub fn run_blocking_if<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
+    if is_long && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        tokio::task::block_in_place(work)
+    } else {
+        work()
     }
 }
 

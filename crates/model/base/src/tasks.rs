@@ -46,6 +46,16 @@ impl Tasks {
         }
     }
 
+    /// Returns a handle of this group whose tasks run on `runtime`. They stop with the others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn running_on(&self, runtime: Handle) -> Self {
+        Self {
+            runtime: Some(runtime),
+            ..self.clone()
+        }
+    }
+
     /// Returns a token that is cancelled when the group of tasks is asked to stop.
     #[must_use]
     pub fn token(&self) -> CancellationToken {

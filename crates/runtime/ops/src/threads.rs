@@ -52,6 +52,13 @@ impl Threads {
         Tasks::on(self.handle.clone())
     }
 
+    /// Returns a handle of `group` whose tasks run on the threads of this runtime.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn tasks_of(&self, group: &Tasks) -> Tasks {
+        group.running_on(self.handle.clone())
+    }
+
     /// Polls `future` in the caller's task, but in this runtime's context. So the sockets and tasks that the future
     /// creates belong to this runtime.
     pub async fn run_in_context<F: Future>(&self, future: F) -> F::Output {

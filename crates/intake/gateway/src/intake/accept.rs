@@ -8,7 +8,6 @@ use std::{
 
 use bytes::Bytes;
 use http::{StatusCode, header::CONTENT_ENCODING, request::Parts};
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tracing::{Instrument as _, Span};
 
 use super::{
@@ -25,7 +24,7 @@ use crate::{
     intake::Intake,
     request::{self, PendingRequest, certificates, random_uuid},
 };
-use base::{Millis, PackedEvent, RecordId, new_event};
+use base::{Millis, PackedEvent, RecordId, blocking::run_blocking_if, new_event};
 use decide::body;
 use endpoint::{
     encoding, handshake,
@@ -425,16 +424,6 @@ fn is_large(head: &Parts, payload: &Payload) -> bool {
         1
     };
     payload.bytes.len().saturating_mul(ratio) > LARGE_BODY
-}
-
-/// Runs a computation. If it is long, such as hashing a large body, another thread takes over the other tasks of
-/// this thread meanwhile, so that only the sender of the large body waits.
-pub(super) fn run_blocking_if<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
-    if is_long && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
-        tokio::task::block_in_place(work)
-    } else {
-        work()
-    }
 }
 
 fn is_rejected_for(verdict: &Result<Accepted<'_>, Rejection>, why: Rejected) -> bool {

@@ -4,10 +4,10 @@ use std::{borrow::Cow, time::Duration};
 
 use tokio::time::{sleep, timeout};
 
-use super::{accept::run_blocking_if, confirm::AwaitedCopy};
+use super::confirm::AwaitedCopy;
 use crate::journals::OpenJournal;
 use api::{condition::Reason, ingestor::FORWARD_MESSAGE};
-use base::{PackedEvent, QueueId};
+use base::{PackedEvent, QueueId, blocking::run_blocking_if};
 use decide::{
     forward::{
         self, CompiledQueue,

@@ -44,9 +44,9 @@ use api::{
     Destination,
     destination::{DestinationReason, Http},
 };
-use base::{Millis, PackedEvent, pool::FairPool, time::Clock};
+use base::{Millis, PackedEvent, blocking::run_blocking_if, pool::FairPool, time::Clock};
 use delivery::{reply::MAX_REPLY_BYTES, schedule::Failure, shape::Warning, shares::Limit};
-use journal::facts::ForwardProblem;
+use journal::{LARGE_EVENT_BYTES, facts::ForwardProblem};
 
 /// Maximum number of connections of all queues that stay open between two requests. Others are closed.
 pub(super) const MAX_IDLE_CONNECTIONS: u32 = 1_024;
@@ -283,9 +283,13 @@ impl HttpReceiver {
         if let Some(token) = &token {
             request.headers_mut().insert(AUTHORIZATION, token.clone());
         }
-        let signed = self
-            .target
-            .sign_forwarded(request, &copy, now.0.div_euclid(1_000));
+        // All queues may share one thread.
+        let is_slow = request.body().len() > LARGE_EVENT_BYTES;
+        let sign = || {
+            self.target
+                .sign_forwarded(request, &copy, now.0.div_euclid(1_000))
+        };
+        let signed = run_blocking_if(is_slow, sign);
         let mut signed = signed.map_err(|error| failed(problem_of(&error)))?;
         signed
             .credentials

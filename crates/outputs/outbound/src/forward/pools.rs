@@ -1,13 +1,22 @@
 //! Holds the limits that the forwarders of all journals in one process share.
 
-use std::sync::{Arc, atomic::AtomicUsize};
+use std::{
+    io,
+    num::NonZeroUsize,
+    sync::{Arc, atomic::AtomicUsize},
+    thread,
+};
 
 use super::{
     Reply, WaitingSenders, broker, budget, http, large_bodies::LargeBodyLock, replies,
     window::Windows,
 };
 use crate::pool::FairPool;
-use base::locks::FairLock;
+use base::{locks::FairLock, tasks::Tasks};
+use ops::threads::Threads;
+
+/// Most threads for queues. Gateways have no CPU limit, so they count all CPUs of a large node.
+const MAX_QUEUE_THREADS: usize = 4;
 
 /// A clone draws from the same pools, so that an adopted journal needs no second set of memory.
 #[derive(Clone)]
@@ -21,9 +30,26 @@ pub struct Pools {
     pub(super) failing_events: Arc<AtomicUsize>,
     pub(super) windows: Arc<Windows>,
     pub waiting_senders: Arc<WaitingSenders>,
+    /// Each queue's task holds these pools, so the threads outlive it. `None`: queues run beside their supervisor.
+    queue_threads: Option<Arc<Threads>>,
 }
 
 impl Pools {
+    /// Gives the queues threads of their own. Among the tasks of hundreds of connections, a queue would get so few turns
+    /// that its backlog grows.
+    pub fn start_queue_threads(&mut self) -> io::Result<()> {
+        let cpus = thread::available_parallelism().map_or(1, NonZeroUsize::get);
+        let count = (cpus / 2).clamp(1, MAX_QUEUE_THREADS);
+        self.queue_threads = Some(Arc::new(Threads::start("zen-forward", count)?));
+        Ok(())
+    }
+
+    /// Returns the handle of `group` with which queues are spawned.
+    pub(super) fn queue_tasks(&self, group: &Tasks) -> Tasks {
+        let threads = self.queue_threads.as_ref();
+        threads.map_or_else(|| group.clone(), |it| it.tasks_of(group))
+    }
+
     /// Counts a reply from another gateway against its namespace's budget until it is written. `None`: there is no room.
     pub fn hold_reply(&self, namespace: &str, reply: Reply) -> Option<Reply> {
         let permit = self
@@ -48,6 +74,7 @@ impl Pools {
             failing_events: Arc::default(),
             windows: Arc::default(),
             waiting_senders: Arc::default(),
+            queue_threads: None,
         }
     }
 }

@@ -117,10 +117,9 @@ impl Supervisor {
                 Arc::clone(&queue.link),
                 stop.clone(),
             );
-            self.shared
-                .gateway
-                .tasks
-                .spawn_contained("gateway-forward-queue", sending);
+            let gateway = &self.shared.gateway;
+            let tasks = gateway.pools.queue_tasks(&gateway.tasks);
+            tasks.spawn_contained("gateway-forward-queue", sending);
             queue.task = Some(stop.drop_guard());
         }
         Some(queue)
