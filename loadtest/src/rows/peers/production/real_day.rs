@@ -17,7 +17,7 @@ use harness::{
 };
 use zen_fabric::testing::provided;
 
-use self::api_server::ApiServer;
+use self::{api_server::ApiServer, teams::Work};
 use super::{
     Running, Turn,
     bill::{self, Phase},
@@ -60,6 +60,8 @@ const LIMIT_SECONDS: u64 = 40;
 
 /// Bento has no periodic work, so a short time shows what a rate costs it.
 const BENTO_SECONDS: u64 = 15;
+
+const LIKE_BENTO: &str = ", without history and signing";
 
 /// A steady rate, with its goals.
 struct Step {
@@ -122,22 +124,40 @@ impl Day {
         provided::find("octokit").map_err(Error::new)?;
         let bento = Box::pin(self.measure_bento(bench, results)).await?;
         let ours = Box::pin(self.measure_fleet(bench, results)).await?;
+        results.add(self.ratios("", (&ours, 0.85, 1.4), &bento))?;
+        let like_bento = Box::pin(self.measure_like_bento(bench, results)).await?;
+        results.add(self.ratios(LIKE_BENTO, (&like_bento, 0.7, 1.5), &bento))
+    }
+
+    /// Compares a turn with Bento's. `suffix` ends the results' names.
+    fn ratios(
+        &self,
+        suffix: &str,
+        (ours, max_cpu, min_rate): (&Turn, f64, f64),
+        bento: &Turn,
+    ) -> [Measured; 2] {
         let cpu = ours.cpu_micros / bento.cpu_micros;
         let rate = ours.delivered_per_second / bento.delivered_per_second;
+        let of_cpu = format!("CPU of an event at the limit, divided by Bento's{suffix}");
+        let of_rate = format!("lasting limit, divided by Bento's{suffix}");
+        [
+            self.cost(&of_cpu, "×", cpu, &Bar::max(max_cpu)),
+            self.cost(&of_rate, "×", rate, &Bar::min(min_rate)),
+        ]
+    }
+
+    async fn measure_like_bento(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
+        let (mut ours, _api) =
+            Box::pin(start_fleet(bench, self.ingestors, Work::LikeBento)).await?;
+        tokio::time::sleep(Duration::from_secs(scaled(bench, SETTLING_SECONDS))).await;
+        let (limit, refused) = hold_limit(&mut ours, scaled(bench, LIMIT_SECONDS)).await?;
+        let what = format!("Zen Fabric at its limit{LIKE_BENTO}");
+        let faults = self.faults(LIKE_BENTO, refused + ours.repeats());
         results.add([
-            self.cost(
-                "CPU of an event at the limit, divided by Bento's",
-                "×",
-                cpu,
-                &Bar::max(0.85),
-            ),
-            self.cost(
-                "lasting limit, divided by Bento's",
-                "×",
-                rate,
-                &Bar::min(1.4),
-            ),
-        ])
+            figures(self.row, &what, describe_limit(&limit, refused)),
+            faults,
+        ])?;
+        Ok(limit)
     }
 
     async fn measure_bento(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
@@ -167,13 +187,13 @@ impl Day {
     }
 
     async fn measure_fleet(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
-        let (mut ours, api) = Box::pin(start_fleet(bench, self.ingestors)).await?;
+        let (mut ours, api) =
+            Box::pin(start_fleet(bench, self.ingestors, Work::Recommended)).await?;
         tokio::time::sleep(Duration::from_secs(scaled(bench, SETTLING_SECONDS))).await;
         for step in &STEPS {
             results.add(self.take_step(bench, &mut ours, &api, step).await?)?;
         }
         let (limit, refused) = hold_limit(&mut ours, scaled(bench, LIMIT_SECONDS)).await?;
-        let faults = float(refused + ours.repeats());
         results.add([
             figures(
                 self.row,
@@ -182,13 +202,7 @@ impl Day {
             )
             .with("bytes uploaded for an event", limit.uploaded_bytes.round())
             .with("MiB of the largest process", largest_mib(&ours)),
-            Measured::from_value(
-                self.row,
-                "events refused, or delivered twice",
-                "",
-                faults,
-                &Bar::max(0.0),
-            ),
+            self.faults("", refused + ours.repeats()),
         ])?;
         Ok(limit)
     }
@@ -241,6 +255,11 @@ impl Day {
         Ok(measured)
     }
 
+    fn faults(&self, suffix: &str, events: u64) -> Measured {
+        let what = format!("events refused, or delivered twice{suffix}");
+        Measured::from_value(self.row, &what, "", float(events), &Bar::max(0.0))
+    }
+
     fn cost(&self, what: &str, unit: &str, value: f64, goal: &Bar) -> Measured {
         let goal = if self.has_cost_goals {
             goal
@@ -256,7 +275,7 @@ fn scaled(bench: &Bench, seconds: u64) -> u64 {
 }
 
 /// Starts three gateways and three cores, and returns when all Ingestors deliver.
-async fn start_fleet(bench: &Bench, ingestors: usize) -> Result<(Running, ApiServer)> {
+async fn start_fleet(bench: &Bench, ingestors: usize, work: Work) -> Result<(Running, ApiServer)> {
     let mut flags = FLAGS.map(String::from).to_vec();
     flags.push(format!("--store-interval={}ms", bench.day_interval_ms));
     let setup = Setup {
@@ -274,7 +293,7 @@ async fn start_fleet(bench: &Bench, ingestors: usize) -> Result<(Running, ApiSer
     objects.delete(DESTINATIONS, DESTINATION).await?;
     forwarding.receiver = Receiver::start_realistic()?;
     let url = forwarding.receiver.url();
-    let paths = teams::create(&bench.binary, objects, &url, ingestors).await?;
+    let paths = teams::create(&bench.binary, objects, &url, ingestors, work).await?;
 
     let api = ApiServer::of(&forwarding.bed);
     let sender = sender_to_ring(forwarding, "", Requests::github_examples(&paths[0])).await?;

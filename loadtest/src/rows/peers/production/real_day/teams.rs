@@ -5,7 +5,7 @@ use std::{path::Path, process::Command};
 use harness::{
     endpoints::{SECRET, SECRETS},
     error::{Attempt as _, Result},
-    objects::Objects,
+    objects::{DESTINATIONS, INGESTORS, Objects},
 };
 use serde_json::json;
 use zen_fabric::testing::seeded::Seeded;
@@ -14,6 +14,19 @@ const NAMESPACES: usize = 20;
 
 /// Number of events after which the order of the paths repeats. The last of 1,000 Ingestors gets about 13 of them.
 const CYCLE: usize = 100_000;
+
+/// Requests that a gateway may have open for one Destination. With the default of 32, the busiest of 50 Destinations
+/// would cap the fleet at 3,450 events a second. Bento has 1,024 for all.
+const CONCURRENCY: u32 = 64;
+
+/// The work that gateways do for an event.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Work {
+    /// All that `zen-fabric init` sets up.
+    Recommended,
+    /// Without the history and the signing of deliveries, which Bento doesn't do either.
+    LikeBento,
+}
 
 const SECRETS_ROLE_BINDING: &str = include_str!(concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -26,6 +39,7 @@ pub(super) async fn create(
     api: &Objects,
     url: &str,
     ingestors: usize,
+    work: Work,
 ) -> Result<Vec<String>> {
     let template = manifests_of_init(binary, url)?;
     let mut paths = Vec::new();
@@ -44,6 +58,14 @@ pub(super) async fn create(
         team.create(SECRETS, &secret).await?;
         let manifests = template.replace("the-team", &namespace);
         team.apply(&manifests.replace("the-name", &name)).await?;
+        let concurrency = json!({ "spec": { "http": { "concurrency": CONCURRENCY } } });
+        team.merge(DESTINATIONS, &name, &concurrency).await?;
+        if work == Work::LikeBento {
+            let no_signing = json!({ "spec": { "http": { "sign": null } } });
+            team.merge(DESTINATIONS, &name, &no_signing).await?;
+            let no_history = json!({ "spec": { "output": { "keepFor": null } } });
+            team.merge(INGESTORS, &name, &no_history).await?;
+        }
         paths.push(format!("/hooks/{namespace}/{name}"));
     }
     Ok(paths)
