@@ -47,6 +47,12 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
         false
     }
 
+    /// Returns whether a journal should compress bodies: no release that would deliver them compressed opens this disk.
+    #[doc(hidden)]
+    fn compresses_bodies(&self) -> bool {
+        false
+    }
+
     /// Says that these bytes of these files are read next, so that a remote disk fetches them side by side. It blocks, and
     /// leaves any failure to the read.
     #[doc(hidden)]

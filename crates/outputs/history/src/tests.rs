@@ -377,6 +377,18 @@ fn a_flipped_bit_costs_one_event_and_is_named() {
 }
 
 #[test]
+fn an_entry_that_cannot_be_decoded_is_named_although_its_checksum_is_right() {
+    let mut bench = Bench::new(MIB, &["a-x"]);
+    let mut batch = bench.accept("a-x", 3, 0);
+    batch.events[1].1.set_payload(vec![0xFE; 200].into());
+    assert!(bench.write("a-x", &batch));
+    let (positions, damage) = bench.all("a-x");
+    assert_eq!(positions, [0, 2]);
+    assert!(damage[0].starts_with("1 of 3 events"), "{damage:?}");
+    assert!(damage[0].contains("can't be decoded"));
+}
+
+#[test]
 fn a_cut_file_is_named_even_if_it_ends_between_two_events() {
     let mut bench = Bench::new(MIB, &["a-x"]);
     bench.keep("a-x", 3, 0);

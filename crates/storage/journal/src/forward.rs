@@ -28,7 +28,7 @@ pub const MAX_DEFERRAL: Duration = Duration::from_millis(900);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QueuedCopy {
     pub position: Position,
-    /// Size of the copy in the journal, which is about the memory that reading it takes.
+    /// Size of the copy with its plain body, which is about the memory that reading it takes.
     pub bytes: u32,
 }
 

@@ -16,4 +16,7 @@ base::declare_mistakes! {
     AmendmentNeedsOldLocation,
     AmendmentNeedsShare,
     LetterKeepsStaleNames,
+    BodyHasWrongLength,
+    ReadersCountStoredBytes,
+    SegmentForgetsItsFormat,
 }

@@ -91,6 +91,11 @@ impl Disk for StoredDisk {
         self.volume.encoding != Encoding::Format1
     }
 
+    /// Release 0.6.0 adopts journals of the store's formats 1 and 2.
+    fn compresses_bodies(&self) -> bool {
+        false
+    }
+
     fn has_costly_syncs(&self) -> bool {
         true
     }

@@ -46,6 +46,7 @@ struct SimState {
     faults: Faults,
     has_costly_syncs: bool,
     allows_id_files: bool,
+    compresses_bodies: bool,
     operations: u64,
     /// Number of simulated power cuts so far. A file handle that was opened before the last one fails.
     power_cuts: u64,
@@ -66,6 +67,7 @@ impl SimDisk {
             faults: Faults::default(),
             has_costly_syncs: false,
             allows_id_files: false,
+            compresses_bodies: false,
             operations: 0,
             power_cuts: 0,
             file_ids: BTreeMap::new(),
@@ -92,6 +94,14 @@ impl SimDisk {
     #[must_use]
     pub fn with_id_files(self, allows_id_files: bool) -> Self {
         self.sim.lock().allows_id_files = allows_id_files;
+        self
+    }
+
+    /// Makes a journal that is opened on this disk compress bodies.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_compressed_bodies(self, compresses_bodies: bool) -> Self {
+        self.sim.lock().compresses_bodies = compresses_bodies;
         self
     }
 
@@ -233,6 +243,10 @@ impl Disk for SimDisk {
 
     fn allows_id_files(&self) -> bool {
         self.sim.lock().allows_id_files
+    }
+
+    fn compresses_bodies(&self) -> bool {
+        self.sim.lock().compresses_bodies
     }
 
     fn free_bytes(&self) -> Option<u64> {

@@ -245,6 +245,7 @@ impl Scan<'_> {
         if self.passed.is_none() {
             self.deadline = self.deadline.max(self.clock.instant() + MIN_JUDGING_TIME);
         }
+        let mut has_reported_damage = false;
         for entry in entries {
             let is_full = self.found.events.len() >= step.max_events
                 || self.found_bytes >= step.max_bytes.min(MAX_BYTES);
@@ -252,7 +253,13 @@ impl Scan<'_> {
                 return ControlFlow::Break(());
             }
             self.passed = Some(entry.position.0);
-            let Some(copy) = entry.event() else { continue };
+            let Some(copy) = entry.event() else {
+                if !entry.is_erased() && !std::mem::replace(&mut has_reported_damage, true) {
+                    let fault = "has an entry that can't be decoded, and may have more";
+                    self.damage.push(Damage::new(planned.file, 1, fault));
+                }
+                continue;
+            };
             let progress = &mut self.found.progress;
             progress.reached = Some(to_timestamp(copy.accepted_at));
             let event = KeptEvent::from_copy(

@@ -111,12 +111,12 @@ impl Job {
         }
         let number_of = |entry: &Entry<'_>| entry.bytes().start as u64 / self.shape.stripe_bytes;
         let stripes = entries.chunk_by(|one, next| number_of(one) == number_of(next));
-        summary.stripes = stripes
-            .filter_map(|it| self.stripe_of(it, first_ids))
-            .collect();
+        let stripes: Option<_> = stripes.map(|it| self.stripe_of(it, first_ids)).collect();
+        summary.stripes = stripes.unwrap_or_default();
         summary
     }
 
+    /// `None`: an entry is damaged. Searches then read the whole file, and report that.
     fn stripe_of(&self, entries: &[Entry<'_>], first_ids: &mut FirstIds) -> Option<Stripe> {
         let first = entries.first()?;
         let last = entries.last()?;
@@ -131,8 +131,8 @@ impl Job {
             hashes: Hashes::default(),
         };
         let mut hashes = Vec::new();
-        for entry in entries {
-            let Some(event) = entry.event() else { continue };
+        for entry in entries.iter().filter(|it| !it.is_erased()) {
+            let event = entry.event()?;
             stripe.earliest = stripe.earliest.min(event.accepted_at.0);
             stripe.latest = stripe.latest.max(event.accepted_at.0);
             let id = RecordId {

@@ -107,6 +107,21 @@ fn an_absent_id_costs_a_read_of_each_summary_and_of_the_last_file_also_after_a_r
 }
 
 #[test]
+fn a_summary_does_not_hide_an_entry_that_cannot_be_decoded() {
+    let mut bench = Bench::new(64 * MIB, &[HOOK]);
+    bench.store.shape.covered_bytes = 1;
+    let mut batch = bench.accept(HOOK, 3, 0);
+    batch.events[1].1.set_payload(vec![0xFE; 200].into());
+    assert!(bench.write(HOOK, &batch));
+    bench.wait(HOUR + HOUR / 60);
+    bench.keep(HOOK, 1, 0);
+    bench.summarize();
+    assert_eq!(bench.summaries().len(), 1);
+    let (_, damage) = bench.find_id("absent");
+    assert!(damage[0].contains("can't be decoded"), "{damage:?}");
+}
+
+#[test]
 fn a_damaged_summary_hides_nothing_and_is_built_again() {
     let mut bench = Bench::with_summaries();
     let name = bench.summaries().remove(1);

@@ -46,7 +46,13 @@ impl Engine {
         may_replay_again: bool,
     ) -> Result<Appended, AppendError> {
         let max_bytes = self.options.record_bytes;
-        let encoded = EncodedEvent::new(&event, may_replay_again, max_bytes)?.into();
+        let encoded = EncodedEvent::new(
+            &event,
+            self.stored_body(&event),
+            may_replay_again,
+            max_bytes,
+        )?
+        .into();
         // Free the event: what follows needs only its encoded form.
         drop(event);
         let attempt = self.admit(&encoded, None)?;

@@ -44,7 +44,7 @@ async fn stage_events(
         let event = to_event(&batch, current_spec_digest(engine, &batch)?, source_event);
         let limit = engine.options.record_bytes;
         // `true` is `may_replay_again`, which matters only for replays of dead letters.
-        let encoded = match EncodedEvent::new(&event, true, limit) {
+        let encoded = match EncodedEvent::new(&event, engine.stored_body(&event), true, limit) {
             Err(AppendError::TooLarge { .. }) => {
                 counts.too_large += 1;
                 continue;

@@ -13,15 +13,22 @@
 //! kind of entry, or another layout. Every format keeps the first eight bytes, the length of the segment's header and
 //! its checksum, by which an older build learns that it can't read the rest.
 
+use std::ops::RangeInclusive;
+
 use base::LogId;
 
 pub(super) const SEGMENT_HEADER_LEN: usize = 64;
 pub(super) const BATCH_HEADER_LEN: usize = 40;
 pub(super) const ENTRY_HEADER_LEN: usize = 24;
 
-/// Version of the journal's file format that this build reads and writes.
-pub(super) const FORMAT: u8 = 1;
-const SEGMENT_MAGIC: [u8; 8] = *b"ZENWAL\x00\x01";
+/// Format of id files, and of segments that have only plain bodies.
+pub(super) const PLAIN_FORMAT: u8 = 1;
+/// Format of segments that may have compressed bodies, which builds for format 1 would deliver as they are.
+pub(super) const COMPRESSED_FORMAT: u8 = 2;
+/// The formats that this build reads.
+pub(super) const FORMATS: RangeInclusive<u8> = PLAIN_FORMAT..=COMPRESSED_FORMAT;
+/// The format follows it.
+const SEGMENT_MAGIC: [u8; 7] = *b"ZENWAL\x00";
 const BATCH_MAGIC: u32 = 0x5a46_4254;
 
 /// Number of a segment, which is a file of the journal. The file is named after it.
@@ -70,6 +77,7 @@ pub(super) struct SegmentEnd {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct SegmentHeader {
+    pub(super) format: u8,
     pub(super) log: LogId,
     pub(super) salt: u64,
     pub(super) id: SegmentId,
@@ -175,6 +183,7 @@ impl SegmentHeader {
     pub(super) fn encode(&self) -> [u8; SEGMENT_HEADER_LEN] {
         let mut out = [0; SEGMENT_HEADER_LEN];
         put_at(&mut out, 0, SEGMENT_MAGIC);
+        put_at(&mut out, 7, [self.format]);
         put_at(&mut out, 8, self.log.0.to_le_bytes());
         put_at(&mut out, 12, self.id.to_le_bytes());
         put_at(&mut out, 16, self.salt.to_le_bytes());
@@ -197,21 +206,17 @@ impl SegmentHeader {
 
     /// Returns the format version in a segment's header, even an unknown one. `None`: the header is damaged or foreign.
     pub(super) fn format(bytes: &[u8]) -> Option<u8> {
-        // The magic number is `ZENWAL`, a zero byte, and the format version.
-        let [z, e, n, w, a, l, zero, format] = array_at(bytes, 0)?;
+        let [magic @ .., format] = array_at::<8>(bytes, 0)?;
         let crc = u32::from_le_bytes(array_at(bytes, 60)?);
-        let is_ours = SEGMENT_MAGIC.starts_with(&[z, e, n, w, a, l, zero]);
-        (is_ours && crc32c::crc32c(bytes.get(..60)?) == crc).then_some(format)
+        (magic == SEGMENT_MAGIC && crc32c::crc32c(bytes.get(..60)?) == crc).then_some(format)
     }
 
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
-        let crc = u32::from_le_bytes(array_at(bytes, 60)?);
-        if array_at(bytes, 0)? != SEGMENT_MAGIC || crc32c::crc32c(bytes.get(..60)?) != crc {
-            return None;
-        }
+        let format = Self::format(bytes).filter(|it| FORMATS.contains(it))?;
         let segment = u32::from_le_bytes(array_at(bytes, 24)?);
         let len = u64::from_le_bytes(array_at(bytes, 32)?);
         Some(Self {
+            format,
             log: LogId(u32::from_le_bytes(array_at(bytes, 8)?)),
             id: u32::from_le_bytes(array_at(bytes, 12)?),
             salt: u64::from_le_bytes(array_at(bytes, 16)?),
@@ -321,6 +326,7 @@ mod tests {
         #[test]
         fn headers_round_trip_and_detect_bit_flips(salt: u64, id in 1..u32::MAX, len: u32, at in 0_usize..(SEGMENT_HEADER_LEN - 1) * 8) {
             let header = SegmentHeader {
+                format: COMPRESSED_FORMAT,
                 log: LogId(7),
                 salt,
                 id,
@@ -357,6 +363,7 @@ mod tests {
     #[test]
     fn unknown_format_version_is_read() {
         let header = SegmentHeader {
+            format: PLAIN_FORMAT,
             log: LogId(7),
             salt: 1,
             id: 1,
@@ -364,8 +371,8 @@ mod tests {
             next_position: 1,
         };
         let mut bytes = header.encode();
-        assert_eq!(SegmentHeader::format(&bytes), Some(FORMAT));
-        bytes[7] = 2;
+        assert_eq!(SegmentHeader::format(&bytes), Some(PLAIN_FORMAT));
+        bytes[7] = 3;
         assert_eq!(
             SegmentHeader::format(&bytes),
             None,
@@ -373,7 +380,7 @@ mod tests {
         );
         let crc = crc32c::crc32c(&bytes[..60]);
         bytes[60..].copy_from_slice(&crc.to_le_bytes());
-        assert_eq!(SegmentHeader::format(&bytes), Some(2));
+        assert_eq!(SegmentHeader::format(&bytes), Some(3));
         assert_eq!(SegmentHeader::decode(&bytes), None);
     }
 

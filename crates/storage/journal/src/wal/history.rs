@@ -30,6 +30,13 @@ impl Entry<'_> {
         self.end - self.payload.len() - ENTRY_HEADER_LEN..self.end
     }
 
+    /// Returns whether an erasure has taken its event. Any other entry without an event is damaged.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_erased(&self) -> bool {
+        self.payload == ERASED
+    }
+
     #[must_use]
     pub fn event(&self) -> Option<Event> {
         read_event(self.payload)
@@ -80,9 +87,12 @@ impl Codec {
     #[must_use]
     pub fn erase(self, file: &[u8], is_erased: impl Fn(Millis, &str) -> bool) -> Vec<u8> {
         let mut out = Vec::with_capacity(file.len());
+        let mut entries = self.decode(file);
+        // No search finds the others, so they could keep a payload that nobody can choose.
+        entries.retain(|it| it.is_erased() || it.event().is_some());
         for Entry {
             position, payload, ..
-        } in self.decode(file)
+        } in entries
         {
             let head = read_event_head(payload);
             let is_chosen = head.is_some_and(|it| is_erased(it.accepted_at, it.event_id));

@@ -114,6 +114,7 @@ impl Engine {
         let id = writer.next_id;
         writer.next_id = id.saturating_add(1);
         let header = SegmentHeader {
+            format: format::PLAIN_FORMAT,
             log: self.log_id,
             salt: self.salt,
             id,

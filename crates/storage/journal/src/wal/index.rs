@@ -110,6 +110,8 @@ pub(super) struct NewRecord {
     pub(super) origin: StoredOrigin,
     pub(super) key: Option<RecordKey>,
     pub(super) location: EntryLocation,
+    /// Number of bytes by which the entry is shorter than with its plain body.
+    pub(super) saved_bytes: u32,
     /// True if the event is a copy from an old segment, which the event counts contain already.
     pub(super) is_copy: bool,
 }
@@ -279,6 +281,7 @@ impl Index {
         if let Some(queued) = self.queued_event(record.ingestor, record.position) {
             // The event is queued already: this entry is a copy that compaction made, and the original still exists.
             self.relocate_record(record.ingestor, record.position, &queued, record.location);
+            self.set_saved_bytes(record.ingestor, record.position, record.saved_bytes);
             return;
         }
         let spec = self.reference_spec(record.spec);
@@ -286,12 +289,7 @@ impl Index {
         let Some(ingestor) = self.ingestor_mut(record.ingestor) else {
             return;
         };
-        ingestor.queue.push(QueuedEvent {
-            position: record.position,
-            accepted_at: record.accepted_at,
-            location,
-            spec,
-        });
+        ingestor.queue.push(QueuedEvent::new(record, spec));
         if matches!(record.origin, StoredOrigin::Replay(_)) {
             ingestor.queue.replays.insert(record.position);
         }
@@ -404,7 +402,7 @@ impl Index {
         *backlog_bytes = backlog_bytes.saturating_sub(u64::from(location.len));
         self.backlog = self.backlog.saturating_sub(1);
         self.remove_live_bytes(location.segment, location.len);
-        if let Some(spec) = self.spec_mut(queued.spec) {
+        if let Some(spec) = self.spec_mut(queued.spec()) {
             spec.record_count = spec.record_count.saturating_sub(1);
         }
         Some(queued)

@@ -9,7 +9,10 @@ use tracing::{info, warn};
 
 use super::{
     disk::{Disk, DiskFile},
-    format::{self, CrcSeed, FORMAT, SEGMENT_HEADER_LEN, SegmentEnd, SegmentHeader, SegmentId},
+    format::{
+        self, COMPRESSED_FORMAT, CrcSeed, FORMATS, PLAIN_FORMAT, SEGMENT_HEADER_LEN, SegmentEnd,
+        SegmentHeader, SegmentId,
+    },
     index::{Index, Segment, to_u64},
     options::Options,
     scan::{ScanItem, Scanner, has_more_than_snapshot, last_synced_offset},
@@ -38,7 +41,7 @@ pub enum RecoverError {
     Unreadable { file: String },
     /// A newer build has written the journal, in a format that this build can't read.
     #[error(
-        "{file} has format {format} of the journal, and this build reads format {FORMAT}: start the build that wrote it, or a newer one; nothing was changed"
+        "{file} has format {format} of the journal, and this build reads formats up to {COMPRESSED_FORMAT}: start the build that wrote it, or a newer one; nothing was changed"
     )]
     Newer { file: String, format: u8 },
     /// The directory holds segments of two journals.
@@ -56,6 +59,8 @@ pub(super) struct Recovered {
     pub(super) index: Index,
     pub(super) log: LogId,
     pub(super) salt: u64,
+    /// Format of the newest segment. No older one has a higher format.
+    pub(super) format: u8,
     pub(super) next_position: u64,
     pub(super) next_segment: SegmentId,
     /// Where the newest segment ends; `None` if there was no segment.
@@ -163,6 +168,7 @@ pub(super) fn recover(
         index: reader.index,
         log: newest.log,
         salt: newest.salt,
+        format: newest.format,
         next_position: reader.next_position,
         next_segment,
         previous_end,
@@ -201,7 +207,7 @@ fn open_segments(
         let mut bytes = [0; SEGMENT_HEADER_LEN];
         file.read_at(0, &mut bytes)
             .map_err(disk_error(format!("reading {name}")))?;
-        if let Some(format) = SegmentHeader::format(&bytes).filter(|format| *format != FORMAT) {
+        if let Some(format) = SegmentHeader::format(&bytes).filter(|it| !FORMATS.contains(it)) {
             return Err(RecoverError::Newer {
                 file: name.clone(),
                 format,
@@ -245,6 +251,7 @@ fn recover_empty(
         index,
         log,
         salt,
+        format: PLAIN_FORMAT,
         next_position: 1,
         next_segment,
         previous_end: None,

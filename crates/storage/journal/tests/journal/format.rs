@@ -34,7 +34,7 @@ async fn newer_format_is_refused() {
     drop(journal);
 
     let (name, mut segment) = files(dir.path()).pop_first().unwrap();
-    segment[7] += 1;
+    segment[7] = 3;
     let checksum = crc32c::crc32c(&segment[..60]).to_le_bytes();
     segment[60..64].copy_from_slice(&checksum);
     fs::write(dir.path().join(&name), &segment).unwrap();
@@ -43,7 +43,10 @@ async fn newer_format_is_refused() {
     let Err(OpenError::Recover(error)) = open() else {
         panic!("it was opened");
     };
-    assert_matches!(error, RecoverError::Newer { format: 2, .. });
-    assert!(error.to_string().contains("reads format 1"), "{error}");
+    assert_matches!(error, RecoverError::Newer { format: 3, .. });
+    assert!(
+        error.to_string().contains("reads formats up to 2"),
+        "{error}"
+    );
     assert_eq!(files(dir.path()), before);
 }

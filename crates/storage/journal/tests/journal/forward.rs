@@ -2,6 +2,7 @@
 
 mod amendments;
 mod compaction;
+mod compression;
 mod dead_letters;
 mod deferred;
 mod dropping;

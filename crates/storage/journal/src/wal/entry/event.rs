@@ -1,7 +1,8 @@
 use bytes::Bytes;
 
 use super::{
-    fields::{FieldReader, put_count, put_prefixed, put_u64},
+    body::{StoredBody, decompress},
+    fields::{FieldReader, put_count, put_prefixed, put_u32, put_u64},
     put_dead_letter_id, read_dead_letter_id,
 };
 use base::{
@@ -14,6 +15,9 @@ const HAS_TRACEPARENT: u8 = 2;
 const IS_REPLAY: u8 = 4;
 /// Flag of an event that becomes one Observation whose name is computed from the event's id, as in [`Key::named`].
 const IS_NAMED_BY_ID: u8 = 8;
+/// Flag of an event whose body is compressed. The number of bytes that this saves follows the flags.
+const IS_COMPRESSED: u8 = 16;
+const KNOWN_FLAGS: u8 = HAS_KEY | HAS_TRACEPARENT | IS_REPLAY | IS_NAMED_BY_ID | IS_COMPRESSED;
 
 /// Fields of a stored event that the journal's index needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +30,8 @@ pub(in crate::wal) struct EventHead<'a> {
     pub(in crate::wal) is_named_by_id: bool,
     pub(in crate::wal) origin: StoredOrigin,
     pub(in crate::wal) event_id: &'a str,
+    /// As in [`StoredBody`].
+    pub(in crate::wal) saved_bytes: u32,
 }
 
 /// Like [`Origin`], but `Copy`, for the journal's index.
@@ -57,15 +63,19 @@ pub(in crate::wal) fn event_size(event: &EventWith<impl Headers>) -> usize {
         + 160
 }
 
-pub(in crate::wal) fn encode_event(event: &PackedEvent) -> Vec<u8> {
-    let mut payload = Vec::with_capacity(event_size(event));
-    put_event_head(&mut payload, event);
-    payload.extend_from_slice(&event.body);
+pub(in crate::wal) fn encode_event(event: &PackedEvent, body: &StoredBody) -> Vec<u8> {
+    let mut payload = Vec::with_capacity(event_size(event) - body.saved_bytes as usize);
+    put_event_head(&mut payload, event, body);
+    payload.extend_from_slice(&body.bytes);
     payload
 }
 
-/// Encodes an event up to its body, which must follow.
-pub(in crate::wal) fn put_event_head(out: &mut Vec<u8>, event: &EventWith<impl Headers>) {
+/// Encodes an event up to its body. The bytes of `body` must follow.
+pub(in crate::wal) fn put_event_head(
+    out: &mut Vec<u8>,
+    event: &EventWith<impl Headers>,
+    body: &StoredBody,
+) {
     put_prefixed(out, event.ingestor.0.as_bytes());
     out.extend_from_slice(&event.spec.0);
     out.extend_from_slice(&event.payload.0);
@@ -83,7 +93,12 @@ pub(in crate::wal) fn put_event_head(out: &mut Vec<u8>, event: &EventWith<impl H
     if matches!(event.origin, Origin::Replay { .. }) {
         flags |= IS_REPLAY;
     }
-    out.push(flags);
+    if body.saved_bytes == 0 {
+        out.push(flags);
+    } else {
+        out.push(flags | IS_COMPRESSED);
+        put_u32(out, body.saved_bytes);
+    }
     if let Some(key) = &event.key {
         out.extend_from_slice(&key.hash.0);
         put_u64(out, window_millis(key));
@@ -111,7 +126,13 @@ fn parse_event_head<'a>(fields: &mut FieldReader<'a>) -> Option<(EventHead<'a>, 
     let spec_digest = SpecDigest(fields.array()?);
     let payload_digest = PayloadDigest(fields.array()?);
     let accepted_at = fields.millis()?;
-    let flags = fields.u8()?;
+    // An unknown flag may change what the rest means.
+    let flags = fields.u8().filter(|it| it & !KNOWN_FLAGS == 0)?;
+    let saved_bytes = if flags & IS_COMPRESSED == 0 {
+        0
+    } else {
+        fields.u32().filter(|it| *it > 0)?
+    };
     let key_and_window_ms = if flags & HAS_KEY == 0 {
         None
     } else {
@@ -132,6 +153,7 @@ fn parse_event_head<'a>(fields: &mut FieldReader<'a>) -> Option<(EventHead<'a>, 
         is_named_by_id: flags & IS_NAMED_BY_ID != 0,
         origin,
         event_id,
+        saved_bytes,
     };
     Some((head, flags))
 }
@@ -174,7 +196,7 @@ impl<'a> EventParts<'a> {
         })
     }
 
-    /// `keep` turns the headers and the body into bytes of their own, or into slices of the payload.
+    /// `keep` turns the headers and a plain body into bytes of their own, or into slices of the payload.
     fn into_event(
         self,
         ingestor: IngestorUid,
@@ -199,7 +221,10 @@ impl<'a> EventParts<'a> {
             traceparent: self.traceparent.map(Box::from),
             headers: PackedHeaders::split_from(&mut keep(self.headers), self.header_count)?,
             query: self.query.into(),
-            body: keep(self.body),
+            body: match head.saved_bytes {
+                0 => keep(self.body),
+                saved_bytes => decompress(self.body, saved_bytes)?,
+            },
         })
     }
 }
@@ -216,6 +241,7 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
 /// An event that was read from a queue, with the payload of its entry.
 #[derive(Clone, Debug)]
 pub struct StoredEvent {
+    /// Its body is always plain.
     pub event: PackedEvent,
     pub(in crate::wal) payload: Bytes,
 }
@@ -223,19 +249,30 @@ pub struct StoredEvent {
 impl StoredEvent {
     #[must_use]
     pub fn encode(event: PackedEvent) -> Self {
-        let payload = encode_event(&event).into();
+        let payload = encode_event(&event, &StoredBody::plain(&event.body)).into();
         Self { event, payload }
     }
 
-    /// Decodes an event of `queue`. Its headers and its body are slices of `payload`.
+    /// Replaces the payload, as a faulty writer would: its checksum will be right.
+    #[cfg(feature = "testing")]
+    pub fn set_payload(&mut self, payload: Bytes) {
+        self.payload = payload;
+    }
+
+    /// Decodes an event of `queue`. Unless it is compressed, its headers and body are slices of `payload`.
     pub(in crate::wal) fn decode(payload: Bytes, queue: &QueueId) -> Option<Self> {
-        let event =
-            EventParts::parse(&payload)?.into_event(queue.clone(), |it| payload.slice_ref(it))?;
+        let parts = EventParts::parse(&payload)?;
+        let event = if parts.head.saved_bytes == 0 {
+            parts.into_event(queue.clone(), |it| payload.slice_ref(it))?
+        } else {
+            // A slice would keep the compressed body in memory beside the plain one.
+            parts.into_event(queue.clone(), Bytes::copy_from_slice)?
+        };
         Some(Self { event, payload })
     }
 }
 
-/// Decodes the head of an event, and the length of its body.
+/// Decodes the head of an event, and the length of its plain body.
 pub(in crate::wal) fn read_head_and_body_len(payload: &[u8]) -> Option<(EventHead<'_>, usize)> {
-    EventParts::parse(payload).map(|it| (it.head, it.body.len()))
+    EventParts::parse(payload).map(|it| (it.head, it.body.len() + it.head.saved_bytes as usize))
 }

@@ -19,6 +19,19 @@ impl Index {
         }
     }
 
+    /// An amendment may be compressed although its event wasn't, or the other way round.
+    pub(in crate::wal) fn set_saved_bytes(
+        &mut self,
+        ingestor_id: u32,
+        position: u64,
+        saved_bytes: u32,
+    ) {
+        let ingestor = self.ingestor_mut(ingestor_id);
+        if let Some(queued) = ingestor.and_then(|it| it.queue.get_mut(position)) {
+            queued.set_saved_bytes(saved_bytes);
+        }
+    }
+
     /// Updates an idempotency key's location after compaction copies it. Does nothing unless it is still at `from`.
     pub(in crate::wal) fn move_key(
         &mut self,

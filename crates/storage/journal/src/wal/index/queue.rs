@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::NewRecord;
 use crate::wal::format::EntryLocation;
-use base::Millis;
+use base::{Millis, planted};
 
 /// An unfinished event. It has 32 bytes: the eight million of a journal full of 1 KiB events take 256 MiB.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,10 +13,45 @@ pub(in crate::wal) struct QueuedEvent {
     pub(in crate::wal) accepted_at: Millis,
     /// Where the event's entry is on disk. A length of 0 marks an event that is finished.
     pub(in crate::wal) location: EntryLocation,
-    pub(in crate::wal) spec: u32,
+    /// Index of its spec. Three bytes suffice: 16 million specs would take gigabytes of memory.
+    spec: [u8; 3],
+    /// KiB that compressing its body has saved, rounded up. Only bodies of up to 128 KiB are compressed.
+    saved_kib: u8,
 }
 
 impl QueuedEvent {
+    pub(super) fn new(record: &NewRecord, spec: u32) -> Self {
+        let [spec @ .., _] = spec.to_le_bytes();
+        let mut event = Self {
+            position: record.position,
+            accepted_at: record.accepted_at,
+            location: record.location,
+            spec,
+            saved_kib: 0,
+        };
+        event.set_saved_bytes(record.saved_bytes);
+        event
+    }
+
+    pub(in crate::wal) const fn spec(&self) -> u32 {
+        let [low, middle, high] = self.spec;
+        u32::from_le_bytes([low, middle, high, 0])
+    }
+
+    pub(super) fn set_saved_bytes(&mut self, bytes: u32) {
+        self.saved_kib = u8::try_from(bytes.div_ceil(1_024)).unwrap_or(u8::MAX);
+    }
+
+    /// Returns the length that its entry would have with the plain body, or up to a KiB more.
+    pub(in crate::wal) fn plain_len(&self) -> u32 {
+        if planted!(ReadersCountStoredBytes) {
+            return self.location.len;
+        }
+        self.location
+            .len
+            .saturating_add(u32::from(self.saved_kib) * 1_024)
+    }
+
     fn is_finished(&self) -> bool {
         self.location.len == 0
     }
@@ -86,12 +122,15 @@ impl Queue {
         }
     }
 
-    pub(in crate::wal) fn relocate(&mut self, position: u64, location: EntryLocation) {
-        let slot = match self.index_of(position) {
+    pub(super) fn get_mut(&mut self, position: u64) -> Option<&mut QueuedEvent> {
+        match self.index_of(position) {
             Some(index) => self.slots.get_mut(index),
             None => self.out_of_order.get_mut(&position),
-        };
-        if let Some(slot) = slot {
+        }
+    }
+
+    pub(in crate::wal) fn relocate(&mut self, position: u64, location: EntryLocation) {
+        if let Some(slot) = self.get_mut(position) {
             slot.location = location;
         }
     }
@@ -180,7 +219,8 @@ mod tests {
             position,
             accepted_at: Millis(i64::try_from(position).unwrap()),
             location,
-            spec: 0,
+            spec: [0; 3],
+            saved_kib: 0,
         }
     }
 

@@ -163,6 +163,7 @@ mod tests {
                         origin: StoredOrigin::Request,
                         key: None,
                         location,
+                        saved_bytes: 0,
                         is_copy: false,
                     });
                     unfinished.push((ingestor, position));

@@ -33,6 +33,7 @@ pub(super) fn apply_entry(
                 origin: head.origin,
                 key,
                 location,
+                saved_bytes: head.saved_bytes,
                 is_copy: header.kind == EntryKind::CopiedEvent,
             });
         }

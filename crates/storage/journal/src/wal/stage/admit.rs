@@ -2,23 +2,21 @@
 
 use std::{cell::RefCell, sync::Arc};
 
-use bytes::Bytes;
-
 use super::{Effect, StagedEntry, State, filtered, shares::is_large};
 use crate::{
     AppendError,
     wal::{
         commit_result::CommitResult,
         engine::Engine,
-        entry::{self, StoredOrigin},
+        entry::{self, StoredBody, StoredOrigin},
         format::{self, BATCH_HEADER_LEN, ENTRY_HEADER_LEN, EntryHeader, EntryKind, EntryLocation},
         index::{self, NewRecord, RecordKey, Spec, keys::KeySlot, to_u64},
         recover::digest_prefix,
     },
 };
 use base::{
-    Epoch, EventWith, Group, Headers, IngestorUid, KeyHash, Millis, Origin, RecordId, SpecDigest,
-    locks::FairGuard,
+    Epoch, EventWith, Group, Headers, IngestorUid, KeyHash, Millis, Origin, PackedEvent, RecordId,
+    SpecDigest, locks::FairGuard,
 };
 
 /// Largest buffer, in bytes, that a thread keeps to encode its next event. Most events are smaller.
@@ -63,7 +61,7 @@ pub(in crate::wal) struct EncodedEvent {
     key: Option<RecordKey>,
     /// The encoding up to the body, which comes last. An event and its copies share one body while they wait.
     head: Vec<u8>,
-    body: Bytes,
+    body: StoredBody,
     crc: u32,
     may_replay_again: bool,
     /// True if the write that stores the event also ends it as filtered.
@@ -104,6 +102,7 @@ impl EncodedEvent {
     /// With `may_replay_again`, the event may replay a dead letter that was replayed before.
     pub(in crate::wal) fn new(
         event: &EventWith<impl Headers>,
+        body: StoredBody,
         may_replay_again: bool,
         max_bytes: usize,
     ) -> Result<Self, AppendError> {
@@ -115,7 +114,7 @@ impl EncodedEvent {
             });
         }
         let mut head = take_buffer(size - event.body.len());
-        entry::put_event_head(&mut head, event);
+        entry::put_event_head(&mut head, event, &body);
         Ok(Self {
             ingestor: event.ingestor.clone(),
             spec: event.spec,
@@ -130,17 +129,21 @@ impl EncodedEvent {
                 digest_prefix: digest_prefix(&event.payload.0),
                 disk_bytes: index::key_disk_bytes(&event.ingestor.0, &event.event_id),
             }),
-            crc: crc32c::crc32c_append(crc32c::crc32c(&head), &event.body),
+            crc: crc32c::crc32c_append(crc32c::crc32c(&head), &body.bytes),
             head,
-            body: event.body.clone(),
+            body,
             may_replay_again,
             is_filtered: false,
         })
     }
 
     const fn payload_len(&self) -> usize {
-        self.head.len() + self.body.len()
+        self.head.len() + self.body.bytes.len()
     }
+}
+
+fn is_of_queue(event: &EventWith<impl Headers>) -> bool {
+    event.ingestor.0.contains('/')
 }
 
 impl Drop for EncodedEvent {
@@ -150,10 +153,30 @@ impl Drop for EncodedEvent {
 }
 
 impl Engine {
+    /// Returns an event's body as this journal stores it. An Ingestor's own record stays plain, as cores fetch it.
+    pub(in crate::wal) fn stored_body(&self, event: &EventWith<impl Headers>) -> StoredBody {
+        if self.compresses_bodies && is_of_queue(event) {
+            StoredBody::smallest(&event.body)
+        } else {
+            StoredBody::plain(&event.body)
+        }
+    }
+
+    /// Copies that share their body also share its compression.
     pub(in crate::wal) fn encode(&self, group: &Group) -> Result<EncodedGroup, AppendError> {
         let (may_replay_again, max_bytes) = (true, self.options.record_bytes);
-        let encode = |event| EncodedEvent::new(event, may_replay_again, max_bytes);
-        let copies = group.copies.iter().map(encode).collect::<Result<_, _>>()?;
+        let mut previous = None;
+        let mut encode = |event: &PackedEvent| {
+            let identity = (event.body.as_ptr_range(), is_of_queue(event));
+            previous.take_if(|(earlier, _)| *earlier != identity);
+            let (_, body) = previous.get_or_insert_with(|| (identity, self.stored_body(event)));
+            EncodedEvent::new(event, body.clone(), may_replay_again, max_bytes)
+        };
+        let copies = group
+            .copies
+            .iter()
+            .map(&mut encode)
+            .collect::<Result<_, _>>()?;
         let mut event = encode(&group.event)?;
         event.is_filtered = group.is_filtered;
         Ok(EncodedGroup { copies, event })
@@ -311,7 +334,7 @@ impl Engine {
             .bytes
             .extend_from_slice(&header.encode(self.crc_seed));
         events.bytes.extend_from_slice(&encoded.head);
-        events.bytes.extend_from_slice(&encoded.body);
+        events.bytes.extend_from_slice(&encoded.body.bytes);
         let len = u32::try_from(events.bytes.len() - offset).unwrap_or(u32::MAX);
         let filtered_under = encoded.is_filtered.then(|| {
             // Like any commit, it counts only if no claim of the bucket is written before it.
@@ -328,6 +351,7 @@ impl Engine {
             key: encoded.key,
             // Known only once the event is written.
             location: EntryLocation::default(),
+            saved_bytes: encoded.body.saved_bytes,
             is_copy: false,
         };
         events.entries.push(StagedEntry {

@@ -27,6 +27,7 @@ pub(in crate::wal) struct Amendment {
     queue: u32,
     pub(super) position: u64,
     from: EntryLocation,
+    saved_bytes: u32,
 }
 
 enum Staging {
@@ -47,9 +48,10 @@ impl Engine {
         } else {
             None
         };
-        let payload = entry::encode_event(event);
+        let body = self.stored_body(event);
+        let payload = entry::encode_event(event, &body);
         loop {
-            match self.stage_amendment(position.0, event, &payload)? {
+            match self.stage_amendment(position.0, event, (&payload, body.saved_bytes))? {
                 Staging::EventIsGone => return Ok(()),
                 Staging::Staged(commit) => {
                     drop(payload);
@@ -64,7 +66,7 @@ impl Engine {
         &self,
         position: u64,
         event: &PackedEvent,
-        payload: &[u8],
+        (payload, saved_bytes): (&[u8], u32),
     ) -> Result<Staging, AppendError> {
         let state = &mut *self.state();
         let queue = state.index.ingestor_id(&event.ingestor);
@@ -103,6 +105,7 @@ impl Engine {
             queue,
             position,
             from: queued.location,
+            saved_bytes,
         });
         let events = &mut state.staged.events;
         events.push(self, EntryKind::CopiedEvent, position, payload, effect);
@@ -121,6 +124,7 @@ impl State {
             queue,
             position,
             from,
+            saved_bytes,
         } = amendment;
         self.pending_outcomes.remove(&position);
         // Compaction may have moved the event since, in this commit or the one before.
@@ -128,5 +132,6 @@ impl State {
         let current = current.filter(|_| !planted!(AmendmentNeedsOldLocation));
         let from = current.map_or(from, |it| it.location);
         self.index.move_record(queue, position, from, to);
+        self.index.set_saved_bytes(queue, position, saved_bytes);
     }
 }

@@ -235,7 +235,7 @@ impl ForwardQueues for WalForwardQueues {
     fn spec(&self, queue: &QueueId) -> Option<Arc<str>> {
         let index = &self.subscription.engine.state().index;
         let queue = index.ingestor(index.ingestor_id(queue)?)?;
-        let of_oldest_event = || index.spec_by_id(queue.queue.iter_after(None).next()?.spec);
+        let of_oldest_event = || index.spec_by_id(queue.queue.iter_after(None).next()?.spec());
         let last = queue.last_spec.and_then(|digest| index.spec(&digest));
         let spec = last.or_else(of_oldest_event)?;
         spec.has_text().then(|| Arc::clone(&spec.text))

@@ -49,7 +49,7 @@ fn stage_empty_letters(
         body: bytes::Bytes::new(),
     };
     let (mut event, mut payload) = (Vec::new(), Vec::new());
-    entry::put_event_head(&mut event, &empty);
+    entry::put_event_head(&mut event, &empty, &entry::StoredBody::plain(&empty.body));
     let replacement = DeadLetterEntry {
         epoch: None,
         outcome: OutcomeKind::DeadLettered,

@@ -25,7 +25,7 @@ impl WalForwardQueues {
         let queued = self.find_event(queue, find)?;
         Some(QueuedCopy {
             position: Position(queued.position),
-            bytes: queued.location.len,
+            bytes: queued.plain_len(),
         })
     }
 }

@@ -1,0 +1,202 @@
+//! Tests journals whose disk asks for compressed bodies.
+
+use bytes::Bytes;
+use zen_fabric_journal::{StoredEvent, wal::history::Codec};
+
+use super::*;
+
+const PLAIN_BYTES: usize = 100_000;
+
+fn compressing() -> SimDisk {
+    SimDisk::new(1).with_compressed_bodies(true)
+}
+
+fn queue() -> IngestorUid {
+    ids()[1].clone()
+}
+
+/// Returns the journal after a power cut, on a disk that compresses or doesn't.
+fn reopened(disk: &SimDisk, compresses: bool) -> (SimDisk, Stepped) {
+    let disk = disk.fork().with_compressed_bodies(compresses);
+    disk.crash();
+    let journal = Stepped::open(&disk, options());
+    (disk, journal)
+}
+
+fn bodies(journal: &Stepped) -> Vec<Option<Bytes>> {
+    let positions = journal.positions(&queue());
+    let read = journal.drive(journal.queues.read_stored(&queue(), &positions));
+    let events = read.unwrap().into_iter();
+    events.map(|it| Some(it?.event.body)).collect()
+}
+
+fn plain(bytes: usize) -> Option<Bytes> {
+    Some(vec![b'x'; bytes].into())
+}
+
+fn stored_bytes(journal: &Stepped, id: &IngestorUid) -> usize {
+    journal.wal.tally(id).backlog_bytes as usize
+}
+
+/// Returns the size by which readers limit their batches.
+fn size_for_readers(journal: &Stepped) -> usize {
+    journal.queues.oldest_after(&queue(), None).unwrap().bytes as usize
+}
+
+fn segment_formats(disk: &SimDisk) -> BTreeSet<u8> {
+    let names = disk.files().into_iter().map(|(name, _)| name);
+    let segments = names.filter(|name| name.ends_with(".segment"));
+    segments.map(|name| disk.contents(&name)[7]).collect()
+}
+
+#[test]
+fn copies_are_compressed_and_the_record_for_cores_is_not() {
+    let (disk, [own, billing, audit]) = (compressing(), ids());
+    let journal = Stepped::open(&disk, options());
+    accepted(journal.append(1, PLAIN_BYTES));
+    assert!(stored_bytes(&journal, &own) > PLAIN_BYTES);
+    for queue in [billing, audit] {
+        assert!(stored_bytes(&journal, &queue) < PLAIN_BYTES / 100);
+    }
+    assert_eq!(bodies(&journal), [plain(PLAIN_BYTES)]);
+    assert_eq!(bodies(&reopened(&disk, false).1), [plain(PLAIN_BYTES)]);
+}
+
+#[test]
+fn a_disk_that_does_not_ask_for_it_keeps_format_1() {
+    let disk = SimDisk::new(1);
+    let journal = Stepped::open(&disk, options());
+    accepted(journal.append(1, PLAIN_BYTES));
+    assert!(stored_bytes(&journal, &queue()) > PLAIN_BYTES);
+    assert_eq!(segment_formats(&disk), [1].into());
+}
+
+#[test]
+fn a_body_that_is_itself_compressed_comes_back_unchanged() {
+    let journal = Stepped::open(&compressing(), options());
+    let compressed = lz4_flex::block::compress(&vec![b'x'; 1_000_000]);
+    let sent = [compressed.clone(), compressed[..100].to_vec()].map(Bytes::from);
+    for (number, body) in (0..).zip(&sent) {
+        let ([mut copy, _], own) = group(number, 0);
+        copy.body = body.clone();
+        accepted(journal.drive(Arc::clone(&journal.wal).append_group(&[copy], &own)));
+    }
+    assert_eq!(bodies(&journal), sent.map(Some));
+}
+
+#[test]
+fn copies_with_different_bodies_each_keep_their_own() {
+    let journal = Stepped::open(&compressing(), options());
+    let copies = [3_000, 3_000, 4_000].map(|bytes| group(1, bytes).0[0].clone());
+    let (last, others) = copies.split_last().unwrap();
+    accepted(journal.drive(Arc::clone(&journal.wal).append_group(others, last)));
+    assert_eq!(bodies(&journal), [3_000, 3_000, 4_000].map(plain));
+    assert!(stored_bytes(&journal, &queue()) < 1_000);
+}
+
+/// A batch of 4 MiB of these entries would otherwise take 800 MiB when it is read.
+#[test]
+fn readers_count_the_plain_size_also_after_a_compaction_and_a_restart() {
+    assert_holds(&[&Mistake::ReadersCountStoredBytes], || {
+        let disk = compressing();
+        let journal = Stepped::open(&disk, options());
+        accepted(journal.append_filtered(1, PLAIN_BYTES));
+        let mut sizes = vec![size_for_readers(&journal)];
+        journal.drive(journal.wal.compact());
+        sizes.push(size_for_readers(&journal));
+        sizes.push(size_for_readers(&reopened(&disk, false).1));
+        let plain_size = PLAIN_BYTES..PLAIN_BYTES + 2_000;
+        sizes.iter().all(|it| plain_size.contains(it))
+    });
+}
+
+#[test]
+fn an_amendment_is_stored_as_the_disk_asks_and_keeps_its_plain_size() {
+    for (before, after) in [(true, true), (true, false), (false, true)] {
+        let disk = SimDisk::new(1).with_compressed_bodies(before);
+        accepted(Stepped::open(&disk, options()).append(1, PLAIN_BYTES));
+        let (disk, journal) = reopened(&disk, after);
+        let ([mut copy, _], _) = group(1, PLAIN_BYTES);
+        copy.headers.push(("names".into(), "team".into()));
+        let (log, position) = (
+            journal.queues.fan_out().unwrap(),
+            journal.positions(&queue())[0],
+        );
+        journal
+            .drive(log.amend(position, base::packed(&copy)))
+            .unwrap();
+        for journal in [journal, reopened(&disk, after).1] {
+            assert_eq!(stored_bytes(&journal, &queue()) < PLAIN_BYTES, after);
+            assert!(size_for_readers(&journal).abs_diff(PLAIN_BYTES) < 2_000);
+            assert_eq!(bodies(&journal), [plain(PLAIN_BYTES)]);
+        }
+    }
+}
+
+#[test]
+fn a_dead_letter_has_the_plain_body_and_its_size() {
+    let journal = Stepped::open(&compressing(), options());
+    accepted(journal.append(1, PLAIN_BYTES));
+    let letter = Letter {
+        index: 0,
+        reason: "ReceiverRefused".into(),
+        message: "422".into(),
+    };
+    let position = journal.positions(&queue())[0];
+    assert_eq!(
+        journal.drive(journal.queues.give_up(&queue(), position, letter)),
+        Ok(true)
+    );
+    let summary = journal.drive(journal.wal.letters(None, 10)).remove(0);
+    assert_eq!(summary.body_bytes, PLAIN_BYTES);
+    let letter = journal.drive(journal.wal.letter(summary.id)).unwrap();
+    assert_eq!(Some(letter.event.body), plain(PLAIN_BYTES));
+}
+
+#[test]
+fn the_history_gets_the_compressed_entry_and_reads_the_plain_body() {
+    let journal = Stepped::open(&compressing(), options());
+    accepted(journal.append(1, PLAIN_BYTES));
+    let position = journal.positions(&queue())[0];
+    let read = journal.drive(journal.queues.read_stored(&queue(), &[position]));
+    let codec = Codec::new(42);
+    let file = codec.encode_stored(&[(position, read.unwrap().remove(0).unwrap())]);
+    assert!(file.len() < PLAIN_BYTES / 100);
+    let event = codec.decode(&file)[0].event();
+    assert_eq!(event.map(|it| it.body), plain(PLAIN_BYTES));
+}
+
+#[test]
+fn a_body_that_cannot_be_decompressed_counts_as_damage_and_holds_up_no_other() {
+    let journal = Stepped::open(&compressing(), options());
+    let append = |number| accepted(journal.append(number, PLAIN_BYTES));
+    with_mistakes(&[&Mistake::BodyHasWrongLength], || append(1));
+    append(2);
+    assert_eq!(bodies(&journal), [None, plain(PLAIN_BYTES)]);
+    assert_eq!(journal.wal.stats().damaged, 1);
+    assert_eq!(bodies(&journal), [plain(PLAIN_BYTES)]);
+}
+
+#[test]
+fn an_erasure_drops_an_entry_of_the_history_that_cannot_be_decoded() {
+    let entry = |number| StoredEvent::encode(base::packed(&group(number, 10).1));
+    let mut faulty = entry(1);
+    faulty.set_payload("ann@example.com".into());
+    let codec = Codec::new(42);
+    let file = codec.encode_stored(&[(Position(1), faulty), (Position(2), entry(2))]);
+    let expected = codec.encode_stored(&[(Position(2), entry(2))]);
+    assert_eq!(codec.erase(&file, |_, _| false), expected);
+}
+
+/// A build for format 1 would deliver the compressed bytes.
+#[test]
+fn no_segment_of_format_1_gets_a_compressed_body() {
+    assert_holds(&[&Mistake::SegmentForgetsItsFormat], || {
+        let disk = compressing();
+        accepted(Stepped::open(&disk, options()).append(1, 5_000));
+        let (disk, journal) = reopened(&disk, false);
+        journal.drive(journal.wal.compact());
+        assert_eq!(bodies(&journal), [plain(5_000)]);
+        segment_formats(&disk) == [2].into()
+    });
+}
