@@ -15,7 +15,10 @@ use crate::{
     Usage,
     cache::Area,
     compression::Encoding,
-    context::{PARALLEL_REQUESTS, PARALLEL_URGENT_BLOCKS, TRANSFER_BYTES, blocking, random_id},
+    context::{
+        PARALLEL_BACKGROUND_UPLOADS, PARALLEL_REQUESTS, PARALLEL_URGENT_BLOCKS, TRANSFER_BYTES,
+        blocking, random_id,
+    },
     file::{Block, Layout},
     fingerprint::Fingerprint,
     format::{BLOCK_BYTES, Checkpoint, CheckpointId, ID_FILE_SUFFIX, StoredBlock, StoredFile},
@@ -99,10 +102,13 @@ impl Snapshot {
 }
 
 impl UploadMode<'_> {
-    const fn blocks_at_once(self) -> usize {
+    /// Returns how many uploads may be open: at first, and once the checkpoint is overdue.
+    const fn blocks_at_once(self) -> (usize, usize) {
         match self {
-            Self::Urgent => PARALLEL_URGENT_BLOCKS,
-            Self::Background | Self::Spread { .. } => PARALLEL_REQUESTS,
+            Self::Urgent => (PARALLEL_URGENT_BLOCKS, PARALLEL_URGENT_BLOCKS),
+            Self::Background | Self::Spread { .. } => {
+                (PARALLEL_BACKGROUND_UPLOADS, PARALLEL_REQUESTS)
+            }
         }
     }
 
@@ -175,6 +181,19 @@ impl Volume {
                 return;
             }
             bytes_before = growth.bytes;
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
+    }
+
+    /// Returns whether uploads must hurry: the gateway is leaving, or the commits since the last checkpoint's beginning,
+    /// which a takeover would replay, are enough for the next.
+    pub(crate) fn is_checkpoint_overdue(&self) -> bool {
+        let new_bytes = self.state.lock().backlog.since_checkpoint.bytes;
+        self.context.leaving.is_cancelled() || new_bytes >= self.context.sizes.checkpoint_bytes
+    }
+
+    async fn wait_until_checkpoint_is_overdue(&self) {
+        while !self.is_checkpoint_overdue() {
             tokio::time::sleep(CHECK_EVERY).await;
         }
     }
@@ -259,6 +278,9 @@ impl Volume {
         let window = &Semaphore::new(mode.bytes_at_once(changed_bytes) as usize);
         let next_is_due = self.wait_until_checkpoint_is_due(move || mode.is_next_requested());
         let next_is_due = &next_is_due.boxed().shared();
+        let (at_first, when_overdue) = mode.blocks_at_once();
+        let open_uploads = &Semaphore::new(at_first);
+        let is_overdue = &self.wait_until_checkpoint_is_overdue().boxed().shared();
         let mut uploads = Vec::new();
         for (number, file) in snapshot.files.iter().enumerate() {
             for (index, block) in file.layout.blocks().iter().enumerate() {
@@ -273,11 +295,16 @@ impl Volume {
                         () = context.sleep_until(turn_at) => {}
                         () = next_is_due.clone() => {}
                     }
+                    let _turn = tokio::select! {
+                        biased;
+                        turn = open_uploads.acquire() => turn.ok(),
+                        () = is_overdue.clone() => None,
+                    };
                     ((number, index), upload.await)
                 });
             }
         }
-        let mut uploads = stream::iter(uploads).buffer_unordered(mode.blocks_at_once());
+        let mut uploads = stream::iter(uploads).buffer_unordered(when_overdue);
         let mut uploaded = BTreeMap::new();
         while let Some((place, block)) = uploads.next().await {
             let Some(block) = block? else {

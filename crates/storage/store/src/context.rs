@@ -19,8 +19,11 @@ use crate::{
     metrics::Metrics, probe::UploadProbe, pulse::Pulse, read_ahead::ReadAhead,
 };
 
-/// Number of requests that one restore or checkpoint has open. 500 commits then take 16 round trips.
+/// Number of requests that one restore, or an overdue checkpoint, has open. 500 commits then take 16 round trips.
 pub(crate) const PARALLEL_REQUESTS: usize = 32;
+
+/// The same for uploads beside commits. Behind 32 of them, commits at a busy store took so long that it seemed to stall.
+pub(crate) const PARALLEL_BACKGROUND_UPLOADS: usize = 4;
 
 /// The same for blocks that a takeover or a search waits for. 1,000 active histories have 2,000 small ones, which then
 /// take 16 round trips. Large blocks reach [`TRANSFER_BYTES`] first.

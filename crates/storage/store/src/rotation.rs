@@ -14,7 +14,7 @@ use tracing::warn;
 
 use crate::{
     checkpoint::to_u32,
-    context::{PARALLEL_REQUESTS, blocking},
+    context::{PARALLEL_BACKGROUND_UPLOADS, PARALLEL_REQUESTS, blocking},
     failure::Failure,
     file::Block,
     format::{BLOCK_BYTES, Checkpoint, PlacedBlock},
@@ -82,7 +82,12 @@ impl Rotation {
         for old in self.next_blocks(volume) {
             replacements.push(self.replace(volume, old, &window));
         }
-        let mut results = stream::iter(replacements).buffer_unordered(PARALLEL_REQUESTS);
+        let at_once = if volume.is_checkpoint_overdue() {
+            PARALLEL_REQUESTS
+        } else {
+            PARALLEL_BACKGROUND_UPLOADS
+        };
+        let mut results = stream::iter(replacements).buffer_unordered(at_once);
         while let Some(result) = results.next().await {
             result?;
         }

@@ -1,5 +1,6 @@
 //! Tests the crate on a store in memory.
 
+mod background;
 mod connections;
 mod damage;
 mod external;

@@ -58,6 +58,8 @@ pub(super) struct Fleet {
     pub(super) store: Arc<Store>,
     pub(super) ring: Arc<Ring>,
     pub(super) ledger: Arc<Mutex<Ledger>>,
+    /// For the gateways that start next.
+    pub(super) sizes: Sizes,
 }
 
 pub(super) struct Pod {
@@ -82,6 +84,7 @@ impl Fleet {
             store: Store::new(seed, Arc::new(RuntimeClock::at(Millis(0)))),
             ring: Arc::default(),
             ledger: Arc::default(),
+            sizes: small_sizes(),
         }
     }
 
@@ -100,7 +103,7 @@ impl Fleet {
         let mut settings = settings(name, gateway.link.bucket(keys));
         adjust(&mut settings);
         let caches = Arc::new(caches);
-        let surroundings = (Arc::clone(&caches) as Arc<dyn Caches>, small_sizes());
+        let surroundings = (Arc::clone(&caches) as Arc<dyn Caches>, self.sizes);
         let (host, clock) = (
             Arc::new(Arc::clone(&gateway)),
             Arc::clone(&self.store.clock),
