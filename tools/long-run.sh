@@ -8,8 +8,10 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 record=.ci/long-run.txt
 # What the long tests are built from, read, or start.
-code=(.cargo Cargo.lock Cargo.toml Makefile chaos crates examples lab loadtest proto rust-toolchain.toml src support
-    tests tools/pins ':!*.md')
+code=(.cargo Cargo.lock Cargo.toml Makefile chaos crates deploy/admission deploy/rbac examples lab loadtest proto
+    rust-toolchain.toml src support tests tools ':!*README.md')
+# Tests of the measuring tools compare these pages with their data.
+code+=(docs/dev/data docs/dev/failover.md docs/dev/performance.md)
 
 # Hashes the names and contents of the files as they are now, so committing or rebasing them keeps the result. Fails
 # outside of a git checkout.
