@@ -20,7 +20,9 @@ SKIP_MANUAL := $(addprefix --skip ,$(call LISTED,manual))
 LONG_SELECTION = --include-ignored $(SKIP_MANUAL) $(or $(T),$(LONG_TESTS))
 # Tests the workspace without the packages of `make test-long`.
 TEST_PRODUCT := $(TEST) $(addprefix --exclude ,$(LONG_PACKAGES))
-TEST_LONG_PACKAGES := $(CARGO_TEST) --tests $(addprefix -p ,zen-fabric-same-features $(LONG_PACKAGES))
+TEST_LONG_PACKAGES := $(CARGO_TEST) $(addprefix -p ,zen-fabric-same-features $(LONG_PACKAGES))
+# Makes `cargo test --doc` lint the docs too.
+RUSTDOC_LINTS := RUSTDOC="$(CURDIR)/tools/rustdoc.sh"
 SIMULATORS := gateways sim
 TEST_FILES = $(wildcard $(foreach dir,. crates/*/*,$(dir)/tests/*.rs $(dir)/tests/*/main.rs))
 OTHER_PROGRAMS = $(filter-out it $(SIMULATORS),$(basename $(notdir $(TEST_FILES:/main.rs=))))
@@ -163,7 +165,7 @@ long-suite:
 	@$(MAKE) --jobs=2 --keep-going long-simulations long-processes long-packages lint-rival
 
 long-programs: test-programs
-	$(TEST_LONG_PACKAGES) --no-run
+	$(TEST_LONG_PACKAGES) --tests --no-run
 
 seeds long-simulations: export ZEN_FAN_OUT_SEEDS ?= 12
 seeds long-simulations: export ZEN_FORWARD_SEEDS ?= 200
@@ -180,13 +182,14 @@ long-processes:
 	./tools/phase.sh processes $(TEST) --test it -- $(LONG_SELECTION)
 
 long-packages:
-	./tools/phase.sh measuring-tools $(TEST_LONG_PACKAGES) -- --include-ignored $(T)
+	./tools/phase.sh measuring-tools $(TEST_LONG_PACKAGES) --tests -- --include-ignored $(T)
+	$(RUSTDOC_LINTS) $(TEST_LONG_PACKAGES) --doc
 
 test-all: ## Run `make test`, `make test-ignored` and `make test-long`, one after the other
 	@$(MAKE) --jobs=1 --keep-going test test-ignored test-long
 
 test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare the public Rust API with contracts/rust-api.txt
-	RUSTDOC="$(CURDIR)/tools/rustdoc.sh" nice $(TEST) --doc
+	$(RUSTDOC_LINTS) nice $(TEST_PRODUCT) --doc
 	$(TEST) --test it -- --ignored public_api::
 
 public-api: ## Add new paths of the kinds, below api::, to contracts/rust-api.txt; removes none
