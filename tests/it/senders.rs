@@ -47,6 +47,12 @@ pub(crate) fn keys_of(case: &Value) -> serde_json::Map<String, Value> {
         .unwrap_or_else(|| secrets.collect())
 }
 
+#[test]
+fn the_readme_counts_the_recipes() {
+    let count = format!("[{} recipes]", catalogue().len());
+    assert_contains(&read("README.md"), &count);
+}
+
 #[tokio::test]
 async fn every_sender_gets_a_short_manifest_that_is_valid() {
     let (catalogue, folder) = (catalogue(), Files::new());
