@@ -21,8 +21,8 @@ LONG_SELECTION = --include-ignored $(SKIP_MANUAL) $(or $(T),$(LONG_TESTS))
 # Tests the workspace without the packages of `make test-long`.
 TEST_PRODUCT := $(TEST) $(addprefix --exclude ,$(LONG_PACKAGES))
 TEST_LONG_PACKAGES := $(CARGO_TEST) $(addprefix -p ,zen-fabric-same-features $(LONG_PACKAGES))
-# Makes `cargo test --doc` lint the docs too.
-RUSTDOC_LINTS := RUSTDOC="$(CURDIR)/tools/rustdoc.sh"
+# Makes `cargo test --doc` lint the docs too. With the flags of a parallel make, each rustdoc would warn of its jobserver.
+RUSTDOC_LINTS := MAKEFLAGS= RUSTDOC="$(CURDIR)/tools/rustdoc.sh"
 SIMULATORS := gateways sim
 TEST_FILES = $(wildcard $(foreach dir,. crates/*/*,$(dir)/tests/*.rs $(dir)/tests/*/main.rs))
 OTHER_PROGRAMS = $(filter-out it $(SIMULATORS),$(basename $(notdir $(TEST_FILES:/main.rs=))))
