@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt, ops::ControlFlow, sync::Arc, time::Duratio
 
 use feed::Now;
 use futures::future::BoxFuture;
-use kube::Client;
+use kube::{Client, Resource};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
@@ -22,6 +22,7 @@ use journal::{
     pace::{PaceAnswer, PaceRequest},
 };
 use ops::kube::accounts::CoreAccount;
+use resources::status::{WriteLimit, WriteTurn};
 
 /// How often a controller checks which loops this core owns. The delay loses no event: the next core resumes.
 const RESYNC_EVERY: Duration = Duration::from_millis(250);
@@ -101,6 +102,8 @@ pub struct Context {
     pub ingestors: Arc<Ingestors>,
     pub namespaces: Arc<Namespaces>,
     pub client: Client,
+    /// Shared by all of this core's writes of statuses.
+    pub status_writes: WriteLimit,
     pub clock: Arc<dyn Clock>,
     /// UID of this core's Pod, which statuses name beside the core's name.
     pub pod_uid: String,
@@ -154,6 +157,18 @@ impl Context {
         })
     }
 
+    /// Waits for a turn to write the status of a `K` in `namespace`, and returns it with [`Self::status_owner`] as it is
+    /// after that wait. The turn must be kept until the write has ended.
+    pub(crate) async fn status_turn<K: Resource<DynamicType = ()>>(
+        &self,
+        namespace: &str,
+        uid: &IngestorUid,
+    ) -> Option<(WriteTurn, Owner)> {
+        self.status_owner(uid)?;
+        let turn = self.status_writes.turn::<K>(namespace).await;
+        Some((turn, self.status_owner(uid)?))
+    }
+
     pub(crate) fn now(&self) -> Now {
         Now {
             instant: self.clock.instant(),
@@ -174,3 +189,6 @@ impl Context {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

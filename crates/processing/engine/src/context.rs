@@ -19,6 +19,7 @@ use journal::{
     outgoing::{Answer, NotSent, SendRequest},
     pace::{PaceAnswer, PaceRequest},
 };
+use resources::status::WriteLimit;
 
 /// Starts the controllers, and returns their shared context. Fails if their metrics are registered already.
 pub(super) fn spawn(
@@ -34,6 +35,7 @@ pub(super) fn spawn(
         ingestors: Arc::clone(&shared.ingestors),
         namespaces: Arc::clone(&shared.namespaces),
         client,
+        status_writes: WriteLimit::default(),
         clock: Arc::clone(&shared.clock),
         pod_uid,
         account: OnceCell::new(),

@@ -426,19 +426,23 @@ impl StatusReporter {
     /// alarms that begin or end. After it, an Event reports refused requests. Returns whether it called the API.
     async fn write(&mut self, pending: PendingWrite) -> bool {
         let bucket = Bucket::of(&pending.uid);
-        let owned_epoch = self.shared.epoch(bucket).map(|epoch| epoch.0);
-        if owned_epoch != u64::try_from(pending.owner.epoch).ok()
-            || !self.shared.is_write_gate_open()
-        {
+        if !self.may_write(&pending) {
             return false;
         }
         if !self.notify_of_changes(&pending).await {
             return true;
         }
         let target = Target::of(&pending.ingestor.metadata);
+        let limit = &self.context.status_writes;
+        let turn = limit.turn::<Ingestor>(&target.namespace).await;
+        // The bucket may have moved during that wait.
+        if !self.may_write(&pending) {
+            return false;
+        }
         let client = &self.context.client;
         let patch = status_writer::write(client, &target, &pending.owner, &pending.status);
         let outcome = self.shared.writer.call(Verb::Patch, patch).await;
+        drop(turn);
         let has_newer_owner = match &outcome {
             Err(failure) if matches!(failure.cause.code(), Some(403 | 409 | 422)) => {
                 self.reread_shows_newer_owner(bucket, &target).await
@@ -453,6 +457,13 @@ impl StatusReporter {
         }
         self.record_write(pending.uid, outcome, has_newer_owner);
         true
+    }
+
+    /// Returns whether writes may begin, and this core owns the bucket under the epoch that the status names.
+    fn may_write(&self, pending: &PendingWrite) -> bool {
+        let owned_epoch = self.shared.epoch(Bucket::of(&pending.uid));
+        owned_epoch.map(|epoch| epoch.0) == u64::try_from(pending.owner.epoch).ok()
+            && self.shared.is_write_gate_open()
     }
 
     /// Reads an Ingestor again after a refused status write, and returns whether it names a newer owner. Other causes

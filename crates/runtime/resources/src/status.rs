@@ -3,12 +3,18 @@
 //!
 //! A merge patch without `owner` would pass the fence in the stored owner's name. A patch without a version could
 //! overwrite a later owner's write. So both are parameters here, and no other code names the subresource.
+//!
+//! A core holds a turn of its `WriteLimit` during each write.
+
+mod limit;
 
 use bytes::Bytes;
 use kube::{Client, Resource, core::ObjectMeta};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
+#[doc(hidden)]
+pub use self::limit::{WriteLimit, WriteTurn};
 use api::{
     Ingestor, IngestorStatus, Owner,
     ingestor::{Followed, Waiting},

@@ -1,13 +1,15 @@
 //! Writes the status of a Destination that gets forwarded events. Gateways send those by themselves, so the status
 //! only sums up what the Ingestors that name it say, and what gateways say of the queues of deleted Ingestors.
 
+mod writer;
+
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use kube::ResourceExt as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
 
+use self::writer::{Attempt, StatusWriter};
 use super::{
     SharedState, away::away_subscribers, outage::OutageReporter, pace_status::Pacing,
     status::suspended_condition,
@@ -25,7 +27,6 @@ use api::{
 };
 use base::{Bucket, DestinationUid, IngestorUid, Millis, failing_events::breaking_event_notice};
 use journal::facts::ForwardState;
-use resources::status::{Target, replace_or_get};
 
 /// Shortest time between two looks at the Ingestors. Their counts change every five seconds at most.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -53,6 +54,7 @@ pub(super) async fn run(
     let mut outages = OutageReporter::new(&destination);
     let mut changes = context.ingestors.changes_of_destination(&name[0], &name[1]);
     let reporting = async {
+        let mut writer = StatusWriter::new(&context, &uid);
         while !context.ingestors.is_complete() {
             tokio::time::sleep(CHECK_EVERY).await;
         }
@@ -93,20 +95,20 @@ pub(super) async fn run(
             shared
                 .metrics
                 .set_behind(&name, behind_since.and_then(parse_time));
+            let has_orphans = || !orphaned_queues(&context, &uid).is_empty();
+            let is_due = || is_busy || has_orphans() || find_outdated().is_some();
             if destination.status.as_ref() == Some(&status) {
-                let has_orphans = || !orphaned_queues(&context, &uid).is_empty();
-                let is_due = || is_busy || has_orphans() || find_outdated().is_some();
+                writer.leave_line();
                 wait_for_change(&mut changes, is_due).await;
-            } else if let Some(owner) = context.status_owner(&uid) {
-                let (target, before) = (
-                    Target::of(&destination.metadata),
-                    destination.status.as_ref(),
-                );
-                match replace_or_get(&context.client, &target, &owner, (before, &status)).await {
-                    Ok(stored) => destination = stored,
-                    Err(failure) => {
-                        warn!(%failure, "a Destination's status can't be written; it is tried again");
-                    }
+            } else {
+                let outdated = async {
+                    tokio::time::sleep(CHECK_EVERY).await;
+                    wait_for_change(&mut changes, is_due).await;
+                };
+                match writer.write(&destination, &status, outdated).await {
+                    Attempt::Stored(stored) => destination = *stored,
+                    Attempt::Failed => {}
+                    Attempt::StillInLine => continue,
                 }
             }
             tokio::time::sleep(CHECK_EVERY).await;

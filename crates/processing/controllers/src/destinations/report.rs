@@ -1,10 +1,14 @@
 //! Writes the status of a Destination while its loop runs, and once more when the loop ends.
 
-use std::time::{Duration, Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use ::delivery::Batching;
 use ::feed::{FeedState, Now, SourceError};
 use futures::{FutureExt as _, future::BoxFuture};
+use tokio::time::timeout;
 use tracing::warn;
 
 use super::{
@@ -16,9 +20,13 @@ use api::{Destination, DestinationStatus, destination::DestinationReason};
 use ops::kube::failure::Failure;
 use resources::status::{Target, replace_or_get};
 
+/// Longest wait for the turn of a loop's last write, and then for that write. A core's stop waits for both.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) type StatusWrite = BoxFuture<'static, Result<Destination, Failure>>;
+/// The stored Destination after a write. `None`: when its turn came, this core wasn't allowed to write.
+type Written = Option<Result<Destination, Failure>>;
+
+pub(super) type StatusWrite = BoxFuture<'static, Written>;
 
 impl DestinationLoop {
     /// Starts to write the Destination's status if that is due. Returns when to check again; `None` if the status is
@@ -52,14 +60,15 @@ impl DestinationLoop {
         if write_at > now.instant {
             return Some(write_at);
         }
-        let Some(writing) = self.begin_write(status) else {
+        if self.context.status_owner(&self.uid).is_none() {
             return Some(self.next_status_check);
-        };
-        self.pending_write = Some(writing);
+        }
+        self.pending_write = Some(self.begin_write(status));
         None
     }
 
-    pub(super) fn on_status_written(&mut self, result: Result<Destination, Failure>) {
+    pub(super) fn on_status_written(&mut self, written: Written) {
+        let Some(result) = written else { return };
         let now = self.context.now().instant;
         self.written_at = now;
         match result {
@@ -76,27 +85,40 @@ impl DestinationLoop {
     }
 
     /// Writes a last time how far Observations have been sent. The bucket's next owner continues from there.
-    pub(super) async fn write_final_status(self) {
+    pub(super) async fn write_final_status(mut self) {
+        // Nothing polls this write any more, and it would keep its place in the line.
+        self.pending_write = None;
         self.shared.metrics.set_behind(&self.name, None);
         let status = self
             .state
             .status(&self.destination, self.context.now().wall);
-        let has_changed = self.destination.status.as_ref() != Some(&status);
-        if has_changed && let Some(writing) = self.begin_write(status) {
-            // If the write fails, the next owner sends some Observations again.
-            drop(tokio::time::timeout(FINAL_WRITE_TIMEOUT, writing).await);
+        let before = self.destination.status.as_ref();
+        if before == Some(&status) {
+            return;
+        }
+        // Without this write, the next owner sends some Observations again.
+        let (context, target) = (&self.context, Target::of(&self.destination.metadata));
+        let turn = context.status_turn::<Destination>(&target.namespace, &self.uid);
+        if let Ok(Some((_turn, owner))) = timeout(FINAL_WRITE_TIMEOUT, turn).await {
+            let change = (before, &status);
+            let writing =
+                replace_or_get::<Destination, _>(&context.client, &target, &owner, change);
+            drop(timeout(FINAL_WRITE_TIMEOUT, writing).await);
         }
     }
 
-    /// Returns a future that writes the status, or rereads a changed Destination. `None`: this core may not write now.
-    fn begin_write(&self, status: DestinationStatus) -> Option<StatusWrite> {
-        let owner = self.context.status_owner(&self.uid)?;
-        let (client, before) = (self.context.client.clone(), self.destination.status.clone());
+    /// Returns a future that waits for its turn, and then writes the status or rereads a changed Destination.
+    fn begin_write(&self, status: DestinationStatus) -> StatusWrite {
+        let (context, uid) = (Arc::clone(&self.context), self.uid.clone());
+        let before = self.destination.status.clone();
         let target = Target::of(&self.destination.metadata);
         let writing = async move {
-            replace_or_get(&client, &target, &owner, (before.as_ref(), &status)).await
+            let turn = context.status_turn::<Destination>(&target.namespace, &uid);
+            let (_turn, owner) = turn.await?;
+            let change = (before.as_ref(), &status);
+            Some(replace_or_get(&context.client, &target, &owner, change).await)
         };
-        Some(writing.boxed())
+        writing.boxed()
     }
 }
 

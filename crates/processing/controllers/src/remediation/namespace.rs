@@ -311,9 +311,9 @@ impl StepRunner<'_> {
         ready: ConditionState,
         mut status: RemediationStatus,
     ) -> StepResult {
-        let Some(owner) = self.context.status_owner(self.namespace_uid) else {
+        if self.context.status_owner(self.namespace_uid).is_none() {
             return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
-        };
+        }
         let (meta, stored) = (&self.remediation.metadata, self.remediation.status.as_ref());
         let kind = ConditionType::Ready;
         let now = self.context.clock.now();
@@ -325,7 +325,13 @@ impl StepRunner<'_> {
         // The notification comes first, so that a crash can't lose it. Repeating it creates no second Observation.
         self.notify(&mut status).await?;
         let target = Target::of(meta);
-        let written = replace(&self.context.client, &target, &owner, (stored, &status)).await;
+        let context = &self.context;
+        let turn =
+            context.status_turn::<ZenAgentRemediation>(&target.namespace, self.namespace_uid);
+        let Some((_turn, owner)) = turn.await else {
+            return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
+        };
+        let written = replace(&context.client, &target, &owner, (stored, &status)).await;
         let written = written.map_err(StepError::StatusWrite)?;
         Ok(StepOutcome::Stored(Box::new(written)))
     }

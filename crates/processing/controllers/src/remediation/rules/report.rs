@@ -63,14 +63,17 @@ impl RuleLoop {
             Some(old) if count(old) != count(&status) => COUNTS_WRITE_INTERVAL,
             Some(_) => IDLE_STATUS_INTERVAL,
         };
-        let owner = self.context.status_owner(&self.namespace_uid);
-        let Some(owner) = owner.filter(|_| now.instant >= self.written_at + wait) else {
+        if now.instant < self.written_at + wait {
+            return;
+        }
+        let (context, target) = (&self.context, Target::of(&self.rule.metadata));
+        let turn = context.status_turn::<RemediationRule>(&target.namespace, &self.namespace_uid);
+        let Some((turn, owner)) = turn.await else {
             return;
         };
-        let target = Target::of(&self.rule.metadata);
-        let client = &self.context.client;
         let written: Result<RemediationRule, _> =
-            replace_or_get(client, &target, &owner, (old, &status)).await;
+            replace_or_get(&context.client, &target, &owner, (old, &status)).await;
+        drop(turn);
         match written {
             // A changed rule gets a new loop. This one must not apply the new spec to an Observation that has waited.
             Ok(stored)
