@@ -61,6 +61,8 @@ pub struct ObjectCache {
     first_uses: Mutex<HashMap<QueueId, Weak<Instant>>>,
     /// Held during a list of Destinations.
     list_turn: tokio::sync::Mutex<()>,
+    /// Number of pages that all such lists have got. While it rises, waiting for a list is worthwhile.
+    listed_pages: AtomicU64,
 }
 
 struct Slots<K>(Mutex<BTreeMap<ObjectName, Weak<Slot<K>>>>);

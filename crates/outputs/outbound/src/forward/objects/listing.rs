@@ -63,7 +63,7 @@ impl ObjectReader<'_> {
         if !slot.is_unread() || !self.are_many(Slot::is_unread) {
             return;
         }
-        let listing = Box::pin(async {
+        let mut listing = Box::pin(async {
             let _turn = self.cache.list_turn.lock().await;
             if slot.needs_list() && self.are_many(Slot::needs_list) {
                 tokio::time::sleep(GATHER_FOR).await;
@@ -72,8 +72,16 @@ impl ObjectReader<'_> {
                 }
             }
         });
-        // The limit includes the wait for the turn, so that slow lists can't add up.
-        tokio::time::timeout(call::TIME_LIMIT, listing).await.ok();
+        // The limit includes the wait for the turn, so that lists that hang can't add up. It begins anew while pages
+        // come: a request for each Destination would only make a busy API server slower.
+        let listed_pages = || self.cache.listed_pages.load(Relaxed);
+        loop {
+            let pages_before = listed_pages();
+            let waited = tokio::time::timeout(call::TIME_LIMIT, &mut listing).await;
+            if waited.is_ok() || listed_pages() == pages_before {
+                return;
+            }
+        }
     }
 
     fn is_in_scope(&self, (namespace, _): &ObjectName) -> bool {
@@ -110,6 +118,7 @@ impl ObjectReader<'_> {
         let mut continue_token = String::new();
         while !wanted.is_empty() {
             let page = self.page(&continue_token).await?;
+            self.cache.listed_pages.fetch_add(1, Relaxed);
             let ended_at = self.clock.instant();
             for item in page.items {
                 let Ok(found) = serde_json::from_value::<Destination>(item) else {

@@ -21,6 +21,8 @@ struct Server {
     count: usize,
     generation: i64,
     refuses_lists: bool,
+    /// Added to the response time of a page.
+    page_delay: Duration,
     pages: usize,
     gets: usize,
 }
@@ -86,8 +88,9 @@ impl Bench {
         let answering = Arc::clone(&server);
         let service = tower::service_fn(move |request: Request<Body>| {
             let (status, body) = answering.lock().answer(request.uri());
+            let page_delay = request.uri().query().map(|_| answering.lock().page_delay);
             async move {
-                tokio::time::sleep(RESPONSE_TIME).await;
+                tokio::time::sleep(RESPONSE_TIME + page_delay.unwrap_or_default()).await;
                 let body = Body::from(body.to_string().into_bytes());
                 Response::builder().status(status).body(body)
             }
@@ -148,6 +151,23 @@ async fn a_thousand_queues_open_with_one_list_and_idle_without_requests() {
             .unwrap();
     }
     assert_eq!(bench.pages_and_gets(), (4, EARLY_GETS));
+}
+
+#[tokio::test(start_paused = true)]
+async fn queues_wait_for_a_slow_list_while_its_pages_come() {
+    let bench = Bench::with_destinations(2_000);
+    bench.server.lock().page_delay = call::TIME_LIMIT / 2;
+    assert!(all_have(&bench.open_queues(2_000).await, Some(0)));
+    assert_eq!(bench.pages_and_gets(), (8, EARLY_GETS));
+}
+
+#[tokio::test(start_paused = true)]
+async fn queues_give_up_a_list_that_hangs() {
+    let bench = Bench::with_destinations(100);
+    bench.server.lock().page_delay = Duration::from_hours(1);
+    let opening = tokio::time::timeout(call::TIME_LIMIT * 2, bench.open_queues(100));
+    assert!(all_have(&opening.await.unwrap(), Some(0)));
+    assert_eq!(bench.pages_and_gets(), (1, 100));
 }
 
 #[tokio::test(start_paused = true)]
