@@ -15,8 +15,9 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Host, SetAsideCache, Settings, cache::Caches, client::Client, format::BLOCK_BYTES, keys::Keys,
-    metrics::Metrics, probe::UploadProbe, pulse::Pulse, read_ahead::ReadAhead,
+    Host, SetAsideCache, Settings, cache::Caches, client::Client, ends::EndLimits,
+    format::BLOCK_BYTES, keys::Keys, metrics::Metrics, probe::UploadProbe, pulse::Pulse,
+    read_ahead::ReadAhead,
 };
 
 /// Number of requests that one restore, or an overdue checkpoint, has open. 500 commits then take 16 round trips.
@@ -25,8 +26,8 @@ pub(crate) const PARALLEL_REQUESTS: usize = 32;
 /// The same for uploads beside commits. Behind 32 of them, commits at a busy store took so long that it seemed to stall.
 pub(crate) const PARALLEL_BACKGROUND_UPLOADS: usize = 4;
 
-/// The same for blocks that a takeover or a search waits for. 1,000 active histories have 2,000 small ones, which then
-/// take 16 round trips. Large blocks reach [`TRANSFER_BYTES`] first.
+/// The same for blocks that a takeover or a search waits for. In format 2, 1,000 active histories have 2,000 small
+/// ones, which then take 16 round trips. Large blocks reach [`TRANSFER_BYTES`] first.
 pub(crate) const PARALLEL_URGENT_BLOCKS: usize = 128;
 
 /// Bytes of blocks that all restores and checkpoints together have in memory. Further blocks wait.
@@ -45,6 +46,7 @@ pub(crate) struct Sizes {
     pub(crate) adopted_history_bytes: u64,
     /// Most blocks of old keys that are encrypted again for one checkpoint. 0: all keep their keys.
     pub(crate) rotation_blocks: usize,
+    pub(crate) ends: EndLimits,
 }
 
 impl Default for Sizes {
@@ -56,6 +58,10 @@ impl Default for Sizes {
             checkpoint_bytes: 64 << 20,
             adopted_history_bytes: 256 << 20,
             rotation_blocks: 256,
+            ends: EndLimits {
+                rent: 1 << 20,
+                total_bytes: 32 << 20,
+            },
         }
     }
 }

@@ -2,11 +2,15 @@
 
 use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 
-use base::disk::{Disk, DiskFile};
+use base::{
+    disk::{Disk, DiskFile},
+    planted,
+};
 
 use crate::{
     cache::Area,
     compression::Encoding,
+    format::FORMAT_3,
     volume::{OpenFile, Volume},
 };
 
@@ -93,7 +97,8 @@ impl Disk for StoredDisk {
 
     /// Release 0.6.0 adopts journals of the store's formats 1 and 2.
     fn compresses_bodies(&self) -> bool {
-        false
+        let is_allowed = self.volume.format >= FORMAT_3 || planted!(CompressesBodiesInAnyFormat);
+        is_allowed && self.volume.encoding == Encoding::Lz4
     }
 
     fn has_costly_syncs(&self) -> bool {
@@ -112,8 +117,10 @@ impl DiskFile for StoredDiskFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let (volume, meta) = (&self.disk.volume, &self.file.node.meta);
         volume.wait_for_room()?;
-        let touched = meta.lock().layout.touched_by_write(offset, bytes.len());
-        volume.load_blocking(&self.file, touched)?;
+        if !meta.lock().layout.extends_end(offset) {
+            let needed = meta.lock().layout.unchecked_for_write(offset, bytes.len());
+            volume.load_blocking(&self.file, needed)?;
+        }
         volume.write(&self.file, offset, bytes)
     }
 
@@ -121,7 +128,9 @@ impl DiskFile for StoredDiskFile {
         let volume = &self.disk.volume;
         let left = self.len()?.saturating_sub(offset);
         let len = usize::try_from(left).map_or(into.len(), |left| left.min(into.len()));
-        volume.load_blocking(&self.file, offset..offset + len as u64)?;
+        let bytes = offset..offset + len as u64;
+        let needed = self.file.node.meta.lock().layout.unchecked(bytes);
+        volume.load_blocking(&self.file, needed)?;
         let _entered = volume.enter()?;
         let into = into.get_mut(..len).unwrap_or_default();
         self.file.cached.read_at(offset, into)
@@ -132,9 +141,9 @@ impl DiskFile for StoredDiskFile {
     }
 
     fn truncate(&self, len: u64) -> io::Result<()> {
-        let volume = &self.disk.volume;
-        let touched = self.file.node.meta.lock().layout.touched_by_truncation(len);
-        volume.load_blocking(&self.file, touched)?;
+        let (volume, meta) = (&self.disk.volume, &self.file.node.meta);
+        let needed = meta.lock().layout.unchecked_for_truncation(len);
+        volume.load_blocking(&self.file, needed)?;
         volume.truncate(&self.file, len)
     }
 

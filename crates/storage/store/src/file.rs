@@ -2,7 +2,10 @@
 
 use std::{ops::Range, sync::Arc};
 
-use crate::format::{StoredBlock, StoredFile};
+use crate::{
+    ends::{End, Piece},
+    format::{StoredBlock, StoredFile},
+};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Block {
@@ -19,9 +22,12 @@ pub(crate) struct Layout {
     block_bytes: u64,
     /// Bytes that were written. The file in the cache may be longer, by its preallocation or a failed write.
     length: u64,
-    /// Length in the last checkpoint, which may still be uploading.
+    /// Length of the blocks in the last checkpoint, which may still be uploading.
     stored_length: u64,
     blocks: Vec<Block>,
+    /// The bytes behind the blocks, which the cache always has. `None`: an append changes blocks.
+    end: Option<End>,
+    /// Number of changes of blocks.
     changes: u64,
     /// Number of the last change that touched existing bytes, as no append does.
     last_rewrite: u64,
@@ -34,6 +40,7 @@ impl Layout {
             length: 0,
             stored_length: 0,
             blocks: Vec::new(),
+            end: None,
             changes: 0,
             last_rewrite: 0,
         }
@@ -50,8 +57,43 @@ impl Layout {
         })
     }
 
+    /// With `has_end`, appends leave the blocks as they are.
+    pub(crate) fn with_end(self, has_end: bool) -> Self {
+        Self {
+            end: has_end.then(End::default),
+            ..self
+        }
+    }
+
     pub(crate) const fn length(&self) -> u64 {
         self.length
+    }
+
+    /// Returns the length without the end.
+    pub(crate) fn length_of_blocks(&self) -> u64 {
+        self.length - self.end_bytes()
+    }
+
+    pub(crate) fn end_bytes(&self) -> u64 {
+        self.end.as_ref().map_or(0, End::len)
+    }
+
+    pub(crate) const fn end_mut(&mut self) -> Option<&mut End> {
+        self.end.as_mut()
+    }
+
+    pub(crate) fn pieces_of_end(&self) -> Vec<Piece> {
+        let pieces = |end: &End| end.pieces(self.length_of_blocks(), self.block_bytes);
+        self.end.as_ref().map(pieces).unwrap_or_default()
+    }
+
+    pub(crate) const fn may_have_end(&self) -> bool {
+        self.end.is_some()
+    }
+
+    /// Returns whether a write at `offset` only extends the end, and so needs no block.
+    pub(crate) const fn extends_end(&self, offset: u64) -> bool {
+        self.may_have_end() && offset == self.length
     }
 
     pub(crate) fn blocks(&self) -> &[Block] {
@@ -60,7 +102,7 @@ impl Layout {
 
     pub(crate) fn bytes_of(&self, index: usize) -> Range<u64> {
         let start = index as u64 * self.block_bytes;
-        start..self.length.min(start + self.block_bytes)
+        start..self.length_of_blocks().min(start + self.block_bytes)
     }
 
     /// Returns the size of the blocks that the next checkpoint uploads.
@@ -69,7 +111,7 @@ impl Layout {
     }
 
     pub(crate) fn cached_bytes(&self) -> u64 {
-        self.bytes_where(|block| !matches!(block, Block::Stored(_)))
+        self.bytes_where(|block| !matches!(block, Block::Stored(_))) + self.end_bytes()
     }
 
     fn bytes_where(&self, counts: fn(&Block) -> bool) -> u64 {
@@ -82,7 +124,7 @@ impl Layout {
         ranges.map(|bytes| bytes.end - bytes.start).sum()
     }
 
-    /// No block may be changed.
+    /// No block may be changed, and the end must be empty.
     pub(crate) fn forget_cache(&mut self) {
         for block in &mut self.blocks {
             if let Block::Cached(stored) = block {
@@ -98,12 +140,12 @@ impl Layout {
     }
 
     /// Returns the bytes that a write changes: its own, and the gap in front of it.
-    pub(crate) fn touched_by_write(&self, offset: u64, len: usize) -> Range<u64> {
+    fn touched_by_write(&self, offset: u64, len: usize) -> Range<u64> {
         offset.min(self.length)..offset.saturating_add(len as u64)
     }
 
     /// Returns the bytes that stay of the block that a truncation cuts, or the bytes that it adds.
-    pub(crate) fn touched_by_truncation(&self, length: u64) -> Range<u64> {
+    fn touched_by_truncation(&self, length: u64) -> Range<u64> {
         if length < self.length {
             length - length % self.block_bytes..length
         } else {
@@ -111,8 +153,36 @@ impl Layout {
         }
     }
 
-    /// Returns the indexes of the blocks that must be checked or fetched before `bytes` are read or changed.
+    /// Returns the indexes of the blocks that must be checked or fetched before `bytes` are read.
     pub(crate) fn unchecked(&self, bytes: Range<u64>) -> Vec<usize> {
+        self.unchecked_around(bytes.start..bytes.end.min(self.length_of_blocks()))
+    }
+
+    /// The same for a write that doesn't just extend the end.
+    pub(crate) fn unchecked_for_write(&self, offset: u64, len: usize) -> Vec<usize> {
+        self.unchecked_for_change(self.touched_by_write(offset, len))
+    }
+
+    pub(crate) fn unchecked_for_truncation(&self, length: u64) -> Vec<usize> {
+        self.unchecked_for_change(self.touched_by_truncation(length))
+    }
+
+    /// Returns the last block, if it is unchecked and settling would add to it.
+    pub(crate) fn unchecked_in_front_of_end(&self) -> Option<usize> {
+        let start = self.length_of_blocks();
+        let shared = self.unchecked_around(start..start + 1).pop();
+        shared.filter(|_| self.may_have_end())
+    }
+
+    /// Each change of blocks first settles the file.
+    fn unchecked_for_change(&self, touched: Range<u64>) -> Vec<usize> {
+        let mut indexes = self.unchecked_around(touched);
+        indexes.extend(self.unchecked_in_front_of_end());
+        indexes.dedup();
+        indexes
+    }
+
+    fn unchecked_around(&self, bytes: Range<u64>) -> Vec<usize> {
         let indexes = self.indexes(bytes);
         let existing = indexes.start..indexes.end.min(self.blocks.len());
         existing
@@ -144,12 +214,28 @@ impl Layout {
         }
     }
 
-    pub(crate) fn note_write(&mut self, offset: u64, len: usize) {
-        let touched = self.touched_by_write(offset, len);
+    /// Makes changed blocks of the end. The block in front of it must be cached.
+    pub(crate) fn settle(&mut self) {
+        let touched = self.length_of_blocks()..self.length;
+        self.end = self.end.as_ref().map(|_| End::default());
+        self.note_change(touched, self.length, false);
+    }
+
+    /// Unless the write extends the end, the file must have settled.
+    pub(crate) fn note_write(&mut self, offset: u64, bytes: &[u8]) {
+        if self.extends_end(offset)
+            && let Some(end) = &mut self.end
+        {
+            end.append(bytes, self.block_bytes);
+            self.length += bytes.len() as u64;
+            return;
+        }
+        let touched = self.touched_by_write(offset, bytes.len());
         let length = self.length.max(touched.end);
         self.note_change(touched, length, offset < self.length);
     }
 
+    /// The file must have settled.
     pub(crate) fn note_truncation(&mut self, length: u64) {
         let touched = self.touched_by_truncation(length);
         self.note_change(touched, length, length < self.length);
@@ -161,11 +247,11 @@ impl Layout {
     }
 
     /// Notes that a checkpoint begins to upload the file as it is now.
-    pub(crate) const fn note_snapshot(&mut self) {
-        self.stored_length = self.length;
+    pub(crate) fn note_snapshot(&mut self) {
+        self.stored_length = self.length_of_blocks();
     }
 
-    /// Notes that a checkpoint has the blocks as they were `earlier`. Returns whether nothing has changed since.
+    /// Notes that a checkpoint has the blocks as they were `earlier`. Returns whether none has changed since.
     pub(crate) fn note_checkpoint(&mut self, earlier: &Self, stored: &[Arc<StoredBlock>]) -> bool {
         for (block, stored) in self.blocks.iter_mut().zip(stored) {
             if matches!(block, Block::Changed(change) if *change <= earlier.changes) {

@@ -10,6 +10,8 @@ use crate::{fingerprint::Fingerprint, keys::OVERHEAD_BYTES, objects::Listed};
 pub(crate) const FORMAT_1: u8 = 1;
 /// Adds compression, and the journal's id files. Its checkpoints may name blocks of format 1.
 pub(crate) const FORMAT_2: u8 = 2;
+/// Adds the ends to checkpoints, and compressed bodies to the files. Its objects are framed as those of format 2.
+pub(crate) const FORMAT_3: u8 = 3;
 
 pub(crate) const ID_FILE_SUFFIX: &str = ".ids";
 
@@ -107,6 +109,17 @@ pub(crate) struct Checkpoint {
     pub(crate) commit: u64,
     /// By path: `journal/NAME` or `history/NAME`.
     pub(crate) files: BTreeMap<String, StoredFile>,
+    /// What the files have behind their blocks, in the order in which it is appended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ends: Vec<BlockOfEnds>,
+}
+
+/// A block whose content is a commit that only appends. No other checkpoint names it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct BlockOfEnds {
+    /// Size of that commit.
+    pub(crate) length: u64,
+    pub(crate) block: Arc<StoredBlock>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -128,6 +141,12 @@ pub(crate) struct StoredBlock {
     pub(crate) stored_bytes: Option<u64>,
 }
 
+impl StoredBlock {
+    pub(crate) fn object_bytes(&self, plain_bytes: u64) -> u64 {
+        self.stored_bytes.unwrap_or(plain_bytes + OVERHEAD_BYTES)
+    }
+}
+
 /// A block of a checkpoint, and the bytes of the file that it has.
 #[derive(Clone, Debug)]
 pub(crate) struct PlacedBlock {
@@ -139,11 +158,6 @@ pub(crate) struct PlacedBlock {
 impl PlacedBlock {
     pub(crate) const fn plain_bytes(&self) -> u64 {
         self.bytes.end.saturating_sub(self.bytes.start)
-    }
-
-    pub(crate) fn object_bytes(&self) -> u64 {
-        let in_format_1 = self.plain_bytes() + OVERHEAD_BYTES;
-        self.block.stored_bytes.unwrap_or(in_format_1)
     }
 }
 
@@ -165,9 +179,11 @@ impl Checkpoint {
         placed
     }
 
+    /// Returns the blocks of files and of ends.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = &StoredBlock> {
-        let files = self.files.values();
-        files.flat_map(|file| &file.blocks).map(Arc::as_ref)
+        let of_files = self.files.values().flat_map(|file| &file.blocks);
+        let of_ends = self.ends.iter().map(|ends| &ends.block);
+        of_files.chain(of_ends).map(Arc::as_ref)
     }
 }
 
@@ -182,6 +198,9 @@ pub(crate) enum FileChange<'a> {
 }
 
 impl<'a> FileChange<'a> {
+    /// Size of an encoded write, without its path and its bytes.
+    pub(crate) const WRITE_OVERHEAD_BYTES: u64 = 25;
+
     /// Appends the change to a commit: the path, a byte for its kind, and its fields.
     pub(crate) fn encode(self, path: &str, commit: &mut Vec<u8>) {
         put_bytes(commit, path.as_bytes());

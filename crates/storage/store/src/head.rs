@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     TakeoverCause,
-    format::{CheckpointId, FORMAT_1, FORMAT_2, is_plain_name},
+    format::{CheckpointId, FORMAT_1, FORMAT_3, is_plain_name},
 };
 
 /// Time between two writes of a head, which are most of an idle fleet's bill. It leaves a write 5.5 s of the lease.
@@ -95,10 +95,10 @@ impl Head {
             format: u64,
         }
         if let Ok(Versioned { format }) = serde_json::from_slice(json)
-            && ![FORMAT_1, FORMAT_2].map(u64::from).contains(&format)
+            && !(u64::from(FORMAT_1)..=u64::from(FORMAT_3)).contains(&format)
         {
             return Err(format!(
-                "its head has format {format}, and this release knows only {FORMAT_1} and {FORMAT_2}: upgrade the gateway"
+                "its head has format {format}, and this release knows only {FORMAT_1} to {FORMAT_3}: upgrade the gateway"
             ));
         }
         let head = serde_json::from_slice::<Self>(json).ok();

@@ -22,7 +22,7 @@ pub struct Settings {
     pub interval: Duration,
     /// Format to which each takeover raises a journal. `None`: journals keep theirs, and a new one follows the others.
     pub format: Option<u8>,
-    /// False if objects of format 2 are stored uncompressed.
+    /// False if objects and bodies are stored uncompressed in any format.
     pub compresses: bool,
     /// Bytes into which the local journal and all stored ones must fit for one more to be adopted.
     pub total_bytes: u64,

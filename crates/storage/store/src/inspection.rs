@@ -180,6 +180,9 @@ impl Inspection<'_> {
         let marked = position.filter(|it| it.epoch == id.epoch);
         let last = marked.map_or(0, |it| it.commit).max(self.head.commit);
         let changed = self.read_commits(id.epoch, checkpoint.commit, last).await?;
+        if !planted!(InspectionSkipsEnds) {
+            self.check_ends(&checkpoint).await?;
+        }
         self.check_blocks(&checkpoint, &changed).await
     }
 
@@ -239,6 +242,19 @@ impl Inspection<'_> {
         Ok(changes.map(|(path, _)| path.to_owned()).collect())
     }
 
+    /// The cache can't stand in for them, as it can't for a commit. A restore would delete their only other copy.
+    async fn check_ends(&self, checkpoint: &Checkpoint) -> Result<(), Fault> {
+        for ends in &checkpoint.ends {
+            let name = self.data.block(&ends.block);
+            let _memory = self.context.reserve(2 * ends.length).await;
+            let object = self.context.download(&name, ends.length).await?;
+            let keys = self.context.keys();
+            let packed = keys.authenticate_block(&name, object, ends.length);
+            packed.map_err(Fault::Damaged)?;
+        }
+        Ok(())
+    }
+
     async fn check_blocks(
         &self,
         checkpoint: &Checkpoint,
@@ -248,7 +264,8 @@ impl Inspection<'_> {
         let mut verdict = Verdict::Replaceable;
         for placed in checkpoint.placed_blocks(self.context.sizes.block_bytes) {
             let name = self.data.block(&placed.block);
-            if self.context.has_block(&name, &placed, &sizes).await {
+            let (block, len) = (&placed.block, placed.plain_bytes());
+            if self.context.has_block(&name, block, len, &sizes).await {
                 continue;
             }
             let is_restored = Area::Journal.file_at(&placed.path).is_some()

@@ -12,6 +12,7 @@
 //! - `tenure` is one gateway's time with one journal, from the takeover to the release.
 //! - `external` watches the prefix of another cluster, and takes its journals for a recovery.
 //! - `volume` has that journal's files, and the changes that wait for the next commit.
+//! - `ends` decides which files of the history share the objects of a checkpoint.
 //! - `inspection` protects a cache from a damaged store, and `upkeep` mends the store from a cache.
 //! - `rotation` encrypts the blocks of old keys again.
 //! - `cloud` makes the connection, and `failure` says why a request has failed.
@@ -31,6 +32,7 @@ mod commits;
 mod compression;
 mod context;
 mod disk;
+mod ends;
 mod external;
 mod failure;
 mod file;

@@ -8,14 +8,14 @@ use std::{
 
 use base::planted;
 use bytes::{Bytes, BytesMut};
-use futures::future::try_join_all;
+use futures::{StreamExt as _, future::try_join_all, stream};
 
 use crate::{
     cache::Area,
     client::Written,
     compression::Packed,
     context::{Context, PARALLEL_REQUESTS, TRANSFER_BYTES, blocking},
-    format::{Checkpoint, CheckpointId, DataFolder, FileChange, PlacedBlock},
+    format::{BlockOfEnds, Checkpoint, CheckpointId, DataFolder, FileChange, StoredBlock},
     head::Head,
     objects::Listed,
     volume::{Fault, Volume},
@@ -47,18 +47,18 @@ impl Context {
             .map_err(|error| Fault::Damaged(format!("{name} isn't a checkpoint: {error}")))
     }
 
-    /// Returns whether the store has the block. A listing may lag, so only a read denies that.
+    /// Returns whether the store has the block of `len` plain bytes. A listing may lag, so only a read denies that.
     pub(crate) async fn has_block(
         &self,
         name: &str,
-        placed: &PlacedBlock,
+        block: &StoredBlock,
+        len: u64,
         listed_sizes: &BTreeMap<&str, u64>,
     ) -> bool {
-        let bytes = placed.object_bytes();
+        let bytes = block.object_bytes(len);
         if listed_sizes.get(name) == Some(&bytes) {
             return true;
         }
-        let len = placed.plain_bytes();
         let _memory = self.reserve(2 * len).await;
         let Some(found) = self.client.get(name, len).await else {
             return false;
@@ -68,8 +68,7 @@ impl Context {
         }
         // A holder that compresses differently may have uploaded it again.
         let plain = self.keys().decrypt_block(name, found.bytes, len);
-        plain.is_ok_and(|it| placed.block.fingerprint.matches(&it))
-            && !planted!(OtherSizeMeansMissing)
+        plain.is_ok_and(|it| block.fingerprint.matches(&it)) && !planted!(OtherSizeMeansMissing)
     }
 }
 
@@ -93,12 +92,12 @@ pub(crate) fn check_head_is_current(
 }
 
 impl Volume {
-    /// Makes the cache have the journal's files as of a checkpoint, and returns the number of its commit. The blocks
-    /// of the history are left for their first use.
+    /// Makes the cache have the journal's files as of a checkpoint, and returns that. The blocks of the history are
+    /// left for their first use, and its ends for a restore.
     pub(crate) async fn load_checkpoint(
         self: &Arc<Self>,
         id: Option<&CheckpointId>,
-    ) -> Result<u64, Fault> {
+    ) -> Result<Arc<Checkpoint>, Fault> {
         let checkpoint = match id {
             Some(id) => self.context.download_checkpoint(&self.data, id).await?,
             None => Checkpoint::default(),
@@ -111,21 +110,60 @@ impl Volume {
         }
         // A file takes one block at a time, so those that are loaded together should be of different files.
         blocks.sort_by_key(|(_, index)| *index);
-        let (volume, commit) = (Arc::clone(self), checkpoint.commit);
-        blocking(move || volume.lay_out(&checkpoint.files)).await?;
+        let checkpoint = Arc::new(checkpoint);
+        let (volume, laid_out) = (Arc::clone(self), Arc::clone(&checkpoint));
+        blocking(move || volume.lay_out(&laid_out.files)).await?;
         self.load_all(blocks).await?;
-        Ok(commit)
+        Ok(checkpoint)
+    }
+
+    /// Appends the ends to their files. That needs none of the files' blocks.
+    async fn replay_ends(self: &Arc<Self>, ends: &[BlockOfEnds]) -> Result<(), Fault> {
+        let mut downloads = Vec::new();
+        for BlockOfEnds { length, block } in ends {
+            let (name, length) = (self.data.block(block), *length);
+            downloads.push(async move {
+                // The object is in memory beside its content.
+                let memory = self.context.reserve(2 * length).await;
+                let object = self.context.download(&name, length).await;
+                (name, length, object, memory)
+            });
+        }
+        let mut downloads = stream::iter(downloads).buffered(PARALLEL_REQUESTS);
+        while let Some((name, length, object, _memory)) = downloads.next().await {
+            let volume = Arc::clone(self);
+            blocking(move || volume.append_ends(&name, length, object?)).await?;
+        }
+        Ok(())
+    }
+
+    fn append_ends(&self, name: &str, length: u64, object: Bytes) -> Result<(), Fault> {
+        self.downloaded_bytes
+            .fetch_add(object.len() as u64, Relaxed);
+        let commit = self.context.keys().decrypt_block(name, object, length);
+        for (path, change) in decode(name, &commit.map_err(Fault::Damaged)?)? {
+            let fits = |offset| {
+                self.node(path)
+                    .is_ok_and(|node| node.meta.lock().layout.extends_end(offset))
+            };
+            if !matches!(change, FileChange::Write { offset, .. } if fits(offset)) {
+                return Err(Fault::Damaged(format!("{name} isn't the end of {path}")));
+            }
+            self.apply(path, change)?;
+        }
+        Ok(())
     }
 
     /// Restores all that earlier holders have committed, and makes sure that they commit nothing more.
     pub(crate) async fn restore(self: &Arc<Self>, head: &Head) -> Result<(), Fault> {
         let listed = self.context.client.list(self.data.name()).await;
         check_head_is_current(head, &self.data, &listed)?;
-        let commit = self.load_checkpoint(head.checkpoint.as_ref()).await?;
+        let checkpoint = self.load_checkpoint(head.checkpoint.as_ref()).await?;
+        self.replay_ends(&checkpoint.ends).await?;
         if let Some(CheckpointId { epoch, .. }) = head.checkpoint {
             let sizes = self.data.commit_sizes(epoch, &listed);
             let next = self
-                .replay_known(epoch, &sizes, commit + 1, head.commit)
+                .replay_known(epoch, &sizes, checkpoint.commit + 1, head.commit)
                 .await?;
             if !planted!(NoSeal) {
                 self.seal(epoch, next).await?;
@@ -231,10 +269,10 @@ impl Volume {
         let commits: Result<Vec<_>, _> =
             blocking(move || group.into_iter().map(unpack).collect()).await;
         let commits = commits.map_err(Fault::Damaged)?;
-        let mut blocks = BTreeSet::new();
+        let (mut blocks, mut lengths) = (BTreeSet::new(), BTreeMap::new());
         for (name, commit) in &commits {
             for (path, change) in decode(name, commit)? {
-                let indexes = self.unchecked_under(path, change).into_iter();
+                let indexes = self.unchecked_under(path, change, &mut lengths).into_iter();
                 blocks.extend(indexes.map(|index| (path.to_owned(), index)));
             }
         }
@@ -252,19 +290,29 @@ impl Volume {
     }
 
     /// Returns the blocks that must be loaded before a change. Earlier changes needn't be applied yet: what they move
-    /// into its way, they have loaded themselves.
-    fn unchecked_under(&self, path: &str, change: FileChange<'_>) -> Vec<usize> {
+    /// into its way, they have loaded themselves. Appends to an end load nothing, so `lengths` follows those.
+    fn unchecked_under<'a>(
+        &self,
+        path: &'a str,
+        change: FileChange<'_>,
+        lengths: &mut BTreeMap<&'a str, u64>,
+    ) -> Vec<usize> {
         let Ok(node) = self.node(path) else {
             return Vec::new();
         };
         let layout = &node.meta.lock().layout;
-        layout.unchecked(match change {
-            FileChange::Write { offset, bytes } => layout.touched_by_write(offset, bytes.len()),
-            FileChange::Truncate { length } => layout.touched_by_truncation(length),
+        let length = lengths.entry(path).or_insert_with(|| layout.length());
+        match change {
+            FileChange::Write { offset, bytes } if layout.may_have_end() && offset == *length => {
+                *length += bytes.len() as u64;
+                Vec::new()
+            }
+            FileChange::Write { offset, bytes } => layout.unchecked_for_write(offset, bytes.len()),
+            FileChange::Truncate { length } => layout.unchecked_for_truncation(length),
             // Later changes name the file by its new path.
-            FileChange::Rename { .. } => 0..layout.length(),
-            FileChange::Create | FileChange::Remove => 0..0,
-        })
+            FileChange::Rename { .. } => layout.unchecked(0..layout.length()),
+            FileChange::Create | FileChange::Remove => Vec::new(),
+        }
     }
 
     fn apply(&self, path: &str, change: FileChange<'_>) -> io::Result<()> {

@@ -71,8 +71,8 @@ pub(crate) struct Tenure {
     written: watch::Sender<Option<Head>>,
     wishes: watch::Sender<Wishes>,
     running: Mutex<Option<Arc<dyn RunningJournal>>>,
-    /// Name of a block that is missing from the store and from the cache.
-    lost_block: Mutex<Option<String>>,
+    /// What the last upkeep couldn't mend.
+    damage: Mutex<Option<String>>,
     rotation: Rotation,
     /// True from the request of a purge or a stop until a checkpoint begins.
     is_checkpoint_requested: AtomicBool,
@@ -105,7 +105,7 @@ impl Tenure {
             written: watch::Sender::default(),
             wishes: watch::Sender::default(),
             running: Mutex::default(),
-            lost_block: Mutex::default(),
+            damage: Mutex::default(),
             rotation: Rotation::default(),
             is_checkpoint_requested: AtomicBool::new(false),
             withholds_permits: AtomicBool::new(false),
@@ -125,10 +125,7 @@ impl Tenure {
     }
 
     fn damage(&self) -> Option<String> {
-        let name = self.lost_block.lock().clone()?;
-        Some(format!(
-            "{name} is missing from the store and from the cache. Put a copy back, and check that no lifecycle rule deletes objects"
-        ))
+        self.damage.lock().clone()
     }
 
     fn is_own(&self) -> bool {
@@ -393,12 +390,12 @@ impl Tenure {
             }
             let pause = if undone.has_failed_deletion {
                 DELETE_AGAIN_AFTER
-            } else if undone.lost_block.is_some() {
+            } else if undone.damage.is_some() {
                 UPKEEP_IN_TROUBLE_EVERY
             } else {
                 UPKEEP_EVERY
             };
-            let previous = std::mem::replace(&mut *self.lost_block.lock(), undone.lost_block);
+            let previous = std::mem::replace(&mut *self.damage.lock(), undone.damage);
             if let (None, Some(problem)) = (previous, self.damage()) {
                 warn!(journal = self.name, problem, "a stored journal is damaged");
             }

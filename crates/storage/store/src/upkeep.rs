@@ -14,7 +14,7 @@ use crate::{
     compression::Encoding,
     context::blocking,
     file::Block,
-    format::{PlacedBlock, StoredBlock},
+    format::{BlockOfEnds, PlacedBlock, StoredBlock},
     objects::Listed,
     volume::{Fault, Volume},
 };
@@ -22,8 +22,8 @@ use crate::{
 /// What one round of upkeep has left undone.
 #[derive(Debug, Default)]
 pub(crate) struct Undone {
-    /// A block that is missing from the store and from the cache.
-    pub(crate) lost_block: Option<String>,
+    /// Says which block neither the store nor the cache can supply, and what to do.
+    pub(crate) damage: Option<String>,
     /// True if a block is missing that the next checkpoint won't name.
     pub(crate) needs_checkpoint: bool,
     pub(crate) has_failed_deletion: bool,
@@ -33,12 +33,29 @@ impl Volume {
     /// The head must name the `current` checkpoint.
     pub(crate) async fn keep_up(self: &Arc<Self>, current: &Uploaded) -> Result<Undone, Fault> {
         let listed = self.context.client.list(self.data.name()).await;
-        let mut undone = Undone::default();
+        let mut undone = Undone {
+            damage: self.retry_settling(current).await?,
+            ..Undone::default()
+        };
         if !planted!(NeverUploadsAgain) {
             self.upload_missing(current, &listed, &mut undone).await?;
         }
         undone.has_failed_deletion = !self.delete_replaced(current, listed).await;
         Ok(undone)
+    }
+
+    /// Returns why one of the files that the checkpoint couldn't settle still can't.
+    async fn retry_settling(self: &Arc<Self>, current: &Uploaded) -> Result<Option<String>, Fault> {
+        for node in &current.unsettled {
+            match self.settle(node).await {
+                // Without the lease, a successor may have deleted the block.
+                Err(fault @ Fault::Damaged(_)) => {
+                    return Ok(self.lease.is_valid().then(|| fault.to_string()));
+                }
+                result => result?,
+            }
+        }
+        Ok(None)
     }
 
     async fn upload_missing(
@@ -51,15 +68,27 @@ impl Volume {
         let sizes: BTreeMap<_, _> = listed.iter().map(Listed::as_pair).collect();
         for placed in current.checkpoint.placed_blocks(context.sizes.block_bytes) {
             let name = self.data.block(&placed.block);
+            let (block, len) = (&placed.block, placed.plain_bytes());
             // Without the lease, a successor may have deleted it.
-            if context.has_block(&name, &placed, &sizes).await || !self.lease.is_valid() {
+            if context.has_block(&name, block, len, &sizes).await || !self.lease.is_valid() {
                 continue;
             }
             if self.upload_from_cache(&name, &placed).await? {
                 self.note_upload(&name);
             } else if self.needs_block(&placed) {
-                undone.lost_block = Some(name);
+                undone.damage = Some(format!(
+                    "{name} is missing from the store and from the cache. Put a copy back, and check that no lifecycle rule deletes objects"
+                ));
             } else {
+                undone.needs_checkpoint = true;
+            }
+        }
+        for BlockOfEnds { length, block } in &current.checkpoint.ends {
+            let name = self.data.block(block);
+            let is_stored = context.has_block(&name, block, *length, &sizes).await;
+            // The cache has all ends, and the next checkpoint carries them anew.
+            if !is_stored && self.lease.is_valid() && !planted!(UpkeepSkipsEnds) {
+                self.note_upload(&name);
                 undone.needs_checkpoint = true;
             }
         }
@@ -147,7 +176,7 @@ impl Volume {
                     || number <= current.checkpoint.commit
                     || planted!(CleanLaterCommits)
             }
-            Some((_, None)) => !needed.contains(&object.name),
+            Some((_, None)) => !needed.contains(&object.name) && !planted!(KeepsReplacedBlocks),
         };
         let replaced = listed.into_iter().filter(is_replaced);
         let replaced: Vec<_> = replaced.map(|it| it.name).collect();

@@ -4,6 +4,7 @@
 //! three are held during I/O, so async code may take the last two.
 
 mod blocks;
+mod ends;
 mod eviction;
 
 use std::{
@@ -13,7 +14,10 @@ use std::{
     time::Instant,
 };
 
-use base::disk::{Disk, DiskFile};
+use base::{
+    disk::{Disk, DiskFile},
+    planted,
+};
 use parking_lot::{Condvar, Mutex, RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -25,7 +29,7 @@ use crate::{
     compression::Encoding,
     context::{Context, blocking},
     file::Layout,
-    format::{DataFolder, FileChange, StoredFile},
+    format::{DataFolder, FORMAT_3, FileChange, StoredFile},
     head::Head,
     inspection::Verdict,
     mark::{MARK_FILE, Mark, Position},
@@ -77,7 +81,8 @@ pub(crate) struct Meta {
     /// `None`: the file was removed, and only open handles still reach it.
     path: Option<String>,
     pub(crate) layout: Layout,
-    /// Keeps a changed file open for the checkpoint, which must reach it after a removal, and learn of failed writes.
+    /// Keeps a file with changed blocks open for the checkpoint, which must reach it after a removal, and learn of
+    /// failed writes. Thousands of files may have an end, so those are kept open only once they are removed.
     pub(crate) changed_through: Option<Arc<dyn DiskFile>>,
     opened_at: Option<Instant>,
     /// True if a block was found in the cache, so that nothing shows that the store still has it.
@@ -101,6 +106,8 @@ pub(crate) struct Volume {
     pub(crate) context: Arc<Context>,
     pub(crate) data: DataFolder,
     pub(crate) epoch: u64,
+    /// The format that the head has said since this epoch began.
+    pub(crate) format: u8,
     pub(crate) encoding: Encoding,
     pub(crate) lease: Lease,
     /// Bytes of all blocks and commits that were read, and of all blocks and checkpoints that were written.
@@ -164,6 +171,7 @@ impl Volume {
             context: Arc::clone(context),
             data: DataFolder::of(&head.id),
             epoch: head.epoch,
+            format: head.format,
             encoding: Encoding::of(head.format, context.settings.compresses),
             lease,
             downloaded_bytes: AtomicU64::default(),
@@ -277,7 +285,7 @@ impl Volume {
             if cached.len()? > file.length {
                 cached.truncate(file.length)?;
             }
-            let node = new_node(path, layout);
+            let node = self.new_node(path, layout);
             self.state.lock().files.insert(path.clone(), node);
         }
         Ok(())
@@ -291,7 +299,7 @@ impl Volume {
         }
         let (cache, name) = self.locate(path)?;
         let cached = self.expect_in_cache(cache.create(name, allocate))?;
-        let node = new_node(path, Layout::empty(self.context.sizes.block_bytes));
+        let node = self.new_node(path, Layout::empty(self.context.sizes.block_bytes));
         let mut state = self.state.lock();
         state.files.insert(path.to_owned(), Arc::clone(&node));
         self.note(&mut state.backlog, path, FileChange::Create);
@@ -314,6 +322,9 @@ impl Volume {
         let _entered = self.enter()?;
         let node = self.node(from)?;
         let (cache, name) = self.locate(from)?;
+        if let Ok(replaced) = self.node(to) {
+            self.keep_end_readable(&replaced, to)?;
+        }
         self.expect_in_cache(cache.rename(name, self.locate(to)?.1))?;
         let mut state = self.state.lock();
         state.files.remove(from);
@@ -330,6 +341,7 @@ impl Volume {
         let _entered = self.enter()?;
         let node = self.node(path)?;
         let (cache, name) = self.locate(path)?;
+        self.keep_end_readable(&node, path)?;
         self.expect_in_cache(cache.remove(name))?;
         let mut state = self.state.lock();
         state.files.remove(path);
@@ -338,7 +350,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Writes to a file. The blocks that this touches must have been loaded.
+    /// Writes to a file. The blocks that this needs must have been loaded.
     pub(crate) fn write(&self, file: &OpenFile, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let _content = file.node.content.lock();
         let _entered = self.enter()?;
@@ -346,6 +358,9 @@ impl Volume {
             return Ok(());
         }
         let length = file.node.meta.lock().layout.length();
+        if offset != length {
+            self.move_end_into_blocks(file)?;
+        }
         if offset > length {
             // The gap must have zeros, and not what a failed write has left.
             file.cached.truncate(length)?;
@@ -356,15 +371,16 @@ impl Volume {
             Err(error) => return Err(error),
         }
         self.note_content(file, FileChange::Write { offset, bytes }, |layout| {
-            layout.note_write(offset, bytes.len());
+            layout.note_write(offset, bytes);
         });
         Ok(())
     }
 
-    /// Sets a file's length. The block that this touches must have been loaded.
+    /// Sets a file's length. The blocks that this needs must have been loaded.
     pub(crate) fn truncate(&self, file: &OpenFile, length: u64) -> io::Result<()> {
         let _content = file.node.content.lock();
         let _entered = self.enter()?;
+        self.move_end_into_blocks(file)?;
         let kept = length.min(file.node.meta.lock().layout.length());
         (file.cached.truncate(kept))
             .and_then(|()| file.cached.truncate(length))
@@ -384,8 +400,11 @@ impl Volume {
         let mut state = self.state.lock();
         let mut meta = file.node.meta.lock();
         apply(&mut meta.layout);
-        meta.changed_through
-            .get_or_insert_with(|| Arc::clone(&file.cached));
+        let has_changed_blocks = meta.layout.end_bytes() == 0;
+        if has_changed_blocks {
+            meta.changed_through
+                .get_or_insert_with(|| Arc::clone(&file.cached));
+        }
         if let Some(path) = &meta.path {
             self.note(&mut state.backlog, path, change);
         }
@@ -420,17 +439,19 @@ impl Volume {
         let found = found.filter(|(_, name)| !name.contains('/'));
         found.ok_or_else(|| Fault::Damaged(format!("{path} is no file of a journal")))
     }
-}
 
-fn new_node(path: &str, layout: Layout) -> Arc<Node> {
-    Arc::new(Node {
-        content: Mutex::default(),
-        meta: Mutex::new(Meta {
-            path: Some(path.to_owned()),
-            layout,
-            changed_through: None,
-            opened_at: None,
-            may_be_only_copy: false,
-        }),
-    })
+    fn new_node(&self, path: &str, layout: Layout) -> Arc<Node> {
+        let is_carried = self.format >= FORMAT_3 || planted!(EndsInAnyFormat);
+        let has_end = is_carried && Area::History.file_at(path).is_some();
+        Arc::new(Node {
+            content: Mutex::default(),
+            meta: Mutex::new(Meta {
+                path: Some(path.to_owned()),
+                layout: layout.with_end(has_end),
+                changed_through: None,
+                opened_at: None,
+                may_be_only_copy: false,
+            }),
+        })
+    }
 }

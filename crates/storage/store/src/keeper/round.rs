@@ -14,7 +14,7 @@ use crate::{
     Lease, StartError, TakeoverCause,
     context::random_id,
     failure::Failure,
-    format::{FORMAT_1, FORMAT_2, head_name, is_plain_name},
+    format::{FORMAT_1, FORMAT_3, head_name, is_plain_name},
     head::{
         GatewayRole, Head, RENEW_EVERY, Step, Watch, lack_of_room, next_step, objection_to_creating,
     },
@@ -355,13 +355,13 @@ impl Shared {
 }
 
 impl View {
-    /// A head of format 1 shows that the operator hasn't ruled older releases out.
+    /// A head of an older format shows that the operator hasn't ruled older releases out.
     fn oldest_format(&self) -> u8 {
         let heads = self
             .journals
             .values()
             .filter_map(|it| it.sighting.as_ref()?.head.as_ref().ok());
-        heads.map(|head| head.format).min().unwrap_or(FORMAT_2)
+        heads.map(|head| head.format).min().unwrap_or(FORMAT_3)
     }
 
     fn own_head(&self, own: &str) -> Option<Head> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::{
+    KEY,
     fleet::{Fleet, Pod},
     rotation::{journal, until},
     scenes::empty,
@@ -14,14 +15,12 @@ const CHECKPOINT_BYTES: u64 = 100_000;
 /// Each open upload then stores a block at most twice a second.
 const WRITE_DELAY: Duration = Duration::from_millis(500);
 
-/// Returns a gateway whose checkpoint of many small files has just begun.
-async fn in_checkpoint() -> (Fleet, Pod) {
-    let mut fleet = Fleet::new(1);
-    fleet.sizes.checkpoint_bytes = CHECKPOINT_BYTES;
-    let pod = fleet.start("g0", empty());
-    until(&fleet, 30, || pod.serves("g0")).await;
+/// Returns a gateway that has committed so many files. It uses format 2, in which each needs a block of its own.
+pub(super) async fn start_with_small_files(fleet: &Fleet, files: usize) -> Pod {
+    let pod = fleet.start_with("g0", empty(), KEY, |it| it.format = Some(2));
+    until(fleet, 30, || pod.serves("g0")).await;
     let held = journal(&pod);
-    for number in 0..FILES {
+    for number in 0..files {
         let file = held
             .journal
             .history_disk
@@ -29,6 +28,14 @@ async fn in_checkpoint() -> (Fleet, Pod) {
         file.unwrap().write_at(0, b"event").unwrap();
     }
     held.append().await.unwrap();
+    pod
+}
+
+/// Returns a gateway whose checkpoint of many small files has just begun.
+async fn in_checkpoint() -> (Fleet, Pod) {
+    let mut fleet = Fleet::new(1);
+    fleet.sizes.checkpoint_bytes = CHECKPOINT_BYTES;
+    let pod = start_with_small_files(&fleet, FILES).await;
     fleet.store.weather.lock().write_delay = WRITE_DELAY;
     let before = blocks(&fleet);
     until(&fleet, 30, || blocks(&fleet) > before).await;

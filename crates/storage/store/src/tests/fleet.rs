@@ -24,7 +24,7 @@ use super::{
 pub(super) use crate::testing::MemoryCaches;
 use crate::{
     HeldJournal, Host, JournalState, Keeper, RunningJournal, Settings, Usage, cache::Caches,
-    context::Sizes, head::LEASE,
+    context::Sizes, ends::EndLimits, head::LEASE, volume::Node,
 };
 
 const LOG: &str = "journal/log";
@@ -32,6 +32,10 @@ const OTHER_FILES: [&str; 4] = ["journal/a", "journal/b", "history/a", "history/
 
 /// Time after which a request goes to the local journal, as in the gateway.
 const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Number of the equally likely changes of a file, and the first of those that append.
+const ACTIONS: u64 = 30;
+const FIRST_APPEND: u64 = 12;
 
 type Files = BTreeMap<String, Vec<u8>>;
 
@@ -152,6 +156,11 @@ pub(super) fn small_sizes() -> Sizes {
         block_bytes: 256,
         checkpoint_after: Duration::from_secs(7),
         rotation_blocks: 16,
+        // A small end settles at its third checkpoint.
+        ends: EndLimits {
+            rent: 10_000,
+            total_bytes: 400,
+        },
         ..Sizes::default()
     }
 }
@@ -375,11 +384,16 @@ impl RandomJournal {
         let (store, journal) = (&self.link.store, &self.journal);
         let choice = store.below(4) as usize;
         let (path, sibling) = (OTHER_FILES[choice], OTHER_FILES[choice ^ 1]);
-        self.load(path).await?;
+        let action = store.below(ACTIONS);
+        let has_end = |node: Arc<Node>| node.meta.lock().layout.may_have_end();
+        let needs_no_block = action >= FIRST_APPEND && journal.volume.node(path).is_ok_and(has_end);
+        if !needs_no_block {
+            self.load(path).await?;
+        }
         if self.closed.is_cancelled() {
             return Err(io::Error::other("closed"));
         }
-        self.change(path, sibling)?;
+        self.change(path, sibling, action)?;
         let entry = {
             let files_after = &mut self.ledger.lock().files_after;
             files_after.push(self.files.lock().clone());
@@ -398,7 +412,7 @@ impl RandomJournal {
         Ok(())
     }
 
-    fn change(&self, path: &str, sibling: &str) -> io::Result<()> {
+    fn change(&self, path: &str, sibling: &str, action: u64) -> io::Result<()> {
         let (store, (disk, name)) = (&self.link.store, self.disk(path));
         let mut files = self.files.lock();
         let Some(content) = files.get_mut(path) else {
@@ -406,7 +420,7 @@ impl RandomJournal {
             return disk.create(name, store.below(2) * 600).map(drop);
         };
         let anywhere = store.below(content.len() as u64 + 50) as usize;
-        match store.below(30) {
+        match action {
             0 => {
                 files.remove(path);
                 disk.remove(name)
@@ -420,8 +434,12 @@ impl RandomJournal {
                 content.resize(anywhere, 0);
                 disk.open(name)?.truncate(anywhere as u64)
             }
-            choice => {
-                let offset = if choice < 12 { anywhere } else { content.len() };
+            _ => {
+                let offset = if action < FIRST_APPEND {
+                    anywhere
+                } else {
+                    content.len()
+                };
                 let bytes = vec![store.below(255) as u8 + 1; store.below(200) as usize + 1];
                 let end = offset + bytes.len();
                 content.resize(content.len().max(end), 0);

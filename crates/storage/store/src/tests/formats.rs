@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fs, path::PathBuf, sync::Arc};
 
-use base::{Millis, testing::clock::ManualClock};
+use base::{IngestorUid, Millis, testing::clock::ManualClock};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use journal::{
@@ -54,6 +54,28 @@ fn the_sample_of_format_2_is_restored() {
     assert_eq!((wal.stats().keys, wal.stats().backlog), (21, 1));
 }
 
+/// Its journal has one compressed body of a queue.
+#[tokio::test]
+async fn the_sample_of_format_3_is_restored() {
+    let machine = machine_with_sample(3);
+    let held = machine.start();
+    assert_eq!(
+        read(held.history_disk.as_ref(), "events"),
+        b"from a block, from an end, and from a commit"
+    );
+    assert_eq!(read(held.history_disk.as_ref(), "small"), b"only an end");
+    let clock = Arc::new(ManualClock::at(Millis(0)));
+    let wal = Wal::open_disk(Arc::clone(&held.journal_disk), Options::default(), clock).unwrap();
+    let (queues, queue) = (
+        wal.forward_queues().unwrap(),
+        IngestorUid("uid/billing".into()),
+    );
+    assert!(wal.tally(&queue).backlog_bytes < 1_000);
+    let position = queues.oldest_after(&queue, None).unwrap().position;
+    let stored = queues.read_stored(&queue, &[position]).await.unwrap();
+    assert_eq!(stored[0].as_ref().unwrap().event.body, vec![b'x'; 10_000]);
+}
+
 #[tokio::test(start_paused = true)]
 async fn only_the_operator_changes_the_format_of_a_fleet() {
     let fleet = Fleet::new(1);
@@ -64,10 +86,12 @@ async fn only_the_operator_changes_the_format_of_a_fleet() {
         let journals = pod.keeper.status().journals;
         Vec::from_iter(journals.iter().filter_map(|it| it.format))
     };
-    assert_eq!(formats_after_start("g0", None).await, [2]);
-    assert_eq!(formats_after_start("g1", Some(1)).await, [2, 1]);
-    assert_eq!(formats_after_start("g2", None).await, [2, 1, 1]);
-    assert_eq!(formats_after_start("g2", Some(2)).await, [2, 2, 2]);
+    assert_eq!(formats_after_start("g0", None).await, [3]);
+    assert_eq!(formats_after_start("g1", Some(1)).await, [3, 1]);
+    assert_eq!(formats_after_start("g2", None).await, [3, 1, 1]);
+    assert_eq!(formats_after_start("g2", Some(2)).await, [3, 2, 2]);
+    assert_eq!(formats_after_start("g3", None).await, [3, 2, 2, 2]);
+    assert_eq!(formats_after_start("g3", Some(3)).await, [3, 3, 3, 3]);
 }
 
 #[test]

@@ -265,7 +265,7 @@ async fn a_gateway_never_expects_a_damaged_journal_while_it_retries() {
 #[tokio::test(start_paused = true)]
 async fn a_later_format_is_left_alone() {
     let (fleet, [pod]) = fleet_of(["g0"]).await;
-    let head = Bytes::from(r#"{"format":3}"#);
+    let head = Bytes::from(r#"{"format":4}"#);
     fleet.store.write("heads/g1", head.clone());
     fleet.store.write("joined", "g1".into());
     fleet.run_for(30).await.unwrap();

@@ -34,7 +34,7 @@ struct History {
 enum Formats {
     /// The fleet begins in format 1, and restarted gateways have different settings.
     Mixed,
-    Old,
+    Old(u8),
     New,
 }
 
@@ -44,8 +44,9 @@ impl Formats {
         fleet.start_with(NAMES[index], caches, keys, |settings| {
             settings.compresses = index > 0;
             settings.format = match self {
-                Self::Mixed if takeovers > 0 => [Some(1), Some(2), None][index],
-                Self::Mixed | Self::Old => Some(1),
+                Self::Mixed if takeovers > 0 => [None, Some(2), Some(3)][index],
+                Self::Mixed => Some(1),
+                Self::Old(format) => Some(format),
                 Self::New => None,
             };
         })
@@ -418,7 +419,8 @@ pub(super) enum Plot {
 pub(super) fn simulate(seed: u64, plot: Plot) -> Result<(usize, u64), String> {
     paused(async {
         let fleet = Fleet::new(seed);
-        let formats = [Formats::Mixed, Formats::Old, Formats::New][seed as usize % 3];
+        let old = Formats::Old(if seed % 12 < 6 { 1 } else { 2 });
+        let formats = [Formats::Mixed, old, Formats::New][seed as usize % 3];
         let pods =
             [0, 1, 2].map(|index| formats.start(&fleet, index, MemoryCaches::default(), KEY));
         let mut history = History {

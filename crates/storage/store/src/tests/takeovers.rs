@@ -3,11 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use super::{
-    KEY,
+    KEY, background,
     fleet::{Fleet, MemoryCaches, Pod},
     ring::Release,
     rotation,
-    scenes::fleet_of,
     simulation::{NAMES, Verdict, paused, require, seeds},
 };
 use crate::TakeoverCause;
@@ -292,17 +291,9 @@ fn a_release_without_permits_keeps_the_10_seconds_in_both_roles() {
 
 /// A request takes 45 ms of simulated time on average.
 #[tokio::test(start_paused = true)]
-async fn a_takeover_uploads_the_ends_of_a_thousand_histories_within_two_seconds() {
-    let (fleet, [old]) = fleet_of(["g0"]).await;
-    let held = rotation::journal(&old);
-    for number in 0..2_000 {
-        let file = held
-            .journal
-            .history_disk
-            .create(&format!("end-{number}"), 0);
-        file.unwrap().write_at(0, b"event").unwrap();
-    }
-    held.append().await.unwrap();
+async fn a_takeover_in_format_2_uploads_a_thousand_histories_within_two_seconds() {
+    let fleet = Fleet::new(1);
+    let old = background::start_with_small_files(&fleet, 2_000).await;
     old.kill();
 
     let blocks = || fleet.store.names_with("/block-").len();

@@ -27,6 +27,7 @@ use crate::{
     HeldJournal, Keeper,
     cache::{CacheDir, Caches},
     context::Sizes,
+    ends::EndLimits,
     format::BLOCK_BYTES,
     head::Phase,
     testing::handover::Handover,
@@ -87,6 +88,10 @@ impl Machine {
             block_bytes: self.block_bytes,
             checkpoint_commits: 20,
             adopted_history_bytes: 1_000,
+            ends: EndLimits {
+                rent: u64::MAX,
+                total_bytes: 100,
+            },
             ..Sizes::default()
         };
         let caches: Arc<dyn Caches> = Arc::new(CacheDir(self.cache_dir()));
@@ -224,8 +229,8 @@ fn the_history_is_fetched_when_it_is_first_used() {
     assert_eq!((&part[..], fetched()), (&content[390..410], 2));
     file.write_at(1_050, b"more").unwrap();
     content.extend(b"more");
-    assert_eq!(fetched(), 1);
-    assert_eq!((read(&*history, "h"), fetched()), (content.clone(), 8));
+    assert_eq!(fetched(), 0);
+    assert_eq!((read(&*history, "h"), fetched()), (content.clone(), 9));
     let journal = machine.running.lock().as_ref().unwrap().2.clone();
     journal.journal_disk.sync_dir().unwrap();
     machine.kill();
@@ -283,6 +288,9 @@ fn an_append_counts_as_a_rewrite_while_the_checkpoint_is_still_uploading() {
     let file = journal.history_disk.create("h", 0).unwrap();
     file.write_at(0, &[1; 1_000]).unwrap();
     file.sync().unwrap();
+    futures::executor::block_on(journal.volume.snapshot()).unwrap();
+    assert_eq!(file.bytes_rewritten_by_append(), 0, "it has only an end");
+    file.write_at(0, &[2]).unwrap();
     assert_eq!(file.bytes_rewritten_by_append(), 0);
     futures::executor::block_on(journal.volume.snapshot()).unwrap();
     assert_eq!(file.bytes_rewritten_by_append(), 1_000);

@@ -32,37 +32,42 @@ impl Volume {
     }
 
     async fn load(self: Arc<Self>, path: String, index: usize) -> Result<(), Fault> {
-        let bytes = self.node(&path)?.meta.lock().layout.bytes_of(index);
-        let len = bytes.end.saturating_sub(bytes.start);
-        let stored = self.node(&path)?.meta.lock().layout.unchecked_at(index);
+        let volume = Arc::clone(&self);
+        let file = blocking(move || volume.open_file(&path)).await?;
+        self.load_into(&file, index).await
+    }
+
+    pub(super) async fn load_into(
+        self: &Arc<Self>,
+        file: &OpenFile,
+        index: usize,
+    ) -> Result<(), Fault> {
+        let Some((stored, bytes)) = unchecked_block(file, index) else {
+            return Ok(());
+        };
+        let len = bytes.end - bytes.start;
         // A compressed object is in memory beside its content.
-        let compressed_len = stored.and_then(|it| it.stored_bytes).filter(|it| *it < len);
+        let compressed_len = stored.stored_bytes.filter(|it| *it < len);
         let _memory = self
             .context
             .reserve(len + compressed_len.unwrap_or(0))
             .await;
-        let volume = Arc::clone(&self);
-        let check = move || {
-            let file = volume.open_file(&path)?;
-            let missing = volume.keep_if_cached(&file, index)?;
-            Ok::<_, Fault>((file, missing))
-        };
-        let (file, mut missing) = blocking(check).await?;
+        let (volume, checked) = (Arc::clone(self), file.clone());
+        let mut missing = blocking(move || volume.keep_if_cached(&checked, index)).await?;
         while let Some(block) = missing {
             let object = self.context.download(&self.data.block(&block), len).await;
-            let (volume, file) = (Arc::clone(&self), file.clone());
+            let (volume, file) = (Arc::clone(self), file.clone());
             missing = blocking(move || volume.install(&file, index, &block, object)).await?;
         }
         Ok(())
     }
 
-    /// Loads the blocks that have these `bytes` of a file. It blocks, also while the store is down.
+    /// Loads the `unchecked` blocks of a file. It blocks, also while the store is down.
     pub(crate) fn load_blocking(
         self: &Arc<Self>,
         file: &OpenFile,
-        bytes: Range<u64>,
+        unchecked: Vec<usize>,
     ) -> Result<(), Fault> {
-        let unchecked = file.node.meta.lock().layout.unchecked(bytes);
         for index in unchecked {
             let mut missing = self.keep_if_cached(file, index)?;
             while let Some(block) = missing {

@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
+use base::planted;
+
 use super::{Fault, Node, Volume};
 use crate::cache::Area;
 
 impl Volume {
-    /// Empties the files that were opened longest ago. Those that are open or changed stay, also beyond the limit.
+    /// Empties the files that were opened longest ago. Those that are open, are changed or have an end stay, also
+    /// beyond the limit.
     pub(crate) fn trim_history_cache(&self) -> Result<(), Fault> {
         if !self.is_adopted {
             return Ok(());
@@ -53,5 +56,7 @@ impl Volume {
 
 fn is_dispensable(node: &Arc<Node>) -> bool {
     let meta = node.meta.lock();
-    Arc::strong_count(node) == 1 && meta.changed_through.is_none() && !meta.may_be_only_copy
+    let has_end = meta.layout.end_bytes() > 0 && !planted!(CacheGivesUpEnds);
+    let is_stored = meta.changed_through.is_none() && !has_end && !meta.may_be_only_copy;
+    Arc::strong_count(node) == 1 && is_stored
 }
