@@ -3,6 +3,7 @@
 mod background;
 mod connections;
 mod damage;
+mod ends;
 mod external;
 mod fleet;
 mod formats;

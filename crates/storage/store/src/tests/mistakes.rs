@@ -3,7 +3,7 @@
 use base::testing::simulation::plant;
 
 use super::{
-    permits,
+    ends, permits,
     simulation::{Plot, Verdict, paused, simulate},
     takeovers::RingFleet,
 };
@@ -69,7 +69,8 @@ fn simulate_for(mistake: Mistake, seed: u64) -> Verdict {
 fn every_planted_mistake_is_found() {
     let mut missed = Vec::new();
     for mistake in Mistake::ALL {
-        if FOUND_WITH_GATEWAYS.contains(mistake) {
+        let has_own_test = ends::PLANTED.iter().any(|(it, _)| it == mistake);
+        if has_own_test || FOUND_WITH_GATEWAYS.contains(mistake) {
             continue;
         }
         let play = |seed| plant(&[mistake], || simulate_for(*mistake, seed));

@@ -1,0 +1,420 @@
+//! Tests each safety rule of the carried ends on a paused clock, and that breaking it fails its test.
+
+use std::{panic::catch_unwind, pin::pin, time::Duration};
+
+use base::testing::simulation::plant;
+use futures::FutureExt as _;
+
+use super::{
+    KEY, OTHER_KEY,
+    fleet::{Fleet, Pod},
+    rotation::{journal, until},
+    scenes::empty,
+};
+use crate::{cache::Area, context::Sizes, ends::EndLimits, keys::Keys, mistakes::Mistake};
+
+const FILE: &str = "events";
+const BLOCK_BYTES: usize = 256;
+
+/// An end of this size settles at its first checkpoint, and the small ones of these tests never do.
+const LARGE: usize = 10 * BLOCK_BYTES + 100;
+
+/// One gateway at a time holds the journal `g0`.
+struct Scene {
+    fleet: Fleet,
+    pod: Pod,
+}
+
+impl Scene {
+    async fn start() -> Self {
+        Self::start_in_format(None).await
+    }
+
+    async fn start_in_format(format: Option<u8>) -> Self {
+        let mut fleet = Fleet::new(1);
+        fleet.sizes = Sizes {
+            block_bytes: BLOCK_BYTES as u64,
+            adopted_history_bytes: 0,
+            ends: EndLimits {
+                rent: u64::MAX,
+                total_bytes: 2_000,
+            },
+            ..Sizes::default()
+        };
+        let pod = fleet.start_with("g0", empty(), KEY, |it| it.format = format);
+        until(&fleet, 30, || pod.serves("g0")).await;
+        Self { fleet, pod }
+    }
+
+    /// Returns a holder that hasn't fetched the block in front of the end of [`FILE`], and that file's content.
+    async fn with_end_behind_unfetched_block() -> (Self, Vec<u8>) {
+        let mut scene = Self::start().await;
+        scene.append(FILE, &[1; LARGE]);
+        scene.checkpoint().await;
+        scene.take_over("g0", KEY).await;
+        scene.append(FILE, b"end");
+        (scene, [&[1; LARGE][..], b"end"].concat())
+    }
+
+    fn append(&self, name: &str, bytes: &[u8]) {
+        let running = journal(&self.pod);
+        let disk = &running.journal.history_disk;
+        let file = disk.open(name).or_else(|_| disk.create(name, 0)).unwrap();
+        file.write_at(file.len().unwrap(), bytes).unwrap();
+    }
+
+    async fn read(&self, name: &str) -> Vec<u8> {
+        let path = Area::History.path(name);
+        journal(&self.pod).read(&path).await.unwrap().unwrap()
+    }
+
+    fn end_bytes(&self, name: &str) -> u64 {
+        let path = Area::History.path(name);
+        let node = journal(&self.pod).journal.volume.node(&path).unwrap();
+        node.meta.lock().layout.end_bytes()
+    }
+
+    async fn checkpoint(&self) {
+        self.pod.keeper.request_checkpoints();
+        self.fleet.run_for(5).await.unwrap();
+    }
+
+    /// Commits all, and replaces the gateway by one with an empty disk.
+    async fn take_over(&mut self, gateway: &str, keys: &str) {
+        journal(&self.pod).journal.volume.commit().await.unwrap();
+        self.pod.kill();
+        self.pod = self.fleet.start_with(gateway, empty(), keys, |_| {});
+        until(&self.fleet, 40, || self.pod.serves("g0")).await;
+        self.fleet.run_for(2).await.unwrap();
+    }
+
+    fn blocks(&self) -> Vec<String> {
+        self.fleet.store.names_with("/block-")
+    }
+
+    fn objects_with(&self, text: &[u8]) -> Vec<String> {
+        let (keys, store) = (Keys::parse(KEY).unwrap(), &self.fleet.store);
+        let mut names = store.names_with("data/");
+        names.retain(|name| {
+            let plain = keys.decrypt(name, store.read(name).unwrap()).unwrap();
+            plain.windows(text.len()).any(|it| it == text)
+        });
+        names
+    }
+
+    fn take_block_reads(&self) -> u64 {
+        std::mem::take(&mut self.fleet.store.block_reads.lock())
+    }
+
+    fn problem(&self) -> Option<String> {
+        self.pod.keeper.status().journals.remove(0).problem
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn small_files_share_their_blocks_also_in_a_takeover() {
+    let mut scene = Scene::start().await;
+    let names = Vec::from_iter((10..70).map(|number| number.to_string()));
+    names.iter().for_each(|name| scene.append(name, b"one"));
+    scene.checkpoint().await;
+    assert_eq!(scene.blocks().len(), 10);
+
+    names.iter().for_each(|name| scene.append(name, b"two"));
+    scene.take_over("g0", KEY).await;
+    for name in &names {
+        assert_eq!(scene.read(name).await, b"onetwo");
+    }
+    assert_eq!((scene.take_block_reads(), scene.blocks().len()), (10, 10));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_end_settles_once_its_rent_is_high() {
+    let mut scene = Scene::start().await;
+    scene.fleet.sizes.ends.rent = 10_000;
+    scene.take_over("g0", KEY).await;
+    scene.append(FILE, b"end");
+    let mut sizes = Vec::new();
+    for _ in 0..3 {
+        scene.checkpoint().await;
+        sizes.push(scene.end_bytes(FILE));
+    }
+    assert_eq!(sizes, [3, 3, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_end_may_exceed_a_block_but_crashes_do_not_add_to_it_for_ever() {
+    let mut scene = Scene::start().await;
+    let (mut content, mut sizes) = (Vec::new(), Vec::new());
+    for round in 0..4 {
+        scene.append(FILE, &[round; 1_500]);
+        content.extend([round; 1_500]);
+        scene.take_over("g0", KEY).await;
+        sizes.push(scene.end_bytes(FILE));
+    }
+    assert_eq!(sizes, [1_500, 3_000, 0, 1_500]);
+    assert_eq!(scene.read(FILE).await, content);
+}
+
+#[tokio::test(start_paused = true)]
+async fn older_formats_get_neither_ends_nor_compressed_bodies() {
+    for format in 1..=3 {
+        let scene = Scene::start_in_format(Some(format)).await;
+        scene.append(FILE, b"end");
+        let disk = &journal(&scene.pod).journal.journal_disk;
+        let features = [scene.end_bytes(FILE) > 0, disk.compresses_bodies()];
+        assert_eq!(features, [format == 3; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn bodies_stay_plain_without_compression() {
+    let fleet = Fleet::new(1);
+    let pod = fleet.start_with("g0", empty(), KEY, |it| it.compresses = false);
+    until(&fleet, 30, || pod.serves("g0")).await;
+    assert_eq!(fleet.store.head("g0").format, 3);
+    assert!(!journal(&pod).journal.journal_disk.compresses_bodies());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_file_may_change_in_any_way_while_a_checkpoint_waits_to_read_its_end() {
+    for change in ["overwrite", "remove", "replace"] {
+        let mut scene = Scene::start().await;
+        (10..70).for_each(|number| scene.append(&number.to_string(), b"earlier"));
+        scene.append("last", b"old");
+        let running = journal(&scene.pod);
+        running.journal.volume.commit().await.unwrap();
+        scene.fleet.store.weather.lock().write_delay = Duration::from_millis(500);
+        scene.pod.keeper.request_checkpoints();
+        until(&scene.fleet, 10, || !scene.blocks().is_empty()).await;
+
+        let disk = &running.journal.history_disk;
+        match change {
+            "overwrite" => disk.open("last").unwrap().write_at(0, b"new").unwrap(),
+            "remove" => {
+                disk.remove("last").unwrap();
+                scene.append("last", b"new");
+            }
+            _ => {
+                scene.append("temporary", b"new");
+                disk.rename("temporary", "last").unwrap();
+            }
+        }
+        scene.fleet.run_for(10).await.unwrap();
+        assert_eq!(scene.fleet.takeovers(), 1, "{change}");
+        scene.take_over("g0", KEY).await;
+        assert_eq!(scene.read("last").await, b"new");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_the_cache_has_lost_reaches_no_checkpoint() {
+    for bytes in [10, LARGE] {
+        let scene = Scene::start().await;
+        scene.append(FILE, &vec![1; bytes]);
+        journal(&scene.pod).journal.volume.commit().await.unwrap();
+        let cache = scene.pod.caches.0.lock()[&("g0".to_owned(), "history")].clone();
+        assert!(cache.damage(FILE, 5));
+        scene.checkpoint().await;
+        until(&scene.fleet, 90, || {
+            scene.fleet.takeovers() > 1 && scene.pod.serves("g0")
+        })
+        .await;
+        assert_eq!(scene.read(FILE).await, vec![1; bytes]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_block_in_front_of_an_end_is_fetched_only_to_read_or_settle_it() {
+    let (mut scene, mut content) = Scene::with_end_behind_unfetched_block().await;
+    scene.take_over("g0", KEY).await;
+    assert_eq!(scene.take_block_reads(), 0);
+
+    scene.append(FILE, &[2; LARGE]);
+    content.extend([2; LARGE]);
+    scene.checkpoint().await;
+    assert_eq!((scene.end_bytes(FILE), scene.take_block_reads()), (0, 1));
+    scene.take_over("g0", KEY).await;
+    assert_eq!(scene.read(FILE).await, content);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replay_fetches_the_block_in_front_of_an_end_that_it_rewrites() {
+    for is_truncated in [false, true] {
+        let (mut scene, mut content) = Scene::with_end_behind_unfetched_block().await;
+        scene.read(FILE).await;
+        let file = journal(&scene.pod).journal.history_disk.open(FILE).unwrap();
+        if is_truncated {
+            file.truncate(LARGE as u64 + 1).unwrap();
+            content.truncate(LARGE + 1);
+        } else {
+            file.write_at(LARGE as u64 + 1, b"N").unwrap();
+            content[LARGE + 1] = b'N';
+        }
+        scene.take_over("g0", KEY).await;
+        assert_eq!(scene.read(FILE).await, content);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_append_during_a_download_leaves_no_zeros() {
+    let (scene, mut content) = Scene::with_end_behind_unfetched_block().await;
+    let mut reading = pin!(scene.read(FILE));
+    assert!((&mut reading).now_or_never().is_none());
+    scene.append(FILE, b"more");
+    content.extend(b"more");
+    assert_eq!(reading.await, content);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rotation_reaches_the_block_in_front_of_an_end() {
+    let (mut scene, content) = Scene::with_end_behind_unfetched_block().await;
+    scene.take_over("g0", &format!("{OTHER_KEY}\n{KEY}")).await;
+    let can_old_key_go = || scene.pod.keeper.status().keys[1].needed_by.is_empty();
+    until(&scene.fleet, 120, can_old_key_go).await;
+    scene.checkpoint().await;
+    scene.take_over("g0", OTHER_KEY).await;
+    assert_eq!(
+        (scene.end_bytes(FILE), scene.read(FILE).await),
+        (3, content)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_block_keeps_its_end_carried_and_is_a_problem_until_it_is_back() {
+    for is_missing in [false, true] {
+        let (mut scene, mut content) = Scene::with_end_behind_unfetched_block().await;
+        let store = std::sync::Arc::clone(&scene.fleet.store);
+        let size = |name: &String| store.read(name).unwrap().len();
+        let whole_blocks = scene.objects_with(&[1; BLOCK_BYTES]);
+        let mut others = scene.blocks().into_iter();
+        let name = others.find(|it| !whole_blocks.contains(it)).unwrap();
+        let original = store.read(&name).unwrap();
+        if is_missing {
+            store.remove(std::slice::from_ref(&name));
+        } else {
+            store.write(&name, vec![0; size(&name)].into());
+        }
+        scene.append(FILE, &[2; LARGE]);
+        content.extend([2; LARGE]);
+        scene.checkpoint().await;
+        assert_eq!(scene.end_bytes(FILE), LARGE as u64 + 3);
+        assert!(scene.problem().unwrap().contains(&name));
+        assert!(scene.pod.serves("g0"));
+
+        store.write(&name, original);
+        until(&scene.fleet, 90, || scene.problem().is_none()).await;
+        scene.take_over("g0", KEY).await;
+        assert_eq!(scene.read(FILE).await, content);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_holder_replaces_missing_ends() {
+    let mut scene = Scene::start().await;
+    scene.append(FILE, b"end");
+    scene.checkpoint().await;
+    scene.fleet.store.remove(&scene.blocks());
+    scene.fleet.run_for(620).await.unwrap();
+    assert_eq!(scene.pod.keeper.status().warnings.len(), 1);
+    scene.take_over("g0", KEY).await;
+    assert_eq!(scene.read(FILE).await, b"end");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cache_with_the_only_copy_of_an_end_is_set_aside() {
+    let scene = Scene::start().await;
+    scene.append(FILE, b"end");
+    scene.checkpoint().await;
+    scene.pod.kill();
+    let lost = scene.blocks();
+    scene.fleet.store.remove(&lost);
+    let restarted = scene.fleet.start("g0", scene.pod.caches.after_kill());
+    scene.fleet.run_for(20).await.unwrap();
+    let status = restarted.keeper.status();
+    assert!(status.set_aside[0].reason.contains(&lost[0]));
+    assert!(
+        status.journals[0]
+            .problem
+            .as_ref()
+            .unwrap()
+            .contains(&lost[0])
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_cache_of_an_adopted_history_keeps_its_ends() {
+    let (mut scene, content) = Scene::with_end_behind_unfetched_block().await;
+    scene.take_over("g1", KEY).await;
+    for _ in 0..2 {
+        scene.checkpoint().await;
+        assert_eq!(scene.read(FILE).await, content);
+    }
+    assert_eq!(scene.fleet.store.head("g0").epoch, 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_object_has_the_end_of_a_removed_file_after_the_next_checkpoint() {
+    let scene = Scene::start().await;
+    scene.append(FILE, b"ann@example.com");
+    scene.append("other", b"bob@example.com");
+    scene.checkpoint().await;
+    assert_eq!(scene.objects_with(b"ann@"), scene.blocks());
+    assert_eq!(scene.blocks().len(), 1);
+
+    let running = journal(&scene.pod);
+    running.journal.history_disk.remove(FILE).unwrap();
+    scene.checkpoint().await;
+    assert!(scene.objects_with(b"ann@").is_empty());
+    assert_eq!(scene.objects_with(b"bob@").len(), 1);
+}
+
+pub(super) const PLANTED: [(Mistake, fn()); 10] = [
+    (
+        Mistake::EndsInAnyFormat,
+        older_formats_get_neither_ends_nor_compressed_bodies,
+    ),
+    (
+        Mistake::CompressesBodiesInAnyFormat,
+        older_formats_get_neither_ends_nor_compressed_bodies,
+    ),
+    (
+        Mistake::EndsIgnoreRewrites,
+        a_file_may_change_in_any_way_while_a_checkpoint_waits_to_read_its_end,
+    ),
+    (
+        Mistake::EndsWithoutChecksum,
+        a_write_that_the_cache_has_lost_reaches_no_checkpoint,
+    ),
+    (
+        Mistake::SettlesWithoutBlockInFront,
+        the_block_in_front_of_an_end_is_fetched_only_to_read_or_settle_it,
+    ),
+    (
+        Mistake::LostBlockStopsJournal,
+        a_damaged_block_keeps_its_end_carried_and_is_a_problem_until_it_is_back,
+    ),
+    (
+        Mistake::UpkeepSkipsEnds,
+        an_idle_holder_replaces_missing_ends,
+    ),
+    (
+        Mistake::InspectionSkipsEnds,
+        a_cache_with_the_only_copy_of_an_end_is_set_aside,
+    ),
+    (
+        Mistake::CacheGivesUpEnds,
+        the_cache_of_an_adopted_history_keeps_its_ends,
+    ),
+    (
+        Mistake::KeepsReplacedBlocks,
+        no_object_has_the_end_of_a_removed_file_after_the_next_checkpoint,
+    ),
+];
+
+#[test]
+fn each_mistake_fails_its_test() {
+    for (mistake, test) in &PLANTED {
+        let result = plant(&[mistake], || catch_unwind(test));
+        assert!(result.is_err(), "{mistake:?} isn't found");
+    }
+}
