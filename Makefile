@@ -37,6 +37,7 @@ PROGRAMS_production := nats-server bento seaweedfs
 PROGRAMS_real := $(PROGRAMS_production) octokit
 PROGRAMS_store := seaweedfs
 PROGRAMS_search = seaweedfs
+PROGRAMS_webhooks := seaweedfs octokit
 ROW_PROGRAMS = $(foreach row,$(if $(NAMES_ROWS),$(foreach name,$(ARGS),$(firstword $(subst -, ,$(name)))),kafka nats peers real store),$(PROGRAMS_$(row)))
 # `off` skips the profile-guided optimization of the shipped program, which takes half of its build.
 PGO ?= $(if $(filter image,$(MAKECMDGOALS)),off,on)

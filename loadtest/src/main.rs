@@ -57,7 +57,7 @@ struct Cli {
     /// Events in the larger history of the row search; the smaller one has a tenth
     #[arg(long, default_value_t = 2_000_000, value_parser = clap::value_parser!(u64).range(20_000..))]
     search_events: u64,
-    /// Length of the phases of the rows real-day and real-day-1000, in percent; short ones miss checkpoints
+    /// Length of the phases of the rows real-day* and webhooks-*, in percent; short ones miss checkpoints
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     day_percent: u64,
     /// Milliseconds between a gateway's commits in those rows. It needs --docs, since the published results are for 100

@@ -17,7 +17,7 @@ use harness::{error::Result, report::Results};
 use zen_fabric::testing::brokers::Kind;
 
 pub(crate) use self::forward::training::run as train;
-use self::peers::production::real_day;
+use self::peers::production::real_day::{self, webhooks};
 use crate::rig::Bench;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -27,6 +27,15 @@ pub(crate) enum Row {
     /// The same with 1,000 Ingestors
     #[value(name = "real-day-1000")]
     RealDayLarge,
+    /// The real day's fleet with 50 aged Ingestors at 200 events a second: bill, latency, repeats and a takeover
+    #[value(name = "webhooks-50")]
+    Webhooks50,
+    /// The same with 1,000 Ingestors
+    #[value(name = "webhooks-1000")]
+    Webhooks1000,
+    /// The same with 5,000 Ingestors
+    #[value(name = "webhooks-5000")]
+    Webhooks5000,
     /// Three gateways with ring, store, `sign` and `keepFor`, beside Bento on three synced replicas: CPU, rate, latency and bill
     Production,
     /// The same bursts with bodies of 8 KiB
@@ -101,6 +110,9 @@ impl Row {
         match self {
             Self::RealDay => Box::pin(real_day::USUAL.measure(bench, results)).await,
             Self::RealDayLarge => Box::pin(real_day::LARGE.measure(bench, results)).await,
+            Self::Webhooks50 => Box::pin(webhooks::FEW.measure(bench, results)).await,
+            Self::Webhooks1000 => Box::pin(webhooks::MANY.measure(bench, results)).await,
+            Self::Webhooks5000 => Box::pin(webhooks::THOUSANDS.measure(bench, results)).await,
             Self::Production => Box::pin(peers::production::measure(bench, results)).await,
             Self::ProductionLarge => {
                 Box::pin(peers::production::measure_large(bench, results)).await

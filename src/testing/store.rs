@@ -1,5 +1,6 @@
 //! A real S3 server for tests, on the loopback interface. It is `SeaweedFS`, which `make tools` provides.
 
+mod checkpoints;
 mod link;
 mod traffic;
 
@@ -16,6 +17,8 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use tempfile::TempDir;
 use testbed::ports;
 
+#[doc(hidden)]
+pub use self::checkpoints::StoredCheckpoint;
 pub use self::{link::Link, traffic::Traffic};
 use super::{cluster::Process, provided};
 

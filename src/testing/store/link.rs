@@ -5,8 +5,11 @@ use std::{io::Result, net::SocketAddr, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use testbed::proxy::{Inspector, Mode, Proxy};
 
-use super::Traffic;
-use base::tasks::Tasks;
+use super::{StoredCheckpoint, Traffic, checkpoints::CheckpointLog};
+use base::{
+    tasks::Tasks,
+    time::{Clock as _, SystemClock},
+};
 
 /// One way to the store. It closes when this is dropped.
 #[derive(Debug)]
@@ -19,13 +22,17 @@ pub struct Link {
 #[derive(Debug, Default)]
 struct Requests {
     traffic: Mutex<Traffic>,
+    checkpoints: Mutex<CheckpointLog>,
     put_delay: Mutex<Duration>,
 }
 
 impl Inspector for Requests {
     /// A client sends a request only after the last answer, so each begins a read.
     fn inspect(&self, read: &[u8]) -> Duration {
-        self.traffic.lock().count(read);
+        let put = self.traffic.lock().count(read);
+        if let Some(put) = put {
+            self.checkpoints.lock().note(put, SystemClock.instant());
+        }
         if read.starts_with(b"PUT /") {
             *self.put_delay.lock()
         } else {
@@ -50,6 +57,13 @@ impl Link {
     #[must_use]
     pub fn traffic(&self) -> Traffic {
         self.requests.traffic.lock().clone()
+    }
+
+    /// Returns the checkpoints that have passed so far, oldest first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn checkpoints(&self) -> Vec<StoredCheckpoint> {
+        self.requests.checkpoints.lock().all().to_vec()
     }
 
     /// Returns the bytes that have passed in both directions.

@@ -21,42 +21,54 @@ pub struct Traffic {
     pub bytes_since_checkpoint: BTreeMap<String, u64>,
 }
 
+/// The upload of a commit, a block or a checkpoint.
+pub(super) struct JournalPut {
+    /// The journal's id.
+    pub(super) journal: String,
+    pub(super) is_checkpoint: bool,
+}
+
 impl Traffic {
     /// Counts the request with which `read` begins, if any. Deletions are free.
-    pub(super) fn count(&mut self, read: &[u8]) {
+    pub(super) fn count(&mut self, read: &[u8]) -> Option<JournalPut> {
         if !read.starts_with(b"PUT /") && !read.starts_with(b"GET /") {
-            return;
+            return None;
         }
         let head = String::from_utf8_lossy(read.get(..HEAD_BYTES).unwrap_or(read));
         let mut lines = head.lines();
         let line = lines.next().unwrap_or_default();
         if line.starts_with("PUT") {
             let length = lines.find_map(|it| it.strip_prefix("content-length: ")?.parse().ok());
-            self.count_put(line, length.unwrap_or(0));
-        } else if line.contains("list-type=") {
+            return self.count_put(line, length.unwrap_or(0));
+        }
+        if line.contains("list-type=") {
             self.lists += 1;
         } else {
             self.gets += 1;
         }
+        None
     }
 
-    fn count_put(&mut self, line: &str, bytes: u64) {
+    fn count_put(&mut self, line: &str, bytes: u64) -> Option<JournalPut> {
         self.puts += 1;
         self.uploaded_bytes += bytes;
         let below_data = line.split_once("/data/").map(|(_, rest)| rest);
         let journal = below_data.and_then(|it| it.split('/').next());
-        let Some(journal) = journal.filter(|_| !line.contains("/probe-")) else {
-            return;
-        };
+        let journal = journal.filter(|_| !line.contains("/probe-"))?;
+        let is_checkpoint = line.contains("/checkpoint-");
         let since_checkpoint = self.bytes_since_checkpoint.entry(journal.to_owned());
         if line.contains("/commit-") {
             self.commits += 1;
             *since_checkpoint.or_default() += bytes;
-        } else if line.contains("/checkpoint-") {
+        } else if is_checkpoint {
             self.checkpoints += 1;
             *since_checkpoint.or_default() = 0;
         } else {
             self.blocks += 1;
         }
+        Some(JournalPut {
+            journal: journal.to_owned(),
+            is_checkpoint,
+        })
     }
 }

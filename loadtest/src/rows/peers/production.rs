@@ -103,24 +103,26 @@ async fn sender_to_ring(
 
 async fn start_ours(bench: &Bench, load: Load) -> Result<Running> {
     let (rig, sender) = Box::pin(start_fleet(bench, load.body_bytes)).await?;
-    warm(running_fleet(rig, sender)).await
+    warm(running_fleet(rig, sender).0).await
 }
 
-fn running_fleet(mut rig: Rig, sender: Sender) -> Running {
+/// The fleet ends when both results are dropped.
+fn running_fleet(mut rig: Rig, sender: Sender) -> (Running, Rc<Rig>) {
     let fleet = &mut rig.forwarding.fleet;
     let mut pids: Vec<_> = fleet.cores.iter().filter_map(Node::pid).collect();
     pids.extend(fleet.gateways().filter_map(|it| it.pid()));
     let rig = Rc::new(rig);
     let counted = Rc::clone(&rig);
     let traffic = move || counted.forwarding.link().map(Link::traffic);
-    Running {
+    let running = Running {
         sender,
         received: Arc::clone(&rig.forwarding.receiver.received),
         pids,
         storage_pids: rig.forwarding.store_pid().into_iter().collect(),
         traffic: Some(Box::new(move || traffic().unwrap_or_default())),
-        _processes: Box::new(rig),
-    }
+        _processes: Box::new(Rc::clone(&rig)),
+    };
+    (running, rig)
 }
 
 async fn start_bento(bench: &Bench, load: Load) -> Result<Running> {

@@ -41,6 +41,8 @@ pub(super) struct Phase {
     gets: f64,
     lists: f64,
     commits: f64,
+    /// The part of `puts` that is commits, blocks and checkpoints.
+    of_journals: f64,
     /// The part of `puts` and `lists` that checkpoints have caused: blocks, themselves, a head and a listing.
     of_checkpoints: f64,
     pub(super) millicores: f64,
@@ -53,6 +55,11 @@ impl Phase {
     /// Returns what a month of this phase's requests costs.
     pub(super) fn dollars(&self) -> f64 {
         MONTH_SECONDS * ((self.puts + self.lists) * PUT_PRICE + self.gets * GET_PRICE)
+    }
+
+    /// Returns the same, if the journals upload so many commits, blocks and checkpoints a second in the long run.
+    pub(super) fn dollars_with(&self, journal_puts: f64) -> f64 {
+        self.dollars() + MONTH_SECONDS * (journal_puts - self.of_journals) * PUT_PRICE
     }
 }
 
@@ -83,6 +90,7 @@ pub(super) async fn run(
         gets: rate_of(|it| it.gets),
         lists: rate_of(|it| it.lists),
         commits: rate_of(|it| it.commits),
+        of_journals: rate_of(|it| it.commits + it.blocks + it.checkpoints),
         of_checkpoints: rate_of(|it| it.blocks + 3 * it.checkpoints),
         millicores: own + storage,
         storage_millicores: storage,
@@ -127,4 +135,26 @@ pub(super) async fn delay_of_bento(mut bento: Running) -> Result<Measured> {
     let what = "Bento: request to its arrival at a service, at 200/s";
     let measured = Measured::from_samples(ROW, what, "ms", &phase.delays, &Bar::NONE);
     Ok(measured.with("millicores, with NATS", phase.millicores.round()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lasting_rate_of_the_journals_replaces_that_of_the_phase() {
+        let phase = Phase {
+            puts: 33.0,
+            gets: 0.0,
+            lists: 1.0,
+            commits: 30.0,
+            of_journals: 30.0,
+            of_checkpoints: 0.0,
+            millicores: 0.0,
+            storage_millicores: 0.0,
+            delays: Samples::default(),
+        };
+        // 50 requests a second at $12.96 each.
+        assert_eq!(format!("{:.0}", phase.dollars_with(46.0)), "648");
+    }
 }

@@ -1,53 +1,46 @@
 //! Measures a real day beside Bento: GitHub's payloads, many Ingestors, a slow service and a distant store.
 
+mod ageing;
 mod api_server;
+mod fleet;
+mod periods;
+mod statuses;
+mod takeover;
 mod teams;
+pub(crate) mod webhooks;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use chaos::bed::forwarding::{DESTINATION, Setup};
 use harness::{
     clock::Moment,
     error::{Attempt as _, Error, Result},
     ledger::count,
-    objects::DESTINATIONS,
     process::memory_of,
     receiver::Receiver,
     report::{Bar, Measured, Results, format_number, percentile},
 };
 use zen_fabric::testing::provided;
 
-use self::{api_server::ApiServer, teams::Work};
+use self::{
+    fleet::AgedFleet,
+    teams::{Secrets, Teams, Work},
+};
 use super::{
     Running, Turn,
     bill::{self, Phase},
     lasting::LAST_CHECKPOINT,
-    running_fleet, sender_to_ring,
 };
 use crate::{
     generator::{Requests, SendMode, Window},
     rig::{Bench, TIMEOUT, float},
     rows::{
-        gateways::{Rig, require_no_errors},
+        gateways::require_no_errors,
         peers::{
             burst::{SYNCED_REPLICAS, figures},
             on_jetstream,
         },
     },
 };
-
-/// The gateways' settings in the production guide, with room for the history of the whole run.
-const FLAGS: [&str; 3] = [
-    "--secrets-by-name",
-    "--keep-removed-history",
-    "--history-bytes=2GiB",
-];
-
-/// Round trip to the store, which is about that of S3.
-const STORE_DISTANCE: Duration = Duration::from_millis(30);
-
-/// Time in which the statuses of the warm-up are written.
-const SETTLING_SECONDS: u64 = 12;
 
 /// Events a second in the warm-up. Both systems keep up with that.
 const WARM_UP_RATE: u32 = 100;
@@ -71,7 +64,8 @@ struct Step {
     status_writes: Bar,
 }
 
-/// The minute at 3 a second uses up the cores' reserve of status writes. At 200, a journal has about three checkpoints.
+/// The minute at 3 a second uses up the cores' reserve of status writes. At 20 and at 200, each journal has
+/// at least two checkpoints, since one follows 500 commits.
 const STEPS: [Step; 4] = [
     Step {
         rate: 0,
@@ -87,7 +81,7 @@ const STEPS: [Step; 4] = [
     },
     Step {
         rate: 20,
-        seconds: 70,
+        seconds: 180,
         dollars: Bar::max(320.0),
         status_writes: Bar::max(2.5),
     },
@@ -146,10 +140,17 @@ impl Day {
         ]
     }
 
+    async fn start_fleet(&self, bench: &Bench, work: Work) -> Result<AgedFleet> {
+        let teams = Teams {
+            ingestors: self.ingestors,
+            work,
+            secrets: Secrets::OfEachIngestor,
+        };
+        Box::pin(AgedFleet::start(bench, teams)).await
+    }
+
     async fn measure_like_bento(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
-        let (mut ours, _api) =
-            Box::pin(start_fleet(bench, self.ingestors, Work::LikeBento)).await?;
-        tokio::time::sleep(Duration::from_secs(scaled(bench, SETTLING_SECONDS))).await;
+        let mut ours = self.start_fleet(bench, Work::LikeBento).await?.running;
         let (limit, refused) = hold_limit(&mut ours, scaled(bench, LIMIT_SECONDS)).await?;
         let what = format!("Zen Fabric at its limit{LIKE_BENTO}");
         let faults = self.faults(LIKE_BENTO, refused + ours.repeats());
@@ -187,12 +188,11 @@ impl Day {
     }
 
     async fn measure_fleet(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
-        let (mut ours, api) =
-            Box::pin(start_fleet(bench, self.ingestors, Work::Recommended)).await?;
-        tokio::time::sleep(Duration::from_secs(scaled(bench, SETTLING_SECONDS))).await;
+        let mut fleet = self.start_fleet(bench, Work::Recommended).await?;
         for step in &STEPS {
-            results.add(self.take_step(bench, &mut ours, &api, step).await?)?;
+            results.add(self.take_step(bench, &mut fleet, step).await?)?;
         }
+        let mut ours = fleet.running;
         let (limit, refused) = hold_limit(&mut ours, scaled(bench, LIMIT_SECONDS)).await?;
         results.add([
             figures(
@@ -210,37 +210,30 @@ impl Day {
     async fn take_step(
         &self,
         bench: &Bench,
-        ours: &mut Running,
-        api: &ApiServer,
+        fleet: &mut AgedFleet,
         step: &Step,
     ) -> Result<Vec<Measured>> {
-        let before = api.usage().await?;
-        let phase = hold_rate(ours, step.rate, scaled(bench, step.seconds)).await?;
-        let after = api.usage().await?;
-        let seconds = after.at.since(before.at).as_secs_f64();
-        let writes = (after.status_writes - before.status_writes) / seconds;
-        let usage = format!(
-            "{:.0} millicores ({:.0} of them in SeaweedFS), and {:.0} in the API server and etcd; the largest process has {} MiB",
-            phase.millicores,
-            phase.storage_millicores,
-            1_000.0 * (after.cpu_seconds - before.cpu_seconds) / seconds,
-            largest_mib(ours),
-        );
+        let before = fleet.api.usage().await?;
+        let (phase, bill) = fleet
+            .hold_rate(step.rate, scaled(bench, step.seconds))
+            .await?;
+        let usage = fleet.usage_since(&before, &phase).await?;
         let at_rate = |what: &str| format!("{what} at {}/s", step.rate);
         let mut measured = vec![
-            figures(self.row, &at_rate("Zen Fabric"), usage),
+            figures(self.row, &at_rate("Zen Fabric"), usage.text),
             self.cost(
                 &at_rate("status writes"),
                 "a second",
-                writes,
+                usage.status_writes,
                 &step.status_writes,
             ),
             self.cost(
                 &at_rate("requests to S3 for a month"),
                 "$",
-                phase.dollars(),
+                bill.dollars,
                 &step.dollars,
-            ),
+            )
+            .with("billed", bill.basis),
         ];
         if step.rate > 0 {
             let (what, goal) = (at_rate("time to the service"), Bar::p95(250.0));
@@ -274,38 +267,9 @@ fn scaled(bench: &Bench, seconds: u64) -> u64 {
     (seconds * bench.day_percent).div_ceil(100)
 }
 
-/// Starts three gateways and three cores, and returns when all Ingestors deliver.
-async fn start_fleet(bench: &Bench, ingestors: usize, work: Work) -> Result<(Running, ApiServer)> {
-    let mut flags = FLAGS.map(String::from).to_vec();
-    flags.push(format!("--store-interval={}ms", bench.day_interval_ms));
-    let setup = Setup {
-        has_ring: true,
-        flags,
-        ..Setup::default()
-    };
-    let mut rig = Box::pin(Rig::start(bench, setup)).await?;
-    let forwarding = &mut rig.forwarding;
-    forwarding.link()?.set_round_trip(STORE_DISTANCE);
-    forwarding.fleet.add(&forwarding.bed).await?;
-    forwarding.fleet.core(2)?.ready().await?;
-
-    let objects = &forwarding.bed.load;
-    objects.delete(DESTINATIONS, DESTINATION).await?;
-    forwarding.receiver = Receiver::start_realistic()?;
-    let url = forwarding.receiver.url();
-    let paths = teams::create(&bench.binary, objects, &url, ingestors, work).await?;
-
-    let api = ApiServer::of(&forwarding.bed);
-    let sender = sender_to_ring(forwarding, "", Requests::github_examples(&paths[0])).await?;
-    let mut running = running_fleet(rig, sender);
-    warm_up(&mut running, &paths).await?;
-    running.sender.requests.paths = teams::skewed(&paths);
-    Ok((running, api))
-}
-
-/// Sends three events to each path, again and again until none is refused.
+/// Sends an event to each path, again and again until none is refused.
 async fn warm_up(running: &mut Running, paths: &[String]) -> Result<()> {
-    let seconds = (3 * count(paths.len())).div_ceil(WARM_UP_RATE.into());
+    let seconds = count(paths.len()).div_ceil(WARM_UP_RATE.into());
     running.sender.requests.paths = paths.to_vec();
     running.sender.connections = connections_for(WARM_UP_RATE);
     let start = Moment::now();

@@ -2,6 +2,7 @@
 
 use std::{path::Path, process::Command};
 
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use harness::{
     endpoints::{SECRET, SECRETS},
     error::{Attempt as _, Result},
@@ -11,6 +12,9 @@ use serde_json::json;
 use zen_fabric::testing::seeded::Seeded;
 
 const NAMESPACES: usize = 20;
+
+/// Webhooks that are created at once. More would only wait in the API server.
+const CREATED_AT_ONCE: usize = 8;
 
 /// Number of events after which the order of the paths repeats. The last of 1,000 Ingestors gets about 13 of them.
 const CYCLE: usize = 100_000;
@@ -28,47 +32,93 @@ pub(super) enum Work {
     LikeBento,
 }
 
+const TEAM_SECRET: &str = "team-webhook";
+
 const SECRETS_ROLE_BINDING: &str = include_str!(concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../deploy/rbac/secrets.yaml"
 ));
 
-/// Creates so many Ingestors, each with a Secret and a Destination to `url`. Returns their paths, which are equally long.
-pub(super) async fn create(
-    binary: &Path,
-    api: &Objects,
-    url: &str,
-    ingestors: usize,
-    work: Work,
-) -> Result<Vec<String>> {
-    let template = manifests_of_init(binary, url)?;
-    let mut paths = Vec::new();
-    for number in 0..ingestors {
-        let namespace = format!("team-{:02}", number % NAMESPACES);
-        let name = format!("github-{number:04}");
-        let team = api.in_namespace(&namespace);
-        if number < NAMESPACES {
+/// Says who has a Secret. Each costs every gateway a watch, with a connection to the API server.
+#[derive(Clone, Copy)]
+pub(super) enum Secrets {
+    OfEachIngestor,
+    OfEachNamespace,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Teams {
+    pub(super) ingestors: usize,
+    pub(super) work: Work,
+    pub(super) secrets: Secrets,
+}
+
+impl Teams {
+    /// Creates the Ingestors, each with a Destination to `url`. Returns their paths, which are equally long.
+    pub(super) async fn create(
+        self,
+        binary: &Path,
+        api: &Objects,
+        url: &str,
+    ) -> Result<Vec<String>> {
+        let template = manifests_of_init(binary, url)?;
+        for namespace in namespaces() {
+            let team = api.in_namespace(&namespace);
             team.create_namespace().await?;
             team.apply(SECRETS_ROLE_BINDING).await?;
+            create_secret(&team, TEAM_SECRET).await?;
         }
-        let secret = json!({
-            "apiVersion": "v1", "kind": "Secret",
-            "metadata": { "name": format!("{name}-webhook") }, "stringData": { "secret": SECRET },
-        });
-        team.create(SECRETS, &secret).await?;
-        let manifests = template.replace("the-team", &namespace);
-        team.apply(&manifests.replace("the-name", &name)).await?;
+        let webhooks = namespaces().cycle().zip(0..self.ingestors);
+        stream::iter(webhooks)
+            .map(|(namespace, number)| self.create_webhook(api, &template, namespace, number))
+            .buffered(CREATED_AT_ONCE)
+            .try_collect()
+            .await
+    }
+
+    async fn create_webhook(
+        self,
+        api: &Objects,
+        template: &str,
+        namespace: String,
+        number: usize,
+    ) -> Result<String> {
+        let (team, name) = (api.in_namespace(&namespace), format!("github-{number:04}"));
+        let secret = match self.secrets {
+            Secrets::OfEachNamespace => TEAM_SECRET.to_owned(),
+            Secrets::OfEachIngestor => {
+                let secret = format!("{name}-webhook");
+                create_secret(&team, &secret).await?;
+                secret
+            }
+        };
+        let manifests = template
+            .replace("the-team", &namespace)
+            .replace("the-name-webhook", &secret)
+            .replace("the-name", &name);
+        team.apply(&manifests).await?;
         let concurrency = json!({ "spec": { "http": { "concurrency": CONCURRENCY } } });
         team.merge(DESTINATIONS, &name, &concurrency).await?;
-        if work == Work::LikeBento {
+        if self.work == Work::LikeBento {
             let no_signing = json!({ "spec": { "http": { "sign": null } } });
             team.merge(DESTINATIONS, &name, &no_signing).await?;
             let no_history = json!({ "spec": { "output": { "keepFor": null } } });
             team.merge(INGESTORS, &name, &no_history).await?;
         }
-        paths.push(format!("/hooks/{namespace}/{name}"));
+        Ok(format!("/hooks/{namespace}/{name}"))
     }
-    Ok(paths)
+}
+
+pub(super) fn namespaces() -> impl Iterator<Item = String> + Clone {
+    (0..NAMESPACES).map(|number| format!("team-{number:02}"))
+}
+
+async fn create_secret(team: &Objects, name: &str) -> Result<()> {
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret",
+        "metadata": { "name": name }, "stringData": { "secret": SECRET },
+    });
+    team.create(SECRETS, &secret).await.map(drop)
 }
 
 fn manifests_of_init(binary: &Path, url: &str) -> Result<String> {
