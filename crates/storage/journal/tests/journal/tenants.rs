@@ -32,6 +32,20 @@ async fn fill(journal: &Wal) -> AppendError {
     unreachable!("the journal is bounded")
 }
 
+/// Appends until the namespace `busy` is refused, and its quota shows as full. The journal may remove a segment right
+/// after a refusal, which makes room for a few more events.
+async fn fill_share(journal: &Wal) {
+    const MAX_REFUSALS: usize = 20;
+    for _ in 0..MAX_REFUSALS {
+        assert_eq!(fill(journal).await, AppendError::ShareFull);
+        let share = journal.share(&IngestorUid("a".into()));
+        if share.used >= share.limit {
+            return;
+        }
+    }
+    panic!("events are refused, but the quota doesn't show as full");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tenant_leaves_room_for_others() {
     for others in [false, true] {
@@ -59,9 +73,7 @@ async fn tenant_leaves_room_for_others() {
         }
         // Also after a restart.
         for _ in 0..2 {
-            assert_eq!(fill(&journal).await, AppendError::ShareFull);
-            let share = journal.share(&IngestorUid("a".into()));
-            assert!(share.used >= share.limit, "{share:?}");
+            fill_share(&journal).await;
             for _ in 0..20 {
                 append(&journal, "quiet", "d").await.unwrap();
             }
