@@ -11,6 +11,7 @@
 //! Nobody votes. Gateways whose views differ store a repeated delivery twice, and lose nothing.
 
 mod batches;
+mod body;
 mod connection;
 mod dialer;
 mod event;
@@ -70,6 +71,11 @@ pub trait RingHost: Send + Sync + fmt::Debug + 'static {
 
     /// Returns whether the gateway's store stalls. `None`: it has none.
     fn is_stalled(&self) -> Option<bool>;
+
+    /// Returns whether the journal that takes this gateway's new events compresses their bodies.
+    fn compresses_bodies(&self) -> bool {
+        false
+    }
 
     /// `None`: the gateway has no store, or hasn't begun to watch it.
     fn permit_rules(&self) -> Option<&dyn PermitRules> {

@@ -53,7 +53,7 @@ pub use ends::{EventOutcome, ItemCounts, ItemTally, OutcomeKind, Tally};
 pub use letter::{DeadLetter, LetterSummary};
 pub use parts::Parts;
 pub use source::{Claim, Local, News, NewsCursor, Subscription};
-pub use wal::StoredEvent;
+pub use wal::{CompressedBody, StoredEvent};
 pub use whole::{Journal, Source};
 
 use base::{

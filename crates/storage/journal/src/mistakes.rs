@@ -17,6 +17,7 @@ base::declare_mistakes! {
     AmendmentNeedsShare,
     LetterKeepsStaleNames,
     BodyHasWrongLength,
+    CarriedBodyLosesItsFlag,
     ReadersCountStoredBytes,
     SegmentForgetsItsFormat,
 }

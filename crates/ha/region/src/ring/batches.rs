@@ -15,10 +15,10 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
-use super::OwnerOutcome;
+use super::{OwnerOutcome, body};
 use crate::pb;
 
-/// Size from which a batch takes no more events, in bytes.
+/// Size from which a batch takes no more events, in bytes. Bodies count as plain, which they become at the owner.
 const FULL_BYTES: usize = 256 * 1_024;
 
 /// Least time between two batches. Each costs both gateways a system call and several wake-ups, which is more than an
@@ -95,7 +95,7 @@ impl Batches {
                 while bytes < FULL_BYTES
                     && let Some((_, event)) = unsent.pop_first()
                 {
-                    bytes += event.body.len() + event.headers.len() + event.query.len();
+                    bytes += body::plain_len(&event) + event.headers.len() + event.query.len();
                     bytes += size_of::<pb::BatchedEvent>();
                     events.push(event);
                 }

@@ -6,7 +6,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status, Streaming};
 
-use super::{LaterAnswer, OwnerOutcome, RingEvent, Transport, batches::Batches};
+use super::{LaterAnswer, OwnerOutcome, RingEvent, Transport, batches::Batches, event::OwnerTerms};
 use crate::{
     codec::printable,
     pb::{
@@ -62,15 +62,15 @@ impl Connection {
     pub(super) async fn store(
         &self,
         event: &RingEvent,
-        uptime: u64,
+        owner: OwnerTerms,
     ) -> Result<OwnerOutcome, Status> {
         if let Some(batches) = &self.batches
-            && let Some(batched) = event.to_batched(uptime)
+            && let Some(batched) = event.to_batched(owner)
         {
             return Ok(batches.store(batched).await);
         }
         // This future is boxed, so that it doesn't enlarge that of every event.
-        Box::pin(self.store_by_call(event, uptime)).await
+        Box::pin(self.store_by_call(event, owner.uptime)).await
     }
 
     async fn store_by_call(&self, event: &RingEvent, uptime: u64) -> Result<OwnerOutcome, Status> {

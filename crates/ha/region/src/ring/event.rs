@@ -5,7 +5,7 @@ use std::{fmt, net::IpAddr, sync::Arc, time::Duration};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 
-use super::{MAX_BODY_BYTES, SenderAnswer};
+use super::{MAX_BODY_BYTES, SenderAnswer, body};
 use crate::{
     codec::{self, ForwardedEvent, Malformed, Terms, printable},
     pb::{self, store_response::Step},
@@ -13,6 +13,7 @@ use crate::{
 use base::{
     Headers as _, IngestorUid, KeyHash, PackedEvent, PackedHeaders, PayloadDigest, new_event,
 };
+use journal::CompressedBody;
 
 /// Maximum size of a message, in bytes: a whole body, and the room that regions have for a head.
 pub(super) const MAX_MESSAGE_BYTES: usize = MAX_BODY_BYTES + codec::MAX_MESSAGE_BYTES;
@@ -23,7 +24,7 @@ const MAX_BATCHED_BODY_BYTES: usize = 64 * 1_024;
 /// Bytes that a call takes beside its event: the buffers of gRPC, and its futures.
 const CALL_OVERHEAD: usize = 16 * 1_024;
 
-const INCOMPLETE: Malformed = Malformed("an event has its head, key, digest and whole body");
+const INCOMPLETE: Malformed = Malformed("an event has its head, key and whole body");
 
 /// A verified request, as the gateway that has its sender would store it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,8 +32,10 @@ pub struct RingEvent {
     pub namespace: String,
     /// Digest of the Ingestor's outputs. An owner with another one could omit a Destination.
     pub output: u64,
-    /// It has a key. The owner gives it its own time and spec.
+    /// It has a key, and its body is plain. The owner gives it its own time and spec.
     pub event: PackedEvent,
+    /// The same body as a journal that compresses would store it.
+    pub compressed_body: Option<CompressedBody>,
     /// These two are as in [`ForwardedEvent`].
     pub apart: bool,
     pub rewritten: bool,
@@ -46,6 +49,14 @@ pub struct RingEvent {
     pub after: Option<String>,
     /// Time for which the sender still waits, if the Ingestor has `reply`.
     pub reply_within: Option<Duration>,
+}
+
+/// The part of an owner's answer to a probe that shapes the messages on the same connection.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OwnerTerms {
+    /// In milliseconds. The owner gets it back, and sees by it how old an event is.
+    pub(super) uptime: u64,
+    pub(super) wants_compressed: bool,
 }
 
 #[derive(Debug)]
@@ -101,7 +112,9 @@ impl RingEvent {
 
     /// Returns the bytes that the event counts against the limit of those under way.
     pub(super) fn size(&self) -> u32 {
-        let bytes = self.event.body.len() + self.event.headers.packed_len() + CALL_OVERHEAD;
+        let compressed = self.compressed_body.as_ref();
+        let bodies = self.event.body.len() + compressed.map_or(0, |it| it.lz4().len());
+        let bytes = bodies + self.event.headers.packed_len() + CALL_OVERHEAD;
         u32::try_from(bytes).unwrap_or(u32::MAX)
     }
 
@@ -110,15 +123,25 @@ impl RingEvent {
         key.unwrap_or_default()
     }
 
+    pub(super) const fn fits_batch(&self) -> bool {
+        self.event.body.len() <= MAX_BATCHED_BODY_BYTES
+            && self.has_digest
+            && !self.has_waiting_sender()
+    }
+
     /// Returns the event's part of a batch, without its number. `None`: it needs a call of its own.
-    pub(super) fn to_batched(&self, owner_uptime: u64) -> Option<pb::BatchedEvent> {
-        let fits = self.event.body.len() <= MAX_BATCHED_BODY_BYTES && !self.has_waiting_sender();
-        if !fits || !self.has_digest {
+    pub(super) fn to_batched(&self, owner: OwnerTerms) -> Option<pb::BatchedEvent> {
+        if !self.fits_batch() {
             return None;
         }
+        let with_body = match &self.compressed_body {
+            Some(compressed) if owner.wants_compressed => {
+                body::with_compressed(compressed, &self.event.payload)
+            }
+            Some(_) | None => body::with_plain(&self.event.body, &self.event.payload),
+        };
         Some(pb::BatchedEvent {
-            number: 0,
-            served: owner_uptime,
+            served: owner.uptime,
             namespace: self.namespace.clone(),
             ingestor_uid: self.event.ingestor.0.as_ref().to_owned(),
             output: self.output,
@@ -132,19 +155,19 @@ impl RingEvent {
             headers: self.event.headers.to_bytes(),
             header_count: u32::try_from(self.event.headers.pairs().len()).ok()?,
             query: self.event.query.as_ref().to_owned(),
-            body: self.event.body.clone(),
-            digest: Bytes::copy_from_slice(&self.event.payload.0),
+            ..with_body
         })
     }
 
     pub(super) fn from_batched(mut event: pb::BatchedEvent) -> Result<Self, Malformed> {
         let headers = PackedHeaders::split_from(&mut event.headers, event.header_count as usize);
+        let body = body::receive(&event)?;
         let request = new_event(
             IngestorUid(event.ingestor_uid.into()),
             codec::decode_id(event.event_id)?,
             Some(KeyHash(*event.key.first_chunk().ok_or(INCOMPLETE)?)),
-            PayloadDigest(*event.digest.first_chunk().ok_or(INCOMPLETE)?),
-            event.body,
+            body.digest,
+            body.plain,
         );
         Ok(Self {
             namespace: event.namespace,
@@ -155,6 +178,7 @@ impl RingEvent {
                 query: event.query.into(),
                 ..request
             },
+            compressed_body: body.compressed,
             apart: event.apart,
             rewritten: event.rewritten,
             has_digest: true,
@@ -223,6 +247,7 @@ impl RingEvent {
                 query: event.query,
                 ..request
             },
+            compressed_body: None,
             apart: event.apart,
             rewritten: event.rewritten,
             has_digest: false,

@@ -16,6 +16,7 @@ use tracing::warn;
 use super::{
     OwnerOutcome, Ring, RingEvent, STORE_TIMEOUT,
     connection::Connection,
+    event::OwnerTerms,
     permits::{decode_receipt, encode_probe},
 };
 use crate::{
@@ -25,6 +26,7 @@ use crate::{
     pb::{self, membership::State},
 };
 use base::{LogId, permits::PermitSender, planted};
+use journal::CompressedBody;
 
 /// Time for which a gateway without a store is no member after `Store` has timed out. With a slow disk it still answers
 /// probes, and would otherwise delay and duplicate every event that it owns.
@@ -193,6 +195,14 @@ impl Peer {
         }
     }
 
+    /// Compresses an event's body if it can travel so, and this gateway's journal would otherwise do that work.
+    pub fn compress_if_wanted(&self, event: &mut RingEvent) {
+        let is_wanted = self.state.lock().last_answer.wants_compressed;
+        if is_wanted && event.fits_batch() {
+            event.compressed_body = CompressedBody::of(&event.event.body);
+        }
+    }
+
     /// Asks this gateway once to store an event. It is given up after `wait_in_stall` if its store stalls, and waited
     /// for if it only has much to upload.
     pub async fn store(
@@ -207,11 +217,16 @@ impl Peer {
         else {
             return OwnerOutcome::Refused("too many events are under way".to_owned());
         };
-        let (connection, uptime, reports_stalls) = {
+        // Read together, since the next connection may lead to an older release.
+        let (connection, terms, reports_stalls) = {
             let state = self.state.lock();
             let answer = &state.last_answer;
+            let terms = OwnerTerms {
+                uptime: answer.served,
+                wants_compressed: answer.wants_compressed,
+            };
             match state.connection.clone() {
-                Ok(connection) => (connection, answer.served, answer.is_stalled.is_some()),
+                Ok(connection) => (connection, terms, answer.is_stalled.is_some()),
                 Err(why) => return OwnerOutcome::Refused(why),
             }
         };
@@ -225,7 +240,7 @@ impl Peer {
         let lost = &connection.lost;
         let result = tokio::select! {
             biased;
-            result = timeout(limit, connection.store(event, uptime)) => result,
+            result = timeout(limit, connection.store(event, terms)) => result,
             () = lost.cancelled() => return OwnerOutcome::Refused("it doesn't answer".to_owned()),
             () = self.until_stalled(wait_in_stall) => return OwnerOutcome::Stalled,
         };

@@ -123,6 +123,7 @@ impl pb::ring_server::Ring for RingService {
             is_stalled: shared.host.is_stalled(),
             watches,
             confirmed,
+            wants_compressed: shared.host.compresses_bodies(),
             state: Some(
                 membership.map_or_else(State::Problem, |journal| State::Journal(journal.0)),
             ),

@@ -5,7 +5,16 @@
     reason = "tokio's paused time is the clock of these tests"
 )]
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+mod compression;
+
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use futures::{
     FutureExt as _,
@@ -17,7 +26,7 @@ use tokio::time::{Instant, sleep};
 use tonic::{Status, body::Body, codegen::http::Request, service::Routes};
 use tower::{BoxError, ServiceExt as _};
 
-use super::{Dialer, OwnerOutcome, Ring, RingEvent, RingHost, SenderAnswer, Transport};
+use super::{Dialer, OwnerOutcome, Peer, Ring, RingEvent, RingHost, SenderAnswer, Transport};
 use base::{
     IngestorUid, KeyHash, LogId, Millis, PackedEvent, PackedHeaders, PayloadDigest, new_event,
     tasks::Tasks, testing::clock::RuntimeClock,
@@ -27,7 +36,10 @@ const COMMIT: Duration = Duration::from_millis(20);
 
 /// Notes the events that it gets. The id `conflict` is one, and `slow` is never stored.
 #[derive(Debug, Default)]
-struct Owner(Mutex<Vec<(Instant, RingEvent)>>);
+struct Owner {
+    events: Mutex<Vec<(Instant, RingEvent)>>,
+    compresses_bodies: AtomicBool,
+}
 
 impl RingHost for Owner {
     fn membership(&self) -> Result<LogId, String> {
@@ -38,8 +50,12 @@ impl RingHost for Owner {
         Some(false)
     }
 
+    fn compresses_bodies(&self) -> bool {
+        self.compresses_bodies.load(Relaxed)
+    }
+
     fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome> {
-        self.0.lock().push((Instant::now(), event.clone()));
+        self.events.lock().push((Instant::now(), event.clone()));
         let answer = SenderAnswer {
             event_id: event.event.event_id.to_string(),
             ..SenderAnswer::default()
@@ -115,8 +131,13 @@ impl Pair {
         }
     }
 
+    /// Returns the owner of every event, as the caller knows it.
+    fn peer(&self) -> Option<Arc<Peer>> {
+        self.caller.owner(&KeyHash([1; 16]))
+    }
+
     async fn store(&self, event: RingEvent) -> String {
-        let peer = self.caller.owner(&event.event.key.unwrap().hash).unwrap();
+        let peer = self.peer().unwrap();
         match peer
             .store(&self.caller, &event, Duration::from_secs(3))
             .await
@@ -127,7 +148,7 @@ impl Pair {
     }
 
     fn received(&self) -> Vec<RingEvent> {
-        self.owner.0.lock().drain(..).map(|it| it.1).collect()
+        self.owner.events.lock().drain(..).map(|it| it.1).collect()
     }
 }
 
@@ -148,6 +169,7 @@ fn event(id: &str) -> RingEvent {
                 "{}".into(),
             )
         },
+        compressed_body: None,
         apart: true,
         rewritten: false,
         has_digest: true,
@@ -169,7 +191,7 @@ async fn events_share_batches_and_each_gets_its_own_outcome() {
     let start = Instant::now();
     let answers = join_all((0..40).map(send)).await;
     assert_eq!(answers, Vec::from_iter((0..40).map(|it| it.to_string())));
-    let mut arrivals: Vec<_> = pair.owner.0.lock().iter().map(|it| it.0).collect();
+    let mut arrivals: Vec<_> = pair.owner.events.lock().iter().map(|it| it.0).collect();
     arrivals.dedup();
     assert_eq!(arrivals[0], start, "the first doesn't wait");
     assert!(arrivals.len() <= 6, "{} batches", arrivals.len());
@@ -216,5 +238,5 @@ async fn a_stream_that_ends_refuses_its_events_and_takes_the_owner_out_at_once()
     let (outcome, ()) = tokio::join!(pair.store(event("slow")), stop);
     assert!(outcome.starts_with("Refused"), "{outcome}");
     assert_eq!(start.elapsed(), COMMIT);
-    assert!(pair.caller.owner(&KeyHash([1; 16])).is_none());
+    assert!(pair.peer().is_none());
 }

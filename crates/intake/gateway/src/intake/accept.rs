@@ -226,6 +226,7 @@ impl Intake {
         };
         Ok(VerifiedRequest {
             event: with_head(event, head, route),
+            compressed_body: None,
             on_changed_body,
             client: Some(client),
             request_id: None,

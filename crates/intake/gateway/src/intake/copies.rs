@@ -4,7 +4,7 @@ use std::{borrow::Cow, time::Duration};
 
 use tokio::time::{sleep, timeout};
 
-use super::confirm::AwaitedCopy;
+use super::{confirm::AwaitedCopy, deliver::VerifiedRequest};
 use crate::journals::OpenJournal;
 use api::{condition::Reason, ingestor::FORWARD_MESSAGE};
 use base::{PackedEvent, QueueId, blocking::run_blocking_if};
@@ -80,7 +80,7 @@ impl OpenJournal {
         &self,
         event: PackedEvent,
         (route, spec): (&Route, &Spec),
-        request_id: Option<&str>,
+        verified: &VerifiedRequest<'_>,
     ) -> (Appending, Vec<QueueId>, Option<Box<AwaitedCopy>>) {
         let mut queues = Cow::Borrowed(&*spec.forward_queues);
         if queues.iter().any(|it| self.may_be_filtered_publisher(it)) {
@@ -96,7 +96,7 @@ impl OpenJournal {
         } else {
             None
         };
-        let arrival = Arrival::Request(request_id);
+        let arrival = Arrival::Request(verified.request_id);
         let build = || EventRecords::new(event, arrival, queues, spec.only_forwards);
         let EventRecords {
             mut group, errors, ..
@@ -105,7 +105,10 @@ impl OpenJournal {
         self.report_failed_expressions(&errors);
         let after = route.endpoint.after.as_ref();
         let awaited = after.and_then(|(name, _)| AwaitedCopy::mark(&mut group, name));
-        let storing = self.appender.append(&group);
+        let storing = match &verified.compressed_body {
+            Some(body) => self.appender.append_compressed(&group, body),
+            None => self.appender.append(&group),
+        };
         let queues = group.copies.into_iter().map(|copy| copy.ingestor);
         (storing, queues.collect(), awaited.map(Box::new))
     }

@@ -14,7 +14,7 @@ use crate::{
 };
 use base::{Group, Key, KeyHash, LetterId, Origin, PackedEvent, RecordId, SpecDigest, planted};
 use endpoint::replay::{self, Changed, Delivery};
-use journal::{AppendError, Appended, EarlierDelivery, wal::COMMIT_SHARE_BYTES};
+use journal::{AppendError, Appended, CompressedBody, EarlierDelivery, wal::COMMIT_SHARE_BYTES};
 use ops::admin::events::replay_event;
 use outbound::forward::{OpenWrite, PendingReply};
 
@@ -27,6 +27,8 @@ const MAX_SINGLE_REPLAYS: usize = 16;
 pub(super) struct VerifiedRequest<'a> {
     /// Each journal stores it by the spec that it has recorded.
     pub(super) event: PackedEvent,
+    /// Set if the event's body was compressed for the ring, so that no journal need do that again.
+    pub(super) compressed_body: Option<CompressedBody>,
     /// Meaning of a reused id with another body: the same event, another event, or a sender's mistake.
     pub(super) on_changed_body: Changed,
     /// Address of the client. `None`: another region has verified the request.
@@ -173,7 +175,7 @@ impl OpenJournal {
             let group = Group::new(Vec::new(), event);
             (self.appender.append(&group), Vec::new(), None)
         } else {
-            Box::pin(self.store_with_copies(event, (route, spec), verified.request_id)).await
+            Box::pin(self.store_with_copies(event, (route, spec), verified)).await
         };
         let replay_by = (spec.digest, verified.event.body.len());
         let appending = Box::pin(async move {

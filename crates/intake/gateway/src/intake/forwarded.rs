@@ -40,6 +40,7 @@ impl Submission<'_> {
             namespace: endpoint.namespace.clone(),
             output,
             event: verified.event.clone(),
+            compressed_body: None,
             apart: verified.on_changed_body == Changed::Other,
             rewritten: verified.on_changed_body == Changed::Same,
             has_digest: true,
@@ -82,6 +83,7 @@ impl<'a> VerifiedRequest<'a> {
         };
         Ok(Self {
             event: with_head(request, &head, route),
+            compressed_body: None,
             on_changed_body: changed_by(event.rewritten, event.apart),
             client: None,
             request_id: None,
@@ -101,6 +103,7 @@ impl<'a> VerifiedRequest<'a> {
         }
         Self {
             event,
+            compressed_body: ring.compressed_body.clone(),
             on_changed_body: changed_by(ring.rewritten, ring.apart),
             client: ring.client,
             request_id: ring.request_id.as_deref(),

@@ -43,6 +43,11 @@ impl RingHost for RingOwner {
         choice.has_store().then(|| choice.is_stalled())
     }
 
+    fn compresses_bodies(&self) -> bool {
+        let journal = self.accepting_journal();
+        journal.is_ok_and(|it| it.appender.compresses_bodies())
+    }
+
     fn permit_rules(&self) -> Option<&dyn PermitRules> {
         self.intake.choice.permit_rules()
     }

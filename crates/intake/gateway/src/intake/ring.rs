@@ -92,7 +92,11 @@ impl Intake {
             return None;
         };
         let reply_within = verified.reply_deadline.map(|it| self.time_until(it));
-        let event = Box::new(submission.to_ring_event(manifest.digests.output, reply_within));
+        let mut event = Box::new(submission.to_ring_event(manifest.digests.output, reply_within));
+        // A journal compresses only the copies in queues.
+        if !submission.spec.forward_queues.is_empty() {
+            peer.compress_if_wanted(&mut event);
+        }
         let joined = joined.clone();
         Some(OtherOwner {
             joined,
@@ -110,7 +114,10 @@ impl Intake {
     ) -> Result<Holder, NotStored> {
         let (intake, began_at) = (Arc::clone(self), submission.began_at);
         let (route, spec) = (Arc::clone(submission.route), submission.spec.clone());
-        let verified = submission.verified.clone().with_request_id(None);
+        let mut verified = submission.verified.clone().with_request_id(None);
+        verified
+            .compressed_body
+            .clone_from(&owner.event.compressed_body);
         let running = Box::pin(async move {
             let submission = Submission {
                 route: &route,

@@ -14,6 +14,7 @@
 //! | `steps`, `commands` | what people do, between further faults |
 //! | `ledger`, `repeats`, `payloads` | the rules for every event, and for its bytes |
 //! | `absence` | a gateway that stays away for long |
+//! | `ring_compression`, `compressing_disk` | bodies that one gateway compresses for the journal of another |
 //! | `rotation` | a change of the store's key |
 //! | `slow_store` | a store that answers every request late |
 //! | `cost` | calm times, and the requests and bytes that they may cost |
@@ -28,6 +29,7 @@
 mod absence;
 mod cluster;
 mod commands;
+mod compressing_disk;
 mod core;
 mod cost;
 mod episodes;
@@ -39,6 +41,7 @@ mod payloads;
 mod pod;
 mod repeatable;
 mod repeats;
+mod ring_compression;
 mod ring_faults;
 mod rotation;
 mod slow_store;

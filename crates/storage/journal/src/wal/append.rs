@@ -10,18 +10,32 @@ use super::{
     read::ReadResult,
     stage::{EncodedEvent, EncodedGroup, StageResult},
 };
-use crate::{AppendError, Appended, Appender, Appending, EarlierDelivery};
+use crate::{AppendError, Appended, Appender, Appending, CompressedBody, EarlierDelivery};
 use base::{Event, Group};
 
 #[derive(Debug)]
 pub(super) struct WalAppender(pub(super) Arc<Engine>);
 
 impl Appender for WalAppender {
-    /// Adds the group to the next group commit at once, if that has room.
     fn append(&self, group: &Group) -> Appending {
+        self.begin_append(group, None)
+    }
+
+    fn compresses_bodies(&self) -> bool {
+        self.0.compresses_bodies
+    }
+
+    fn append_compressed(&self, group: &Group, body: &CompressedBody) -> Appending {
+        self.begin_append(group, Some(body))
+    }
+}
+
+impl WalAppender {
+    /// Adds the group to the next group commit at once, if that has room.
+    fn begin_append(&self, group: &Group, compressed: Option<&CompressedBody>) -> Appending {
         let engine = &self.0;
         let admit = |encoded| Ok((engine.admit(&encoded, None)?, encoded));
-        match engine.encode(group).and_then(admit) {
+        match engine.encode(group, compressed).and_then(admit) {
             Err(error) => future::ready(Err(error)).boxed(),
             // The usual case. The future doesn't keep the events, which saves memory while many requests wait.
             Ok((StageResult::Staged(commit, id), _)) => async move {

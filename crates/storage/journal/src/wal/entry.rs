@@ -3,6 +3,7 @@
 //! Reading is total: any bytes give a value or `None`, and no more memory is allocated than they have.
 
 mod body;
+mod compressed_body;
 mod event;
 mod fields;
 mod key;
@@ -14,6 +15,7 @@ use crate::{EventOutcome, ItemCounts, ItemTally, OutcomeKind, Tally};
 use base::{Epoch, Holder, IngestorUid, LetterId, LogId, Position, RecordId, SpecDigest};
 
 pub(super) use body::StoredBody;
+pub use compressed_body::CompressedBody;
 pub use event::StoredEvent;
 pub(super) use event::{
     StoredOrigin, encode_event, event_size, put_event_head, read_event, read_event_head,

@@ -61,7 +61,7 @@ impl WalFanOut {
     ) -> Result<(), AppendError> {
         let (mut encoded, mut unencodable) = (Vec::new(), Ok(()));
         for group in groups {
-            match self.0.encode(group) {
+            match self.0.encode(group, None) {
                 Ok(group) => encoded.push(group),
                 Err(error) => {
                     unencodable = Err(error);

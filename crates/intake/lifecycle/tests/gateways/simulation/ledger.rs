@@ -26,6 +26,9 @@ pub(super) struct Sent {
     /// For a shared event, those of its second subscriber.
     pub(super) moody_arrivals: Vec<Duration>,
     pub(super) is_misdirected: bool,
+    pub(super) body_bytes: usize,
+    /// True if its service has got another body than was sent.
+    pub(super) is_altered: bool,
     /// True if its service has rejected it, so that it may have a dead letter.
     pub(super) was_rejected: bool,
     /// True if an erasure has chosen it, or it waited in a local journal whose volume was lost.
@@ -77,6 +80,7 @@ impl Ledger {
             it.acknowledged_at.is_none() || it.may_be_lost || !it.arrivals.is_empty()
         })?;
         self.require(0, "an event reaches another team", |it| !it.is_misdirected)?;
+        self.require(0, "an event arrives with another body", |it| !it.is_altered)?;
         self.require(0, "an erased event arrives", |it| {
             it.erased_at
                 .is_none_or(|erased_at| it.arrivals.iter().all(|at| *at <= erased_at))

@@ -45,6 +45,13 @@ pub(super) fn path(team: &str, ingestor: &str) -> String {
     format!("/hooks/{team}/{ingestor}")
 }
 
+fn body_of(number: usize, event: &Sent) -> Vec<u8> {
+    let beginning = format!("payload {number} of {}", address_of(event.customer));
+    let mut body = vec![b'.'; event.body_bytes];
+    body[..beginning.len()].copy_from_slice(beginning.as_bytes());
+    body
+}
+
 /// Returns the numbers of the events whose body begins somewhere in these bytes.
 pub(super) fn payloads_in(bytes: &[u8]) -> impl Iterator<Item = usize> {
     static BEGINNING: LazyLock<Regex> =
@@ -72,10 +79,9 @@ impl Fleet {
     }
 
     pub(super) async fn post(&self, pod: &Pod, number: usize, bytes: usize) {
+        self.ledger.lock().0[number].body_bytes = bytes;
         let event = self.ledger.lock().0[number].clone();
-        let beginning = format!("payload {number} of {}", address_of(event.customer));
-        let mut body = vec![b'.'; bytes];
-        body[..beginning.len()].copy_from_slice(beginning.as_bytes());
+        let body = body_of(number, &event);
         let id = event_id(number);
         let request = Request::post(path(event.team, &event.ingestor))
             .header("content-type", "text/plain")
@@ -137,9 +143,11 @@ impl Receivers for Fleet {
         _: Duration,
     ) -> BoxFuture<'_, Result<Response<Bytes>, fetch::Error>> {
         let (head, body) = request.into_parts();
-        let number = payloads_in(&body.into_inner().unwrap()).next().unwrap();
+        let body = body.into_inner().unwrap();
+        let number = payloads_in(&body).next().unwrap();
         let sent = &mut self.ledger.lock().0[number];
         sent.is_misdirected |= !head.uri.path().ends_with(sent.team);
+        sent.is_altered |= body != body_of(number, sent);
         let status = match *self.services.lock() {
             ServiceState::Down => 503,
             ServiceState::Picky if number.is_multiple_of(3) => {

@@ -16,7 +16,7 @@ const MAX_PLAIN_BYTES: usize = 128 * 1_024;
 const MIN_SAVING_DIVISOR: usize = 8;
 
 /// A body as an entry has it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::wal) struct StoredBody {
     pub(in crate::wal) bytes: Bytes,
     /// Number of bytes by which the plain body is longer. 0: `bytes` are plain.
@@ -33,19 +33,29 @@ impl StoredBody {
 
     /// Returns the compressed body, or the plain one if that doesn't pay.
     pub(in crate::wal) fn smallest(body: &Bytes) -> Self {
-        if !(MIN_PLAIN_BYTES..=MAX_PLAIN_BYTES).contains(&body.len()) {
+        if !has_compressible_size(body.len()) {
             return Self::plain(body);
         }
         let compressed = lz4_flex::block::compress(body);
-        let saved = body.len().saturating_sub(compressed.len());
-        match u32::try_from(saved) {
-            Ok(saved_bytes) if saved >= body.len() / MIN_SAVING_DIVISOR => Self {
+        match worthwhile_saving(body.len(), compressed.len()) {
+            Some(saved_bytes) => Self {
                 bytes: compressed.into(),
                 saved_bytes: saved_bytes + u32::from(planted!(BodyHasWrongLength)),
             },
-            Ok(_) | Err(_) => Self::plain(body),
+            None => Self::plain(body),
         }
     }
+}
+
+fn has_compressible_size(plain_len: usize) -> bool {
+    (MIN_PLAIN_BYTES..=MAX_PLAIN_BYTES).contains(&plain_len)
+}
+
+/// Returns the bytes that a compression saves, which are never 0. `None`: an entry must have this body plain.
+pub(super) fn worthwhile_saving(plain_len: usize, compressed_len: usize) -> Option<u32> {
+    let saved = plain_len.checked_sub(compressed_len)?;
+    let pays = has_compressible_size(plain_len) && saved >= plain_len / MIN_SAVING_DIVISOR;
+    u32::try_from(saved).ok().filter(|_| pays)
 }
 
 /// `None`: the bytes are damaged, or don't give a body of the stated and allowed length.

@@ -4,7 +4,7 @@ use std::{cell::RefCell, sync::Arc};
 
 use super::{Effect, StagedEntry, State, filtered, shares::is_large};
 use crate::{
-    AppendError,
+    AppendError, CompressedBody,
     wal::{
         commit_result::CommitResult,
         engine::Engine,
@@ -153,23 +153,37 @@ impl Drop for EncodedEvent {
 }
 
 impl Engine {
-    /// Returns an event's body as this journal stores it. An Ingestor's own record stays plain, as cores fetch it.
+    /// An Ingestor's own record stays plain, as cores fetch it.
+    fn compresses_body_of(&self, event: &EventWith<impl Headers>) -> bool {
+        self.compresses_bodies && is_of_queue(event)
+    }
+
+    /// Returns an event's body as this journal stores it.
     pub(in crate::wal) fn stored_body(&self, event: &EventWith<impl Headers>) -> StoredBody {
-        if self.compresses_bodies && is_of_queue(event) {
+        if self.compresses_body_of(event) {
             StoredBody::smallest(&event.body)
         } else {
             StoredBody::plain(&event.body)
         }
     }
 
-    /// Copies that share their body also share its compression.
-    pub(in crate::wal) fn encode(&self, group: &Group) -> Result<EncodedGroup, AppendError> {
+    /// Copies that share their body also share its compression, which is `compressed` if that is of the same bytes.
+    pub(in crate::wal) fn encode(
+        &self,
+        group: &Group,
+        compressed: Option<&CompressedBody>,
+    ) -> Result<EncodedGroup, AppendError> {
         let (may_replay_again, max_bytes) = (true, self.options.record_bytes);
+        let stored_body = |event: &PackedEvent| {
+            let usable = compressed.filter(|_| self.compresses_body_of(event));
+            let ready = usable.and_then(|it| it.stored_for(&event.body));
+            ready.unwrap_or_else(|| self.stored_body(event))
+        };
         let mut previous = None;
         let mut encode = |event: &PackedEvent| {
             let identity = (event.body.as_ptr_range(), is_of_queue(event));
             previous.take_if(|(earlier, _)| *earlier != identity);
-            let (_, body) = previous.get_or_insert_with(|| (identity, self.stored_body(event)));
+            let (_, body) = previous.get_or_insert_with(|| (identity, stored_body(event)));
             EncodedEvent::new(event, body.clone(), may_replay_again, max_bytes)
         };
         let copies = group

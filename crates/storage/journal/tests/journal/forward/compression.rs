@@ -1,7 +1,7 @@
 //! Tests journals whose disk asks for compressed bodies.
 
 use bytes::Bytes;
-use zen_fabric_journal::{StoredEvent, wal::history::Codec};
+use zen_fabric_journal::{CompressedBody, StoredEvent, wal::history::Codec};
 
 use super::*;
 
@@ -92,6 +92,61 @@ fn copies_with_different_bodies_each_keep_their_own() {
     accepted(journal.drive(Arc::clone(&journal.wal).append_group(others, last)));
     assert_eq!(bodies(&journal), [3_000, 3_000, 4_000].map(plain));
     assert!(stored_bytes(&journal, &queue()) < 1_000);
+}
+
+/// Returns a body of `PLAIN_BYTES` with a valid block that the journal's own compression wouldn't make: its end is
+/// one run of 1,000 literals.
+fn unusually_compressed() -> CompressedBody {
+    let long_length = |rest: usize| [vec![255; rest / 255], vec![(rest % 255) as u8]].concat();
+    let (literals, matched) = (1_000, PLAIN_BYTES - 1_001);
+    let block = [
+        vec![0x1f, b'x', 1, 0],
+        long_length(matched - 19),
+        vec![0xf0],
+        long_length(literals - 15),
+        vec![b'x'; literals],
+    ];
+    CompressedBody::from_lz4(block.concat().into(), PLAIN_BYTES).unwrap()
+}
+
+/// Appends an event whose own record and copies have `body`.
+fn append_beside(journal: &Stepped, body: &Bytes, compressed: &CompressedBody) {
+    let with_body = |event: &Event| base::PackedEvent {
+        body: body.clone(),
+        ..base::packed(event)
+    };
+    let (copies, own) = group(1, 0);
+    let group = base::Group::new(copies.iter().map(with_body).collect(), with_body(&own));
+    let appender = journal.wal.appender().unwrap();
+    accepted(journal.drive(appender.append_compressed(&group, compressed)));
+}
+
+#[test]
+fn a_body_that_comes_compressed_is_stored_as_it_is_if_the_journal_compresses() {
+    let compressed = unusually_compressed();
+    for (compresses, expected_blocks) in [(true, 2), (false, 0)] {
+        let disk = SimDisk::new(1).with_compressed_bodies(compresses);
+        let journal = Stepped::open(&disk, options());
+        let appender = journal.wal.appender().unwrap();
+        assert_eq!(appender.compresses_bodies(), compresses);
+        append_beside(&journal, compressed.plain(), &compressed);
+
+        let files = disk.files().into_iter();
+        let stored = Vec::from_iter(files.flat_map(|(name, _)| disk.contents(&name)));
+        let windows = stored.windows(compressed.lz4().len());
+        let blocks = windows.filter(|it| *it == &compressed.lz4()[..]).count();
+        assert_eq!(blocks, expected_blocks);
+        assert!(stored_bytes(&journal, &ids()[0]) > PLAIN_BYTES);
+        assert_eq!(bodies(&reopened(&disk, false).1), [plain(PLAIN_BYTES)]);
+    }
+}
+
+#[test]
+fn a_copy_never_gets_the_compression_of_another_body() {
+    let journal = Stepped::open(&compressing(), options());
+    let other = Bytes::from(vec![b'y'; PLAIN_BYTES]);
+    append_beside(&journal, &other, &unusually_compressed());
+    assert_eq!(bodies(&journal), [Some(other)]);
 }
 
 /// A batch of 4 MiB of these entries would otherwise take 800 MiB when it is read.
