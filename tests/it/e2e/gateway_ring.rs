@@ -187,6 +187,11 @@ impl Gateway {
             .await
     }
 
+    async fn fallbacks(&self, reason: &str) -> u64 {
+        self.metric(&format!("ring_fallbacks_total{{reason=\"{reason}\"}}"))
+            .await
+    }
+
     async fn until_members(&self, count: u64) {
         eventually(&format!("the ring has {count} members"), async || {
             self.metric("ring_members").await == count
@@ -386,9 +391,20 @@ async fn only_the_own_full_share_causes_429() {
     eventually("an event of the full owner is stored here", async || {
         let answer = a.post(PLAIN, &[key(bed.new_ids().start)], 32 << 10).await;
         assert_eq!(answer.status, 202, "{}", answer.text());
-        a.events("fallback").await > 0
+        a.fallbacks("refused").await > 0
     })
     .await;
+    let mut with_reason = 0;
+    for reason in [
+        "refused",
+        "congested",
+        "unreachable",
+        "timeout",
+        "store_stalled",
+    ] {
+        with_reason += a.fallbacks(reason).await;
+    }
+    assert_eq!(a.events("fallback").await, with_reason);
     assert_eq!(a.events("handed_over").await, 0);
 }
 

@@ -11,6 +11,7 @@ mod confirm;
 mod copies;
 mod deliver;
 mod detach;
+mod fallback;
 mod forwarded;
 mod head;
 pub(crate) mod inlet;

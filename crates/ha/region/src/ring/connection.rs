@@ -84,6 +84,9 @@ impl Connection {
             outcome @ (OwnerOutcome::Stored(..)
             | OwnerOutcome::Conflict
             | OwnerOutcome::Refused(_)
+            | OwnerOutcome::Congested
+            | OwnerOutcome::Unreachable(_)
+            | OwnerOutcome::TimedOut
             | OwnerOutcome::Stalled) => {
                 read_end(&mut steps).await;
                 Ok(outcome)

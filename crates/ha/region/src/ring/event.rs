@@ -65,8 +65,14 @@ pub enum OwnerOutcome {
     Stored(SenderAnswer, Option<LaterAnswer>),
     /// The event's id came before with another body.
     Conflict,
-    /// The event isn't known to be stored, for this reason.
+    /// The owner hasn't stored the event, for this reason.
     Refused(String),
+    /// The event wasn't sent, since too many bytes are on their way to owners.
+    Congested,
+    /// There is no connection to the owner, or it has ended, for this reason. The owner may have the event.
+    Unreachable(String),
+    /// The owner answers probes, but has taken too long for the event, which it may have.
+    TimedOut,
     /// The owner's store stalls. Its journal may get the event when the store is back.
     Stalled,
 }
@@ -87,7 +93,12 @@ impl OwnerOutcome {
         let (step, later) = match self {
             Self::Stored(answer, later) => (Step::Stored(answer), later),
             Self::Conflict => (Step::Conflict(pb::Conflict {}), None),
-            Self::Refused(why) => (Step::Refused(why), None),
+            Self::Refused(why) | Self::Unreachable(why) => (Step::Refused(why), None),
+            Self::Congested => (
+                Step::Refused("too many events are under way".to_owned()),
+                None,
+            ),
+            Self::TimedOut => (Step::Refused("no answer came in time".to_owned()), None),
             Self::Stalled => (Step::Refused("its store stalls".to_owned()), None),
         };
         (pb::StoreResponse { step: Some(step) }, later)

@@ -215,7 +215,7 @@ impl Peer {
             .outgoing_bytes
             .try_take_in(&event.namespace, event.size())
         else {
-            return OwnerOutcome::Refused("too many events are under way".to_owned());
+            return OwnerOutcome::Congested;
         };
         // Read together, since the next connection may lead to an older release.
         let (connection, terms, reports_stalls) = {
@@ -227,7 +227,7 @@ impl Peer {
             };
             match state.connection.clone() {
                 Ok(connection) => (connection, terms, answer.is_stalled.is_some()),
-                Err(why) => return OwnerOutcome::Refused(why),
+                Err(why) => return OwnerOutcome::Unreachable(why),
             }
         };
         let reports_stalls = reports_stalls && !planted!(RingWaitsOneSecond);
@@ -241,10 +241,10 @@ impl Peer {
         let result = tokio::select! {
             biased;
             result = timeout(limit, connection.store(event, terms)) => result,
-            () = lost.cancelled() => return OwnerOutcome::Refused("it doesn't answer".to_owned()),
+            () = lost.cancelled() => return OwnerOutcome::Unreachable("it doesn't answer".to_owned()),
             () = self.until_stalled(wait_in_stall) => return OwnerOutcome::Stalled,
         };
-        let why = match result {
+        let failure = match result {
             Ok(Ok(outcome)) => {
                 self.state.lock().stored_at = Some(ring.clock.instant());
                 return outcome;
@@ -257,18 +257,18 @@ impl Peer {
                 if !lost.is_cancelled() {
                     self.disconnect(status.message());
                 }
-                "the connection broke"
+                OwnerOutcome::Unreachable("the connection broke".to_owned())
             }
             Err(_) => {
                 // A gateway whose store stalls leaves the ring by itself.
                 if !reports_stalls {
                     self.suspend(ring.clock.instant(), limit);
                 }
-                "no answer came in time"
+                OwnerOutcome::TimedOut
             }
         };
         ring.update_members();
-        OwnerOutcome::Refused(why.to_owned())
+        failure
     }
 
     async fn until_stalled(&self, not_before: Duration) {

@@ -26,7 +26,9 @@ use tokio::time::{Instant, sleep};
 use tonic::{Status, body::Body, codegen::http::Request, service::Routes};
 use tower::{BoxError, ServiceExt as _};
 
-use super::{Dialer, OwnerOutcome, Peer, Ring, RingEvent, RingHost, SenderAnswer, Transport};
+use super::{
+    Dialer, MAX_BODY_BYTES, OwnerOutcome, Peer, Ring, RingEvent, RingHost, SenderAnswer, Transport,
+};
 use base::{
     IngestorUid, KeyHash, LogId, Millis, PackedEvent, PackedHeaders, PayloadDigest, new_event,
     tasks::Tasks, testing::clock::RuntimeClock,
@@ -226,7 +228,7 @@ async fn a_slow_event_holds_up_no_other_and_one_that_is_given_up_is_not_sent() {
         assert_eq!(pair.store(event("next")).await, "next");
     };
     let (slow, ()) = tokio::join!(slow, others);
-    assert!(slow.contains("no answer came in time"), "{slow}");
+    assert_eq!(slow, "TimedOut");
     assert_eq!(pair.received(), [event("slow"), event("next")]);
 }
 
@@ -236,7 +238,18 @@ async fn a_stream_that_ends_refuses_its_events_and_takes_the_owner_out_at_once()
     let start = Instant::now();
     let stop = sleep(COMMIT).map(|()| pair.owners_tasks.token().cancel());
     let (outcome, ()) = tokio::join!(pair.store(event("slow")), stop);
-    assert!(outcome.starts_with("Refused"), "{outcome}");
+    assert!(outcome.starts_with("Unreachable"), "{outcome}");
     assert_eq!(start.elapsed(), COMMIT);
     assert!(pair.peer().is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_that_finds_the_way_to_owners_full_is_not_sent() {
+    let pair = Pair::start(true).await;
+    let mut large = event("slow");
+    large.event.body = vec![1; MAX_BODY_BYTES].into();
+    let outcomes = join_all((0..40).map(|_| pair.store(large.clone()))).await;
+    let sent = pair.received().len();
+    assert!((1..40).contains(&sent), "{sent}");
+    assert!(outcomes[sent..].iter().all(|it| it == "Congested"));
 }

@@ -10,6 +10,7 @@ use tracing::debug;
 use super::{
     Intake,
     confirm::not_delivered_problem,
+    fallback::{FallbackCounts, FallbackReason},
     store::{NotStored, Reach, Stored, Submission},
 };
 use crate::{
@@ -31,6 +32,7 @@ pub(crate) struct JoinedRing {
     own: IntCounter,
     handed_over: IntCounter,
     fallback: IntCounter,
+    fallback_reasons: FallbackCounts,
 }
 
 impl JoinedRing {
@@ -44,6 +46,7 @@ impl JoinedRing {
             own: events.with_label_values(&["own"]),
             handed_over: events.with_label_values(&["handed_over"]),
             fallback: events.with_label_values(&["fallback"]),
+            fallback_reasons: FallbackCounts::register(registry)?,
         })
     }
 }
@@ -143,7 +146,7 @@ impl Intake {
         let (route, verified) = (submission.route, submission.verified);
         let wait_in_stall = self.time_left_in_stall(submission.began_at);
         let outcome = peer.store(&joined.ring, event, wait_in_stall).await;
-        let (why, reach) = match outcome {
+        let (reason, why) = match outcome {
             OwnerOutcome::Stored(answer, later) => {
                 joined.handed_over.inc();
                 return Ok(Holder::Owner(
@@ -155,15 +158,22 @@ impl Intake {
                 joined.handed_over.inc();
                 return Err(NotStored::Conflict);
             }
-            OwnerOutcome::Refused(why) => (why, Reach::Gateway),
-            OwnerOutcome::Stalled if planted!(StalledOwnerMeansOwnJournal) => {
-                (String::new(), Reach::Gateway)
-            }
-            // This gateway has the same store. Trying it would cost the sender as long again, and make a third copy.
-            OwnerOutcome::Stalled => ("its store stalls".to_owned(), Reach::Local),
+            OwnerOutcome::Refused(why) => (FallbackReason::Refused, Some(why)),
+            OwnerOutcome::Congested => (FallbackReason::Congested, None),
+            OwnerOutcome::Unreachable(why) => (FallbackReason::Unreachable, Some(why)),
+            OwnerOutcome::TimedOut => (FallbackReason::Timeout, None),
+            OwnerOutcome::Stalled => (FallbackReason::StoreStalled, None),
         };
-        debug!(ingestor = %route.endpoint.title, %why, "an event is stored here instead of at its owner");
+        debug!(ingestor = %route.endpoint.title, reason = reason.label(), why, "an event is stored here instead of at its owner");
+        joined.fallback_reasons.count(reason);
         joined.fallback.inc();
+        let reach =
+            if reason == FallbackReason::StoreStalled && !planted!(StalledOwnerMeansOwnJournal) {
+                // This gateway has the same store. Trying it would cost the sender as long again, and make a third copy.
+                Reach::Local
+            } else {
+                Reach::Gateway
+            };
         // This future is boxed, so that it doesn't enlarge that of every hand-over.
         let storing = Box::pin(self.store_here(submission, reach, memory));
         storing.await.map(Holder::ThisGateway)

@@ -15,6 +15,7 @@
 //! | `ledger`, `repeats`, `payloads` | the rules for every event, and for its bytes |
 //! | `absence` | a gateway that stays away for long |
 //! | `ring_compression`, `compressing_disk` | bodies that one gateway compresses for the journal of another |
+//! | `fallbacks` | the reasons for which an event stays at the gateway that has received it |
 //! | `rotation` | a change of the store's key |
 //! | `slow_store` | a store that answers every request late |
 //! | `cost` | calm times, and the requests and bytes that they may cost |
@@ -33,6 +34,7 @@ mod compressing_disk;
 mod core;
 mod cost;
 mod episodes;
+mod fallbacks;
 mod fleet;
 mod ledger;
 mod mistakes;

@@ -249,6 +249,17 @@ impl Pod {
         members.unwrap().get_metric()[0].get_gauge().get_value() as usize
     }
 
+    /// Returns the reasons for which the gateway has stored an event in place of its owner.
+    pub(super) fn fallback_reasons(&self) -> Vec<String> {
+        let mut families = self.ring_registry.gather().into_iter();
+        let fallbacks = families.find(|it| it.name() == "gateway_ring_fallbacks_total");
+        let all = fallbacks.as_ref().unwrap().get_metric().iter();
+        let counted = all.filter(|it| it.get_counter().get_value() > 0.0);
+        counted
+            .map(|it| it.get_label()[0].value().to_owned())
+            .collect()
+    }
+
     /// Returns the gateway's own stored journal.
     pub(super) fn own_journal(&self) -> Arc<ServedJournal> {
         let mut open = self.stored.open_journals().into_iter();
