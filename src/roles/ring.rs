@@ -2,15 +2,22 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use axum::{Json, Router, extract::State, middleware, routing::get};
+use axum::{
+    Json, Router,
+    extract::{Query, State},
+    middleware,
+    routing::get,
+};
+use serde::Deserialize;
 
 use super::{base::ProcessContext, error::Error, ingress::Ingress, listen};
+use base::IngestorUid;
 use config::Config;
 use ops::admin::token;
 use peer::Credentials;
 use region::{
     Dependencies,
-    ring::{Ring, RingEntry},
+    ring::{Options, Ring, RingEntry},
 };
 
 /// Joins the ring, and returns the open admin route `/ring`. Without `--ring`, it does neither.
@@ -30,9 +37,10 @@ pub(super) async fn join(
         clock: Arc::clone(&base.clock),
         tasks: base.tasks.clone(),
     };
+    let name = lifecycle::own_journal_name(config);
     let ring = gateway::ring::join(
         &ingress.gateway,
-        lifecycle::own_journal_name(config),
+        Options::new(name, config.ring.gateways_per_endpoint),
         entries.split(',').map(|it| it.trim().to_owned()).collect(),
         listener,
         dependencies,
@@ -44,6 +52,16 @@ pub(super) async fn join(
         .with_state(ring))
 }
 
-async fn list_gateways(State(ring): State<Arc<Ring>>) -> Json<Vec<RingEntry>> {
-    Json(ring.view())
+#[derive(Deserialize)]
+struct RingQuery {
+    /// UID of the Ingestor of whose deliveries the shares are.
+    ingestor: Option<String>,
+}
+
+async fn list_gateways(
+    State(ring): State<Arc<Ring>>,
+    Query(query): Query<RingQuery>,
+) -> Json<Vec<RingEntry>> {
+    let ingestor = query.ingestor.map(|uid| IngestorUid(uid.into()));
+    Json(ring.view(ingestor.as_ref()))
 }

@@ -97,6 +97,7 @@ async fn reads_a_cluster() {
     let by_name = parsed(cluster.run("ring explain team-a/github -o json").await);
     let by_uid = parsed(cluster.run(&format!("ring explain {uid} -o json")).await);
     assert_eq!(by_name["uid"], uid);
+    assert_eq!(by_name.get("gateways"), Some(&Value::Null), "none runs");
     assert_eq!(by_name["bucket"], by_uid["bucket"]);
     let text = cluster.run("ring explain team-a/github").await.ok();
     let head = format!("Key:     team-a/github is in bucket {}", by_name["bucket"]);

@@ -121,6 +121,7 @@ gateway:
   - --region-port
   - --regions
   - --ring
+  - --ring-gateways-per-endpoint
   - --ring-port
   - --secrets-by-name
   - --shutdown-delay

@@ -48,7 +48,7 @@ struct Bed {
     installation: Installation,
     ports: [u16; 2],
     next_id: AtomicU64,
-    _cluster: Cluster,
+    cluster: Cluster,
 }
 
 impl Bed {
@@ -79,7 +79,7 @@ impl Bed {
             installation: Installation::new(&cluster.kubeconfig).await,
             ports: [reserved_port(), reserved_port()],
             next_id: AtomicU64::new(0),
-            _cluster: cluster,
+            cluster,
         }
     }
 
@@ -249,6 +249,59 @@ async fn repeat_is_recognised_at_any_gateway() {
         shown.err.is_empty() && shown.ok().matches(" 2/2 ").count() == 2
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn explain_names_the_gateway_that_stores_the_events_of_an_endpoint() {
+    let bed = Bed::new().await;
+    let flags = format!("--ring={} --ring-gateways-per-endpoint=1", bed.ring());
+    let named = |name| [("ZEN_FABRIC_POD_NAME", name)];
+    let gateways = [
+        bed.start(0, &flags, &named("gateway-0")).await,
+        bed.start(1, &flags, &named("gateway-1")).await,
+    ];
+    let map = bed.installation.data("map.json");
+    let without_cores = json!({
+        "apiVersion": "zen.watcher.io/v1", "kind": "ShardMap",
+        "spec": {
+            "term": 1, "version": 1, "leader": "core-0#1", "buckets": 1024,
+            "members": [], "assignments": [], "moves": [],
+        },
+    });
+    fs::write(&map, without_cores.to_string()).unwrap();
+    let ingestor = bed.cluster.api::<Ingestor>(NAMESPACE).get(PLAIN).await;
+    let explain = format!(
+        "ring explain {} --file {} --admin-url {} --admin-url {}",
+        ingestor.unwrap().metadata.uid.unwrap(),
+        map.display(),
+        gateways[0].admin,
+        gateways[1].admin
+    );
+    let owner = found("one gateway stores a whole round", async || {
+        let mut before = Vec::new();
+        for gateway in &gateways {
+            gateway.until_members(2).await;
+            before.push(gateway.accepted().await);
+        }
+        let ids = bed.new_ids();
+        gateways[0].repeats_among(PLAIN, ids.clone()).await;
+        let repeats = gateways[1].repeats_among(PLAIN, ids).await;
+        let stored = [
+            gateways[0].accepted().await - before[0],
+            gateways[1].accepted().await - before[1],
+        ];
+        let owner = stored.iter().position(|it| *it == ROUND);
+        owner.filter(|_| repeats == ROUND && stored.contains(&0))
+    })
+    .await;
+    let line = format!("Ring:    its events belong to 1 of 2 gateways: gateway-{owner}.\n");
+    eventually("both gateways name that one", async || {
+        zen_fabric(&explain).await.ok().ends_with(&line)
+    })
+    .await;
+    let shown = zen_fabric(&format!("{explain} -o json")).await.ok();
+    let shown: Value = serde_json::from_str(&shown).unwrap();
+    assert_eq!(shown["gateways"], json!([format!("gateway-{owner}")]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -97,6 +97,9 @@ spec:
             {{- if $hasStore }}
             {{- include "zen-fabric.storeArgs" . | nindent 12 }}
             {{- end }}
+            {{- if and $hasRing ($gateway.ring).gatewaysPerEndpoint }}
+            - --ring-gateways-per-endpoint={{ int $gateway.ring.gatewaysPerEndpoint }}
+            {{- end }}
             {{- with $gateway.purgeWithin }}
             - --journal-purge-within={{ . }}
             {{- end }}

@@ -1,9 +1,11 @@
 //! `zen-fabric ring`: shows which core owns which bucket and why, and what would move if the fleet changed.
 //!
-//! It only reads the `ShardMap`, and in a cluster Leases and Ingestors. It predicts with the leader's code.
+//! It only reads the `ShardMap`, the gateways' views of their ring, and in a cluster Leases and Ingestors. It predicts
+//! with the leader's code.
 
 mod gateways;
 mod print;
+mod shard;
 
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -55,10 +57,12 @@ enum Command {
     Show,
     /// Show which gateways own deliveries; exits with 1 if they see different members
     Gateways(AdminPorts),
-    /// Say why a core processes the events of an Ingestor
+    /// Say why a core processes the events of an Ingestor, and which gateways of the ring store them
     Explain {
         /// NAMESPACE/NAME of an Ingestor, its UID, or the number of a bucket
         key: String,
+        #[command(flatten)]
+        ports: AdminPorts,
     },
     /// Say which buckets would move if the fleet changed, and change nothing
     #[command(group = clap::ArgGroup::new("change").required(true))]
@@ -132,7 +136,7 @@ pub async fn run(
             let (fleet, _) = args.read_fleet(environment, streams).await?;
             print::ownership(&fleet, args.output, streams)?;
         }
-        Command::Explain { key } => {
+        Command::Explain { key, ports } => {
             let (fleet, cluster) = args.read_fleet(environment, streams).await?;
             let lookup = fleet::find_bucket(key, cluster.as_ref()).await?;
             let input = fleet.assignment_input();
@@ -142,7 +146,11 @@ pub async fn run(
             if fleet.loads.is_none() {
                 explained = explained.without_loads();
             }
-            print::explanation(&lookup, &explained, args.output, streams)?;
+            let shard = match &lookup.uid {
+                Some(uid) => shard::ask(uid, ports, cluster.as_ref(), environment, streams).await?,
+                None => None,
+            };
+            print::explanation(&lookup, &explained, shard.as_ref(), args.output, streams)?;
         }
         Command::Preview {
             without,

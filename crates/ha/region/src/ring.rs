@@ -8,6 +8,9 @@
 //!
 //! Most events share one stream, `Exchange`. A large one, or one whose sender waits for more, gets a call of its own.
 //!
+//! An endpoint's deliveries can be limited to a few members, its shard. Only the caller applies that: an owner stores
+//! whatever it is handed.
+//!
 //! Nobody votes. Gateways whose views differ store a repeated delivery twice, and lose nothing.
 
 mod batches;
@@ -46,7 +49,9 @@ pub use self::{
 };
 use super::{Dependencies, health::PROBE_INTERVAL};
 use ::peer::{Bounds, ExpectedPeer, Role};
-use base::{KeyHash, LogId, permits::PermitRules, pool::FairPool, tasks::Tasks, time::Clock};
+use base::{
+    IngestorUid, KeyHash, LogId, permits::PermitRules, pool::FairPool, tasks::Tasks, time::Clock,
+};
 use ops::metrics::Registrar;
 pub use proto::region::{SenderAnswer, SenderReply};
 use remote::{
@@ -93,15 +98,35 @@ pub struct RingEntry {
     pub gateway: String,
     /// `None`: it is no member, and `problem` says why.
     pub journal: Option<String>,
-    /// Part of all deliveries that it owns, from 0 to 1.
+    /// Part of all deliveries that it owns, or of those of the Ingestor in the query, from 0 to 1.
     pub share: f64,
     pub problem: Option<String>,
+}
+
+/// What a gateway's flags say about its part in the ring.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Options {
+    /// The name under which the other gateways list this one.
+    pub name: String,
+    /// Number of members that own the deliveries of one endpoint. 0: all.
+    pub gateways_per_endpoint: usize,
+}
+
+impl Options {
+    pub const fn new(name: String, gateways_per_endpoint: usize) -> Self {
+        Self {
+            name,
+            gateways_per_endpoint,
+        }
+    }
 }
 
 /// One gateway's view of the ring.
 #[derive(Debug)]
 pub struct Ring {
     name: String,
+    gateways_per_endpoint: usize,
     /// Random, so that the gateway recognises its own address.
     process: u64,
     /// Weak, since the gateway has the ring.
@@ -131,7 +156,7 @@ struct Members {
 impl Ring {
     /// Serves the other gateways on `listener`, and begins to look for them at `entries` (`host:port`).
     pub fn start(
-        name: String,
+        options: Options,
         entries: Vec<String>,
         listener: TcpListener,
         host: Arc<dyn RingHost>,
@@ -140,7 +165,8 @@ impl Ring {
     ) -> prometheus::Result<Arc<Self>> {
         let (credentials, tasks) = (deps.credentials, deps.tasks);
         let dialer = Arc::new(TlsDialer(Arc::clone(&credentials)));
-        let (ring, routes) = Self::without_peers(name, host, dialer, deps.clock, &tasks, registry)?;
+        let (ring, routes) =
+            Self::without_peers(options, host, dialer, deps.clock, &tasks, registry)?;
         let network = Peers::new(Arc::clone(&credentials));
         let gateway = ExpectedPeer::role(Role::Gateway);
         ::peer::serve(
@@ -161,7 +187,7 @@ impl Ring {
 
     /// Starts a ring that knows no other gateway yet. The caller serves them the returned routes.
     pub fn without_peers(
-        name: String,
+        options: Options,
         host: Arc<dyn RingHost>,
         dialer: Arc<dyn Dialer>,
         clock: Arc<dyn Clock>,
@@ -171,7 +197,8 @@ impl Ring {
         let help =
             "Members of the ring as this gateway sees it, itself included; 0 while it is none";
         let ring = Arc::new(Self {
-            name,
+            name: options.name,
+            gateways_per_endpoint: options.gateways_per_endpoint,
             process: rand::random(),
             host: Arc::downgrade(&host),
             dialer,
@@ -200,12 +227,17 @@ impl Ring {
     }
 
     /// Returns the other gateway that owns a delivery. `None`: this one does, or the ring has no member.
-    pub fn owner(&self, key: &KeyHash) -> Option<Arc<Peer>> {
+    pub fn owner(&self, ingestor: &IngestorUid, key: &KeyHash) -> Option<Arc<Peer>> {
         let members = self.members.load();
-        members.by_journal.get(&members.owners.owner(key)?)?.clone()
+        let owner = match members.owners.shard(ingestor, self.gateways_per_endpoint) {
+            Some(shard) => members.owners.owner_within(&shard, key),
+            None => members.owners.owner(key),
+        };
+        members.by_journal.get(&owner?)?.clone()
     }
 
-    pub fn view(&self) -> Vec<RingEntry> {
+    /// Lists all gateways, with their shares of the deliveries of `ingestor`, or else of the whole ring.
+    pub fn view(&self, ingestor: Option<&IngestorUid>) -> Vec<RingEntry> {
         let roster = self.roster.lock();
         let mut gateways = vec![(self.name.clone(), roster.own.clone())];
         gateways.extend(
@@ -216,12 +248,13 @@ impl Ring {
         );
         drop(roster);
         let members = self.members.load();
+        let shard = ingestor.and_then(|it| members.owners.shard(it, self.gateways_per_endpoint));
+        let ring_of_shard = shard.map(GatewayRing::new);
+        let owners = ring_of_shard.as_ref().unwrap_or(&members.owners);
         let entry = |(gateway, membership): (String, Result<LogId, String>)| RingEntry {
             gateway,
             journal: membership.as_ref().ok().map(ToString::to_string),
-            share: membership
-                .as_ref()
-                .map_or(0.0, |it| members.owners.share_of(*it)),
+            share: membership.as_ref().map_or(0.0, |it| owners.share_of(*it)),
             problem: membership.err(),
         };
         gateways.into_iter().map(entry).collect()

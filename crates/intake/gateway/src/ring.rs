@@ -11,20 +11,20 @@ use super::{
 };
 use region::{
     Dependencies,
-    ring::{Ring, RingHost},
+    ring::{Options, Ring, RingHost},
 };
 
 /// Starts the ring as [`Ring::start`] does, and lets `gateway` hand events to their owners from now on.
 pub fn join(
     gateway: &Handle,
-    name: String,
+    options: Options,
     entries: Vec<String>,
     listener: TcpListener,
     deps: Dependencies,
     registry: &Registry,
 ) -> prometheus::Result<Arc<Ring>> {
     join_by(gateway, registry, |host| {
-        Ring::start(name, entries, listener, host, deps, registry)
+        Ring::start(options, entries, listener, host, deps, registry)
     })
 }
 

@@ -384,6 +384,8 @@ settings! {
         "ring" SERVED "HOST:PORT,…" => gateways: Option<String> = None,
         /// Port for other gateways of the ring, on --journal-bind
         "ring-port" SERVED "PORT" => port: u16 = 8088,
+        /// Number of gateways of the ring that store the events of one endpoint; 0 means all
+        "ring-gateways-per-endpoint" SERVED "NUMBER" => #[doc(hidden)] gateways_per_endpoint: usize = 0,
     }
 
     /// Settings of the fleet (all gateways and cores of one installation), and of this process within it.

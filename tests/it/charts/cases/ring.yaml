@@ -1,4 +1,4 @@
 clusterDomain: example.internal
 gateway:
-  ring: { enabled: true }
+  ring: { enabled: true, gatewaysPerEndpoint: 3 }
   extraEnv: [{ name: TZ, value: UTC }]

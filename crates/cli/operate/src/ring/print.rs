@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::Format;
+use super::{Format, shard::Shard};
 use crate::{
     fleet::{BucketLookup, Fleet},
     terminal::{or_dash, table},
@@ -175,11 +175,12 @@ fn ownership_json(fleet: &Fleet, rows: &[Row<'_>]) -> Value {
 pub(super) fn explanation(
     lookup: &BucketLookup,
     explained: &Explanation,
+    shard: Option<&Shard>,
     output: Format,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
     if output == Format::Json {
-        return streams.print_json(&explanation_json(lookup, explained));
+        return streams.print_json(&explanation_json(lookup, explained, shard));
     }
     let (key, bucket) = (&lookup.key, explained.bucket.0);
     match &lookup.uid {
@@ -189,10 +190,30 @@ pub(super) fn explanation(
         )?,
         None => writeln!(streams.out, "Bucket:  {bucket}")?,
     }
-    Ok(write!(streams.out, "{explained}")?)
+    write!(streams.out, "{explained}")?;
+    if let Some(shard) = shard {
+        writeln!(streams.out, "Ring:    {}", shard_text(shard))?;
+    }
+    Ok(())
 }
 
-fn explanation_json(lookup: &BucketLookup, explained: &Explanation) -> Value {
+fn shard_text(shard: &Shard) -> String {
+    let names = shard.gateways.join(", ");
+    let (count, members) = (shard.gateways.len(), shard.members);
+    let text = format!("its events belong to {count} of {members} gateways: {names}.");
+    if shard.is_agreed {
+        return text;
+    }
+    format!(
+        "{text} They choose differently, so a retry can arrive twice: compare their --ring-gateways-per-endpoint, and run `zen-fabric ring gateways`."
+    )
+}
+
+fn explanation_json(
+    lookup: &BucketLookup,
+    explained: &Explanation,
+    shard: Option<&Shard>,
+) -> Value {
     let choice = |choice: &Choice| {
         json!({
             "holder": choice.holder.to_string(), "zone": &*choice.zone,
@@ -209,6 +230,8 @@ fn explanation_json(lookup: &BucketLookup, explained: &Explanation) -> Value {
         "why": explained.why.to_string(),
         "standby": explained.standby.as_ref().map(ToString::to_string),
         "choices": explained.choices.iter().map(choice).collect::<Vec<_>>(),
+        "gateways": shard.map(|it| &it.gateways),
+        "gatewaysAgree": shard.map(|it| it.is_agreed),
     })
 }
 

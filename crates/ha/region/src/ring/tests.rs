@@ -27,7 +27,8 @@ use tonic::{Status, body::Body, codegen::http::Request, service::Routes};
 use tower::{BoxError, ServiceExt as _};
 
 use super::{
-    Dialer, MAX_BODY_BYTES, OwnerOutcome, Peer, Ring, RingEvent, RingHost, SenderAnswer, Transport,
+    Dialer, MAX_BODY_BYTES, Options, OwnerOutcome, Peer, Ring, RingEvent, RingHost, SenderAnswer,
+    Transport,
 };
 use base::{
     IngestorUid, KeyHash, LogId, Millis, PackedEvent, PackedHeaders, PayloadDigest, new_event,
@@ -118,7 +119,8 @@ impl Pair {
         let start = |host: Arc<dyn RingHost>, routes, tasks: &Tasks| {
             let dialer = Arc::new(Network { routes, has_stream });
             let clock = Arc::new(RuntimeClock::at(Millis(0)));
-            Ring::without_peers(String::new(), host, dialer, clock, tasks, &Registry::new())
+            let options = Options::new(String::new(), 0);
+            Ring::without_peers(options, host, dialer, clock, tasks, &Registry::new())
         };
         let (owner, owners_tasks) = (Arc::<Owner>::default(), Tasks::new());
         let host = Arc::<Owner>::clone(&owner);
@@ -135,7 +137,8 @@ impl Pair {
 
     /// Returns the owner of every event, as the caller knows it.
     fn peer(&self) -> Option<Arc<Peer>> {
-        self.caller.owner(&KeyHash([1; 16]))
+        self.caller
+            .owner(&IngestorUid("uid".into()), &KeyHash([1; 16]))
     }
 
     async fn store(&self, event: RingEvent) -> String {

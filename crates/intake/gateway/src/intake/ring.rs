@@ -89,7 +89,7 @@ impl Intake {
         if manifest.has_ordered_entry || verified.event.body.len() > MAX_BODY_BYTES {
             return None;
         }
-        let owner = joined.ring.owner(&key);
+        let owner = joined.ring.owner(&route.ingestor, &key);
         let Some(peer) = owner.filter(|_| self.remembering_journal(submission).is_none()) else {
             joined.own.inc();
             return None;

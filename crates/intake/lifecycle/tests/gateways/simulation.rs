@@ -16,6 +16,7 @@
 //! | `absence` | a gateway that stays away for long |
 //! | `ring_compression`, `compressing_disk` | bodies that one gateway compresses for the journal of another |
 //! | `fallbacks` | the reasons for which an event stays at the gateway that has received it |
+//! | `shards` | endpoints that each have a few of the gateways, while those come and go |
 //! | `rotation` | a change of the store's key |
 //! | `slow_store` | a store that answers every request late |
 //! | `cost` | calm times, and the requests and bytes that they may cost |
@@ -46,6 +47,7 @@ mod repeats;
 mod ring_compression;
 mod ring_faults;
 mod rotation;
+mod shards;
 mod slow_store;
 mod steps;
 mod traffic;
@@ -86,6 +88,9 @@ fn flags(seed: u64, episodes: &[Episode]) -> Config {
     // A body that is larger than its segment would be copied by one compaction after another.
     if !episodes.contains(&Episode::LargeBodies) {
         config.journal.segment_bytes = Bytes(1 << 20);
+    }
+    if seed % 5 == 1 {
+        config.ring.gateways_per_endpoint = 2;
     }
     // Most histories are uncompressed: their padded bodies would shrink to nothing, and fill no link.
     match seed % 7 {

@@ -25,7 +25,7 @@ use gateway::{
 };
 use journal::{Journal as _, wal::Wal};
 use ops::ready::Readiness;
-use region::ring::Ring;
+use region::ring::{self, Ring};
 use store::{HeldJournal, Lease, testing::MemoryStore};
 use zen_fabric_lifecycle::{
     Environment, Journals, Mounts, Neighbours, Ports, PreparedStore, ServedJournal, StoredJournals,
@@ -196,8 +196,9 @@ impl Pod {
         let joined = gateway.join_ring(&ring_registry, |host| {
             let dialer = world.ring.clone();
             let clock = Arc::clone(&world.clock);
+            let options = ring::Options::new(name.clone(), world.config.ring.gateways_per_endpoint);
             let (ring, routes) =
-                Ring::without_peers(name.clone(), host, dialer, clock, &tasks, &ring_registry)?;
+                Ring::without_peers(options, host, dialer, clock, &tasks, &ring_registry)?;
             let server = (routes, process.clone());
             world.ring.servers.lock().insert(address, server);
             (0..MAX_PODS).for_each(|other| ring.add_peer(ring_address(other)));
