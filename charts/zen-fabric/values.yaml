@@ -105,10 +105,11 @@ gateway:
     # Least time between two writes of a journal to the store, from 1ms to 1s. A longer one costs less, and senders
     # wait longer.
     interval: 50ms
-    # 1, or 2 for fewer uploads and more remembered ids. Version 0.4.0 can't read 2, and no journal goes back: read
-    # docs/store.md#maintain-the-store first. Empty: journals keep their format, and a new prefix gets 2.
+    # 1, 2 or 3, each with fewer uploads. Version 0.6.0 can't read 3, and no journal goes back: read
+    # docs/store.md#change-the-format first. Empty: journals keep their format, and a new prefix gets 3.
     format: ""
-    # Compress uploads in format 2. The sizes of objects then reveal a little about their content (docs/security.md).
+    # Compress uploads, and in format 3 also bodies. The sizes of objects then reveal a little about their content
+    # (docs/security.md).
     compression: true
   # Stores of other clusters by name, such as {eu: "s3://acme-dublin/eu?region=eu-west-1"}. When such a cluster is lost,
   # `zen-fabric recover eu` moves its waiting events here. Listing one moves nothing (docs/recovery.md).

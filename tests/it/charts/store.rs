@@ -107,7 +107,7 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ),
     ("gateway.store.mode=always", &[".gateway.store.mode"]),
     ("gateway.store.interval=0ms", &[".gateway.store.interval"]),
-    ("gateway.store.format=3", &[".gateway.store.format"]),
+    ("gateway.store.format=4", &[".gateway.store.format"]),
     ("gateway.store.interval=2s", &[".gateway.store.interval"]),
     ("gateway.replicas=9", &["gateway.replicas", "at most 8"]),
     (

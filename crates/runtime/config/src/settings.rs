@@ -360,10 +360,10 @@ settings! {
         "store-mode" GATEWAY "MODE" => mode: StoreMode = StoreMode::Prefer,
         /// Least time between the starts of two commits to the store, from 1ms to 1s
         "store-interval" GATEWAY "TIME" => interval: Duration = Duration::from_millis(50),
-        /// 1, or 2 for fewer uploads and more ids. Version 0.4.0 can't read 2, and no journal goes back. By default,
-        /// journals keep their format, and a new prefix gets 2
+        /// 1, 2 or 3, each with fewer uploads. Version 0.6.0 can't read 3, and no journal goes back. By default,
+        /// journals keep their format, and a new prefix gets 3
         "store-format" GATEWAY "NUMBER" => #[doc(hidden)] format: Option<u8> = None,
-        /// lz4 or off, in format 2. The sizes of compressed objects reveal a little about their content
+        /// lz4 or off, from format 2 on. The sizes of compressed objects reveal a little about their content
         "store-compression" GATEWAY "CODEC" =>
             #[doc(hidden)] compression: StoreCompression = StoreCompression::Lz4,
         /// Name of this gateway's own journal in the store; default: the host's name

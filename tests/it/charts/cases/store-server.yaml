@@ -8,5 +8,5 @@ gateway:
     credentialsSecret: zen-store-login
     mode: require
     interval: 200ms
-    format: 2
+    format: 3
     compression: false
