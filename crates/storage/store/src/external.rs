@@ -105,7 +105,7 @@ impl ExternalStore {
         tasks: &Tasks,
     ) -> prometheus::Result<Arc<Self>> {
         let caches = Arc::clone(&own.caches.external);
-        Self::start_in((caches, Sizes::default()), bucket, own, clock, tasks)
+        Self::start_in((caches, own.caches.sizes), bucket, own, clock, tasks)
     }
 
     pub(crate) fn start_in(

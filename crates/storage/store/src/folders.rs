@@ -9,6 +9,7 @@ use std::{
 use crate::{
     SetAsideCache,
     cache::{CacheDir, Caches},
+    context::Sizes,
 };
 
 /// The caches on one gateway's volume. Clones share them, and all calls block.
@@ -18,6 +19,8 @@ pub struct CacheFolders {
     pub(crate) own_cluster: Arc<dyn Caches>,
     /// Of another cluster's journals, during a recovery.
     pub(crate) external: Arc<dyn Caches>,
+    /// A simulation lowers them.
+    pub(crate) sizes: Sizes,
 }
 
 /// A place that may have payloads, although the gateway serves no journal from it.
@@ -56,6 +59,7 @@ impl CacheFolders {
         Self {
             own_cluster: Arc::new(CacheDir(dir.to_owned())),
             external: Arc::new(CacheDir(dir.with_file_name("external"))),
+            sizes: Sizes::default(),
         }
     }
 

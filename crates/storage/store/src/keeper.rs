@@ -120,7 +120,10 @@ impl Keeper {
         registry: &Registry,
         tasks: &Tasks,
     ) -> prometheus::Result<Self> {
-        let surroundings = (Arc::clone(&settings.caches.own_cluster), Sizes::default());
+        let surroundings = (
+            Arc::clone(&settings.caches.own_cluster),
+            settings.caches.sizes,
+        );
         Self::start_in(surroundings, settings, host, clock, registry, tasks)
     }
 

@@ -13,6 +13,8 @@ use parking_lot::Mutex;
 use crate::{
     Bucket, CacheFolders, HeldJournal, SetAsideCache,
     cache::{Area, Caches},
+    context::Sizes,
+    ends::EndLimits,
     failure::Failure,
     head::DiskSpace,
     keys::Keys,
@@ -251,9 +253,18 @@ impl Caches for MemoryCaches {
 impl CacheFolders {
     #[must_use]
     pub fn in_memory(own_cluster: Arc<MemoryCaches>, external: Arc<MemoryCaches>) -> Self {
+        // Files then settle within minutes.
+        let ends = EndLimits {
+            rent: 32 << 10,
+            total_bytes: 16 << 10,
+        };
         Self {
             own_cluster,
             external,
+            sizes: Sizes {
+                ends,
+                ..Sizes::default()
+            },
         }
     }
 }

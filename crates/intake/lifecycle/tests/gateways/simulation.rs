@@ -14,7 +14,7 @@
 //! | `steps`, `commands` | what people do, between further faults |
 //! | `ledger`, `repeats`, `payloads` | the rules for every event, and for its bytes |
 //! | `absence` | a gateway that stays away for long |
-//! | `ring_compression`, `compressing_disk` | bodies that one gateway compresses for the journal of another |
+//! | `ring_compression` | bodies that one gateway compresses for the journal of another |
 //! | `fallbacks` | the reasons for which an event stays at the gateway that has received it |
 //! | `shards` | endpoints that each have a few of the gateways, while those come and go |
 //! | `rotation` | a change of the store's key |
@@ -31,7 +31,6 @@
 mod absence;
 mod cluster;
 mod commands;
-mod compressing_disk;
 mod core;
 mod cost;
 mod episodes;
@@ -92,10 +91,11 @@ fn flags(seed: u64, episodes: &[Episode]) -> Config {
     if seed % 5 == 1 {
         config.ring.gateways_per_endpoint = 2;
     }
-    // Most histories are uncompressed: their padded bodies would shrink to nothing, and fill no link.
+    // Some histories are uncompressed: their padded bodies would shrink to nothing, and fill no link.
     match seed % 7 {
-        3 | 4 => config.store.format = Some(1),
-        5 | 6 => {}
+        3 => config.store.format = Some(1),
+        4 => config.store.format = Some(2),
+        2 | 5 | 6 => {}
         _ => config.store.compression = config::StoreCompression::Off,
     }
     config

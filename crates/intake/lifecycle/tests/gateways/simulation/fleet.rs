@@ -81,6 +81,7 @@ impl Fleet {
                 keys: Mutex::new(STORE_KEY.to_owned()),
                 store_of_lost_cluster: None,
                 ring: Arc::default(),
+                gateway_without_compression: Mutex::default(),
                 config,
             })),
             pods: Mutex::default(),
@@ -124,6 +125,7 @@ impl Fleet {
             keys: Mutex::new(STORE_KEY.to_owned()),
             store_of_lost_cluster: Some(lost.store.clone()),
             ring: Arc::default(),
+            gateway_without_compression: Mutex::default(),
             config: lost.config.clone(),
         });
         self.start_pods().await

@@ -55,6 +55,8 @@ pub(super) struct World {
     pub(super) ring: Arc<RingNetwork>,
     /// The flags that all gateways have.
     pub(super) config: Config,
+    /// Index of a gateway that departs from `config` at its next start.
+    pub(super) gateway_without_compression: Mutex<Option<usize>>,
 }
 
 pub(super) struct Pod {
@@ -131,6 +133,9 @@ impl World {
         config.fleet.pod_name = Some(journal_name(index));
         if config.journal.history_bytes.0 == 0 {
             config.journal.history_bytes = config::Bytes(1 << 30);
+        }
+        if *self.gateway_without_compression.lock() == Some(index) {
+            config.store.compression = config::StoreCompression::Off;
         }
         config.store.url = Some("s3://memory/fleet".to_owned());
         config

@@ -13,21 +13,13 @@ use super::{
 };
 use base::{mistakes::Mistakes, testing::simulation::with_mistakes};
 use config::Config;
-use journal::mistakes::Mistake::CarriedBodyLosesItsFlag;
+use journal::mistakes::Mistake::{BodyHasWrongLength, CarriedBodyLosesItsFlag};
 
 /// Large enough to be compressed, and small enough for a batch.
 const BODY_BYTES: usize = 10_000;
 
 /// Enough for each gateway to hand some to each other one.
 const EVENTS: usize = 120;
-
-async fn restart_compressing(fleet: &Fleet, index: usize) -> Verdict {
-    let pod = fleet.pod(index);
-    pod.terminate().await;
-    let volume = pod.volume.clone().with_compressed_bodies();
-    fleet.start_again(index, volume).await;
-    fleet.settle().await
-}
 
 /// Each event comes a second time, through the next gateway.
 async fn send_twice(fleet: &Fleet) {
@@ -42,9 +34,10 @@ async fn send_twice(fleet: &Fleet) {
 
 /// The events of the lost gateway are sent from the bytes that its journal has put into the store.
 async fn hand_over_and_lose_an_owner(fleet: &Arc<Fleet>) -> Verdict {
-    for index in 1..PODS {
-        restart_compressing(fleet, index).await?;
-    }
+    *fleet.world().gateway_without_compression.lock() = Some(0);
+    fleet.pod(0).terminate().await;
+    fleet.replace(0).await;
+    fleet.settle().await?;
     fleet.set_services(ServiceState::Down);
     send_twice(fleet).await;
     fleet.pod(1).freeze();
@@ -80,4 +73,9 @@ fn bodies_arrive_once_and_unchanged() {
 fn a_carried_body_that_is_stored_as_plain_is_found() {
     let broken = play(&[&CarriedBodyLosesItsFlag]).unwrap_err();
     assert!(broken.contains("with another body"), "{broken}");
+}
+
+#[test]
+fn a_body_with_a_wrong_length_is_found() {
+    play(&[&BodyHasWrongLength]).unwrap_err();
 }

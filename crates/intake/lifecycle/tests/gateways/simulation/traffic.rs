@@ -18,9 +18,13 @@ use super::{
     ledger::Sent,
     pod::Pod,
 };
+use config::StoreCompression;
 use outbound::testing::Receivers;
 
 pub(super) const SMALL: usize = 100;
+
+/// Size of the smallest body that a journal compresses. In a fleet that does so, all bodies have it.
+const COMPRESSED_FROM: usize = 2_048;
 
 /// Number of customers for whom events come at any time.
 const CUSTOMERS: usize = 2;
@@ -45,8 +49,9 @@ pub(super) fn path(team: &str, ingestor: &str) -> String {
     format!("/hooks/{team}/{ingestor}")
 }
 
+/// LZ4 replaces the second word by a reference, so only a reader that decompresses the body finds its number.
 fn body_of(number: usize, event: &Sent) -> Vec<u8> {
-    let beginning = format!("payload {number} of {}", address_of(event.customer));
+    let beginning = format!("payload payload {number} of {}", address_of(event.customer));
     let mut body = vec![b'.'; event.body_bytes];
     body[..beginning.len()].copy_from_slice(beginning.as_bytes());
     body
@@ -79,7 +84,10 @@ impl Fleet {
     }
 
     pub(super) async fn post(&self, pod: &Pod, number: usize, bytes: usize) {
-        self.ledger.lock().0[number].body_bytes = bytes;
+        let store = &self.world().config.store;
+        let compresses = store.format.is_none() && store.compression == StoreCompression::Lz4;
+        let least_bytes = if compresses { COMPRESSED_FROM } else { 0 };
+        self.ledger.lock().0[number].body_bytes = bytes.max(least_bytes);
         let event = self.ledger.lock().0[number].clone();
         let body = body_of(number, &event);
         let id = event_id(number);

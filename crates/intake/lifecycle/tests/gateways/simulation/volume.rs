@@ -5,7 +5,6 @@ use std::{sync::Arc, time::Duration};
 use futures::{FutureExt as _, future::BoxFuture};
 use tokio::time::sleep;
 
-use super::compressing_disk::CompressingDisk;
 use base::{
     mistakes::{AnyMistake, is_planted},
     tasks::Tasks,
@@ -33,8 +32,6 @@ pub(super) struct Volume {
     external_caches: Arc<MemoryCaches>,
     /// Determines the ids of new journals, so it must differ for each volume.
     seed: u64,
-    /// True if the stored journals that this gateway opens compress bodies.
-    compresses_bodies: bool,
 }
 
 impl Volume {
@@ -45,14 +42,6 @@ impl Volume {
             caches: Arc::default(),
             external_caches: Arc::default(),
             seed,
-            compresses_bodies: false,
-        }
-    }
-
-    pub(super) fn with_compressed_bodies(self) -> Self {
-        Self {
-            compresses_bodies: true,
-            ..self
         }
     }
 
@@ -72,7 +61,6 @@ impl Volume {
             caches: Arc::new(self.caches.after_power_cut()),
             external_caches: Arc::new(self.external_caches.after_power_cut()),
             seed: self.seed,
-            compresses_bodies: self.compresses_bodies,
         }
     }
 
@@ -103,11 +91,7 @@ impl Opener for Volume {
                 return Ok(wal);
             };
             held.load_history().await.map_err(wal::OpenError::Thread)?;
-            let mut disk = Arc::clone(&held.journal_disk);
-            if self.compresses_bodies {
-                disk = Arc::new(CompressingDisk(disk));
-            }
-            let wal = Wal::open_manual(disk, options, clock, self.seed)?;
+            let wal = Wal::open_manual(Arc::clone(&held.journal_disk), options, clock, self.seed)?;
             let written = Arc::clone(&wal);
             Tasks::new().spawn("stored committer", async move {
                 let sync = || async {
