@@ -30,7 +30,10 @@ use crate::{
 /// Interval at which a holder looks whether a checkpoint is due.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// Bytes of commits in that time from which a journal is in a burst. A checkpoint would then take CPU and bandwidth from
+/// Time for which a checkpoint tries to open a file of the cache, before it gives the cache up.
+const OPEN_WITHIN: Duration = Duration::from_mins(1);
+
+/// Bytes of commits in [`CHECK_EVERY`] from which a journal is in a burst. A checkpoint would then take CPU and bandwidth from
 /// events, and upload a backlog that is finished seconds later.
 const BURST_BYTES: u64 = 256 << 10;
 
@@ -105,8 +108,7 @@ impl Volume {
         self: &Arc<Self>,
         mut mode: UploadMode<'_>,
     ) -> Result<Uploaded, Fault> {
-        let limits = mode.end_limits(self.context.sizes.ends);
-        let unsettled = self.settle_files(limits, mode.blocks_at_once().0).await?;
+        let unsettled = self.settle_for(mode).await?;
         let checkpoint = loop {
             let snapshot = self.snapshot().await?;
             if let Some(checkpoint) = self.upload_blocks(snapshot, mode).await? {
@@ -129,6 +131,18 @@ impl Volume {
             checkpoint,
             unsettled,
         })
+    }
+
+    async fn settle_for(self: &Arc<Self>, mode: UploadMode<'_>) -> Result<Vec<Arc<Node>>, Fault> {
+        let mut limits = self.context.sizes.ends;
+        if matches!(mode, UploadMode::Urgent) || self.context.leaving.is_cancelled() {
+            limits = limits.in_a_hurry();
+        }
+        let at_once = match mode.blocks_at_once() {
+            (_, when_overdue) if self.is_checkpoint_overdue() => when_overdue,
+            (at_first, _) => at_first,
+        };
+        self.settle_files(limits, at_once).await
     }
 
     pub(crate) async fn put_checkpoint(
@@ -223,12 +237,14 @@ impl Volume {
         let _turn = window.acquire_many(to_u32(len.min(BLOCK_BYTES))).await.ok();
         // The block is in memory twice while it is encrypted.
         let _memory = self.context.reserve(2 * len).await;
-        let volume = Arc::clone(&self);
-        let pack = move || match &block.content {
-            Content::OfFile(file, index) => volume.pack_block(file, *index),
-            Content::Ends(pieces) => volume.pack_ends(pieces, len),
+        let packed = match block.content {
+            Content::OfFile(file, index) => {
+                let volume = Arc::clone(&self);
+                blocking(move || volume.pack_block(&file, index)).await?
+            }
+            Content::Ends(pieces) => self.pack_ends_patiently(pieces.into(), len).await?,
         };
-        let Some((block, object)) = blocking(pack).await? else {
+        let Some((block, object)) = packed else {
             return Ok(None);
         };
         let name = self.data.block(&block);
@@ -253,6 +269,23 @@ impl Volume {
             Self::read_into_scratch(cached, file.layout.bytes_of(index))?
         };
         self.encrypt_as_new_block(plain.bytes()).map(Some)
+    }
+
+    /// Each file must be opened, which fails while a flood of connections has taken all descriptors.
+    async fn pack_ends_patiently(
+        self: &Arc<Self>,
+        pieces: Arc<[(Arc<FileSnapshot>, Piece)]>,
+        plain_bytes: u64,
+    ) -> Result<Option<(StoredBlock, Bytes)>, Fault> {
+        let give_up_at = self.context.now() + OPEN_WITHIN;
+        loop {
+            let (volume, pieces) = (Arc::clone(self), Arc::clone(&pieces));
+            match blocking(move || volume.pack_ends(&pieces, plain_bytes)).await {
+                Err(Fault::Cache(_)) if self.context.now() < give_up_at => self.check()?,
+                packed => return packed,
+            }
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
     }
 
     fn pack_ends(

@@ -8,6 +8,10 @@ use std::{cmp::Reverse, ops::Range};
 /// Rent of an end for one checkpoint, beside its size. It makes even a tiny one settle some day.
 const BASE_RENT: u64 = 4 << 10;
 
+/// Most files that settle for their rent alone at one checkpoint. After a takeover, thousands have the same rent, and
+/// each takes a request and a descriptor.
+const MAX_SETTLED_FOR_RENT: usize = 256;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct End {
     len: u64,
@@ -89,9 +93,9 @@ pub(crate) struct EndLimits {
 }
 
 impl EndLimits {
-    /// The journal is closed during a takeover, and settling may need a download. Only repeated crashes, each of which
-    /// adds to the ends, are worth that.
-    pub(crate) const fn for_takeover(self) -> Self {
+    /// A takeover or a stop has no time for the downloads that settling may need. Only repeated crashes, each of which
+    /// adds to the ends, are worth them.
+    pub(crate) const fn in_a_hurry(self) -> Self {
         Self {
             rent: u64::MAX,
             total_bytes: 2 * self.total_bytes,
@@ -104,7 +108,8 @@ impl EndLimits {
         let mut carried_bytes: u64 = candidates.iter().map(|it| it.end_bytes).sum();
         let mut settling = Vec::new();
         for candidate in candidates {
-            if candidate.rent < self.rent && carried_bytes <= self.total_bytes {
+            let is_due = candidate.rent >= self.rent && settling.len() < MAX_SETTLED_FOR_RENT;
+            if !is_due && carried_bytes <= self.total_bytes {
                 break;
             }
             carried_bytes -= candidate.end_bytes;
@@ -141,8 +146,18 @@ mod tests {
     }
 
     #[test]
+    fn equal_rents_settle_over_several_checkpoints() {
+        let limits = EndLimits {
+            total_bytes: 5_000,
+            ..LIMITS
+        };
+        let settled = settling(limits, &[(1, 1_000); 1_000]);
+        assert_eq!(settled.len(), MAX_SETTLED_FOR_RENT);
+    }
+
+    #[test]
     fn a_takeover_settles_only_above_twice_the_limit() {
-        let limits = LIMITS.for_takeover();
+        let limits = LIMITS.in_a_hurry();
         assert!(settling(limits, &[(200, 5_000)]).is_empty());
         assert_eq!(settling(limits, &[(150, 5_000), (51, 10)]), [0]);
     }

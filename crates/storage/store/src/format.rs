@@ -179,6 +179,12 @@ impl Checkpoint {
         placed
     }
 
+    /// Returns whether a change is a write that begins behind the blocks of its file.
+    pub(crate) fn is_behind_blocks(&self, path: &str, change: FileChange<'_>) -> bool {
+        let length = self.files.get(path).map_or(0, |file| file.length);
+        matches!(change, FileChange::Write { offset, .. } if offset >= length)
+    }
+
     /// Returns the blocks of files and of ends.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = &StoredBlock> {
         let of_files = self.files.values().flat_map(|file| &file.blocks);

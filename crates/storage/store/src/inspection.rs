@@ -15,11 +15,11 @@ use tracing::{error, warn};
 use crate::{
     cache::{Area, LOCK_FILE},
     context::{Context, PARALLEL_REQUESTS, blocking},
-    format::{Checkpoint, DataFolder, PlacedBlock, head_name},
+    format::{Checkpoint, DataFolder, FORMAT_3, PlacedBlock, head_name},
     head::Head,
     mark::{Mark, Position},
     objects::{Listed, Object},
-    restore::{check_head_is_current, decode},
+    restore::{ENDS_AT_ONCE, check_head_is_current, decode},
     volume::{Fault, Volume},
 };
 
@@ -179,7 +179,7 @@ impl Inspection<'_> {
         let checkpoint = self.context.download_checkpoint(&self.data, id).await?;
         let marked = position.filter(|it| it.epoch == id.epoch);
         let last = marked.map_or(0, |it| it.commit).max(self.head.commit);
-        let changed = self.read_commits(id.epoch, checkpoint.commit, last).await?;
+        let changed = self.read_commits(id.epoch, &checkpoint, last).await?;
         if !planted!(InspectionSkipsEnds) {
             self.check_ends(&checkpoint).await?;
         }
@@ -216,41 +216,48 @@ impl Inspection<'_> {
         !planted!(LaterEpochMeansNewer) && self.context.client.get(&next, 0).await.is_none()
     }
 
-    /// Decodes the commits behind `after`, at least up to `last`, and returns the paths that they change.
+    /// Decodes the commits behind the checkpoint, at least up to `last`. Returns the paths whose blocks a replay of
+    /// them may need.
     async fn read_commits(
         &self,
         epoch: u64,
-        after: u64,
+        checkpoint: &Checkpoint,
         last: u64,
     ) -> Result<BTreeSet<String>, Fault> {
         let sizes = self.data.commit_sizes(epoch, &self.listed);
         let last = last.max(sizes.keys().next_back().copied().unwrap_or(0));
-        let reads = (after + 1..=last).map(|number| {
+        let reads = (checkpoint.commit + 1..=last).map(|number| {
             let bytes = sizes.get(&number).copied().unwrap_or(0);
-            self.read_commit(self.data.commit(epoch, number), bytes)
+            self.read_commit(self.data.commit(epoch, number), bytes, checkpoint)
         });
         let reads = stream::iter(reads).buffer_unordered(PARALLEL_REQUESTS);
         reads.try_concat().await
     }
 
-    async fn read_commit(&self, name: String, bytes: u64) -> Result<BTreeSet<String>, Fault> {
+    async fn read_commit(
+        &self,
+        name: String,
+        bytes: u64,
+        checkpoint: &Checkpoint,
+    ) -> Result<BTreeSet<String>, Fault> {
         let _memory = self.context.reserve(bytes).await;
         let object = self.context.download(&name, bytes).await?;
         let commit = self.context.keys().decrypt(&name, object);
         let commit = commit.map_err(Fault::Damaged)?;
-        let changes = decode(&name, &commit)?.into_iter();
-        Ok(changes.map(|(path, _)| path.to_owned()).collect())
+        let mut changes = decode(&name, &commit)?;
+        if self.head.format >= FORMAT_3 {
+            changes.retain(|(path, change)| !checkpoint.is_behind_blocks(path, *change));
+        }
+        Ok(changes
+            .into_iter()
+            .map(|(path, _)| path.to_owned())
+            .collect())
     }
 
     /// The cache can't stand in for them, as it can't for a commit. A restore would delete their only other copy.
     async fn check_ends(&self, checkpoint: &Checkpoint) -> Result<(), Fault> {
-        for ends in &checkpoint.ends {
-            let name = self.data.block(&ends.block);
-            let _memory = self.context.reserve(2 * ends.length).await;
-            let object = self.context.download(&name, ends.length).await?;
-            let keys = self.context.keys();
-            let packed = keys.authenticate_block(&name, object, ends.length);
-            packed.map_err(Fault::Damaged)?;
+        for group in checkpoint.ends.chunks(ENDS_AT_ONCE) {
+            drop(self.context.download_ends(&self.data, group).await?);
         }
         Ok(())
     }

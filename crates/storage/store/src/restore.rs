@@ -8,7 +8,8 @@ use std::{
 
 use base::planted;
 use bytes::{Bytes, BytesMut};
-use futures::{StreamExt as _, future::try_join_all, stream};
+use futures::future::try_join_all;
+use tokio::sync::SemaphorePermit;
 
 use crate::{
     cache::Area,
@@ -26,6 +27,9 @@ const CHECKPOINT_BYTES: u64 = 4 << 20;
 
 /// Plain bytes of the commits that are decompressed together, unless one has more. Their blocks load side by side.
 const REPLAY_BYTES: usize = 8 << 20;
+
+/// Number of blocks of ends that are downloaded together. With the content of one, they fill [`TRANSFER_BYTES`].
+pub(crate) const ENDS_AT_ONCE: usize = 7;
 
 impl Context {
     /// Reads an object of about `bytes` that must exist. It is still encrypted.
@@ -45,6 +49,31 @@ impl Context {
         let json = self.keys().decrypt(&name, object);
         serde_json::from_slice(&json.map_err(Fault::Damaged)?)
             .map_err(|error| Fault::Damaged(format!("{name} isn't a checkpoint: {error}")))
+    }
+
+    /// Returns at most [`ENDS_AT_ONCE`] authenticated blocks with their names, and the memory that they take. That is
+    /// reserved at once, since blocks which wait for an earlier one could otherwise keep it from its share.
+    pub(crate) async fn download_ends(
+        &self,
+        data: &DataFolder,
+        group: &[BlockOfEnds],
+    ) -> Result<(Vec<(String, Packed)>, Option<SemaphorePermit<'_>>), Fault> {
+        let object_bytes: u64 = group.iter().map(|it| it.length).sum();
+        let memory = self.reserve(object_bytes + self.sizes.block_bytes).await;
+        let mut downloads = Vec::new();
+        for BlockOfEnds { length, block } in group {
+            let (name, length) = (data.block(block), *length);
+            let keys = Arc::clone(&self.settings.bucket.keys);
+            downloads.push(async move {
+                let object = self.download(&name, length).await?;
+                let authenticate = move || {
+                    let packed = keys.authenticate_block(&name, object, length);
+                    packed.map(|it| (name, it)).map_err(Fault::Damaged)
+                };
+                blocking(authenticate).await
+            });
+        }
+        Ok((try_join_all(downloads).await?, memory))
     }
 
     /// Returns whether the store has the block of `len` plain bytes. A listing may lag, so only a read denies that.
@@ -119,29 +148,21 @@ impl Volume {
 
     /// Appends the ends to their files. That needs none of the files' blocks.
     async fn replay_ends(self: &Arc<Self>, ends: &[BlockOfEnds]) -> Result<(), Fault> {
-        let mut downloads = Vec::new();
-        for BlockOfEnds { length, block } in ends {
-            let (name, length) = (self.data.block(block), *length);
-            downloads.push(async move {
-                // The object is in memory beside its content.
-                let memory = self.context.reserve(2 * length).await;
-                let object = self.context.download(&name, length).await;
-                (name, length, object, memory)
-            });
-        }
-        let mut downloads = stream::iter(downloads).buffered(PARALLEL_REQUESTS);
-        while let Some((name, length, object, _memory)) = downloads.next().await {
-            let volume = Arc::clone(self);
-            blocking(move || volume.append_ends(&name, length, object?)).await?;
+        for group in ends.chunks(ENDS_AT_ONCE) {
+            let (objects, _memory) = self.context.download_ends(&self.data, group).await?;
+            for (name, packed) in objects {
+                let volume = Arc::clone(self);
+                blocking(move || volume.append_ends(&name, packed)).await?;
+            }
+            let stored_bytes = group.iter().map(|it| it.block.object_bytes(it.length));
+            self.downloaded_bytes.fetch_add(stored_bytes.sum(), Relaxed);
         }
         Ok(())
     }
 
-    fn append_ends(&self, name: &str, length: u64, object: Bytes) -> Result<(), Fault> {
-        self.downloaded_bytes
-            .fetch_add(object.len() as u64, Relaxed);
-        let commit = self.context.keys().decrypt_block(name, object, length);
-        for (path, change) in decode(name, &commit.map_err(Fault::Damaged)?)? {
+    fn append_ends(&self, name: &str, packed: Packed) -> Result<(), Fault> {
+        let commit = packed.unpack(name).map_err(Fault::Damaged)?;
+        for (path, change) in decode(name, &commit)? {
             let fits = |offset| {
                 self.node(path)
                     .is_ok_and(|node| node.meta.lock().layout.extends_end(offset))

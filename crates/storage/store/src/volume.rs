@@ -89,6 +89,13 @@ pub(crate) struct Meta {
     may_be_only_copy: bool,
 }
 
+impl Meta {
+    fn note_removal(&mut self, kept_open: Option<Arc<dyn DiskFile>>) {
+        self.path = None;
+        self.changed_through = self.changed_through.take().or(kept_open);
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct OpenFile {
     pub(crate) node: Arc<Node>,
@@ -322,14 +329,12 @@ impl Volume {
         let _entered = self.enter()?;
         let node = self.node(from)?;
         let (cache, name) = self.locate(from)?;
-        if let Ok(replaced) = self.node(to) {
-            self.keep_end_readable(&replaced, to)?;
-        }
+        let kept_open = self.open_before_removal(to)?;
         self.expect_in_cache(cache.rename(name, self.locate(to)?.1))?;
         let mut state = self.state.lock();
         state.files.remove(from);
         if let Some(replaced) = state.files.insert(to.to_owned(), Arc::clone(&node)) {
-            replaced.meta.lock().path = None;
+            replaced.meta.lock().note_removal(kept_open);
         }
         node.meta.lock().path = Some(to.to_owned());
         self.note(&mut state.backlog, from, FileChange::Rename { to });
@@ -341,11 +346,11 @@ impl Volume {
         let _entered = self.enter()?;
         let node = self.node(path)?;
         let (cache, name) = self.locate(path)?;
-        self.keep_end_readable(&node, path)?;
+        let kept_open = self.open_before_removal(path)?;
         self.expect_in_cache(cache.remove(name))?;
         let mut state = self.state.lock();
         state.files.remove(path);
-        node.meta.lock().path = None;
+        node.meta.lock().note_removal(kept_open);
         self.note(&mut state.backlog, path, FileChange::Remove);
         Ok(())
     }

@@ -7,7 +7,6 @@ use crate::{
     context::{
         PARALLEL_BACKGROUND_UPLOADS, PARALLEL_REQUESTS, PARALLEL_URGENT_BLOCKS, TRANSFER_BYTES,
     },
-    ends::EndLimits,
     format::BLOCK_BYTES,
 };
 
@@ -41,13 +40,6 @@ impl UploadMode<'_> {
             Self::Background | Self::Spread { .. } => {
                 (PARALLEL_BACKGROUND_UPLOADS, PARALLEL_REQUESTS)
             }
-        }
-    }
-
-    pub(super) const fn end_limits(self, usual: EndLimits) -> EndLimits {
-        match self {
-            Self::Urgent => usual.for_takeover(),
-            Self::Background | Self::Spread { .. } => usual,
         }
     }
 

@@ -1,115 +1,20 @@
 //! Tests each safety rule of the carried ends on a paused clock, and that breaking it fails its test.
 
+mod scene;
+
 use std::{panic::catch_unwind, pin::pin, time::Duration};
 
 use base::testing::simulation::plant;
 use futures::FutureExt as _;
 
+use self::scene::{FILE, LARGE, Scene};
 use super::{
     KEY, OTHER_KEY,
-    fleet::{Fleet, Pod},
+    fleet::Fleet,
     rotation::{journal, until},
     scenes::empty,
 };
-use crate::{cache::Area, context::Sizes, ends::EndLimits, keys::Keys, mistakes::Mistake};
-
-const FILE: &str = "events";
-const BLOCK_BYTES: usize = 256;
-
-/// An end of this size settles at its first checkpoint, and the small ones of these tests never do.
-const LARGE: usize = 10 * BLOCK_BYTES + 100;
-
-/// One gateway at a time holds the journal `g0`.
-struct Scene {
-    fleet: Fleet,
-    pod: Pod,
-}
-
-impl Scene {
-    async fn start() -> Self {
-        Self::start_in_format(None).await
-    }
-
-    async fn start_in_format(format: Option<u8>) -> Self {
-        let mut fleet = Fleet::new(1);
-        fleet.sizes = Sizes {
-            block_bytes: BLOCK_BYTES as u64,
-            adopted_history_bytes: 0,
-            ends: EndLimits {
-                rent: u64::MAX,
-                total_bytes: 2_000,
-            },
-            ..Sizes::default()
-        };
-        let pod = fleet.start_with("g0", empty(), KEY, |it| it.format = format);
-        until(&fleet, 30, || pod.serves("g0")).await;
-        Self { fleet, pod }
-    }
-
-    /// Returns a holder that hasn't fetched the block in front of the end of [`FILE`], and that file's content.
-    async fn with_end_behind_unfetched_block() -> (Self, Vec<u8>) {
-        let mut scene = Self::start().await;
-        scene.append(FILE, &[1; LARGE]);
-        scene.checkpoint().await;
-        scene.take_over("g0", KEY).await;
-        scene.append(FILE, b"end");
-        (scene, [&[1; LARGE][..], b"end"].concat())
-    }
-
-    fn append(&self, name: &str, bytes: &[u8]) {
-        let running = journal(&self.pod);
-        let disk = &running.journal.history_disk;
-        let file = disk.open(name).or_else(|_| disk.create(name, 0)).unwrap();
-        file.write_at(file.len().unwrap(), bytes).unwrap();
-    }
-
-    async fn read(&self, name: &str) -> Vec<u8> {
-        let path = Area::History.path(name);
-        journal(&self.pod).read(&path).await.unwrap().unwrap()
-    }
-
-    fn end_bytes(&self, name: &str) -> u64 {
-        let path = Area::History.path(name);
-        let node = journal(&self.pod).journal.volume.node(&path).unwrap();
-        node.meta.lock().layout.end_bytes()
-    }
-
-    async fn checkpoint(&self) {
-        self.pod.keeper.request_checkpoints();
-        self.fleet.run_for(5).await.unwrap();
-    }
-
-    /// Commits all, and replaces the gateway by one with an empty disk.
-    async fn take_over(&mut self, gateway: &str, keys: &str) {
-        journal(&self.pod).journal.volume.commit().await.unwrap();
-        self.pod.kill();
-        self.pod = self.fleet.start_with(gateway, empty(), keys, |_| {});
-        until(&self.fleet, 40, || self.pod.serves("g0")).await;
-        self.fleet.run_for(2).await.unwrap();
-    }
-
-    fn blocks(&self) -> Vec<String> {
-        self.fleet.store.names_with("/block-")
-    }
-
-    fn objects_with(&self, text: &[u8]) -> Vec<String> {
-        let (keys, store) = (Keys::parse(KEY).unwrap(), &self.fleet.store);
-        let mut names = store.names_with("data/");
-        names.retain(|name| {
-            let plain = keys.decrypt(name, store.read(name).unwrap()).unwrap();
-            plain.windows(text.len()).any(|it| it == text)
-        });
-        names
-    }
-
-    fn take_block_reads(&self) -> u64 {
-        std::mem::take(&mut self.fleet.store.block_reads.lock())
-    }
-
-    fn problem(&self) -> Option<String> {
-        self.pod.keeper.status().journals.remove(0).problem
-    }
-}
+use crate::{failure::Failure, mistakes::Mistake};
 
 #[tokio::test(start_paused = true)]
 async fn small_files_share_their_blocks_also_in_a_takeover() {
@@ -285,9 +190,7 @@ async fn a_damaged_block_keeps_its_end_carried_and_is_a_problem_until_it_is_back
         let (mut scene, mut content) = Scene::with_end_behind_unfetched_block().await;
         let store = std::sync::Arc::clone(&scene.fleet.store);
         let size = |name: &String| store.read(name).unwrap().len();
-        let whole_blocks = scene.objects_with(&[1; BLOCK_BYTES]);
-        let mut others = scene.blocks().into_iter();
-        let name = others.find(|it| !whole_blocks.contains(it)).unwrap();
+        let name = scene.block_in_front();
         let original = store.read(&name).unwrap();
         if is_missing {
             store.remove(std::slice::from_ref(&name));
@@ -309,6 +212,50 @@ async fn a_damaged_block_keeps_its_end_carried_and_is_a_problem_until_it_is_back
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_block_that_the_store_does_not_hand_out_holds_up_no_checkpoint() {
+    let failures: [(fn() -> Failure, bool); 2] = [
+        (|| Failure::Lasting("it is archived".to_owned()), true),
+        (|| Failure::Timeout, false),
+    ];
+    for (failure, is_problem) in failures {
+        let (scene, _) = Scene::with_end_behind_unfetched_block().await;
+        scene.pod.gateway.link.trouble.lock().block_read = Some(failure);
+        scene.append(FILE, &[2; LARGE]);
+        scene.checkpoint().await;
+        assert!(scene.fleet.store.names_with("/commit-").is_empty());
+        assert_eq!(scene.end_bytes(FILE), LARGE as u64 + 3);
+        assert_eq!(scene.problem().is_some(), is_problem);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_block_in_front_of_an_end_is_uploaded_again_from_the_cache() {
+    for is_restarted in [false, true] {
+        let (mut scene, content) = Scene::with_end_behind_unfetched_block().await;
+        let lost = scene.block_in_front();
+        scene.read(FILE).await;
+        scene.checkpoint().await;
+        scene.fleet.store.remove(std::slice::from_ref(&lost));
+        if is_restarted {
+            scene.restart().await;
+        }
+        until(&scene.fleet, 620, || scene.blocks().contains(&lost)).await;
+        scene.take_over("g0", KEY).await;
+        assert_eq!(scene.read(FILE).await, content);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn appends_behind_a_lost_block_set_no_cache_aside() {
+    let (mut scene, _) = Scene::with_end_behind_unfetched_block().await;
+    scene.fleet.store.remove(&[scene.block_in_front()]);
+    journal(&scene.pod).journal.volume.commit().await.unwrap();
+    scene.restart().await;
+    assert_eq!(scene.pod.keeper.status().set_aside, []);
+    assert!(scene.pod.serves("g0") && scene.problem().is_some());
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_idle_holder_replaces_missing_ends() {
     let mut scene = Scene::start().await;
     scene.append(FILE, b"end");
@@ -322,15 +269,13 @@ async fn an_idle_holder_replaces_missing_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cache_with_the_only_copy_of_an_end_is_set_aside() {
-    let scene = Scene::start().await;
+    let mut scene = Scene::start().await;
     scene.append(FILE, b"end");
     scene.checkpoint().await;
-    scene.pod.kill();
     let lost = scene.blocks();
     scene.fleet.store.remove(&lost);
-    let restarted = scene.fleet.start("g0", scene.pod.caches.after_kill());
-    scene.fleet.run_for(20).await.unwrap();
-    let status = restarted.keeper.status();
+    scene.restart().await;
+    let status = scene.pod.keeper.status();
     assert!(status.set_aside[0].reason.contains(&lost[0]));
     assert!(
         status.journals[0]

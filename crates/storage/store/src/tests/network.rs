@@ -214,6 +214,8 @@ pub(super) struct Trouble {
     head_writes: u64,
     /// Makes each deletion fail.
     pub(super) deletion: Option<fn() -> Failure>,
+    /// Makes each read of a block fail.
+    pub(super) block_read: Option<fn() -> Failure>,
     pub(super) frozen: Option<Instant>,
     pub(super) cut: Option<Instant>,
     /// Requests arrive, but answers don't.
@@ -362,6 +364,10 @@ impl Objects for Link {
     }
 
     fn get(&self, name: &str) -> Request<'_, Option<Object>> {
+        let failure = self.trouble.lock().block_read;
+        if let Some(failure) = failure.filter(|_| name.contains("/block-")) {
+            return Box::pin(async move { Err(failure()) });
+        }
         let name = name.to_owned();
         self.request(false, move |store| {
             *store.block_reads.lock() += u64::from(name.contains("/block-"));

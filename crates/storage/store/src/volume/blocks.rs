@@ -13,9 +13,18 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::{Fault, OpenFile, Volume};
 use crate::{
     context::{PARALLEL_URGENT_BLOCKS, blocking},
+    failure::Failure,
     format::{PlacedBlock, StoredBlock},
     scratch::{SCRATCH, Scratch},
 };
+
+/// Says how often a block is requested while the store fails.
+#[derive(Clone, Copy)]
+pub(super) enum Attempts {
+    Unlimited,
+    /// After a failure that may pass, which the client reports, the block stays unchecked.
+    One,
+}
 
 impl Volume {
     /// Loads blocks, each given by the path of its file and its index. Each holds its file open while it loads,
@@ -34,13 +43,14 @@ impl Volume {
     async fn load(self: Arc<Self>, path: String, index: usize) -> Result<(), Fault> {
         let volume = Arc::clone(&self);
         let file = blocking(move || volume.open_file(&path)).await?;
-        self.load_into(&file, index).await
+        self.load_into(&file, index, Attempts::Unlimited).await
     }
 
     pub(super) async fn load_into(
         self: &Arc<Self>,
         file: &OpenFile,
         index: usize,
+        attempts: Attempts,
     ) -> Result<(), Fault> {
         let Some((stored, bytes)) = unchecked_block(file, index) else {
             return Ok(());
@@ -55,7 +65,18 @@ impl Volume {
         let (volume, checked) = (Arc::clone(self), file.clone());
         let mut missing = blocking(move || volume.keep_if_cached(&checked, index)).await?;
         while let Some(block) = missing {
-            let object = self.context.download(&self.data.block(&block), len).await;
+            let name = self.data.block(&block);
+            let object = match attempts {
+                Attempts::Unlimited => self.context.download(&name, len).await,
+                Attempts::One => match self.context.client.get_once(&name, len).await {
+                    Ok(Some(object)) => Ok(object.bytes),
+                    Ok(None) => Err(Fault::Damaged(format!("{name} is missing"))),
+                    Err(Failure::Lasting(why)) => {
+                        Err(Fault::Damaged(format!("{name} can't be read: {why}")))
+                    }
+                    Err(Failure::Timeout | Failure::Passing(_)) => return Ok(()),
+                },
+            };
             let (volume, file) = (Arc::clone(self), file.clone());
             missing = blocking(move || volume.install(&file, index, &block, object)).await?;
         }

@@ -5,7 +5,7 @@ use std::{io, sync::Arc};
 use base::{disk::DiskFile, planted};
 use futures::{StreamExt as _, stream};
 
-use super::{Fault, Node, OpenFile, Volume};
+use super::{Fault, Node, OpenFile, Volume, blocks::Attempts};
 use crate::{
     context::blocking,
     ends::{Candidate, EndLimits, Piece},
@@ -49,15 +49,27 @@ impl Volume {
         state.files.values().filter_map(candidate).collect()
     }
 
-    /// Makes changed blocks of a file's end, unless the file is removed.
+    /// Makes changed blocks of a file's end. A checkpoint can carry the end just as well, so after a failure that may
+    /// pass, that is left for the next one.
     pub(crate) async fn settle(self: &Arc<Self>, node: &Arc<Node>) -> Result<(), Fault> {
-        let (volume, node) = (Arc::clone(self), Arc::clone(node));
+        match self.try_to_settle(Arc::clone(node)).await {
+            // Such as a lack of descriptors. A cache that can't be trusted has aborted the volume.
+            Err(Fault::Cache(_)) => self.check(),
+            result => result,
+        }
+    }
+
+    async fn try_to_settle(self: &Arc<Self>, node: Arc<Node>) -> Result<(), Fault> {
+        let volume = Arc::clone(self);
         let Some(file) = blocking(move || volume.open_unless_removed(node)).await? else {
             return Ok(());
         };
-        let in_front = file.node.meta.lock().layout.unchecked_in_front_of_end();
-        if let Some(index) = in_front.filter(|_| !planted!(SettlesWithoutBlockInFront)) {
-            self.load_into(&file, index).await?;
+        let in_front = || file.node.meta.lock().layout.unchecked_in_front_of_end();
+        if let Some(index) = in_front().filter(|_| !planted!(SettlesWithoutBlockInFront)) {
+            self.load_into(&file, index, Attempts::One).await?;
+            if in_front().is_some() {
+                return Ok(());
+            }
         }
         let volume = Arc::clone(self);
         blocking(move || {
@@ -108,14 +120,14 @@ impl Volume {
         cached.ok_or_else(|| Fault::Failed("a removed file has an end but isn't open".to_owned()))
     }
 
-    /// Must precede the removal of a file from the cache, since a checkpoint may still have to read its end.
-    pub(super) fn keep_end_readable(&self, node: &Node, path: &str) -> io::Result<()> {
-        if node.meta.lock().layout.end_bytes() > 0 {
-            let (cache, name) = self.locate(path)?;
-            let cached = self.expect_in_cache(cache.open(name))?;
-            node.meta.lock().changed_through.get_or_insert(cached);
+    /// Opens the file at `path` before its removal, if a checkpoint may still have to read an end of it.
+    pub(super) fn open_before_removal(&self, path: &str) -> io::Result<Option<Arc<dyn DiskFile>>> {
+        let may_have_end = |node: Arc<Node>| node.meta.lock().layout.may_have_end();
+        if !self.node(path).is_ok_and(may_have_end) {
+            return Ok(None);
         }
-        Ok(())
+        let (cache, name) = self.locate(path)?;
+        self.expect_in_cache(cache.open(name)).map(Some)
     }
 
     fn open_unless_removed(&self, node: Arc<Node>) -> Result<Option<OpenFile>, Fault> {
