@@ -37,6 +37,11 @@ impl Requests {
         Self::github_with(path, |number| varied_body(number, body_bytes))
     }
 
+    /// Like [`Requests::github_of_size`], with bodies that a journal stores at their full size.
+    pub(crate) fn github_incompressible(path: &str, body_bytes: usize) -> Self {
+        Self::github_with(path, |number| incompressible_body(number, body_bytes))
+    }
+
     /// Prepares requests with GitHub's own example payloads, which `make data` provides.
     pub(crate) fn github_examples(path: &str) -> Self {
         Self::github_events(path, payloads::generate())
@@ -111,12 +116,24 @@ fn pushes(body: impl Fn(usize) -> String) -> Vec<(&'static str, String)> {
 
 /// Returns the body of a GitHub push event, filled up to its size.
 fn body(number: usize, bytes: usize) -> String {
+    filled_body(number, bytes, |length| "x".repeat(length))
+}
+
+/// LZ4 only replaces repetitions, and random letters and digits have next to none.
+fn incompressible_body(number: usize, bytes: usize) -> String {
+    const ALPHABET: &[u8] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+    let mut random = Seeded::new(number as u64);
+    let character = |_| char::from(ALPHABET[random.index(ALPHABET.len())]);
+    filled_body(number, bytes, |length| (0..length).map(character).collect())
+}
+
+fn filled_body(number: usize, bytes: usize, fill: impl FnOnce(usize) -> String) -> String {
     let frame = |filling: &str| {
         format!(
             r#"{{"ref":"refs/heads/main","repository":{{"full_name":"load/repository-{number:05}"}},"sender":{{"login":"load"}},"filling":"{filling}"}}"#
         )
     };
-    frame(&"x".repeat(bytes.saturating_sub(frame("").len())))
+    frame(&fill(bytes.saturating_sub(frame("").len())))
 }
 
 /// Returns the body of a GitHub push event with as many commits as fit, each with its own hashes, time and author.
@@ -147,7 +164,9 @@ fn varied_body(number: usize, bytes: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Requests, varied_body};
+    use std::collections::HashSet;
+
+    use super::{Requests, incompressible_body, varied_body};
 
     #[test]
     fn paths_take_turns() {
@@ -156,6 +175,16 @@ mod tests {
         for (number, path) in [(0, "/b"), (1, "/c"), (2, "/b")] {
             assert_eq!(requests.write(number), Requests::github(path).write(number));
         }
+    }
+
+    #[test]
+    fn an_incompressible_body_is_json_of_its_size_without_repetitions() {
+        let body = incompressible_body(0, 65_536);
+        assert_eq!(body.len(), 65_536);
+        serde_json::from_str::<serde_json::Value>(&body).unwrap();
+        // The shortest repetition that LZ4 replaces has four bytes.
+        let different: HashSet<_> = body.as_bytes().windows(4).collect();
+        assert!(different.len() > body.len() * 99 / 100);
     }
 
     #[test]

@@ -24,7 +24,8 @@ const REFUSALS_DIVISOR: u64 = 100;
 /// Sends large events to all `paths` in turn, and returns when they have arrived.
 pub(super) async fn age(running: &mut Running, paths: &[String]) -> Result<()> {
     let sender = &mut running.sender;
-    let mut large = Requests::github_varied(&paths[0], BODY_BYTES);
+    // A history of format 3 keeps bodies compressed, so others would leave its files shorter.
+    let mut large = Requests::github_incompressible(&paths[0], BODY_BYTES);
     large.paths = paths.to_vec();
     let usual = std::mem::replace(&mut sender.requests, large);
     sender.connections = UNDER_WAY;
