@@ -102,7 +102,7 @@ pub struct Context {
     pub ingestors: Arc<Ingestors>,
     pub namespaces: Arc<Namespaces>,
     pub client: Client,
-    /// Shared by all of this core's writes of statuses.
+    /// Shared by this core's writes of statuses, except the last one of a Destination of Observations.
     pub status_writes: WriteLimit,
     pub clock: Arc<dyn Clock>,
     /// UID of this core's Pod, which statuses name beside the core's name.

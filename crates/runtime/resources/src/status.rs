@@ -4,7 +4,7 @@
 //! A merge patch without `owner` would pass the fence in the stored owner's name. A patch without a version could
 //! overwrite a later owner's write. So both are parameters here, and no other code names the subresource.
 //!
-//! A core holds a turn of its `WriteLimit` during each write.
+//! A core holds a turn of its `WriteLimit` during each write, except the last one of a Destination of Observations.
 
 mod limit;
 

@@ -8,20 +8,24 @@ use std::{
 use ::delivery::Batching;
 use ::feed::{FeedState, Now, SourceError};
 use futures::{FutureExt as _, future::BoxFuture};
+use kube::Client;
 use tokio::time::timeout;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::{
     run::{DestinationLoop, POLL_EVERY, RETRY_AFTER},
     status::write_delay,
 };
 use crate::conditions::ConditionState;
-use api::{Destination, DestinationStatus, destination::DestinationReason};
-use ops::kube::failure::Failure;
-use resources::status::{Target, replace_or_get};
+use api::{Destination, DestinationStatus, Owner, destination::DestinationReason};
+use ops::kube::{call, failure::Failure};
+use resources::status::{Target, replace, replace_or_get};
 
-/// Longest wait for the turn of a loop's last write, and then for that write. A core's stop waits for both.
+/// Longest wait for a loop's last write. A core's stop waits for it.
 const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+
+const FINAL_WRITE_LOST: &str =
+    "a Destination's last status isn't written, so some Observations may be sent again";
 
 /// The stored Destination after a write. `None`: when its turn came, this core wasn't allowed to write.
 type Written = Option<Result<Destination, Failure>>;
@@ -85,6 +89,9 @@ impl DestinationLoop {
     }
 
     /// Writes a last time how far Observations have been sent. The bucket's next owner continues from there.
+    ///
+    /// This write takes no turn in the core's limit: it can't be made up for later, and routine writes may fill the line
+    /// for longer than a stop lasts.
     pub(super) async fn write_final_status(mut self) {
         // Nothing polls this write any more, and it would keep its place in the line.
         self.pending_write = None;
@@ -92,18 +99,26 @@ impl DestinationLoop {
         let status = self
             .state
             .status(&self.destination, self.context.now().wall);
-        let before = self.destination.status.as_ref();
-        if before == Some(&status) {
+        if self.destination.status.as_ref() == Some(&status) {
             return;
         }
-        // Without this write, the next owner sends some Observations again.
-        let (context, target) = (&self.context, Target::of(&self.destination.metadata));
-        let turn = context.status_turn::<Destination>(&target.namespace, &self.uid);
-        if let Ok(Some((_turn, owner))) = timeout(FINAL_WRITE_TIMEOUT, turn).await {
-            let change = (before, &status);
-            let writing =
-                replace_or_get::<Destination, _>(&context.client, &target, &owner, change);
-            drop(timeout(FINAL_WRITE_TIMEOUT, writing).await);
+        let destination = self.name.join("/");
+        let Some(owner) = self.context.status_owner(&self.uid) else {
+            info!(%destination, "{FINAL_WRITE_LOST}: this core may no longer write it");
+            return;
+        };
+        let writing = replace_status(&self.context.client, &self.destination, &owner, &status);
+        match timeout(FINAL_WRITE_TIMEOUT, writing).await {
+            Ok(Ok(())) => {}
+            Ok(Err(failure)) => match failure.cause.code() {
+                // Nothing is sent to a deleted Destination.
+                Some(404) => {}
+                Some(409) => info!(%destination, "{FINAL_WRITE_LOST}: the Destination has changed"),
+                _ => warn!(%destination, %failure, "{FINAL_WRITE_LOST}"),
+            },
+            Err(_) => {
+                warn!(%destination, "{FINAL_WRITE_LOST}: the API server didn't answer in time");
+            }
         }
     }
 
@@ -120,6 +135,38 @@ impl DestinationLoop {
         };
         writing.boxed()
     }
+}
+
+/// Tries again after a conflict, since a write that the loop has given up may have been stored. It doesn't if the
+/// spec or the owner is another, because the status then belongs to another loop.
+async fn replace_status(
+    client: &Client,
+    known: &Destination,
+    owner: &Owner,
+    status: &DestinationStatus,
+) -> Result<(), Failure> {
+    let write_over = async |stored: &Destination| {
+        let (target, change) = (
+            Target::of(&stored.metadata),
+            (stored.status.as_ref(), status),
+        );
+        replace::<Destination, _>(client, &target, owner, change)
+            .await
+            .map(drop)
+    };
+    let conflict = match write_over(known).await {
+        Err(failure) if failure.cause.code() == Some(409) => failure,
+        written => return written,
+    };
+    let target = Target::of(&known.metadata);
+    let stored: Destination = call::get(client, Some(&target.namespace), &target.name).await?;
+    let has_same_spec = stored.metadata.uid == known.metadata.uid
+        && stored.metadata.generation == known.metadata.generation;
+    let stored_owner = stored.status.as_ref().and_then(|it| it.owner.as_ref());
+    if !has_same_spec || stored_owner != Some(owner) {
+        return Err(conflict);
+    }
+    write_over(&stored).await
 }
 
 /// Returns the message for the Destination's status when the API server delivers no Observations.
