@@ -284,6 +284,18 @@ async fn mistakes_are_explained() {
         ("explain 1024", 1, "nor a bucket from 0 to 1023"),
         ("explain no-uid", 1, "is neither NAMESPACE/NAME"),
         ("explain a/b", 1, "give the Ingestor's UID"),
+        (
+            "explain 1024 -n a --fleet b --admin-url c",
+            1,
+            "nor a bucket",
+        ),
+        ("explain 1024 -n a --data-dir b", 1, "nor a bucket"),
+        (
+            "explain 1 --data-dir a --admin-url b",
+            2,
+            "cannot be used with",
+        ),
+        ("gateways -n a --admin-url b", 2, "cannot be used with"),
         ("preview", 2, changes),
         ("preview --add 1 --zone-down a", 2, "cannot be used with"),
         ("preview --without core-9", 1, cores),

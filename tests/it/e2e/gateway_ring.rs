@@ -294,9 +294,9 @@ async fn explain_names_the_gateway_that_stores_the_events_of_an_endpoint() {
         owner.filter(|_| repeats == ROUND && stored.contains(&0))
     })
     .await;
-    let line = format!("Ring:    its events belong to 1 of 2 gateways: gateway-{owner}.\n");
+    let line = format!("Ring:    its shard has 1 of 2 gateways: gateway-{owner}. Events bypass");
     eventually("both gateways name that one", async || {
-        zen_fabric(&explain).await.ok().ends_with(&line)
+        zen_fabric(&explain).await.ok().contains(&line)
     })
     .await;
     let shown = zen_fabric(&format!("{explain} -o json")).await.ok();

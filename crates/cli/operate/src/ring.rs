@@ -9,6 +9,7 @@ mod shard;
 
 use std::{collections::BTreeMap, path::PathBuf};
 
+use clap::{Arg, Id, builder::Resettable};
 use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags, output::Format};
 use coordination::{
     assign::assign,
@@ -58,6 +59,10 @@ enum Command {
     /// Show which gateways own deliveries; exits with 1 if they see different members
     Gateways(AdminPorts),
     /// Say why a core processes the events of an Ingestor, and which gateways of the ring store them
+    #[command(
+        mut_arg("data_dir", allow_cluster_flags),
+        mut_arg("admin_url", |it| allow_cluster_flags(it).conflicts_with("data_dir"))
+    )]
     Explain {
         /// NAMESPACE/NAME of an Ingestor, its UID, or the number of a bucket
         key: String,
@@ -85,6 +90,11 @@ enum Command {
         /// Another `ShardMap`, instead of the current one
         new: Option<PathBuf>,
     },
+}
+
+/// Clears the conflicts of a flag of [`AdminPorts`], since `explain` still reads the `ShardMap` from a cluster.
+fn allow_cluster_flags(flag: Arg) -> Arg {
+    flag.conflicts_with(Resettable::<Id>::Reset)
 }
 
 impl Args {

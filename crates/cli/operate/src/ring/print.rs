@@ -200,7 +200,9 @@ pub(super) fn explanation(
 fn shard_text(shard: &Shard) -> String {
     let names = shard.gateways.join(", ");
     let (count, members) = (shard.gateways.len(), shard.members);
-    let text = format!("its events belong to {count} of {members} gateways: {names}.");
+    let text = format!(
+        "its shard has {count} of {members} gateways: {names}. Events bypass the ring if they have no id, are above 1 MiB, or their Ingestor has an ordered Destination."
+    );
     if shard.is_agreed {
         return text;
     }
@@ -231,7 +233,7 @@ fn explanation_json(
         "standby": explained.standby.as_ref().map(ToString::to_string),
         "choices": explained.choices.iter().map(choice).collect::<Vec<_>>(),
         "gateways": shard.map(|it| &it.gateways),
-        "gatewaysAgree": shard.map(|it| it.is_agreed),
+        "gatewaysAgree": shard.and_then(Shard::do_all_agree),
     })
 }
 

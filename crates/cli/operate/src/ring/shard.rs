@@ -17,11 +17,13 @@ pub(super) struct Shard {
     pub(super) members: usize,
     /// False if the gateways choose differently, because of their flags or their views of the ring.
     pub(super) is_agreed: bool,
+    /// If false, a gateway that wasn't heard may choose differently.
+    pub(super) have_all_answered: bool,
 }
 
 impl Shard {
     /// `None`: no gateway is a member of a ring.
-    fn of(views: &Views<RingEntry>) -> Option<Self> {
+    fn of(views: &Views<RingEntry>, have_all_answered: bool) -> Option<Self> {
         let choices: BTreeSet<_> = views.values().map(|view| owners_in(view)).collect();
         let chosen: BTreeSet<_> = choices.iter().flatten().collect();
         let journals = views
@@ -31,9 +33,15 @@ impl Shard {
         let members = journals.collect::<BTreeSet<_>>().len();
         (members > 0).then(|| Self {
             is_agreed: choices.len() == 1,
+            have_all_answered,
             gateways: chosen.iter().map(|(name, _)| (*name).to_owned()).collect(),
             members,
         })
+    }
+
+    /// `None`: that is unknown, since a gateway didn't answer.
+    pub(super) fn do_all_agree(&self) -> Option<bool> {
+        self.have_all_answered.then_some(self.is_agreed)
     }
 }
 
@@ -67,7 +75,7 @@ pub(super) async fn ask(
     for failure in &failures {
         writeln!(streams.err, "note: can't ask a gateway: {failure}")?;
     }
-    Ok(Shard::of(&views))
+    Ok(Shard::of(&views, failures.is_empty()))
 }
 
 #[cfg(test)]
@@ -88,6 +96,7 @@ mod tests {
             &numbered
                 .map(|(number, it)| (number.to_string(), view(it)))
                 .collect(),
+            true,
         )
     }
 
@@ -97,11 +106,20 @@ mod tests {
             gateways: names.iter().map(|it| it.to_string()).collect(),
             members: 3,
             is_agreed,
+            have_all_answered: true,
         };
         let (two, all): (&[f64], &[f64]) = (&[0.5, 0.0, 0.5], &[0.3, 0.4, 0.3]);
         assert_eq!(shard_of(&[two, two]), Some(shard(&["a", "c"], true)));
         assert_eq!(shard_of(&[two, all]), Some(shard(&["a", "b", "c"], false)));
         assert_eq!(shard_of(&[two, &[]]), Some(shard(&["a", "c"], false)));
         assert_eq!(shard_of(&[&[], &[]]), None);
+    }
+
+    #[test]
+    fn agreement_is_unknown_unless_all_have_answered() {
+        let mut shard = shard_of(&[&[0.5, 0.0, 0.5]]).unwrap();
+        assert_eq!(shard.do_all_agree(), Some(true));
+        shard.have_all_answered = false;
+        assert_eq!(shard.do_all_agree(), None);
     }
 }
