@@ -10,6 +10,23 @@ use endpoint::problem::Kind;
 use ops::metrics::{Registrar, STEP_BUCKETS};
 use verify::Rejected;
 
+base::with_names! {
+    /// Why a gateway that has a store gives an event to its local journal.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub(super) enum LocalReason: label {
+        /// The gateway's own stored journal stalls, or isn't open.
+        StoreStalled = "store_stalled",
+        /// The store stalls for the event's owner in the ring.
+        OwnerStalled = "owner_stalled",
+        /// The stored journal is available, but its cache or the record of a spec can't be written.
+        WriteFailed = "write_failed",
+        /// The gateway has released its stored journal for good.
+        Stopping = "stopping",
+        /// `--store-mode` is `drain`.
+        Drain = "drain",
+    }
+}
+
 /// The gateway's Prometheus metrics. `requests = rejected + replayed + accepted + handshake + handed_over`: a handshake
 /// was a provider's test of the endpoint, and one handed over was stored by another region.
 #[derive(Clone, Debug)]
@@ -22,6 +39,7 @@ pub(super) struct Metrics {
     pub(super) single_copies: IntCounter,
     rejected: BTreeMap<Kind, IntCounter>,
     unverified: BTreeMap<Rejected, IntCounter>,
+    local_events: BTreeMap<LocalReason, IntCounter>,
     pub(super) verify_seconds: Histogram,
     pub(super) append_seconds: Histogram,
     pub(super) body_bytes: IntCounter,
@@ -57,6 +75,15 @@ impl ReplyCounters {
     pub(super) fn count(&self, result: ReplyResult) {
         self.0.with_label_values(&[result.as_str()]).inc();
     }
+}
+
+fn register_local_events(
+    registry: &Registry,
+) -> prometheus::Result<BTreeMap<LocalReason, IntCounter>> {
+    let help = "Events that a gateway with a store has given to its local journal, by the reason";
+    let counters = Registrar(registry).counters("gateway_local_events_total", help, "reason")?;
+    let with_counter = |why: LocalReason| (why, counters.with_label_values(&[why.label()]));
+    Ok(LocalReason::ALL.map(with_counter).into())
 }
 
 impl Metrics {
@@ -97,6 +124,7 @@ impl Metrics {
                 .into_iter()
                 .map(|why| (why, unverified.with_label_values(&[why.label()])))
                 .collect(),
+            local_events: register_local_events(registry)?,
             verify_seconds: add.seconds(
                 "gateway_verify_seconds",
                 "Verification of a request",
@@ -139,6 +167,12 @@ impl Metrics {
 
     pub(super) fn count_rejected(&self, kind: Kind) {
         if let Some(counter) = self.rejected.get(&kind) {
+            counter.inc();
+        }
+    }
+
+    pub(super) fn count_local_event(&self, why: LocalReason) {
+        if let Some(counter) = self.local_events.get(&why) {
             counter.inc();
         }
     }

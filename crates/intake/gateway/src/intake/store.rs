@@ -21,6 +21,7 @@ use super::{
 use crate::{
     body::BodyMemory,
     journals::{OpenJournal, specs::NotRecorded},
+    metrics::LocalReason,
 };
 use base::planted;
 use endpoint::{
@@ -74,7 +75,7 @@ pub(super) enum NotStored {
     /// The journal has lost its lease, or is closing.
     Moved,
     /// The store takes no events now, so the local journal may.
-    StoreUnavailable,
+    StoreUnavailable(LocalReason),
     Refused(Problem),
 }
 
@@ -110,15 +111,23 @@ impl Intake {
         reach: Reach,
         mut memory: Option<BodyMemory>,
     ) -> Result<Stored, NotStored> {
-        if self.choice.uses_store() && reach != Reach::Local {
+        let reason = if !self.choice.uses_store() {
+            LocalReason::Drain
+        } else if reach == Reach::Local {
+            LocalReason::OwnerStalled
+        } else {
             // This future is boxed, so that it doesn't enlarge that of every request.
             match Box::pin(self.store_remotely(submission, reach, &mut memory)).await {
-                Err(NotStored::StoreUnavailable) if reach != Reach::Owner => {}
+                Err(NotStored::StoreUnavailable(reason)) if reach != Reach::Owner => reason,
                 result => return result,
             }
-        }
+        };
         if !self.choice.may_use_local() {
-            return Err(NotStored::StoreUnavailable);
+            return Err(NotStored::StoreUnavailable(reason));
+        }
+        // Counted first, because the append goes on without this future if the sender hangs up.
+        if self.choice.has_store() {
+            self.metrics.count_local_event(reason);
         }
         let delivering = self.local.deliver(submission, memory);
         self.conclude(&self.local, submission.route, delivering.await)
@@ -152,8 +161,11 @@ impl Intake {
                     result => return result,
                 }
             }
-            if reach == Reach::Owner || is_last_sink || self.choice.is_stalled() {
-                return Err(NotStored::StoreUnavailable);
+            if is_last_sink {
+                return Err(NotStored::StoreUnavailable(LocalReason::Stopping));
+            }
+            if reach == Reach::Owner || self.choice.is_stalled() {
+                return Err(NotStored::StoreUnavailable(LocalReason::StoreStalled));
             }
             if self.clock.instant() >= submission.began_at + HAND_BACK_TIMEOUT {
                 return Err(NotStored::Moved);
@@ -224,7 +236,7 @@ impl Intake {
                 Err(AppendError::Closing) => Err(NotStored::Moved),
                 Err(AppendError::Disk(_)) if !journal.is_available() => Err(NotStored::Moved),
                 Err(AppendError::NoSpace | AppendError::Disk(_)) => {
-                    Err(NotStored::StoreUnavailable)
+                    Err(NotStored::StoreUnavailable(LocalReason::WriteFailed))
                 }
                 result => self.conclude(journal, submission.route, result),
             }
@@ -240,7 +252,7 @@ impl Intake {
         tokio::select! {
             biased;
             result = appending => result,
-            () = stalls, if reach != Reach::Owner => Err(NotStored::StoreUnavailable),
+            () = stalls, if reach != Reach::Owner => Err(NotStored::StoreUnavailable(LocalReason::StoreStalled)),
         }
     }
 
@@ -305,7 +317,9 @@ async fn recorded_spec(journal: &OpenJournal, it: Submission<'_>) -> Result<Spec
     };
     let spec = recorded.map_err(|why| match why {
         NotRecorded::IngestorDeleted => NotStored::Refused(closed_problem(Kind::NotInSync)),
-        NotRecorded::WriteFails if journal.is_available() => NotStored::StoreUnavailable,
+        NotRecorded::WriteFails if journal.is_available() => {
+            NotStored::StoreUnavailable(LocalReason::WriteFailed)
+        }
         NotRecorded::WriteFails => NotStored::Moved,
     })?;
     // The spec may be newer than the request's route.
@@ -322,7 +336,7 @@ impl From<NotStored> for Problem {
             NotStored::Moved => unavailable.with_operator_note(
                 "the gateway's journal in the store isn't back yet: `zen-fabric status` says who serves it",
             ),
-            NotStored::StoreUnavailable => unavailable.with_operator_note(
+            NotStored::StoreUnavailable(_) => unavailable.with_operator_note(
                 "the gateway's journal in the store is unavailable: `zen-fabric check` says why",
             ),
             NotStored::Refused(problem) => problem,

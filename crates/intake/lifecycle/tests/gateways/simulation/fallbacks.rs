@@ -22,11 +22,17 @@ async fn reasons_after_sending(fleet: &Arc<Fleet>) -> Vec<String> {
 fn a_stalled_store_is_named() {
     with_fleet_of(Config::default(), async |fleet| {
         assert_eq!(reasons_after_sending(fleet).await, [""; 0]);
+        assert!(fleet.pod(0).local_events_by_reason().is_empty());
         for pod in fleet.pods() {
             pod.store.is_down.send_replace(true);
         }
         assert_eq!(reasons_after_sending(fleet).await, ["store_stalled"]);
-        assert!(fleet.local_events() > 0);
+        let local = fleet.pod(0).local_events_by_reason();
+        assert_eq!(
+            Vec::from_iter(local.keys()),
+            ["owner_stalled", "store_stalled"]
+        );
+        assert_eq!(local.values().sum::<u64>(), fleet.local_events());
     });
 }
 

@@ -1,6 +1,7 @@
 //! Puts a gateway together as the role `gateway` does, without sockets.
 
 use std::{
+    collections::BTreeMap,
     net::SocketAddr,
     sync::{
         Arc, Weak,
@@ -73,6 +74,7 @@ pub(super) struct Pod {
     pub(super) choice: Arc<JournalChoice>,
     ports: Arc<MemoryPorts>,
     readiness: Readiness,
+    registry: Registry,
     /// Has only the metrics of the ring, so that they are quick to read.
     ring_registry: Registry,
 }
@@ -122,6 +124,19 @@ pub(super) fn journal_name(index: usize) -> String {
 
 pub(super) fn ring_address(index: usize) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], 1 + index as u16))
+}
+
+/// Leaves out the reasons that were never counted.
+fn counts_by_reason(registry: &Registry, name: &str) -> BTreeMap<String, u64> {
+    let family = registry.gather().into_iter().find(|it| it.name() == name);
+    let mut counts = BTreeMap::new();
+    for series in family.unwrap().get_metric() {
+        let count = series.get_counter().get_value() as u64;
+        if count > 0 {
+            counts.insert(series.get_label()[0].value().to_owned(), count);
+        }
+    }
+    counts
 }
 
 impl World {
@@ -237,6 +252,7 @@ impl Pod {
             choice,
             ports,
             readiness,
+            registry,
             ring_registry,
         }
     }
@@ -257,13 +273,12 @@ impl Pod {
 
     /// Returns the reasons for which the gateway has stored an event in place of its owner.
     pub(super) fn fallback_reasons(&self) -> Vec<String> {
-        let mut families = self.ring_registry.gather().into_iter();
-        let fallbacks = families.find(|it| it.name() == "gateway_ring_fallbacks_total");
-        let all = fallbacks.as_ref().unwrap().get_metric().iter();
-        let counted = all.filter(|it| it.get_counter().get_value() > 0.0);
-        counted
-            .map(|it| it.get_label()[0].value().to_owned())
-            .collect()
+        let counts = counts_by_reason(&self.ring_registry, "gateway_ring_fallbacks_total");
+        counts.into_keys().collect()
+    }
+
+    pub(super) fn local_events_by_reason(&self) -> BTreeMap<String, u64> {
+        counts_by_reason(&self.registry, "gateway_local_events_total")
     }
 
     /// Returns the gateway's own stored journal.
