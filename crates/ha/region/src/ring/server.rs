@@ -57,8 +57,12 @@ pub(super) fn routes(ring: &Ring, host: Arc<dyn RingHost>) -> Routes {
 }
 
 impl Shared {
+    fn is_too_late(&self, served: Option<u64>) -> bool {
+        self.uptime.age_of(served) > Some(PROBE_INTERVAL + STORE_TIMEOUT)
+    }
+
     async fn store(&self, event: RingEvent, served: Option<u64>) -> OwnerOutcome {
-        if self.uptime.age_of(served) > Some(PROBE_INTERVAL + STORE_TIMEOUT) {
+        if self.is_too_late(served) {
             return OwnerOutcome::Refused(TOO_LATE.to_owned());
         }
         let reservation = (self.incoming_bytes).try_take_in(&event.namespace, event.size());
@@ -69,10 +73,15 @@ impl Shared {
     }
 
     async fn store_batched(&self, event: pb::BatchedEvent) -> pb::BatchedOutcome {
-        let (number, served) = (event.number, event.served);
-        let outcome = match RingEvent::from_batched(event) {
-            Ok(event) => self.store(event, Some(served)).await,
-            Err(error) => OwnerOutcome::Refused(error.to_string()),
+        let (number, served) = (event.number, Some(event.served));
+        // An owner that is behind must not spend its time on decompressing events that it refuses.
+        let outcome = if self.is_too_late(served) {
+            OwnerOutcome::Refused(TOO_LATE.to_owned())
+        } else {
+            match RingEvent::from_batched(event) {
+                Ok(event) => self.store(event, served).await,
+                Err(error) => OwnerOutcome::Refused(error.to_string()),
+            }
         };
         let response = Some(outcome.encode().0);
         pb::BatchedOutcome { number, response }
