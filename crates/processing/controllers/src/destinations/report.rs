@@ -107,7 +107,7 @@ impl DestinationLoop {
             info!(%destination, "{FINAL_WRITE_LOST}: this core may no longer write it");
             return;
         };
-        let writing = replace_status(&self.context.client, &self.destination, &owner, &status);
+        let writing = replace_with_retry(&self.context.client, &self.destination, &owner, &status);
         match timeout(FINAL_WRITE_TIMEOUT, writing).await {
             Ok(Ok(())) => {}
             Ok(Err(failure)) => match failure.cause.code() {
@@ -139,7 +139,7 @@ impl DestinationLoop {
 
 /// Tries again after a conflict, since a write that the loop has given up may have been stored. It doesn't if the
 /// spec or the owner is another, because the status then belongs to another loop.
-async fn replace_status(
+async fn replace_with_retry(
     client: &Client,
     known: &Destination,
     owner: &Owner,
