@@ -38,6 +38,8 @@ pub(super) async fn kept_events(fleet: &Fleet) -> usize {
 fn a_long_adoption_costs_neither_history_an_event() {
     let mut config = Config::default();
     config.journal.history_bytes = Bytes(HISTORY_BYTES);
+    // Padded bodies would shrink to nothing.
+    config.store.compression = config::StoreCompression::Off;
     with_fleet_of(config, async |fleet| {
         for gateway in (0..3).cycle().take(EVENTS / 20) {
             join_all((0..20).map(|_| fleet.send(fleet.pod(gateway), (BANK, HOOK), 4_000))).await;

@@ -65,6 +65,13 @@ pub(super) fn payloads_in(bytes: &[u8]) -> impl Iterator<Item = usize> {
     found.map(|it| str::from_utf8(&it[1]).unwrap().parse().unwrap())
 }
 
+/// It also finds the number in a body that arrives compressed by mistake.
+fn number_of_arrival(body: &[u8]) -> usize {
+    static NUMBER: LazyLock<Regex> = LazyLock::new(|| Regex::new("([0-9]+) of customer").unwrap());
+    let found = NUMBER.captures(body).unwrap();
+    str::from_utf8(&found[1]).unwrap().parse().unwrap()
+}
+
 impl Fleet {
     /// Adds an event to the ledger, and returns its number.
     pub(super) fn new_event(&self, team: &'static str, ingestor: &str) -> usize {
@@ -152,7 +159,7 @@ impl Receivers for Fleet {
     ) -> BoxFuture<'_, Result<Response<Bytes>, fetch::Error>> {
         let (head, body) = request.into_parts();
         let body = body.into_inner().unwrap();
-        let number = payloads_in(&body).next().unwrap();
+        let number = number_of_arrival(&body);
         let sent = &mut self.ledger.lock().0[number];
         sent.is_misdirected |= !head.uri.path().ends_with(sent.team);
         sent.is_altered |= body != body_of(number, sent);
