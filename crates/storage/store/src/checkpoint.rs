@@ -21,7 +21,7 @@ use crate::{
     cache::Area,
     compression::Encoding,
     context::{blocking, random_id},
-    ends::Piece,
+    ends::PieceOfEnd,
     fingerprint::Fingerprint,
     format::{BLOCK_BYTES, Checkpoint, CheckpointId, FileChange, ID_FILE_SUFFIX, StoredBlock},
     volume::{Fault, Node, Volume},
@@ -274,7 +274,7 @@ impl Volume {
     /// Each file must be opened, which fails while a flood of connections has taken all descriptors.
     async fn pack_ends_patiently(
         self: &Arc<Self>,
-        pieces: Arc<[(Arc<FileSnapshot>, Piece)]>,
+        pieces: Arc<[(Arc<FileSnapshot>, PieceOfEnd)]>,
         plain_bytes: u64,
     ) -> Result<Option<(StoredBlock, Bytes)>, Fault> {
         let give_up_at = self.context.now() + OPEN_WITHIN;
@@ -290,7 +290,7 @@ impl Volume {
 
     fn pack_ends(
         &self,
-        pieces: &[(Arc<FileSnapshot>, Piece)],
+        pieces: &[(Arc<FileSnapshot>, PieceOfEnd)],
         plain_bytes: u64,
     ) -> Result<Option<(StoredBlock, Bytes)>, Fault> {
         let mut commit = Vec::with_capacity(usize::try_from(plain_bytes).unwrap_or_default());

@@ -23,13 +23,13 @@ pub(crate) struct End {
 
 /// A part of an end that is at most as large as a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Piece {
+pub(crate) struct PieceOfEnd {
     /// Its place in the file.
     pub(crate) bytes: Range<u64>,
     checksum: u32,
 }
 
-impl Piece {
+impl PieceOfEnd {
     pub(crate) const fn len(&self) -> u64 {
         self.bytes.end - self.bytes.start
     }
@@ -61,8 +61,8 @@ impl End {
     }
 
     /// The end begins at the offset `start` of its file.
-    pub(crate) fn pieces(&self, start: u64, block_bytes: u64) -> Vec<Piece> {
-        let piece = |(checksum, index): (&u32, u64)| Piece {
+    pub(crate) fn pieces(&self, start: u64, block_bytes: u64) -> Vec<PieceOfEnd> {
+        let piece = |(checksum, index): (&u32, u64)| PieceOfEnd {
             bytes: start + index * block_bytes..start + self.len.min((index + 1) * block_bytes),
             checksum: *checksum,
         };

@@ -3,7 +3,7 @@
 use std::{ops::Range, sync::Arc};
 
 use crate::{
-    ends::{End, Piece},
+    ends::{End, PieceOfEnd},
     format::{StoredBlock, StoredFile},
 };
 
@@ -82,7 +82,7 @@ impl Layout {
         self.end.as_mut()
     }
 
-    pub(crate) fn pieces_of_end(&self) -> Vec<Piece> {
+    pub(crate) fn pieces_of_end(&self) -> Vec<PieceOfEnd> {
         let pieces = |end: &End| end.pieces(self.length_of_blocks(), self.block_bytes);
         self.end.as_ref().map(pieces).unwrap_or_default()
     }

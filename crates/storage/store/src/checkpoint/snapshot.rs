@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use base::disk::DiskFile;
 
 use crate::{
-    ends::Piece,
+    ends::PieceOfEnd,
     file::{Block, Layout},
     format::{BlockOfEnds, Checkpoint, FileChange, StoredBlock, StoredFile},
     volume::Node,
@@ -33,7 +33,7 @@ pub(super) struct NewBlock {
 pub(super) enum Content {
     /// The changed block of this index.
     OfFile(Arc<FileSnapshot>, usize),
-    Ends(Vec<(Arc<FileSnapshot>, Piece)>),
+    Ends(Vec<(Arc<FileSnapshot>, PieceOfEnd)>),
 }
 
 impl FileSnapshot {
@@ -111,7 +111,12 @@ impl Snapshot {
 }
 
 /// Adds a piece to the last block if that has ends and room, or else to a new one.
-fn add_piece(blocks: &mut Vec<NewBlock>, file: &Arc<FileSnapshot>, piece: Piece, block_bytes: u64) {
+fn add_piece(
+    blocks: &mut Vec<NewBlock>,
+    file: &Arc<FileSnapshot>,
+    piece: PieceOfEnd,
+    block_bytes: u64,
+) {
     let encoded_bytes = FileChange::WRITE_OVERHEAD_BYTES + file.path.len() as u64 + piece.len();
     let piece = (Arc::clone(file), piece);
     match blocks.last_mut() {

@@ -8,7 +8,7 @@ use futures::{StreamExt as _, stream};
 use super::{Fault, Node, OpenFile, Volume, blocks::Attempts};
 use crate::{
     context::blocking,
-    ends::{Candidate, EndLimits, Piece},
+    ends::{Candidate, EndLimits, PieceOfEnd},
     scratch::Scratch,
 };
 
@@ -101,7 +101,7 @@ impl Volume {
     pub(crate) fn read_piece(
         &self,
         cached: &dyn DiskFile,
-        piece: &Piece,
+        piece: &PieceOfEnd,
     ) -> Result<Scratch<'static>, Fault> {
         let content = Self::read_into_scratch(cached, piece.bytes.clone());
         let content = content.map_err(|error| self.distrust_cache(error))?;
