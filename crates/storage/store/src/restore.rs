@@ -28,8 +28,9 @@ const CHECKPOINT_BYTES: u64 = 4 << 20;
 /// Plain bytes of the commits that are decompressed together, unless one has more. Their blocks load side by side.
 const REPLAY_BYTES: usize = 8 << 20;
 
-/// Number of blocks of ends that are downloaded together. With the content of one, they fill [`TRANSFER_BYTES`].
-pub(crate) const ENDS_AT_ONCE: usize = 7;
+/// Number of blocks of ends that are downloaded together. With the content of one, they take half of
+/// [`TRANSFER_BYTES`], so a download that the store keeps refusing leaves room for the others.
+pub(crate) const ENDS_AT_ONCE: usize = 3;
 
 impl Context {
     /// Reads an object of about `bytes` that must exist. It is still encrypted.
