@@ -4,7 +4,7 @@ mod scene;
 
 use std::{panic::catch_unwind, pin::pin, time::Duration};
 
-use base::testing::simulation::plant;
+use base::testing::{disk::Faults, simulation::plant};
 use futures::FutureExt as _;
 
 use self::scene::{FILE, LARGE, Scene};
@@ -222,10 +222,54 @@ async fn a_block_that_the_store_does_not_hand_out_holds_up_no_checkpoint() {
         scene.pod.gateway.link.trouble.lock().block_read = Some(failure);
         scene.append(FILE, &[2; LARGE]);
         scene.checkpoint().await;
+        scene.fleet.run_for(10).await.unwrap();
         assert!(scene.fleet.store.names_with("/commit-").is_empty());
         assert_eq!(scene.end_bytes(FILE), LARGE as u64 + 3);
         assert_eq!(scene.problem().is_some(), is_problem);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_reads_that_time_out_delay_a_checkpoint_by_seconds_and_other_files_settle() {
+    let mut scene = Scene::start().await;
+    let names = Vec::from_iter((10..50).map(|number| number.to_string()));
+    let append_to_all = |scene: &Scene| names.iter().for_each(|it| scene.append(it, &[1; LARGE]));
+    append_to_all(&scene);
+    scene.checkpoint().await;
+    scene.fleet.run_for(20).await.unwrap();
+    scene.take_over("g0", KEY).await;
+    scene.pod.gateway.link.trouble.lock().block_read = Some(|| Failure::Timeout);
+    append_to_all(&scene);
+    // Its rent is the lowest, so its turn comes last.
+    scene.append("new", &[1; LARGE - 1]);
+    journal(&scene.pod).journal.volume.commit().await.unwrap();
+
+    // Four reads at once, of 8 s each, would take 80 s.
+    scene.checkpoint().await;
+    scene.fleet.run_for(35).await.unwrap();
+    assert!(scene.fleet.store.names_with("/commit-").is_empty());
+    assert_eq!(scene.end_bytes("10"), LARGE as u64);
+    assert_eq!(scene.end_bytes("new"), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_checkpoint_waits_while_the_file_of_an_end_can_not_be_opened() {
+    let mut scene = Scene::start().await;
+    scene.append(FILE, b"end");
+    journal(&scene.pod).journal.volume.commit().await.unwrap();
+    let cache = scene.pod.caches.0.lock()[&("g0".to_owned(), "history")].clone();
+    cache.set_faults(Faults {
+        crash_after: Some(0),
+        ..Faults::default()
+    });
+    scene.checkpoint().await;
+    assert!(scene.blocks().is_empty());
+
+    cache.set_faults(Faults::default());
+    scene.fleet.run_for(5).await.unwrap();
+    assert_eq!((scene.blocks().len(), scene.fleet.takeovers()), (1, 1));
+    scene.take_over("g0", KEY).await;
+    assert_eq!(scene.read(FILE).await, b"end");
 }
 
 #[tokio::test(start_paused = true)]

@@ -214,7 +214,7 @@ pub(super) struct Trouble {
     head_writes: u64,
     /// Makes each deletion fail.
     pub(super) deletion: Option<fn() -> Failure>,
-    /// Makes each read of a block fail.
+    /// Makes each read of a block fail. For a timeout, the read hangs.
     pub(super) block_read: Option<fn() -> Failure>,
     pub(super) frozen: Option<Instant>,
     pub(super) cut: Option<Instant>,
@@ -366,7 +366,10 @@ impl Objects for Link {
     fn get(&self, name: &str) -> Request<'_, Option<Object>> {
         let failure = self.trouble.lock().block_read;
         if let Some(failure) = failure.filter(|_| name.contains("/block-")) {
-            return Box::pin(async move { Err(failure()) });
+            return match failure() {
+                Failure::Timeout => pending().boxed(),
+                failure => std::future::ready(Err(failure)).boxed(),
+            };
         }
         let name = name.to_owned();
         self.request(false, move |store| {

@@ -1,9 +1,10 @@
 //! Reads the ends of files from the cache, and settles files before a checkpoint.
 
-use std::{io, sync::Arc};
+use std::{io, sync::Arc, time::Duration};
 
 use base::{disk::DiskFile, planted};
 use futures::{StreamExt as _, stream};
+use tracing::debug;
 
 use super::{Fault, Node, OpenFile, Volume, blocks::Attempts};
 use crate::{
@@ -11,6 +12,10 @@ use crate::{
     ends::{Candidate, EndLimits, PieceOfEnd},
     scratch::Scratch,
 };
+
+/// Time after which a checkpoint begins no further download in order to settle a file. Reads that time out would
+/// otherwise hold it up for minutes.
+const DOWNLOADS_WITHIN: Duration = Duration::from_secs(10);
 
 impl Volume {
     /// Charges each end its rent, and settles the files that are beyond the `limits`. Returns those that can't settle,
@@ -20,9 +25,16 @@ impl Volume {
         limits: EndLimits,
         at_once: usize,
     ) -> Result<Vec<Arc<Node>>, Fault> {
+        let deadline = self.context.now() + DOWNLOADS_WITHIN;
         let mut attempts = Vec::new();
         for node in limits.choose(self.charge_rents()) {
-            attempts.push(async move { (self.settle(&node).await, node) });
+            attempts.push(async move {
+                let needed_block = node.meta.lock().layout.unchecked_in_front_of_end();
+                if needed_block.is_some() && self.context.now() >= deadline {
+                    return (Ok(()), node);
+                }
+                (self.settle(&node).await, node)
+            });
         }
         let mut attempts = stream::iter(attempts).buffer_unordered(at_once);
         let mut unsettled = Vec::new();
@@ -54,7 +66,13 @@ impl Volume {
     pub(crate) async fn settle(self: &Arc<Self>, node: &Arc<Node>) -> Result<(), Fault> {
         match self.try_to_settle(Arc::clone(node)).await {
             // Such as a lack of descriptors. A cache that can't be trusted has aborted the volume.
-            Err(Fault::Cache(_)) => self.check(),
+            Err(Fault::Cache(error)) => {
+                debug!(
+                    error,
+                    "a file's end stays carried until the next checkpoint"
+                );
+                self.check()
+            }
             result => result,
         }
     }
