@@ -31,6 +31,10 @@ async fn as_in_production(bench: &Bench) -> Result<()> {
     require_no_errors(&sender.send(SendMode::Closed, Window::events(66_000))?)?;
     require_no_errors(&sender.send(SendMode::Open(200), Window::seconds(0, 5))?)?;
     rig.until_requests(sender.ledger.sent()).await?;
+    // Only larger bodies are compressed. The compiler would take that code for unused, and optimize it for size.
+    sender.requests = Requests::github_varied(&path_of(production::INGESTOR), 13 * 1_024);
+    require_no_errors(&sender.send(SendMode::Closed, Window::events(20_000))?)?;
+    rig.until_requests(sender.ledger.sent()).await?;
     let gateways = rig.forwarding.fleet.gateways();
     try_join_all(gateways.map(|it| it.drain(TIMEOUT)))
         .await

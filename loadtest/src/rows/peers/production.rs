@@ -66,6 +66,9 @@ struct Turn {
     repeats: u64,
 }
 
+/// Name of the Ingestor that [`start_fleet`] creates.
+pub(crate) const INGESTOR: &str = "production";
+
 /// Starts the fleet, and returns it with a sender of bodies of this size to all its gateways.
 pub(crate) async fn start_fleet(bench: &Bench, body_bytes: usize) -> Result<(Rig, Sender)> {
     let setup = Setup {
@@ -77,7 +80,7 @@ pub(crate) async fn start_fleet(bench: &Bench, body_bytes: usize) -> Result<(Rig
     let forwarding = &mut rig.forwarding;
     let mut output = unordered();
     output["keepFor"] = json!("72h");
-    let target = forwarding.create_ingestor("production", output).await?;
+    let target = forwarding.create_ingestor(INGESTOR, output).await?;
     let requests = Requests::github_varied(&path_of(&target.name), body_bytes);
     let sender = sender_to_ring(forwarding, &target.uid, requests).await?;
     Ok((rig, sender))
