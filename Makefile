@@ -171,6 +171,7 @@ long-programs: test-programs
 seeds long-simulations: export ZEN_FAN_OUT_SEEDS ?= 12
 seeds long-simulations: export ZEN_FORWARD_SEEDS ?= 200
 seeds long-simulations: export ZEN_GATEWAY_SEEDS ?= 200
+seeds long-simulations: export ZEN_PACE_SEEDS ?= 10
 seeds long-simulations: export ZEN_STORE_SEEDS ?= 200
 seeds: crates ## Build and run only the simulations of fan-out, forwarding, gateways and store, with the seeds and planted mistakes of `make test-long`
 	$(call TEST_CRATES,fan-out lifecycle outbound store) -- $(LONG_SELECTION)

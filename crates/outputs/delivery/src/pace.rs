@@ -33,9 +33,6 @@ const QUEUE_FAULT_AFTER: u32 = 5;
 /// Number of refusals in a row that no working service gives, however unreliable it is.
 const HOPELESS_AFTER: u32 = 40;
 
-/// Time for which a success shows that the present window suits the service.
-const SUCCESS_COUNTS_FOR: Duration = Duration::from_mins(1);
-
 /// The fields of a Destination that pacing depends on.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
@@ -82,14 +79,16 @@ pub struct Request {
     began_at: Duration,
     /// Number of open requests at its beginning, with itself, and at most the window.
     load: f64,
-    /// True in an outage whose last request broke too, so that a break says nothing about the event.
-    expects_break: bool,
+    /// True if the service was already failing, so that the event can't have begun that.
+    follows_failure: bool,
 }
 
 /// The failures of one event, which its queue keeps between attempts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct EventFailures {
     while_overtaken: u8,
+    /// True once it has got a 502 to 504.
+    was_unavailable: bool,
     pub(crate) breaks: Breaks,
 }
 
@@ -116,12 +115,15 @@ pub struct Source<'a> {
 pub struct Verdict {
     /// True if the event or its queue is at fault, and not the service.
     pub is_rejection: bool,
+    /// False for a 502 to 504 while most other events get one too.
+    pub counts_towards_giving_up: bool,
     pub next: NextAttempt,
 }
 
 impl Verdict {
     pub const REJECTION: Self = Self {
         is_rejection: true,
+        counts_towards_giving_up: true,
         next: NextAttempt::AfterDelay,
     };
 }
@@ -130,7 +132,18 @@ impl Verdict {
 pub enum NextAttempt {
     AfterDelay,
     AtOnce,
-    AfterHold(Duration),
+    AfterHold(Duration, Hold),
+}
+
+/// How sure it is that a held event crashes the service.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hold {
+    /// No other event has succeeded between its failures, so the service may just be down.
+    UntilOutageEnds,
+    /// It has begun an outage before, as the bystanders of a crash have too.
+    Short,
+    /// It has twice begun an outage, and was held before. The status names it.
+    Long,
 }
 
 /// Why no request may begin.
@@ -146,6 +159,7 @@ pub struct PaceState {
     /// Number of requests at once. Below 1, it is the share of the time in which one is open.
     pub window: f64,
     pub is_outage: bool,
+    pub ended_outages: u64,
     pub is_lossy: bool,
 }
 
@@ -168,6 +182,10 @@ pub struct Pacer {
     spacing: Spacing,
     holds: Holds,
     streak: FailureStreak,
+    ended_outages: u64,
+    /// A bit for each of the latest events, set if it got a 502 to 504. One that then succeeds sets a second bit, since
+    /// the failure wasn't its own. Failed retries set none, or two bad events would outweigh a quiet webhook.
+    unavailable_events: u16,
     open: u32,
     successes: u64,
     last_began_at: Duration,
@@ -186,10 +204,12 @@ impl Pacer {
     pub fn new(settings: Settings) -> Self {
         Self {
             settings,
-            window: Window::default(),
+            window: Window::new(),
             spacing: Spacing::default(),
             holds: Holds::default(),
             streak: FailureStreak::default(),
+            ended_outages: 0,
+            unavailable_events: 0,
             open: 0,
             successes: 0,
             last_began_at: Duration::ZERO,
@@ -213,6 +233,7 @@ impl Pacer {
         PaceState {
             window,
             is_outage: self.streak.is_outage,
+            ended_outages: self.ended_outages,
             is_lossy: self.holds.is_lossy(),
         }
     }
@@ -248,7 +269,7 @@ impl Pacer {
         Request {
             began_at: now,
             load: f64::from(self.open).min(self.window.size()),
-            expects_break: self.streak.is_outage && self.holds.was_last_a_break(),
+            follows_failure: self.streak.count > 0,
         }
     }
 
@@ -272,14 +293,12 @@ impl Pacer {
         let is_late = outcome == Outcome::TimedOut
             || outcome == Outcome::Unavailable && self.window.is_late(took);
         match outcome {
-            Outcome::Success => self.count_success(&request, now),
-            Outcome::Rejected => self.count_response(now),
+            Outcome::Success => self.count_success(&request, source.position, now),
+            Outcome::Rejected => self.count_response(),
             _ if verdict.is_rejection || verdict.next == NextAttempt::AtOnce => {}
             _ if is_late && !self.settings.is_fixed => {
-                self.count_late_failure(&request, outcome, &source, now, jitter);
+                self.count_late_failure(&request, &source, now, jitter);
             }
-            Outcome::Unavailable | Outcome::TimedOut | Outcome::Broken
-                if source.is_overtaken && self.spacing.is_lifted() => {}
             Outcome::Unavailable
             | Outcome::TimedOut
             | Outcome::Broken
@@ -312,30 +331,71 @@ impl Pacer {
                 || queue.while_overtaken >= QUEUE_FAULT_AFTER;
         }
         self.holds.observe(source.position, outcome);
-        let next = if outcome == Outcome::Broken && !request.expects_break {
-            self.holds.count_break(&mut event.breaks, &self.settings)
-        } else {
-            NextAttempt::AfterDelay
-        };
+        let is_spared = outcome == Outcome::Unavailable && !self.do_most_events_succeed();
+        self.count_event(outcome, source.event);
         Verdict {
             is_rejection: is_at_fault || outcome == Outcome::Rejected,
-            next,
+            counts_towards_giving_up: !is_spared,
+            next: self.next_attempt(request, outcome, source),
         }
     }
 
-    fn count_success(&mut self, request: &Request, now: Duration) {
+    const fn do_most_events_succeed(&self) -> bool {
+        self.unavailable_events.count_ones() < u16::BITS / 2
+    }
+
+    fn count_event(&mut self, outcome: Outcome, event: &mut EventFailures) {
+        let is_first_unavailable = outcome == Outcome::Unavailable && !event.was_unavailable;
+        event.was_unavailable |= is_first_unavailable;
+        if is_first_unavailable || outcome == Outcome::Success {
+            self.unavailable_events =
+                self.unavailable_events << 1 | u16::from(event.was_unavailable);
+        }
+    }
+
+    fn next_attempt(
+        &mut self,
+        request: &Request,
+        outcome: Outcome,
+        source: &mut Source<'_>,
+    ) -> NextAttempt {
+        let is_break = outcome == Outcome::Broken;
+        if !is_break && outcome != Outcome::Unavailable {
+            return NextAttempt::AfterDelay;
+        }
+        let earlier_outages = if request.follows_failure {
+            0
+        } else {
+            self.holds.count_first_failure(source.position, is_break)
+        };
+        let (breaks, settings) = (&mut source.event.breaks, &self.settings);
+        if is_break {
+            self.holds.count_break(breaks, earlier_outages, settings)
+        } else if self.do_most_events_succeed() {
+            self.holds
+                .count_unavailable(breaks, earlier_outages, settings)
+        } else {
+            // Behind a strict limiter, each request that follows a success begins an outage.
+            self.holds
+                .count_unavailable(breaks, earlier_outages.min(1), settings)
+        }
+    }
+
+    fn count_success(&mut self, request: &Request, event: Position, now: Duration) {
         if self.streak.count > 0 {
             self.recovered_at = Some(now);
         }
-        self.count_response(now);
+        self.holds.end_failures(event, self.streak.is_outage);
+        self.count_response();
         self.successes += 1;
         self.succeeded_at = Some(now);
         self.success_began_at = self.success_began_at.max(request.began_at);
         self.window.grow(request, self.settings.timeout, now);
     }
 
-    fn count_response(&mut self, now: Duration) {
-        self.spacing.count_response(now);
+    fn count_response(&mut self) {
+        self.spacing.count_response();
+        self.ended_outages += u64::from(self.streak.is_outage);
         (self.streak, self.rest_until) = (FailureStreak::default(), Duration::ZERO);
     }
 
@@ -352,7 +412,6 @@ impl Pacer {
     fn count_late_failure(
         &mut self,
         request: &Request,
-        outcome: Outcome,
         source: &Source<'_>,
         now: Duration,
         jitter: f64,
@@ -364,21 +423,21 @@ impl Pacer {
             return;
         }
         self.window.cut(request, now);
-        if self.extend_streak(true, now) && outcome == Outcome::TimedOut {
-            self.rest_in_outage(jittered(self.settings.timeout, jitter), now);
+        if self.extend_streak(true, now) {
+            // The service may need as long again for the requests that are queued there.
+            let took = now.saturating_sub(request.began_at);
+            self.rest_in_outage(jittered(took, jitter), now);
         }
     }
 
     fn count_refusal(&mut self, outcome: Outcome, now: Duration, jitter: f64) {
         let is_outage = self.extend_streak(false, now);
         self.refuses_by_status = matches!(outcome, Outcome::RateLimited | Outcome::Unavailable);
-        let is_hopeless = self.streak.count >= HOPELESS_AFTER;
-        let must_space = is_hopeless || outcome == Outcome::RateLimited;
-        self.spacing.count_refusal(must_space, now);
-        if is_outage && !self.spacing.is_lifted() {
+        self.spacing.count_refusal(now);
+        if is_outage {
             self.window.reset_patience();
             self.rest_in_outage(jittered(pause_after(self.streak.rests), jitter), now);
-        } else if is_hopeless {
+        } else if self.streak.count >= HOPELESS_AFTER {
             // Connections to a dead node fail only after seconds, so that some would always be open.
             self.window.restart(now);
         }
@@ -389,16 +448,6 @@ impl Pacer {
         self.rest_until = now + rest;
         self.streak.rests = self.streak.rests.saturating_add(1);
         self.streak.is_outage = true;
-    }
-
-    /// Begins with one request at a time, because a backlog is about to be sent. A delivery that works goes on.
-    pub fn expect_backlog(&mut self, now: Duration) {
-        let works = self
-            .succeeded_at
-            .is_some_and(|at| now < at + SUCCESS_COUNTS_FOR);
-        if !works && self.window.size() > 1.0 {
-            self.window.restart(now);
-        }
     }
 
     /// Lets the next request begin, because the Destination has changed or a user asks for a retry.

@@ -21,7 +21,7 @@ use std::{
 
 use self::paced::Rejections;
 pub use self::{choice::Gate, on_request::PlannedRetry, trouble::Trouble};
-use crate::pace::{EventFailures, NextAttempt, PaceState, QueueFailures, Verdict};
+use crate::pace::{EventFailures, Hold, NextAttempt, PaceState, QueueFailures, Verdict};
 use base::{Position, backoff::doubled};
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
@@ -148,8 +148,10 @@ struct Retry {
     doublings: u8,
     is_postponed: bool,
     is_in_first_hold: bool,
+    /// True if a failure of the whole service has set a longer delay than an outage needs.
+    waits_for_outage: bool,
     paced_failures: EventFailures,
-    /// 0 until it is overtaken.
+    /// 0 until it is overtaken. It is moved forward by each time that doesn't count towards giving up.
     overtaken_at: Micros,
     first_failed_at: Micros,
     last_failed_at: Micros,
@@ -195,6 +197,8 @@ pub struct Schedule {
     rejected_retries: Rejections,
     queue_failures: QueueFailures,
     has_held_events: bool,
+    has_outage_delays: bool,
+    seen_ended_outages: u64,
 }
 
 impl Schedule {
@@ -220,6 +224,7 @@ impl Schedule {
             && receiver_works
             && !failure.is_rate_limit
             && failure.cause != FailureCause::NoConnection
+            && attempt.counts_towards_giving_up()
             && attempt.next_attempt() != NextAttempt::AtOnce
     }
 
@@ -239,7 +244,8 @@ impl Schedule {
             ..Retry::default()
         });
         retry.is_postponed = matches!(end, AttemptEnd::Postponed(_));
-        (retry.paced_failures, retry.is_in_first_hold) = (attempt.failures, false);
+        retry.paced_failures = attempt.failures;
+        (retry.is_in_first_hold, retry.waits_for_outage) = (false, false);
         match end {
             AttemptEnd::Accepted => return self.record_success(&attempt, now),
             AttemptEnd::Removed => return,
@@ -257,6 +263,9 @@ impl Schedule {
             }
             AttemptEnd::Failed(failure) => {
                 self.plan_retry(&mut retry, &attempt, failure, now, jitter);
+                if retry.is_overtaken() && !attempt.counts_towards_giving_up() {
+                    retry.overtaken_at += now - retry.last_failed_at;
+                }
                 self.count_failure(&mut retry, failure, now);
                 self.pause_if_needed(&attempt, &retry, failure, now, jitter);
             }
@@ -306,21 +315,29 @@ impl Schedule {
         jitter: f64,
     ) {
         let breaks = attempt.failures.breaks;
+        let is_services_fault = attempt.verdict.is_some_and(|it| !it.is_rejection);
         let hold = match attempt.next_attempt() {
             NextAttempt::AtOnce => {
                 retry.due_at = REPEATED;
                 return;
             }
-            NextAttempt::AfterDelay => Duration::ZERO,
-            NextAttempt::AfterHold(hold) => {
-                (self.has_held_events, retry.is_in_first_hold) = (true, breaks.holds == 1);
-                jittered(hold, jitter)
+            NextAttempt::AfterDelay => {
+                // The `Retry-After` of a 429 is a quota, which another event's success doesn't lift.
+                retry.waits_for_outage =
+                    is_services_fault && failure.retry_after.is_some() && !failure.is_rate_limit;
+                Duration::ZERO
+            }
+            NextAttempt::AfterHold(time, hold) => {
+                (self.has_held_events, retry.is_in_first_hold) = (true, hold != Hold::Long);
+                retry.waits_for_outage = hold == Hold::UntilOutageEnds;
+                jittered(time, jitter)
             }
         };
+        self.has_outage_delays |= retry.waits_for_outage;
         let wait = match failure.retry_after {
             Some(wait) => wait.clamp(FIRST_RETRY, LONGEST_RETRY_AFTER),
             // The pace spares the service, and the event is due whenever that is back.
-            None if attempt.verdict.is_some_and(|it| !it.is_rejection) => {
+            None if is_services_fault => {
                 let delays = retry.failures.saturating_sub(breaks.repeats.into());
                 jittered(doubled(FIRST_RETRY, delays.into(), LONGEST_PAUSE), jitter)
             }
@@ -425,6 +442,7 @@ impl Schedule {
             limits.is_throttled.then_some(throttled_until),
             self.rejected_first_attempts.next_attempt_at(),
             self.rejected_retries.next_attempt_at(),
+            self.next_look_at_outage(micros(now)),
         ];
         let future = times.into_iter().flatten().filter(|at| *at > micros(now));
         future.min().map(Duration::from_micros)

@@ -31,6 +31,13 @@ impl Trial {
         }
     }
 
+    /// Begins with a window of 32.
+    fn warm() -> Self {
+        let mut trial = Self::new();
+        trial.request(30, Success, 0);
+        trial
+    }
+
     fn begin(&mut self) -> Request {
         self.now += Duration::from_millis(1);
         self.pacer.begin(self.now)
@@ -70,11 +77,16 @@ impl Trial {
 }
 
 #[test]
+fn a_window_begins_at_two_and_grows_with_each_success() {
+    assert_eq!((Trial::new().window(), Trial::warm().window()), (2.0, 32.0));
+}
+
+#[test]
 fn a_service_that_is_slow_or_rejects_events_is_not_limited() {
-    let mut trial = Trial::new();
+    let mut trial = Trial::warm();
     trial.request(10, Success, 14);
     assert_eq!(trial.request(500, Rejected, 0), Verdict::REJECTION);
-    assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
+    assert_eq!(trial.pacer.check(31, trial.now), Ok(()));
 }
 
 #[test]
@@ -92,10 +104,10 @@ fn a_service_that_is_down_gets_probes_and_then_a_growing_window() {
 
 #[test]
 fn a_service_that_sheds_load_while_it_works_has_no_outage_but_a_dead_node_has() {
-    let mut trial = Trial::new();
+    let mut trial = Trial::warm();
     let open = trial.begin();
     trial.request(39, NoConnection, 0);
-    assert_eq!(trial.window(), f64::INFINITY);
+    assert_eq!(trial.window(), 32.0);
     trial.request(1, NoConnection, 0);
     assert_eq!(trial.window(), 1.0);
     trial.finish(open, NoConnection, 3);
@@ -103,9 +115,9 @@ fn a_service_that_sheds_load_while_it_works_has_no_outage_but_a_dead_node_has() 
 }
 
 #[test]
-fn a_hanging_service_gets_a_timeout_to_empty_its_queue_and_a_late_504_only_cuts() {
+fn five_late_failures_are_an_outage_that_rests_for_as_long_as_the_last_one_took() {
     for (outcome, seconds, window, rest) in
-        [(TimedOut, 15, 1.0, 15_000), (Unavailable, 3, 0.25, 9_000)]
+        [(TimedOut, 15, 1.0, 15_000), (Unavailable, 3, 1.0, 3_000)]
     {
         let mut trial = Trial::new();
         trial.request(5, outcome, seconds);
@@ -115,29 +127,29 @@ fn a_hanging_service_gets_a_timeout_to_empty_its_queue_and_a_late_504_only_cuts(
 
 #[test]
 fn a_request_that_hangs_while_later_ones_succeed_cuts_nothing() {
-    let mut trial = Trial::new();
+    let mut trial = Trial::warm();
     let hanging = trial.begin();
     trial.request(1, Success, 1);
     trial.finish(hanging, TimedOut, 15);
-    assert_eq!(trial.window(), f64::INFINITY);
+    assert_eq!(trial.window(), 32.0);
 }
 
 #[test]
 fn a_lone_event_that_hangs_cuts_nothing() {
-    let mut trial = Trial::new();
+    let mut trial = Trial::warm();
     trial.has_waiting_events = false;
     trial.request(9, TimedOut, 15);
-    assert_eq!(trial.window(), f64::INFINITY);
+    assert_eq!(trial.window(), 32.0);
 }
 
 #[test]
 fn an_event_that_always_gets_502_is_at_fault_unless_the_connection_fails() {
-    let mut trial = Trial::new();
+    let mut trial = Trial::warm();
     trial.overtaken = Some(EventFailures::default());
     assert!(!trial.request(2, Unavailable, 0).is_rejection);
     assert!(trial.request(1, Unavailable, 0).is_rejection);
     trial.request(50, Unavailable, 0);
-    assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
+    assert_eq!(trial.pacer.check(31, trial.now), Ok(()));
     assert!(!trial.request(1, NoConnection, 0).is_rejection);
 }
 
@@ -156,34 +168,25 @@ fn a_queue_that_gets_503_while_its_neighbour_succeeds_is_at_fault_until_its_own_
 }
 
 #[test]
-fn a_service_that_refuses_at_random_has_an_outage_only_after_forty_refusals() {
-    let mut trial = Trial::new();
-    for _ in 0..50 {
-        trial.request(2, Unavailable, 0);
-        trial.request(1, Success, 0);
-    }
-    trial.overtaken = Some(EventFailures::default());
-    trial.request(2, Unavailable, 0);
-    trial.overtaken = None;
-    trial.request(39, Unavailable, 0);
-    assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
-    trial.request(1, Unavailable, 0);
-    assert!(trial.pacer.state().is_outage);
-}
-
-#[test]
 fn closed_idle_connections_are_no_refusals() {
-    let mut trial = Trial::new();
+    let mut trial = Trial::warm();
     assert_eq!(trial.request(50, Broken, 0).next, NextAttempt::AtOnce);
-    assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
+    assert_eq!(trial.pacer.check(31, trial.now), Ok(()));
 }
 
 #[test]
-fn an_outage_that_resets_all_connections_blames_no_event() {
-    let mut trial = Trial::new();
-    trial.request(5, NoConnection, 0);
-    assert_eq!(trial.request(1, Broken, 0).next, NextAttempt::AtOnce);
-    assert_eq!(trial.request(1, Broken, 0).next, NextAttempt::AfterDelay);
+fn a_503_counts_towards_giving_up_only_while_most_events_succeed() {
+    let mut trial = Trial::warm();
+    let counts = |trial: &mut Trial| trial.request(1, Unavailable, 0).counts_towards_giving_up;
+    trial.request(7, Unavailable, 0);
+    assert!(counts(&mut trial));
+    assert!(!counts(&mut trial));
+    assert!(trial.request(1, TimedOut, 0).counts_towards_giving_up);
+    trial.request(9, Success, 0);
+    // An event's own retries don't outweigh the others.
+    trial.overtaken = Some(EventFailures::default());
+    trial.request(50, Unavailable, 0);
+    assert!(counts(&mut trial));
 }
 
 #[test]
@@ -212,20 +215,6 @@ fn a_fixed_pace_probes_and_is_restored_by_one_success() {
     assert_eq!((trial.window(), trial.rest_millis()), (1.0, 5_000));
     trial.request(1, Success, 0);
     assert_eq!(trial.pacer.check(1_000, trial.now), Ok(()));
-}
-
-#[test]
-fn an_adopted_backlog_slows_no_delivery_that_works() {
-    let mut trial = Trial::new();
-    trial.request(1, Success, 0);
-    trial
-        .pacer
-        .expect_backlog(trial.now + Duration::from_secs(59));
-    assert_eq!(trial.window(), f64::INFINITY);
-    trial
-        .pacer
-        .expect_backlog(trial.now + Duration::from_secs(60));
-    assert_eq!(trial.window(), 1.0);
 }
 
 #[test]

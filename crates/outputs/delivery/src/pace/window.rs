@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use super::Request;
 
+/// Size after a gateway's start. A first burst doesn't swamp a small service, and one request that hangs holds up no other.
+const FIRST: f64 = 2.0;
+
 /// With it, four gateways together keep one request open.
 const SMALLEST: f64 = 0.25;
 
@@ -22,26 +25,34 @@ const BASELINE_KEPT_FOR: Duration = Duration::from_mins(5);
 /// A proxy that responds sooner hasn't waited for the service.
 const SHORTEST_LATE_FAILURE: Duration = Duration::from_secs(1);
 
+/// A quicker response, such as that to a ping, tells nothing about the time that work takes.
 const QUICK: Duration = Duration::from_millis(250);
 
 #[derive(Debug, Default)]
 pub(super) struct Window {
-    /// `None` until the service fails, so that a healthy one gets all of `concurrency` at once.
-    limit: Option<f64>,
+    size: f64,
     /// Duration of a request that doesn't wait behind others.
     baseline: Option<Duration>,
     slowest_success: Duration,
     /// Time after which requests fail, as behind a proxy. `None`: the Destination's timeout.
     patience: Option<Duration>,
     restarted_at: Duration,
-    /// Last time at which the window had room, or a request took no longer than the baseline.
-    sufficed_at: Duration,
+    /// Time with open requests since the window last had room, or a request took no longer than the baseline.
+    full_for: Duration,
+    succeeded_at: Duration,
     queued_at: Option<Duration>,
 }
 
 impl Window {
-    pub(super) fn size(&self) -> f64 {
-        self.limit.unwrap_or(f64::INFINITY)
+    pub(super) fn new() -> Self {
+        Self {
+            size: FIRST,
+            ..Self::default()
+        }
+    }
+
+    pub(super) const fn size(&self) -> f64 {
+        self.size
     }
 
     /// Returns the last time at which a success took so long that it must have waited in the service's queue.
@@ -61,8 +72,7 @@ impl Window {
 
     /// Returns the wait after a request by which a window below one leaves the service to other gateways.
     pub(super) fn rest_after(&self, took: Duration) -> Option<Duration> {
-        let size = self.size();
-        (size < 1.0).then(|| took.mul_f64(size.recip() - 1.0))
+        (self.size < 1.0).then(|| took.mul_f64(self.size.recip() - 1.0))
     }
 
     pub(super) fn grow(&mut self, success: &Request, timeout: Duration, now: Duration) {
@@ -71,11 +81,12 @@ impl Window {
         if success.began_at < self.restarted_at {
             return;
         }
-        let baseline = self.baseline.get_or_insert(took);
-        if load <= 2.0 {
-            *baseline = took.min(*baseline);
+        // At an overloaded service, even a lone request has waited behind those of other gateways.
+        let may_lower = load <= 2.0 || self.patience.is_some();
+        if took >= QUICK && self.baseline.is_none_or(|it| may_lower && took < it) {
+            self.baseline = Some(took);
         }
-        let is_like_baseline = took <= baseline.mul_f64(ALIKE);
+        let is_like_baseline = self.baseline.is_none_or(|it| took <= it.mul_f64(ALIKE));
         self.patience.take_if(|it| took > it.mul_f64(ALIKE));
         let patience = self.patience.map_or(timeout, |it| it.min(timeout));
         let mut headroom = TARGET * patience.div_duration_f64(took);
@@ -84,29 +95,31 @@ impl Window {
         } else if headroom < 1.0 {
             self.queued_at = Some(now);
         }
-        let Some(size) = &mut self.limit else {
-            self.sufficed_at = now;
-            return;
+        let step = if self.size < 1.0 {
+            self.size / 2.0
+        } else {
+            1.0
         };
-        let step = if *size < 1.0 { *size / 4.0 } else { 1.0 };
-        *size = (*size + step).min(load * headroom).max(*size);
-        if is_like_baseline || load + 1.0 <= *size {
-            self.sufficed_at = now;
-        } else if now > self.sufficed_at + BASELINE_KEPT_FOR {
-            let smaller = size.min(1.0);
+        self.size = (self.size + step).min(load * headroom).max(self.size);
+        self.full_for += took.min(now.saturating_sub(self.succeeded_at));
+        self.succeeded_at = now;
+        if is_like_baseline || load + 1.0 <= self.size {
+            self.full_for = Duration::ZERO;
+        } else if self.full_for > BASELINE_KEPT_FOR {
+            let smaller = self.size.min(1.0);
             self.restart(now);
-            self.limit = Some(smaller);
+            self.size = smaller;
         }
     }
 
     pub(super) fn cut(&mut self, failure: &Request, now: Duration) {
-        self.limit = Some(self.size().min(failure.load * CUT).max(SMALLEST));
+        self.size = self.size.min(failure.load * CUT).max(SMALLEST);
         self.patience = Some(now.saturating_sub(failure.began_at));
     }
 
     /// Begins again with one request at a time, and forgets how long successes took.
     pub(super) const fn restart(&mut self, now: Duration) {
-        (self.limit, self.restarted_at) = (Some(1.0), now);
+        (self.size, self.restarted_at) = (1.0, now);
         (self.baseline, self.slowest_success) = (None, Duration::ZERO);
     }
 
@@ -129,7 +142,7 @@ mod tests {
 
     impl Trial {
         fn new() -> Self {
-            let (mut window, now) = (Window::default(), Duration::ZERO);
+            let (mut window, now) = (Window::new(), Duration::ZERO);
             window.restart(now);
             Self { window, now }
         }
@@ -140,7 +153,7 @@ mod tests {
             Request {
                 began_at,
                 load,
-                expects_break: false,
+                follows_failure: false,
             }
         }
 
@@ -188,9 +201,24 @@ mod tests {
     }
 
     #[test]
+    fn a_quiet_hour_shrinks_nothing() {
+        let mut trial = Trial::new();
+        assert_eq!(trial.succeed(2, |_| 2.0), 3.0);
+        trial.now += Duration::from_hours(1);
+        assert_eq!(trial.succeed(1, |_| 8.0), 3.0);
+    }
+
+    #[test]
+    fn a_ping_is_no_baseline() {
+        let mut trial = Trial::new();
+        trial.succeed(1, |_| 0.01);
+        assert_eq!(trial.succeed(30, |_| 10.0), 32.0);
+    }
+
+    #[test]
     fn a_burst_that_times_out_cuts_by_its_smallest_load_and_not_once_for_each_request() {
         let mut trial = Trial::new();
-        trial.window = Window::default();
+        trial.window.size = 32.0;
         let sizes = [20.0, 10.0, 30.0].map(|load| trial.fail(load, 15.0));
         assert_eq!(sizes, [14.0, 7.0, 7.0]);
     }
@@ -210,7 +238,7 @@ mod tests {
         assert_eq!(trial.window.rest_after(TIMEOUT), None);
         assert_eq!(trial.fail(0.3, 15.0), 0.25);
         assert_eq!(trial.window.rest_after(TIMEOUT), Some(3 * TIMEOUT));
-        assert_eq!(trial.succeed(1, |_| 5.0), 0.3125);
+        assert_eq!(trial.succeed(1, |_| 5.0), 0.375);
     }
 
     #[test]

@@ -58,8 +58,8 @@ impl Schedule {
         gate: &mut impl Gate,
         now: Duration,
     ) -> Option<Attempt> {
-        if limits.pace.is_some_and(|it| it.is_lossy) {
-            self.end_first_holds(now);
+        if let Some(pace) = limits.pace {
+            self.end_needless_delays(pace, now);
         }
         let now = micros(now);
         if self.attempts_under_way >= limits.concurrency {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{Attempt, LONGEST_PAUSE, Micros, Schedule, micros};
-use crate::pace::{NextAttempt, Source, Verdict};
+use crate::pace::{NextAttempt, PaceState, Source, Verdict};
 
 /// Number of rejections in a row that slow nothing, because many services take only a few types of events.
 const FREE_REJECTIONS: u32 = 100;
@@ -41,6 +41,10 @@ impl Attempt {
     #[must_use]
     pub const fn follows_hold(&self) -> bool {
         self.failures.breaks.holds > 0
+    }
+
+    pub(super) fn counts_towards_giving_up(&self) -> bool {
+        self.verdict.is_none_or(|it| it.counts_towards_giving_up)
     }
 
     pub(super) fn next_attempt(&self) -> NextAttempt {
@@ -88,10 +92,20 @@ impl Schedule {
         self.rejected_first_attempts.count > 0 || self.rejected_retries.count > 0
     }
 
-    /// Releases the events in their first hold, because the network has broken their connections.
-    pub(super) fn end_first_holds(&mut self, now: Duration) {
-        if std::mem::take(&mut self.has_held_events) {
+    /// Ends the delays that an outage has set once it is over, and the first holds if the network breaks connections.
+    pub(super) fn end_needless_delays(&mut self, pace: PaceState, now: Duration) {
+        let seen = std::mem::replace(&mut self.seen_ended_outages, pace.ended_outages);
+        if seen != pace.ended_outages && std::mem::take(&mut self.has_outage_delays) {
+            self.make_due(now, |retry| retry.waits_for_outage);
+        }
+        if pace.is_lossy && std::mem::take(&mut self.has_held_events) {
             self.make_due(now, |retry| retry.is_in_first_hold);
         }
+    }
+
+    /// Another queue's request may end the outage, and wakes nobody.
+    pub(super) fn next_look_at_outage(&self, now: Micros) -> Option<Micros> {
+        (self.has_outage_delays && !self.waiting_retries.is_empty())
+            .then(|| now + micros(LONGEST_PAUSE))
     }
 }

@@ -78,7 +78,7 @@ struct QueueTask {
     ordered: Option<Ordered>,
     reservations: Reservations,
     admission: Admission,
-    /// The `webhook-id`s of events that were held more than once, each with its last break.
+    /// The `webhook-id`s of events that are held for long, each with its last break.
     breaking_events: BTreeMap<Position, (String, ForwardProblem)>,
     last_failed_outcome: Option<Outcome>,
     /// How often a broker has failed as a whole on each event, which the schedule doesn't hold against the event.

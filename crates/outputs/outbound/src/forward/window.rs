@@ -207,14 +207,6 @@ impl SharedWindow {
         self.change(|state, _| state.pacer.end_rest());
     }
 
-    /// Starts slowly if a queue that begins to send has an event of this age, which is more than the timeout.
-    pub(super) fn expect_backlog(&self, age: Duration) {
-        let pacer = &mut self.state.lock().pacer;
-        if age > pacer.settings.timeout {
-            pacer.expect_backlog(self.now());
-        }
-    }
-
     /// Returns why events wait, and the last failure that was the service's fault.
     pub(super) fn diagnose(&self) -> Option<(Diagnosis, Option<ForwardProblem>)> {
         let state = self.state.lock();

@@ -5,12 +5,14 @@ use super::*;
 const OPEN: PaceState = PaceState {
     window: f64::INFINITY,
     is_outage: false,
+    ended_outages: 0,
     is_lossy: false,
 };
 
 const fn refusal(next: NextAttempt) -> Verdict {
     Verdict {
         is_rejection: false,
+        counts_towards_giving_up: true,
         next,
     }
 }
@@ -28,11 +30,7 @@ impl Simulation {
         self.now = Duration::from_secs(second);
         self.start_all();
         for mut attempt in std::mem::take(&mut self.under_way) {
-            self.schedule.judge(&mut attempt, |source| {
-                source.event.breaks.holds +=
-                    u8::from(matches!(verdict.next, NextAttempt::AfterHold(_)));
-                verdict
-            });
+            self.schedule.judge(&mut attempt, |_| verdict);
             let end = AttemptEnd::Failed(Failure::default());
             self.schedule.finish(attempt, end, self.now, 0.0);
         }
@@ -119,19 +117,36 @@ fn a_break_is_repeated_first_but_after_a_crash_untried_events_go_first() {
 }
 
 #[test]
-fn a_lossy_network_ends_only_first_holds_and_a_user_ends_any() {
-    let hold = refusal(NextAttempt::AfterHold(Duration::from_secs(30)));
-    let mut queue = paced(1);
-    queue.fail_all(1, hold);
-    assert!(queue.fail_all(20, hold).is_empty());
-    queue.limits.pace = Some(PaceState {
+fn a_hold_ends_early_only_if_the_event_is_not_to_blame() {
+    let lossy = PaceState {
         is_lossy: true,
         ..OPEN
-    });
-    assert_eq!(queue.fail_all(21, hold), [0]);
-    assert!(queue.fail_all(40, hold).is_empty());
-    queue.schedule.retry_all(queue.now);
-    assert_eq!(queue.fail_all(40, hold), [0]);
+    };
+    let recovered = PaceState {
+        ended_outages: 1,
+        ..OPEN
+    };
+    for (hold, pace, ends) in [
+        (Hold::UntilOutageEnds, OPEN, false),
+        (Hold::UntilOutageEnds, recovered, true),
+        (Hold::UntilOutageEnds, lossy, true),
+        (Hold::Short, recovered, false),
+        (Hold::Short, lossy, true),
+        (Hold::Long, recovered, false),
+        (Hold::Long, lossy, false),
+    ] {
+        let verdict = refusal(NextAttempt::AfterHold(Duration::from_secs(30), hold));
+        let mut queue = paced(1);
+        queue.fail_all(1, verdict);
+        queue.limits.pace = Some(pace);
+        assert_eq!(
+            queue.fail_all(20, verdict) == [0],
+            ends,
+            "{hold:?} {pace:?}"
+        );
+        queue.schedule.retry_all(queue.now);
+        assert_eq!(queue.fail_all(20, verdict), [0], "a user ends any");
+    }
 }
 
 #[test]

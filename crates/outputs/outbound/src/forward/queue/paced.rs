@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use rand::RngExt as _;
 
-use super::{QueueTask, route::Route};
+use super::QueueTask;
 use crate::forward::{
     health::{problem, status_text},
     receiver::Transport,
@@ -15,7 +15,7 @@ use api::destination::DestinationReason;
 use base::PackedEvent;
 use decide::forward::{WEBHOOK_ID_HEADER, header};
 use delivery::{
-    pace::{Diagnosis, NextAttempt, Outcome},
+    pace::{Diagnosis, Hold, NextAttempt, Outcome},
     schedule::Attempt,
 };
 use journal::facts::ForwardProblem;
@@ -28,24 +28,16 @@ pub(super) struct PacedRequest {
     /// `None` for a broker.
     open: Option<OpenRequest>,
     pub(super) transport: Transport,
-    /// The `webhook-id` of an event that was held before. The bystanders of a crash can get a first hold too.
+    /// The `webhook-id` of an event that was held before.
     suspect: Option<String>,
 }
 
 impl QueueTask {
-    /// Uses the window of the route that was just read. A backlog from the time without a route starts slowly.
-    pub(super) fn join_window(&mut self, earlier_route: &Route) {
+    /// Uses the window of the route that was just read.
+    pub(super) fn join_window(&mut self) {
         self.reservations.use_window(self.routes.window());
-        let Some(window) = self.routes.window() else {
-            return;
-        };
-        *self.queue.last_window.lock() = Some(Arc::clone(window));
-        match (earlier_route, self.queue.age_after(None)) {
-            (Route::Open(_), _) | (_, None) => {}
-            (Route::Held(problem), _) if problem.reason == DestinationReason::Disabled => {
-                window.expect_backlog(Duration::MAX);
-            }
-            (_, Some(age)) => window.expect_backlog(age),
+        if let Some(window) = self.routes.window() {
+            *self.queue.last_window.lock() = Some(Arc::clone(window));
         }
     }
 
@@ -84,7 +76,7 @@ impl QueueTask {
         });
         let Some(failure) = failure else { return };
         self.last_failed_outcome = request.transport.outcome;
-        if let (NextAttempt::AfterHold(_), Some(id)) = (verdict.next, request.suspect) {
+        if let (NextAttempt::AfterHold(_, Hold::Long), Some(id)) = (verdict.next, request.suspect) {
             if self.breaking_events.len() < MAX_BREAKING_EVENTS {
                 self.breaking_events
                     .insert(attempt.journal_position, (id, failure.clone()));

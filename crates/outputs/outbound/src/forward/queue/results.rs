@@ -157,9 +157,8 @@ impl QueueTask {
             self.schedule.retry_all(now);
         }
         self.routes.destination_generation = lookup.destination_generation;
-        let earlier_route = self.routes.route.clone();
         self.routes.update(lookup.receiver, entry, now);
-        self.join_window(&earlier_route);
+        self.join_window();
         self.update_feed();
         if matches!(self.routes.route, Route::Gone(_)) {
             self.schedule.resume();

@@ -1,10 +1,10 @@
 //! Responds as a team's application does: it has few workers or a limiter, rejects some events, or crashes.
 
-use std::{collections::BTreeMap, f64::consts::TAU, io, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, f64::consts::TAU, io, ops::Range, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use http::{Request, Response};
+use http::{Request, Response, header::RETRY_AFTER};
 use http_body_util::Full;
 use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
@@ -26,8 +26,19 @@ const RESTART_TIME: Duration = Duration::from_secs(8);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Answer {
     Status(u16),
+    /// A 503 with `Retry-After: 600`.
+    MaintenancePage,
     NoConnection,
     Broken,
+}
+
+/// What stands between the gateways and the app.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Proxy {
+    /// Answers 504 after this time, and 502 if its own connection fails.
+    Http(Duration),
+    /// Accepts each connection, and closes it if its own fails.
+    Tcp,
 }
 
 const ACCEPTED: Answer = Answer::Status(204);
@@ -38,7 +49,7 @@ pub(super) enum Kind {
     Parallel,
     /// This many share a queue without bound, and also run the requests whose client has left.
     Workers(usize),
-    /// A token bucket that holds the requests of one second.
+    /// A token bucket that holds the requests of one second, and at least one.
     Limiter { per_second: f64, status: u16 },
     /// A poisonous event crashes one of this many, which breaks all of its connections.
     Replicas(usize),
@@ -53,11 +64,16 @@ pub(super) struct AppSpec {
     pub(super) work: Duration,
     /// The sigma of its log-normal distribution.
     pub(super) spread: f64,
-    /// Time after which a proxy answers 504. `None`: there is no proxy.
-    pub(super) proxy_timeout: Option<Duration>,
-    /// Time from the start in which each request gets `outage_answer`.
+    /// The events with a lower number take no time, as a provider's first ping does.
+    pub(super) first_pings: usize,
+    /// Share of the later requests that take no time.
+    pub(super) ping_percent: u64,
+    pub(super) proxy: Option<Proxy>,
+    /// Beginning and length of the time in which each request gets `outage_answer` after `outage_delay`.
+    pub(super) outage_at: Duration,
     pub(super) outage: Duration,
     pub(super) outage_answer: Answer,
+    pub(super) outage_delay: Duration,
 }
 
 impl AppSpec {
@@ -66,9 +82,13 @@ impl AppSpec {
             kind,
             work,
             spread: 0.03,
-            proxy_timeout: None,
+            first_pings: 0,
+            ping_percent: 0,
+            proxy: None,
+            outage_at: Duration::ZERO,
             outage: Duration::ZERO,
             outage_answer: Answer::Status(503),
+            outage_delay: Duration::ZERO,
         }
     }
 
@@ -78,7 +98,14 @@ impl AppSpec {
         self
     }
 
-    fn draw_work(&self, random: &mut Seeded) -> Duration {
+    pub(super) fn outage_time(&self) -> Range<Duration> {
+        self.outage_at..self.outage_at + self.outage
+    }
+
+    fn draw_work(&self, number: usize, random: &mut Seeded) -> Duration {
+        if number < self.first_pings || self.ping_percent > 0 && random.chance(self.ping_percent) {
+            return Duration::ZERO;
+        }
         let mut uniform = || (random.bits() as f64 + 1.0) / u64::MAX as f64;
         // The Box-Muller transform.
         let normal = f64::sqrt(-2.0 * f64::ln(uniform())) * f64::cos(TAU * uniform());
@@ -87,7 +114,7 @@ impl AppSpec {
     }
 }
 
-/// What has happened since the outage.
+/// What has happened outside the outage.
 #[derive(Default)]
 pub(super) struct Counts {
     /// By the event's number.
@@ -116,7 +143,7 @@ impl Bucket {
     fn take(&mut self, per_second: f64, now: Duration) -> bool {
         let refill = (now - self.refilled_at).as_secs_f64() * per_second;
         (self.taken, self.refilled_at) = (f64::max(0.0, self.taken - refill), now);
-        let has_token = self.taken + 1.0 <= per_second;
+        let has_token = self.taken + 1.0 <= per_second.max(1.0);
         if has_token {
             self.taken += 1.0;
         }
@@ -200,6 +227,10 @@ impl App {
                 let response = Response::builder().status(status).body(Bytes::new());
                 Ok(response.unwrap())
             }
+            Answer::MaintenancePage => {
+                let response = Response::builder().status(503).header(RETRY_AFTER, 600);
+                Ok(response.body(Bytes::new()).unwrap())
+            }
             Answer::NoConnection => {
                 let source = io::ErrorKind::ConnectionRefused.into();
                 Err(fetch::Error::Connect { host, source })
@@ -211,8 +242,16 @@ impl App {
     async fn pass_proxy(&self, number: usize, poison: Option<u16>) -> Answer {
         sleep(NETWORK_TIME).await;
         let serving = self.serve(number, poison);
-        match self.spec.proxy_timeout {
-            Some(time) => timeout(time, serving).await.unwrap_or(Answer::Status(504)),
+        match self.spec.proxy {
+            Some(Proxy::Http(time)) => match timeout(time, serving).await {
+                Ok(Answer::NoConnection | Answer::Broken) => Answer::Status(502),
+                Ok(answer) => answer,
+                Err(_) => Answer::Status(504),
+            },
+            Some(Proxy::Tcp) => match serving.await {
+                Answer::NoConnection => Answer::Broken,
+                answer => answer,
+            },
             None => serving.await,
         }
     }
@@ -221,11 +260,14 @@ impl App {
         if *self.is_mended.lock() {
             return ACCEPTED;
         }
-        if self.now() < self.spec.outage {
+        if self.spec.outage_time().contains(&self.now()) {
+            if !self.spec.outage_delay.is_zero() {
+                sleep(self.spec.outage_delay).await;
+            }
             return self.spec.outage_answer;
         }
         let mut random = self.count_request(number);
-        let mut time = self.spec.draw_work(&mut random);
+        let mut time = self.spec.draw_work(number, &mut random);
         let mut answer = poison.map_or(ACCEPTED, Answer::Status);
         match self.spec.kind {
             Kind::Workers(_) => time = self.enqueue(time),

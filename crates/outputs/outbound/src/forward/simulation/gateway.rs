@@ -213,6 +213,13 @@ impl Gateway {
         self.catalog.changes.lock().note_all();
     }
 
+    pub(super) fn advises_cancel(&self) -> bool {
+        let states = self.catalog.states.lock();
+        let queues = states.by_ingestor.values().flatten();
+        let mut failures = queues.filter_map(|it| it.failure.as_ref());
+        failures.any(|it| it.message.contains("zen-fabric cancel"))
+    }
+
     pub(super) fn queue(&self, ingestor: IngestorName, destination: &str) -> Option<CompiledQueue> {
         self.catalog
             .entries

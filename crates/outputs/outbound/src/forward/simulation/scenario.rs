@@ -10,13 +10,16 @@ use super::{
     cluster::{APP, DestinationName},
     fleet::Fleet,
     ledger::{EventSpec, Promise},
-    paused_runtime,
+    paused_runtime, variable,
 };
 use crate::forward::budget::MAX_REQUESTS;
 use base::{LogId, testing::seeded::Seeded};
 
 /// Time in which a mended app must get the rest. It is longer than the longest wait of an event, 15 minutes.
 const DRAIN_TIME: Duration = Duration::from_mins(20);
+
+/// It leaves a quiet time that is longer than any for which a window keeps what it has measured.
+const WARM_UP_TIME: Duration = Duration::from_mins(10);
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Arrival {
@@ -40,19 +43,21 @@ pub(super) fn stream(count: u32, from: Duration, gap: Duration) -> Vec<Arrival> 
     (0..count).map(arrival).collect()
 }
 
-/// Times are in seconds, and infinite if the measurement ended first. All but the wait count from the outage's end.
+/// Times are in seconds, and infinite if the measurement ended first. All but `longest_wait` count from the outage's end.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Figures {
     pub(super) sent: f64,
     /// Until 95 % of the good events are delivered. The rest shows the luck of single retries.
     pub(super) time: f64,
-    /// Until no good event waits, for the first time.
+    /// Until no good event waits, for the first time after the outage.
     pub(super) caught_up: f64,
     /// Of a good event, from its arrival.
     pub(super) longest_wait: f64,
     pub(super) requests: f64,
     pub(super) runs: f64,
     pub(super) crashes: f64,
+    /// True if a status has ever advised to cancel an event.
+    pub(super) advises_cancel: bool,
 }
 
 pub(super) struct Scenario {
@@ -61,6 +66,8 @@ pub(super) struct Scenario {
     arrivals: Vec<Arrival>,
     /// The measurement ends then, or when all events are delivered.
     ends_at: Duration,
+    /// Number of the first arrivals, which only show the gateways what the app takes.
+    warm_up: usize,
     gateways: u32,
     ingestors: usize,
     pub(super) destination: DestinationName,
@@ -74,7 +81,8 @@ impl Scenario {
         Self {
             app,
             arrivals,
-            ends_at: app.outage + Duration::from_secs(seconds),
+            ends_at: app.outage_time().end + Duration::from_secs(seconds),
+            warm_up: 0,
             gateways: 1,
             ingestors: 1,
             destination: APP,
@@ -87,25 +95,23 @@ impl Scenario {
         self
     }
 
-    /// Returns each figure's median of three seeds.
-    pub(super) fn measure(&self) -> Figures {
-        let all: [Figures; 3] = [0, 1, 2].map(|seed| paused_runtime().block_on(self.run(seed)));
-        let median = |figure: fn(Figures) -> f64| {
-            let mut values = all.map(figure);
-            values.sort_by(f64::total_cmp);
-            values[1]
-        };
-        let figures = Figures {
-            sent: median(|it| it.sent),
-            time: median(|it| it.time),
-            caught_up: median(|it| it.caught_up),
-            longest_wait: median(|it| it.longest_wait),
-            requests: median(|it| it.requests),
-            runs: median(|it| it.runs),
-            crashes: median(|it| it.crashes),
-        };
-        println!("median: {figures:.3?}");
-        figures
+    /// Lets a burst of so many events and a quiet time come first. No figure of time counts them.
+    pub(super) fn after_warm_up(mut self, events: usize) -> Self {
+        for arrival in &mut self.arrivals {
+            arrival.at += WARM_UP_TIME;
+        }
+        self.arrivals.splice(..0, backlog(events));
+        self.app.outage_at += WARM_UP_TIME;
+        self.ends_at += WARM_UP_TIME;
+        self.warm_up = events;
+        self
+    }
+
+    /// Returns the figures of each seed.
+    pub(super) fn measure(&self) -> Vec<Figures> {
+        let seeds = 0..variable("ZEN_PACE_SEEDS").unwrap_or(3) as u32;
+        let run = |seed| paused_runtime().block_on(self.run(seed));
+        seeds.map(run).collect()
     }
 
     async fn run(&self, seed: u32) -> Figures {
@@ -114,10 +120,15 @@ impl Scenario {
         let logs: Vec<LogId> = (1..=self.gateways).map(log).collect();
         let fleet = self.start_fleet(seed.into(), &logs).await;
         let app = App::start(self.app, seed.into(), fleet.ledger.clone());
+        let mut advises_cancel = false;
+        let mut read_statuses =
+            || advises_cancel |= logs.iter().any(|it| fleet.gateway(*it).advises_cancel());
         for (number, arrival) in self.arrivals.iter().enumerate() {
-            if arrival.at > app.now() {
-                sleep(arrival.at - app.now()).await;
-            }
+            wait_for(&app, arrival.at, || {
+                read_statuses();
+                false
+            })
+            .await;
             let in_turn = number / logs.len() % self.ingestors;
             let event = EventSpec {
                 destination: self.destination,
@@ -128,9 +139,12 @@ impl Scenario {
             let record = fleet.accept(logs[number % logs.len()], event);
             assert!(record.is_some(), "{:?}", fleet.ledger.verdict());
         }
-        let has_all = || app.delivered() == self.arrivals.len();
+        let has_all = || {
+            read_statuses();
+            app.delivered() == self.arrivals.len()
+        };
         wait_for(&app, self.ends_at, has_all).await;
-        let figures = self.figures(&app.counts.lock());
+        let figures = self.figures(&app.counts.lock(), advises_cancel);
         println!("seed {seed}: {figures:.3?}");
 
         app.mend();
@@ -162,16 +176,16 @@ impl Scenario {
         fleet
     }
 
-    fn figures(&self, counts: &Counts) -> Figures {
-        let outage = self.app.outage.as_secs_f64();
+    fn figures(&self, counts: &Counts, advises_cancel: bool) -> Figures {
+        let outage = self.app.outage_time().end.as_secs_f64();
         let mut times: Vec<f64> = Vec::new();
         let (mut caught_up, mut longest_wait) = (0.0_f64, 0.0_f64);
-        let arrivals = self.arrivals.iter().enumerate();
+        let arrivals = self.arrivals.iter().enumerate().skip(self.warm_up);
         for (number, arrival) in arrivals.filter(|(_, it)| it.poison.is_none()) {
             let arrived = arrival.at.as_secs_f64();
             let delivered = counts.delivered_at.get(&number);
             let delivered = delivered.map_or(f64::INFINITY, Duration::as_secs_f64);
-            if times.is_empty() || arrived < caught_up {
+            if times.is_empty() || arrived < caught_up.max(outage) {
                 caught_up = caught_up.max(delivered);
             }
             longest_wait = longest_wait.max(delivered - arrived);
@@ -186,11 +200,12 @@ impl Scenario {
             requests: counts.requests.values().sum::<u64>() as f64,
             runs: counts.runs.into(),
             crashes: counts.crashes.into(),
+            advises_cancel,
         }
     }
 }
 
-async fn wait_for(app: &App, deadline: Duration, is_done: impl Fn() -> bool) {
+async fn wait_for(app: &App, deadline: Duration, mut is_done: impl FnMut() -> bool) {
     while app.now() < deadline && !is_done() {
         sleep(Duration::from_secs(1).min(deadline - app.now())).await;
     }
