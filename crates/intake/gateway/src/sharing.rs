@@ -175,7 +175,9 @@ impl NamespaceReader for CachedNamespace {
             let reading = self
                 .probe
                 .read((&self.name, not_before), cache, client, &**clock);
-            let Some(object) = reading.await.map_err(|failure| failure.to_string())? else {
+            let object = reading.await.map_err(|failure| failure.to_string())?;
+            // A Namespace that is being deleted never comes back, however long its Pods take.
+            let Some(object) = object.filter(|it| it.metadata.deletion_timestamp.is_none()) else {
                 return Ok(None);
             };
             self.last.take_if(|(last, _)| !Arc::ptr_eq(last, &object));

@@ -52,7 +52,7 @@ impl Lane {
             Fate::Owed => Self::Owed,
             Fate::Late => Self::Late,
             Fate::GivenUp => Self::GivenUp,
-            Fate::Stored | Fate::NotMeant => return None,
+            Fate::Stored | Fate::NotMeant | Fate::Waived => return None,
         };
         Some(lane(Arc::clone(team)))
     }

@@ -15,7 +15,7 @@ const PARALLEL_READS: usize = 16;
 pub(crate) struct Reading {
     /// It was read after the subscribers that were seen up to this time.
     pub(crate) covers: Option<Instant>,
-    /// `None`: there is no such Namespace.
+    /// `None`: there is no such Namespace, or it is being deleted.
     pub(crate) namespace: Option<Arc<Namespace>>,
 }
 

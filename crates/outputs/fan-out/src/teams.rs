@@ -228,8 +228,8 @@ impl Team {
     /// Also notes what has become of its Namespace.
     fn check_admission(&mut self, name: &Name, rules: &Rules, reading: &Reading) -> Admission {
         let Some(namespace) = &reading.namespace else {
-            // Until it was read once, the answer may be older than the Namespace.
-            self.saved.is_gone = self.saved.namespace_uid.is_some();
+            // For a newcomer, the answer may be older than the Namespace.
+            self.saved.is_gone = self.saved.was_admitted();
             return Admission::Denied;
         };
         let is_admitted = rules.spec.admits(&name.namespace, &namespace.labels);

@@ -31,6 +31,8 @@ pub(crate) struct Member {
 pub(crate) enum Fate {
     Stored,
     NotMeant,
+    /// The team's Namespace was deleted, so nobody is left to get it.
+    Waived,
     Owed,
     /// It was given up, and the team may get it after all. That holds up no other event.
     Late,
@@ -87,9 +89,9 @@ impl Member {
         self.leaves_at.is_none_or(|end| at < end)
     }
 
-    fn owns(&self, debt: &Debt) -> bool {
+    fn had_namespace_of(&self, debt: &Debt) -> bool {
         let hashes = debt.namespace.zip(self.debt.namespace);
-        !self.is_gone && hashes.is_none_or(|(then, now)| then == now) || planted!(HandoverSkipsUid)
+        hashes.is_none_or(|(then, now)| then == now) || planted!(HandoverSkipsUid)
     }
 }
 
@@ -143,8 +145,16 @@ impl Judge<'_> {
         let Some(member) = member else {
             return give_up(debt, Cause::Away);
         };
-        if !member.owns(debt) {
+        // Another Namespace subscribes under its name, as after a restore. Its owner may miss the event.
+        if !member.had_namespace_of(debt) {
             return give_up(debt, Cause::NamespaceGone);
+        }
+        if member.is_gone {
+            return if debt.is_tentative() {
+                Fate::NotMeant
+            } else {
+                Fate::Waived
+            };
         }
         if debt.certainty != Certainty::Chosen && Some(self.accepted_at) < member.created_at {
             return Fate::NotMeant;
@@ -221,7 +231,7 @@ impl Judge<'_> {
 
 impl Verdict {
     pub(crate) const fn is_open(&self) -> bool {
-        !matches!(self.fate, Fate::Stored | Fate::NotMeant)
+        !matches!(self.fate, Fate::Stored | Fate::NotMeant | Fate::Waived)
     }
 
     pub(crate) fn lane(&self) -> Option<Lane> {
@@ -261,6 +271,7 @@ impl Judgement {
                 Fate::Stored => TeamState::Stored,
                 Fate::NotMeant if earlier.is_none() => continue,
                 Fate::NotMeant => TeamState::NotMeant,
+                Fate::Waived => TeamState::NamespaceGone,
                 _ if is_dropped => TeamState::Dropped,
                 Fate::Owed | Fate::Late | Fate::GivenUp => verdict.debt.state(),
             };

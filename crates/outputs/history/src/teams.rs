@@ -38,7 +38,8 @@ impl TeamSummary {
     }
 
     pub(crate) fn lacks_team(&self) -> bool {
-        self.states.values().any(|(_, it)| it.is_lacking())
+        let mut states = self.states.values().map(|(_, state)| *state);
+        states.any(|it| it.is_lacking() && it != TeamState::NamespaceGone)
     }
 
     pub(crate) fn into_states(self) -> BTreeMap<String, TeamState> {

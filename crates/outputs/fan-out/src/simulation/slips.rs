@@ -168,6 +168,27 @@ fn a_namespace_that_is_created_again_gets_nothing_of_the_earlier_one() {
 }
 
 #[test]
+fn a_deleted_namespace_is_owed_nothing() {
+    tell(&[], async |site| {
+        site.prune("b").await;
+        site.send(2, 0).await;
+        site.edit(|it| drop(it.namespaces.remove("b"))).await;
+        site.send(1, 0).await;
+        require!(site.got["a"] == [0, 1, 2] && site.got["b"].is_empty());
+        require!(
+            site.letters().await.is_empty()
+                && site
+                    .gateway
+                    .queues
+                    .tallies()
+                    .iter()
+                    .all(|(_, it)| it.backlog == 0)
+        );
+        Ok(())
+    });
+}
+
+#[test]
 fn unreadable_names_make_a_dead_letter() {
     tell(&[&UnreadableNamesMeanAll], async |site| {
         let mut event = shared_copy(0, &json!({}), site.now());
