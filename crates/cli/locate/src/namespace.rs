@@ -124,6 +124,27 @@ impl NamespaceFlags {
         })
     }
 
+    /// Reaches the same gateways at their admin ports, which also know deleted namespaces.
+    pub async fn admin_ports(
+        &self,
+        gateways: &Gateways,
+        environment: &Environment,
+    ) -> Result<Gateways, Failure> {
+        let mut transports = gateways.transports.clone();
+        if transports.iter().any(|it| it.teams_port().is_some()) {
+            let fleet_namespace = self.fleet_namespace.as_deref();
+            let fleet = FleetClient::connect(&self.cluster, fleet_namespace, None, environment)?;
+            let relays =
+                start_relays(&fleet, &self.cluster, "--fleet-namespace", environment).await?;
+            transports = relays.into_iter().map(Arc::new).collect();
+        }
+        Ok(Gateways {
+            transports,
+            namespace: gateways.namespace.clone(),
+            api: gateways.api.clone(),
+        })
+    }
+
     /// Returns the data directory of the `zen-fabric dev` whose API server the kubeconfig names. `None`: it names
     /// another.
     fn data_dir_of_dev(&self, environment: &Environment) -> Option<PathBuf> {

@@ -33,8 +33,8 @@ use ops::admin::{
 };
 use ops::{
     erasure::{
-        CoverageAnswer, CoverageRequest, ERASABLE_QUERY, EraseAnswer, EraseRequest, PurgeAnswer,
-        PurgeRequest,
+        CoverageAnswer, CoverageRequest, DELETED_UID_QUERY, ERASABLE_QUERY, EraseAnswer,
+        EraseRequest, PurgeAnswer, PurgeRequest,
     },
     histories, recovery,
     undelivered::{ChangeAnswer, ChangeRequest, ListAnswer, ListRequest},
@@ -106,6 +106,8 @@ pub struct Client {
     journal: Journal,
     /// True if lists have all that is still in a file, which takes the level `erase`.
     pub lists_erasable: bool,
+    /// Set if an erasure means the deleted namespace with this UID. Only admin ports know those.
+    pub deleted_namespace_uid: Option<String>,
 }
 
 /// Where a client's requests go.
@@ -136,6 +138,7 @@ impl Client {
             journal_name,
             journal,
             lists_erasable: false,
+            deleted_namespace_uid: None,
         }
     }
 
@@ -334,7 +337,12 @@ impl Client {
     /// Returns the path of a route for teams. `None`: this client asks for the events of all namespaces.
     fn team_path(&self, route: &str) -> Option<String> {
         let path = format!("/v1/namespaces/{}/{route}", self.namespace.as_ref()?);
-        Some(if self.lists_erasable {
+        Some(if let Some(uid) = &self.deleted_namespace_uid {
+            format!(
+                "{path}?{ERASABLE_QUERY}&{DELETED_UID_QUERY}={}",
+                escape_query(uid)
+            )
+        } else if self.lists_erasable {
             format!("{path}?{ERASABLE_QUERY}")
         } else {
             path

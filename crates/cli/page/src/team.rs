@@ -20,7 +20,7 @@ use axum::{
     Router,
     body::Bytes,
     extract::{Path, Request, State, rejection::PathRejection},
-    http::{HeaderMap, HeaderValue, StatusCode, header},
+    http::{HeaderMap, HeaderValue, StatusCode, header, request::Parts},
     middleware,
     response::{IntoResponse as _, Response},
     routing::on,
@@ -45,7 +45,7 @@ use ops::{
         events::{ErrorResponse, Events},
         token::{self, Token},
     },
-    erasure::{ERASABLE_QUERY, OutsideCopies, Purging},
+    erasure::{DELETED_UID_QUERY, ERASABLE_QUERY, OutsideCopies, Purging},
     kube::sessions::{self, Scope, Sessions},
     recent::Recent,
     tap::Taps,
@@ -206,6 +206,24 @@ impl Callers {
         matches!(self, Self::Tokens { .. })
     }
 
+    /// Like [`Callers::scope`]. A session is for a namespace that exists, so only tokens reach a deleted one.
+    async fn scope_of_request(
+        &self,
+        namespace: &str,
+        head: &Parts,
+    ) -> Result<Scope, ErrorResponse> {
+        if let Self::Tokens { page_token, .. } = self
+            && let Some(uid) = route::parameter(&head.uri, DELETED_UID_QUERY)
+        {
+            return Ok(Scope::of_deleted(
+                namespace,
+                uid,
+                token_user(page_token, &head.headers),
+            ));
+        }
+        self.scope(namespace, &head.headers).await
+    }
+
     async fn scope(&self, namespace: &str, headers: &HeaderMap) -> Result<Scope, ErrorResponse> {
         let value = |name: &str| {
             headers
@@ -223,11 +241,7 @@ impl Callers {
             }
             Self::Tokens { page_token, client } => (page_token, client),
         };
-        let user = if page_token.accepts(value(header::AUTHORIZATION.as_str())) {
-            token::PAGE_FILE
-        } else {
-            token::TOKEN_FILE
-        };
+        let user = token_user(page_token, headers);
         match Scope::read(client, namespace, user, Level::Erase).await {
             Ok(Some(scope)) => Ok(scope),
             Ok(None) => {
@@ -242,6 +256,17 @@ impl Callers {
     }
 }
 
+fn token_user(page_token: &Token, headers: &HeaderMap) -> &'static str {
+    let sent = headers
+        .get(header::AUTHORIZATION)
+        .map(HeaderValue::as_bytes);
+    if page_token.accepts(sent.unwrap_or_default()) {
+        token::PAGE_FILE
+    } else {
+        token::TOKEN_FILE
+    }
+}
+
 /// Takes a request through the steps in this module's picture.
 async fn answer(
     route: Route,
@@ -252,7 +277,7 @@ async fn answer(
     let Path(path) = path.map_err(|error| bad_request(error.body_text()))?;
     let (namespace, object) = route::parse_path(&path)?;
     let (head, body) = request.into_parts();
-    let mut scope = port.callers.scope(namespace, &head.headers).await?;
+    let mut scope = port.callers.scope_of_request(namespace, &head).await?;
     scope.is_for_erasure =
         route.level() == Level::Erase || route::parameter(&head.uri, ERASABLE_QUERY).is_some();
     let permit = port.limits.admit(&scope.namespace_uid)?;

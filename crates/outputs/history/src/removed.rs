@@ -5,6 +5,8 @@ use std::{
     sync::Arc,
 };
 
+use parking_lot::Mutex;
+
 use crate::{History, Refusal, store::Store};
 use api::decision::Identity;
 use base::{Millis, QueueId};
@@ -65,6 +67,15 @@ impl History {
         let existing = request.namespace_uids.as_ref();
         let is_orphan =
             |it: &Identity| existing.is_some_and(|uids| !uids.contains(&it.namespace_uid));
+        let mut orphans = match existing {
+            Some(uids) => self.owners_of_events_outside(uids.clone()).await,
+            None => Vec::new(),
+        };
+        let has_ownerless_events = !orphans.is_empty();
+        orphans.extend(known.clone().filter(|it| is_orphan(it)).cloned());
+        let deleted = orphans
+            .into_iter()
+            .map(|it| (it.namespace_uid, it.namespace));
         Ok(CoverageAnswer {
             user: scope.user.clone(),
             histories: known
@@ -74,33 +85,36 @@ impl History {
             has_ownerless_history: identities
                 .iter()
                 .any(|it| it.as_ref().is_none_or(is_orphan)),
-            has_ownerless_events: match existing {
-                Some(uids) => self.has_events_outside(uids.clone()).await,
-                None => false,
-            },
+            has_ownerless_events,
+            deleted_namespaces: deleted.collect(),
+            has_unknown_history: identities.iter().any(Option::is_none),
             ..CoverageAnswer::default()
         })
     }
 
     /// A retried dead letter counts too, since it keeps its payload.
-    async fn has_events_outside(&self, namespace_uids: BTreeSet<String>) -> bool {
-        let queues = Arc::clone(&self.gateway.queues);
-        let mut known = BTreeMap::new();
-        let mut is_outside = move |queue: &QueueId| {
-            *known.entry(queue.clone()).or_insert_with(|| {
-                let owner = queues.spec(queue).and_then(|it| Identity::in_spec(&it));
-                owner.is_some_and(|it| !namespace_uids.contains(&it.namespace_uid))
-            })
-        };
+    async fn owners_of_events_outside(&self, namespace_uids: BTreeSet<String>) -> Vec<Identity> {
         let queues = &self.gateway.queues;
-        let has_waiting = queues
+        let filled = queues
             .tallies()
+            .into_iter()
+            .filter(|(_, it)| it.backlog > 0);
+        let owners = Arc::new(Mutex::new(
+            filled.map(|(queue, _)| queue).collect::<BTreeSet<_>>(),
+        ));
+        let noted = Arc::clone(&owners);
+        // No dead letter is wanted, so none is read from disk.
+        let note = move |queue: &QueueId| {
+            noted.lock().insert(queue.clone());
+            false
+        };
+        queues.letters_of(Box::new(note), Millis(0), None, 1).await;
+        let owners = std::mem::take(&mut *owners.lock());
+        let identities = owners
             .iter()
-            .any(|(queue, it)| it.backlog > 0 && is_outside(queue));
-        has_waiting
-            || !queues
-                .letters_of(Box::new(is_outside), Millis(0), None, 1)
-                .await
-                .is_empty()
+            .filter_map(|queue| Identity::in_spec(&queues.spec(queue)?));
+        identities
+            .filter(|it| !namespace_uids.contains(&it.namespace_uid))
+            .collect()
     }
 }

@@ -1,6 +1,9 @@
 //! The JSON of the routes `coverage`, `erase` and `purge` (ADRs 0061 and 0065). Each request can be repeated.
 
-use std::{collections::BTreeSet, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use futures::future::BoxFuture;
 use jiff::Timestamp;
@@ -10,6 +13,9 @@ use crate::kube::sessions::Scope;
 
 /// Query by which a list also has retried dead letters, expired events and those that wait for a core.
 pub const ERASABLE_QUERY: &str = "erasable";
+
+/// The query parameter by which an erasure at the admin port means the deleted namespace with this UID.
+pub const DELETED_UID_QUERY: &str = "deletedUid";
 
 pub const MAX_EVENTS: usize = 1_000;
 
@@ -99,6 +105,10 @@ pub struct CoverageAnswer {
     pub has_ownerless_history: bool,
     /// The same for waiting events and dead letters.
     pub has_ownerless_events: bool,
+    /// The names of those namespaces by their UIDs, as far as the journal knows them.
+    pub deleted_namespaces: BTreeMap<String, String>,
+    /// True if a removed history doesn't say whose it is.
+    pub has_unknown_history: bool,
     /// True if a publisher has an event from before the request that the namespace may still get.
     pub is_owed_events: bool,
     pub is_bucket_versioned: bool,

@@ -241,3 +241,19 @@ async fn a_removed_history_is_erased_also_after_a_restart() {
         .prints(0, "erased 1 event\n");
     assert!(!shop.has_on_disk(ANN) && shop.has_on_disk("bob@example.com"));
 }
+
+#[tokio::test]
+async fn an_erasure_of_all_namespaces_searches_deleted_ones() {
+    let (shop, service) = Shop::with_quoting_service(None).await;
+    shop.send("1", json!({ "refused": ANN })).await;
+    shop.send("2", json!({ "refused": "bob@example.com" }))
+        .await;
+    service.until_it_has(2).await;
+    shop.until_entry("billing", |it| it.dead_lettered == 2)
+        .await;
+    shop.replace_namespace().await;
+    shop.zen(&format!("erase -A --contains {ANN} --undelivered --yes"))
+        .await
+        .prints(0, "erased 1 event");
+    assert!(!shop.has_on_disk(ANN) && shop.has_on_disk("bob@example.com"));
+}

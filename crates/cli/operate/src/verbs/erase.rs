@@ -5,6 +5,7 @@
 //! ```
 
 mod coverage;
+mod deleted;
 mod purge;
 mod record;
 mod team;
@@ -28,7 +29,7 @@ use super::{
 use crate::{
     events::one_line,
     history::EventFlags,
-    journals::Silent,
+    journals::{Gateways, Silent, Survey},
     namespace::{Namespace, NamespaceFlags},
     session::Levels,
     terminal::{confirms, count_events},
@@ -203,25 +204,7 @@ impl<'a> Erasing<'a> {
             searched: 0,
             unjudged: 0,
         };
-        // Even if another gateway has adopted its journal, its cache remains.
-        for (gateway, failure) in gateways.transports.iter().zip(&survey.failures) {
-            if let Some((pod, failure)) = gateway.pod().zip(failure.as_ref()) {
-                let why = one_line(&base::text::error_chain(failure));
-                writeln!(
-                    streams.err,
-                    "error: the volume of gateway {pod} is left out: {why}"
-                )?;
-                erasing
-                    .coverage
-                    .gaps
-                    .insert(Gap::Unanswered(format!("the volume of gateway {pod}")));
-            }
-        }
-        for journal in gateways.journals_elsewhere(&survey) {
-            erasing.coverage.gaps.insert(Gap::Elsewhere {
-                journal: journal.to_owned(),
-            });
-        }
+        erasing.note_unreached(&gateways, &survey, streams)?;
         let only = (!args.all_namespaces).then_some(&*own.name);
         let mut ingestors: BTreeMap<String, Vec<IngestorInfo>> = BTreeMap::new();
         for ingestor in list_ingestors(&own.api, only).await? {
@@ -258,7 +241,35 @@ impl<'a> Erasing<'a> {
             request.namespace_uids = None;
             erasing.teams.push(team);
         }
+        Box::pin(erasing.add_deleted_namespaces(&gateways, &own.api, environment, streams)).await?;
         Ok(erasing)
+    }
+
+    fn note_unreached(
+        &mut self,
+        gateways: &Gateways,
+        survey: &Survey,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        // Even if another gateway has adopted its journal, its cache remains.
+        for (gateway, failure) in gateways.transports.iter().zip(&survey.failures) {
+            if let Some((pod, failure)) = gateway.pod().zip(failure.as_ref()) {
+                let why = one_line(&base::text::error_chain(failure));
+                writeln!(
+                    streams.err,
+                    "error: the volume of gateway {pod} is left out: {why}"
+                )?;
+                self.coverage
+                    .gaps
+                    .insert(Gap::Unanswered(format!("the volume of gateway {pod}")));
+            }
+        }
+        for journal in gateways.journals_elsewhere(survey) {
+            self.coverage.gaps.insert(Gap::Elsewhere {
+                journal: journal.to_owned(),
+            });
+        }
+        Ok(())
     }
 
     /// Returns the namespaces to which a publisher of this run may have passed events meanwhile.

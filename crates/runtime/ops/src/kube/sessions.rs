@@ -100,6 +100,20 @@ impl Scope {
         }))
     }
 
+    /// Stands for a namespace that no longer exists, for an administrator's erasure.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_deleted(namespace: &str, namespace_uid: String, user: &str) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            namespace_uid,
+            namespace_created_at: Millis(0),
+            level: Level::Erase,
+            user: user.to_owned(),
+            is_for_erasure: true,
+        }
+    }
+
     /// Returns whether the events of this Ingestor belong to the namespace.
     #[must_use]
     pub fn includes(&self, ingestor: &Identity) -> bool {

@@ -1,6 +1,9 @@
 //! Finds the places that may have the events, and that an erasure can't search (ADR 0065).
 
-use std::{collections::BTreeSet, fmt};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
 
 use futures::future::join_all;
 
@@ -80,6 +83,8 @@ const fn lacks_route(error: &Error) -> bool {
 pub(super) struct Coverage {
     pub(super) user: String,
     pub(super) gaps: BTreeSet<Gap>,
+    /// The deleted namespaces that have left events or histories: their names by their UIDs.
+    pub(super) deleted_namespaces: BTreeMap<String, String>,
 }
 
 impl Coverage {
@@ -101,6 +106,7 @@ impl Coverage {
             } else if let Some(answer) = finder.report.answer(journal, result, streams)? {
                 self.note_gaps(&answer, &finder.namespace.name);
                 self.user = answer.user;
+                self.deleted_namespaces.extend(answer.deleted_namespaces);
                 histories.extend(answer.histories);
                 volumes.extend(answer.absent_volume);
             }
@@ -142,11 +148,19 @@ impl Coverage {
 
     fn note_gaps(&mut self, answer: &CoverageAnswer, namespace: &str) {
         let namespace = namespace.to_owned();
+        // Gateways before 0.7.0 don't name deleted namespaces.
+        let is_unnamed = answer.deleted_namespaces.is_empty();
         let gaps = [
             (answer.is_bucket_versioned, Gap::Versions),
             (answer.is_owed_events, Gap::Owed { namespace }),
-            (answer.has_ownerless_history, Gap::OwnerlessHistory),
-            (answer.has_ownerless_events, Gap::OwnerlessEvents),
+            (
+                answer.has_ownerless_history && (is_unnamed || answer.has_unknown_history),
+                Gap::OwnerlessHistory,
+            ),
+            (
+                answer.has_ownerless_events && is_unnamed,
+                Gap::OwnerlessEvents,
+            ),
         ];
         self.gaps.extend(
             gaps.into_iter()
