@@ -204,8 +204,7 @@ impl Args {
         for sentence in &plan.left_out {
             writeln!(streams.err, "warning: {}", printable(sentence))?;
         }
-        let mut reasons = plan.queues.iter().filter_map(|it| it.stay.as_ref());
-        if reasons.any(|why| why.contains("placement")) {
+        if plan.queues.iter().any(|it| it.stays_by_placement) {
             writeln!(
                 streams.err,
                 "note: a queue moves if spec.placement lists this region in both clusters, without `copies: 2`. --ignore-placement moves the others too, also those without a placement, and a replacement cluster needs it"

@@ -43,6 +43,7 @@ struct Route {
     destination: String,
     /// The error says why the events stay.
     target: Result<QueueId, String>,
+    stays_by_placement: bool,
     sources: Vec<SourceQueue>,
     dead_letters: VecDeque<(Arc<SourceJournal>, LetterId)>,
     moved: u64,
@@ -256,6 +257,7 @@ fn routes(found: &[Found], request: &Request, planner: &Planner<'_>) -> Vec<Rout
                 ingestor: ingestor.clone(),
                 destination: (*destination).to_owned(),
                 target: target.clone().map_err(|why| why.to_string()),
+                stays_by_placement: target.as_ref().is_err_and(Stay::is_by_placement),
                 sources: Vec::new(),
                 dead_letters: VecDeque::new(),
                 moved: 0,
@@ -324,6 +326,7 @@ impl Route {
             dead_letters: self.dead_letters.len() as u64,
             moved: self.moved,
             stay: self.target.clone().err(),
+            stays_by_placement: self.stays_by_placement,
         }
     }
 

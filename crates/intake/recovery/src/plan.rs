@@ -69,6 +69,12 @@ pub(crate) enum Stay {
     OwnEventsFirst,
 }
 
+impl Stay {
+    pub(crate) const fn is_by_placement(&self) -> bool {
+        matches!(self, Self::PlacementThere(_) | Self::PlacementHere(_))
+    }
+}
+
 pub(crate) struct Planner<'a> {
     request: &'a Request,
     region: &'a str,

@@ -162,4 +162,7 @@ pub struct QueueProgress {
     pub moved: u64,
     /// Why its events don't move. `None`: they do.
     pub stay: Option<String>,
+    /// True if `ignore_placement` would let them move.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stays_by_placement: bool,
 }

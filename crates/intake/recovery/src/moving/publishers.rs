@@ -137,6 +137,7 @@ impl Route {
                     destination: format!("subscription:{}", self.destination_name()),
                     waiting: account.events,
                     stay: Some(account.target.as_ref().err()?.to_string()),
+                    stays_by_placement: account.target.as_ref().is_err_and(Stay::is_by_placement),
                     ..QueueProgress::default()
                 })
             })
