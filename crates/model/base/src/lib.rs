@@ -14,6 +14,7 @@ mod event;
 pub mod failing_events;
 mod headers;
 mod ids;
+pub mod letter_kind;
 pub mod locks;
 pub mod mistakes;
 pub mod pace;

@@ -38,6 +38,12 @@ pub struct QueuedCopy {
 pub struct LetterCounts {
     /// Number of events that have a dead letter which nobody has replayed.
     pub unreplayed: u64,
+    /// Part of `unreplayed` that has failed: it has neither expired, nor has anybody cancelled it.
+    pub unhandled: u64,
+    /// Part of `unreplayed` that has expired, and that nobody has cancelled.
+    pub expired: u64,
+    /// When an event has last failed or expired. `None`: no unreplayed dead letter is left.
+    pub last_given_up_at: Option<Millis>,
     /// Dead letters that `zen-fabric events discard` has removed. The position covers the waiting events too.
     pub discarded: Option<RemovedLetters>,
     /// Dead letters that were removed for lack of room.
@@ -203,6 +209,18 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         position: Position,
         letter: Letter,
     ) -> BoxFuture<'a, Result<bool, SubscriptionError>>;
+
+    /// Makes a cancelled one of the dead letter of an event, and puts `remark` before its message. Returns false if the
+    /// event has none that nobody has replayed.
+    #[doc(hidden)]
+    fn cancel_letter<'a>(
+        &'a self,
+        _position: Position,
+        _remark: &'a str,
+    ) -> BoxFuture<'a, Result<bool, SubscriptionError>> {
+        let why = "this journal can't cancel dead letters";
+        async { Err(SubscriptionError::Disk(why.to_owned())) }.boxed()
+    }
 
     /// Returns whether [`ForwardQueues::give_up`] would leave this copy queued for lack of room.
     fn lacks_room_for_letter(

@@ -9,7 +9,7 @@ use super::{
     stage::{Effect, MovedEntry, StagedBatch, StagedEntry, State, filtered, send_reply},
 };
 use crate::{EventOutcome, SubscriptionError};
-use base::{Epoch, Millis};
+use base::{Epoch, Millis, letter_kind::LetterKind};
 
 impl State {
     /// Adds newly durable events to their Ingestors' queues, and enforces the limits on idempotency keys.
@@ -125,6 +125,7 @@ impl State {
                             accepted_at,
                             failed_at,
                             ingestor,
+                            kind: LetterKind::of(outcome.letters.first()),
                             replay_marks: items.collect(),
                             replay_of,
                         };
@@ -199,6 +200,9 @@ impl State {
                 self.index.move_dead_letters(position, from, to);
             }
             MovedEntry::EmptiedLetters { position } => self.index.empty_dead_letters(position, to),
+            MovedEntry::CancelledLetters { position } => {
+                self.index.cancel_dead_letters(position, to);
+            }
             MovedEntry::Spec { digest } => self.index.move_spec(&digest, from, to),
         }
     }

@@ -84,6 +84,7 @@ pub(super) struct DeadLetters {
     pub(super) accepted_at: Millis,
     pub(super) failed_at: Millis,
     pub(super) ingestor: u32,
+    pub(super) kind: base::letter_kind::LetterKind,
     /// For each dead letter, the index of its item in the event, and whether it was replayed.
     pub(super) replay_marks: Vec<(u32, bool)>,
     /// If the event was itself created by a replay: position of the earlier event whose dead letter was replayed.

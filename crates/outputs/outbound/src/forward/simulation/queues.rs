@@ -249,6 +249,14 @@ impl ForwardQueues for Queues {
         self.real.accepted_at_after(queue, after)
     }
 
+    fn cancel_letter<'a>(
+        &'a self,
+        position: Position,
+        remark: &'a str,
+    ) -> BoxFuture<'a, Result<bool, SubscriptionError>> {
+        self.real.cancel_letter(position, remark)
+    }
+
     fn letter_counts(&self) -> Vec<(IngestorUid, LetterCounts)> {
         self.real.letter_counts()
     }

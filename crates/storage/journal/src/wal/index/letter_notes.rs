@@ -191,6 +191,9 @@ impl Index {
             let letters = id.and_then(|id| self.letter_room.unreplayed.get(&id));
             LetterCounts {
                 unreplayed: letters.map_or(0, |letters| to_u64(letters.by_age.len())),
+                unhandled: letters.map_or(0, |it| it.failed),
+                expired: letters.map_or(0, |it| it.expired),
+                last_given_up_at: letters.and_then(|it| it.last_given_up_at),
                 discarded: notes.discarded.map(Removal::summary),
                 evicted: notes.evicted.map(Removal::summary),
             }

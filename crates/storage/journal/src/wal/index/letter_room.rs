@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{DeadLetters, FastMap, Index, to_u64};
-use base::Millis;
+use base::{Millis, letter_kind::LetterKind};
 
 /// Time of the failure and position of an event with dead letters. The oldest sorts first.
 pub(super) type LetterAge = (Millis, u64);
@@ -23,6 +23,10 @@ pub(super) struct LetterRoom {
 pub(super) struct UnreplayedLetters {
     bytes: u64,
     pub(super) by_age: BTreeSet<LetterAge>,
+    pub(super) failed: u64,
+    pub(super) expired: u64,
+    /// The latest time of any that was added and wasn't cancelled. It stays when that one goes.
+    pub(super) last_given_up_at: Option<Millis>,
 }
 
 /// The unreplayed dead letters of one namespace.
@@ -43,6 +47,11 @@ impl LetterRoom {
         let unreplayed = self.unreplayed.entry(letters.ingestor).or_default();
         unreplayed.bytes += u64::from(letters.location.len);
         unreplayed.by_age.insert(age);
+        unreplayed.failed += u64::from(letters.kind == LetterKind::Failed);
+        unreplayed.expired += u64::from(letters.kind == LetterKind::Expired);
+        if letters.kind != LetterKind::Cancelled {
+            unreplayed.last_given_up_at = unreplayed.last_given_up_at.max(Some(letters.failed_at));
+        }
     }
 
     pub(super) fn remove(&mut self, position: u64, letters: &DeadLetters) {
@@ -52,6 +61,8 @@ impl LetterRoom {
             && unreplayed.by_age.remove(&age)
         {
             unreplayed.bytes -= u64::from(letters.location.len);
+            unreplayed.failed -= u64::from(letters.kind == LetterKind::Failed);
+            unreplayed.expired -= u64::from(letters.kind == LetterKind::Expired);
             if unreplayed.by_age.is_empty() {
                 self.unreplayed.remove(&letters.ingestor);
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{DeadLetters, Index, to_u64};
 use crate::wal::format::EntryLocation;
-use base::LetterId;
+use base::{LetterId, letter_kind::LetterKind};
 
 /// Item index that stands for a whole event. If it is replayed, all dead letters of the event count as replayed.
 const WHOLE_EVENT: u32 = u32::MAX;
@@ -14,7 +14,7 @@ impl DeadLetters {
         self.replay_marks.is_empty()
     }
 
-    pub(super) fn unreplayed_count(&self) -> u64 {
+    pub(in crate::wal) fn unreplayed_count(&self) -> u64 {
         let unreplayed = self.replay_marks.iter().filter(|(_, replayed)| !replayed);
         to_u64(unreplayed.count())
     }
@@ -67,6 +67,18 @@ impl Index {
                 ..*letters
             };
             self.add_dead_letters(position, emptied);
+        }
+    }
+
+    /// Takes the entry at `location`, in which they are cancelled, in place of the dead letters of the event at `position`.
+    pub(in crate::wal) fn cancel_dead_letters(&mut self, position: u64, location: EntryLocation) {
+        if let Some(letters) = self.dead_letters.get(&position) {
+            let cancelled = DeadLetters {
+                location,
+                kind: LetterKind::Cancelled,
+                ..letters.clone()
+            };
+            self.add_dead_letters(position, cancelled);
         }
     }
 

@@ -5,7 +5,7 @@ use crate::wal::{
     format::{EntryHeader, EntryKind, EntryLocation},
     index::{self, DeadLetters, Index, NewRecord, RecordKey, keys::NewKey},
 };
-use base::{Millis, SpecDigest};
+use base::{Millis, SpecDigest, letter_kind::LetterKind};
 
 /// Applies one journal entry to the index during recovery. `None`: the checksum is right, but decoding failed.
 pub(super) fn apply_entry(
@@ -136,6 +136,7 @@ fn apply_dead_letters(
             accepted_at: head.accepted_at,
             failed_at: stored.failed_at,
             ingestor,
+            kind: LetterKind::of(stored.letters.first().map(|(letter, _)| letter)),
             replay_marks,
             replay_of: head.origin.replayed_position(),
         },

@@ -66,6 +66,7 @@ pub(in crate::wal) enum MovedEntry {
     Key { position: u64 },
     DeadLetters { position: u64 },
     EmptiedLetters { position: u64 },
+    CancelledLetters { position: u64 },
     Spec { digest: SpecDigest },
 }
 

@@ -1,5 +1,6 @@
 //! Gives the journal's own gateway the forward queues, through a subscription that claims nothing.
 
+mod cancel;
 mod erasure;
 mod find;
 mod spare_room;
@@ -388,6 +389,14 @@ impl ForwardQueues for WalForwardQueues {
 
     fn unreplayed_letters(&self, queues: &[QueueId]) -> Vec<(Millis, LetterId)> {
         self.subscription.engine.unreplayed_letters(queues)
+    }
+
+    fn cancel_letter<'a>(
+        &'a self,
+        position: Position,
+        remark: &'a str,
+    ) -> BoxFuture<'a, Result<bool, SubscriptionError>> {
+        cancel::cancel_letter(&self.subscription.engine, position.0, remark).boxed()
     }
 
     fn is_replayed(&self, position: Position) -> Option<bool> {

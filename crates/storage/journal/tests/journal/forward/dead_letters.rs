@@ -322,3 +322,30 @@ fn a_dead_letter_shares_a_commit_with_another_namespaces_backlog() {
     teams.journal.wal.step();
     assert!(futures::FutureExt::now_or_never(&mut all).is_some());
 }
+
+#[test]
+fn a_cancelled_dead_letter_stays_and_is_not_unhandled_after_a_restart() {
+    let teams = Teams::new();
+    teams.fail("shop/billing", 2);
+    let (journal, queue) = (&teams.journal, id("shop/billing"));
+    let first = journal.queues.unreplayed_letters(&[queue])[0].1;
+    let cancel = |position| journal.drive(journal.queues.cancel_letter(position, "by ann"));
+    assert!(cancel(first.record.position).unwrap());
+    assert!(!cancel(Position(999)).unwrap());
+    let check = |teams: &Teams| {
+        let counts = teams.counts("shop/billing");
+        assert_eq!((counts.unreplayed, counts.unhandled), (2, 1));
+        let letter = teams
+            .journal
+            .drive(teams.journal.wal.letter(first))
+            .unwrap();
+        assert_eq!(&*letter.letter.reason, "Skipped");
+        assert_eq!(
+            letter.letter.message,
+            "by ann. It had been given up as Why: so"
+        );
+        assert_eq!(letter.event.body.len(), BODY_BYTES);
+    };
+    check(&teams);
+    check(&teams.restart());
+}
