@@ -16,8 +16,8 @@ pub(super) enum Verb {
     Retry(Box<change::RetryArgs>),
     /// Send delivered events again, with a new webhook-id
     Resend(Box<change::ResendArgs>),
-    /// Stop retrying waiting events, and keep them as dead letters
-    Cancel(Box<change::Args>),
+    /// Stop retrying waiting events, or mark dead letters as not needed
+    Cancel(Box<change::CancelArgs>),
     /// Remove events and their attempts from all gateways and the store, for good
     Erase(Box<erase::Args>),
     /// Pause deliveries to a Destination; its events wait

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-pub use self::args::{Args, ResendArgs, RetryArgs};
+use self::args::Args;
+pub use self::args::{CancelArgs, ResendArgs, RetryArgs};
 use super::{
     find::{Finder, Query, Report, UNDELIVERED},
     merged::{EventKey, MergedEvents},
@@ -35,6 +36,7 @@ pub(super) enum Verb {
     Retry,
     Resend,
     Cancel,
+    CancelFailed,
 }
 
 impl Verb {
@@ -43,7 +45,7 @@ impl Verb {
         match self {
             Self::Retry => "retry",
             Self::Resend => "resend",
-            Self::Cancel => "cancel",
+            Self::Cancel | Self::CancelFailed => "cancel",
         }
     }
 }
@@ -65,13 +67,18 @@ pub async fn retry(
 }
 
 pub async fn cancel(
-    args: &Args,
+    args: &CancelArgs,
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    Change::new(Verb::Cancel, args, None)
-        .run(environment, streams)
-        .await
+    let verb = if args.failed {
+        Verb::CancelFailed
+    } else {
+        Verb::Cancel
+    };
+    let mut change = Change::new(verb, &args.common, None);
+    change.only = args.failed.then_some(Outcome::Failed);
+    change.run(environment, streams).await
 }
 
 pub async fn resend(
@@ -94,7 +101,7 @@ struct Change<'a> {
     verb: Verb,
     args: &'a Args,
     run_name: Option<String>,
-    /// The only outcome that is retried.
+    /// The only outcome that is retried or cancelled.
     only: Option<Outcome>,
     subscriber: Option<String>,
     /// The Destination that gets dead letters in place of their own.
@@ -166,6 +173,9 @@ impl<'a> Change<'a> {
         self.leave_out_unwanted(&mut finder, streams).await?;
         Box::pin(self.leave_out_what_target_has(&mut finder, streams)).await?;
         self.has_failed |= !args.ids.is_empty() && self.plan.count() == 0;
+        if self.verb == Verb::Resend && args.ids.is_empty() {
+            self.has_failed |= finder.report_absent_histories(streams)?;
+        }
         if finder.report.notes.is_late {
             let why = "nothing was changed, since the choice of events depends on a history that hasn't caught up: run the command again";
             return Err(why.to_owned().into());
@@ -257,7 +267,7 @@ impl<'a> Change<'a> {
             }
         };
         match verb {
-            Verb::Retry => {
+            Verb::Retry | Verb::CancelFailed => {
                 let outcomes = if self.only.is_some() {
                     self.only.as_slice()
                 } else {
@@ -307,14 +317,24 @@ impl<'a> Change<'a> {
         Ok(())
     }
 
-    const fn consequence(&self) -> &'static str {
+    fn consequence(&self) -> &'static str {
+        let states = self.plan.states();
+        let may_be_new = [Outcome::Skipped, Outcome::Unknown]
+            .iter()
+            .any(|it| states.contains_key(it.as_str()));
         match self.verb {
             Verb::Resend if self.run_name.is_some() => "Each arrives again, with a new webhook-id.",
             Verb::Retry if self.to.is_some() => {
                 "Each has the webhook-id of the Destination at which it failed, which differs from this one's."
             }
+            Verb::Resend if may_be_new => {
+                "A webhook-id depends on the Destination's name, so the service won't recognize an event that it has got under another name."
+            }
             Verb::Retry | Verb::Resend => "Each keeps its webhook-id.",
             Verb::Cancel => "Each becomes a dead letter. A request under way may still arrive.",
+            Verb::CancelFailed => {
+                "Each counts as seen and not needed, and stays a dead letter that you can retry."
+            }
         }
     }
 
@@ -454,7 +474,7 @@ impl<'a> Change<'a> {
             }));
         }
         let would = if self.args.dry_run { "would be " } else { "" };
-        let done = if self.verb == Verb::Cancel {
+        let done = if matches!(self.verb, Verb::Cancel | Verb::CancelFailed) {
             "cancelled"
         } else {
             "queued"

@@ -159,6 +159,25 @@ impl Finder {
         Ok(())
     }
 
+    /// Returns whether a part of a chosen history is on the volume of an absent gateway, and says what to do.
+    pub(super) fn report_absent_histories(
+        &self,
+        streams: &mut Streams<'_>,
+    ) -> Result<bool, Failure> {
+        let skipped = &self.journals.skipped_histories;
+        let mut names = self
+            .webhook_ingestors(&self.ingestor)
+            .map(IngestorInfo::qualified_name);
+        let is_partial = names.any(|name| skipped.iter().any(|it| it.ingestor == name));
+        if is_partial {
+            writeln!(
+                streams.err,
+                "error: the events in the journals of absent gateways aren't resent. Scale up until those gateways run, and repeat the command with the same --run"
+            )?;
+        }
+        Ok(is_partial)
+    }
+
     /// Says which permission the user lacks to see payloads. `None`: they may.
     pub(super) fn why_no_payloads(&self) -> Option<String> {
         self.journals

@@ -13,6 +13,7 @@ use api::destination::DestinationReason;
 use decide::forward::owed::TeamState;
 use ops::{
     admin::history::{Delivery, KeptRequest, OBSERVATIONS, Outcome},
+    admin::wire::LetterName,
     undelivered::senders_id,
 };
 
@@ -45,6 +46,7 @@ pub(super) enum LeftOut {
     WhenFalse,
     TargetHasIt,
     Owed,
+    Cancelled,
 }
 
 impl LeftOut {
@@ -60,6 +62,7 @@ impl LeftOut {
             Self::Skipped => {
                 "skipped, so never queued for the Destination. `zen-fabric resend --skipped` sends such events"
             }
+            Self::Cancelled => "already cancelled",
             Self::WhenFalse => "the entry's `when` is still false",
             Self::NotResendable => {
                 "the Ingestor has no keepFor, or no longer names the Destination"
@@ -191,7 +194,8 @@ impl Plan {
             }
             let delivery = &*delivery;
             let refusal = refusal(verb, delivery, id.is_some()).filter(|_| !is_copied);
-            let refusal = refusal.or_else(|| self.claim_webhook_id(delivery));
+            let is_sent = verb != Verb::CancelFailed;
+            let refusal = refusal.or_else(|| is_sent.then(|| self.claim_webhook_id(delivery))?);
             let refusal = refusal.or_else(|| self.claim_copy(journal, event, delivery));
             if let Some(why) = refusal.or_else(|| self.claim_target(event, delivery)) {
                 *self.left_out.entry(why).or_default() += 1;
@@ -253,6 +257,11 @@ impl Plan {
             Verb::Retry => is_forwarded || delivery.id.is_some(),
             Verb::Resend => is_forwarded || self.is_resendable(event, delivery),
             Verb::Cancel => is_forwarded,
+            // The outcome of a dead letter is `sent` if its event has arrived after all.
+            Verb::CancelFailed => delivery
+                .id
+                .as_ref()
+                .is_some_and(|id| id.parse::<LetterName>().is_ok()),
         };
         is_meant && (self.only.is_empty() || self.only.contains(&delivery.outcome))
     }
@@ -320,6 +329,7 @@ fn state_of(delivery: &Delivery) -> &'static str {
 /// Returns why a verb leaves a delivery as it is. `is_named` says that the user has given the event's id.
 fn refusal(verb: Verb, delivery: &Delivery, is_named: bool) -> Option<LeftOut> {
     match (verb, delivery.outcome) {
+        (Verb::CancelFailed, _) => is_cancelled(delivery).then_some(LeftOut::Cancelled),
         (Verb::Retry, Outcome::Failed) => {
             let is_expired = has_reason(delivery, DestinationReason::Expired);
             (is_expired && !is_named).then_some(LeftOut::Expired)
@@ -381,6 +391,7 @@ mod tests {
             (Verb::Retry, Some("0000000a/2/0"), "failed", None),
             (Verb::Resend, None, "sent", None),
             (Verb::Cancel, Some("evt_1"), "waiting", None),
+            (Verb::CancelFailed, None, "expired failed", None),
         ] {
             let mut plan = plan();
             assert!(plan.add(verb, 0, &event, id));

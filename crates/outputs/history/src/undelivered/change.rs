@@ -55,11 +55,16 @@ fn leading_records(request: &ChangeRequest) -> Result<Vec<RecordId>, Refusal> {
     }
 }
 
+/// Returns the first ids of a request, as far as they are those of dead letters.
+fn leading_letters(request: &ChangeRequest) -> Vec<LetterName> {
+    let ids = request.ids.iter().take(LETTER_GROUP);
+    ids.map_while(|id| id.parse().ok()).collect()
+}
+
 impl Undelivered<'_> {
     /// Retries the first deliveries of a request now, with the `webhook-id` that they have.
     pub async fn retry(&self, request: &ChangeRequest) -> Result<ChangeAnswer, Refusal> {
-        let ids = request.ids.iter().take(LETTER_GROUP);
-        let letters: Vec<LetterName> = ids.map_while(|id| id.parse().ok()).collect();
+        let letters = leading_letters(request);
         if letters.is_empty() {
             let (mut records, queues) = (leading_records(request)?, self.filled_queues());
             let copies = self.read_and_audit(&records, &queues, "retry").await;
@@ -76,8 +81,12 @@ impl Undelivered<'_> {
         Ok(self.replay_letters(letters, request.to.as_deref()).await)
     }
 
-    /// Makes dead letters of the first waiting events of a request.
+    /// Makes cancelled dead letters of the first waiting events or dead letters of a request.
     pub async fn cancel(&self, request: &ChangeRequest) -> Result<ChangeAnswer, Refusal> {
+        let letters = leading_letters(request);
+        if !letters.is_empty() {
+            return Ok(self.cancel_letters(letters).await);
+        }
         let (records, queues) = (leading_records(request)?, self.filled_queues());
         let mut cancellations = Vec::new();
         for waiting in self.read_and_audit(&records, &queues, "cancel").await {
@@ -164,7 +173,12 @@ impl Undelivered<'_> {
         answer
     }
 
-    async fn replay_letters(&self, names: Vec<LetterName>, to: Option<&str>) -> ChangeAnswer {
+    /// Reads as many of the first dead letters as one request may, and logs that the user is about to change them.
+    async fn read_and_audit_letters(
+        &self,
+        names: Vec<LetterName>,
+        route: &str,
+    ) -> Vec<Option<DeadLetter>> {
         let (mut letters, mut bytes) = (Vec::new(), 0);
         for name in names {
             let letter = self.letters.find_within(self.scope, name).await.ok();
@@ -174,13 +188,45 @@ impl Undelivered<'_> {
                 break;
             }
         }
+        let refs = self
+            .letters
+            .refs_of(letters.iter().flatten().map(|it| &it.event));
+        Access::before_change(&self.scope.user, route).log(&refs);
+        letters
+    }
+
+    async fn cancel_letters(&self, names: Vec<LetterName>) -> ChangeAnswer {
+        let letters = self.read_and_audit_letters(names, "cancel").await;
+        let position_of = |letter: &DeadLetter| letter.id.record.position;
+        let remark = format!("cancelled by {}", self.scope.user);
+        // The items of one event share an entry.
+        let positions: BTreeSet<_> = letters.iter().flatten().map(position_of).collect();
+        let queues = &self.history.gateway.queues;
+        let cancelling = positions
+            .iter()
+            .map(|it| queues.cancel_letter(*it, &remark));
+        let results: BTreeMap<_, _> = positions.iter().zip(join_all(cancelling).await).collect();
+        let result_of = |letter: &Option<DeadLetter>| match letter
+            .as_ref()
+            .and_then(|it| results.get(&position_of(it)))
+        {
+            Some(Ok(true)) => ChangeResult::Done,
+            Some(Ok(false)) | None => ChangeResult::Gone,
+            Some(Err(error)) => ChangeResult::Refused(error.to_string()),
+        };
+        ChangeAnswer {
+            results: letters.iter().map(result_of).collect(),
+            ..ChangeAnswer::default()
+        }
+    }
+
+    async fn replay_letters(&self, names: Vec<LetterName>, to: Option<&str>) -> ChangeAnswer {
+        let letters = self.read_and_audit_letters(names, "retry").await;
         let events = letters
             .iter()
             .flatten()
             .map(|it| (&it.event, it.letter.reason.as_ref()))
             .collect::<Vec<_>>();
-        let refs = self.letters.refs_of(events.iter().map(|(event, _)| *event));
-        Access::before_change(&self.scope.user, "retry").log(&refs);
         let (arrived, mut indexes) = (self.history.arrived(&events).await, 0..);
         let mut replays = Vec::new();
         for letter in letters {

@@ -7,9 +7,9 @@ use api::names::is_subdomain;
 use command::output::Format;
 use ops::admin::history::{Outcome, parse_run_name};
 
-/// The arguments of `zen-fabric cancel`, which `retry` and `resend` have too.
+/// The arguments that `zen-fabric retry`, `resend` and `cancel` share.
 #[derive(clap::Args, Debug)]
-pub struct Args {
+pub(super) struct Args {
     /// Any id of an event, such as the sender's. Without ids, the command counts the events and asks first
     #[arg(value_name = "ID", value_parser = ops::search_terms::parse_event_id)]
     #[arg(conflicts_with_all = ["all", "since", "until", "condition", "contains"])]
@@ -32,6 +32,16 @@ pub struct Args {
     pub(super) output: Format,
     #[command(flatten)]
     pub(super) cluster: NamespaceFlags,
+}
+
+/// The arguments of `zen-fabric cancel`.
+#[derive(clap::Args, Debug)]
+pub struct CancelArgs {
+    /// Instead of waiting events, dead letters that you have seen and don't need. They raise no warning any more
+    #[arg(long)]
+    pub(super) failed: bool,
+    #[command(flatten)]
+    pub(super) common: Args,
 }
 
 /// The arguments of `zen-fabric retry`.
@@ -63,7 +73,7 @@ pub struct ResendArgs {
     /// Instead of delivered events, those that were given up, also if their dead letters are gone
     #[arg(long, conflicts_with = "subscriber", hide_short_help = true)]
     pub(super) failed: bool,
-    /// Keep each event's first webhook-id, so that the service can drop those that it has
+    /// Use the webhook-id that each event first had at this Destination, so that the service can drop those that it has. A renamed Destination has other ids
     #[arg(long, conflicts_with = "run")]
     pub(super) same_id: bool,
     /// Name from which the new webhook-ids are derived. Reuse it to repeat an interrupted resend [default: random]
