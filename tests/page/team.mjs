@@ -126,6 +126,10 @@ const listsAFailingDestinationOnce = async (page, shop) => {
   await page.getByRole('heading', { name: /billing \(127.0.0.1.*\) has been failing since/ }).waitFor();
   assert.equal(await page.locator('.notice', { hasText: 'database is read-only' }).count(), 1);
   await assertAccessible(page, 'overview');
+  await page.locator('.target').getByRole('link', { name: 'billing', exact: true }).first().click();
+  await page.getByText(/The charts show only \w+ and its deliveries to billing/).waitFor();
+  await page.getByRole('link', { name: 'Show all', exact: true }).click();
+  await page.getByText('The charts show only').waitFor({ state: 'detached' });
   await page.getByRole('link', { name: 'Show waiting events' }).click();
   await page.getByRole('link', { name: 'stripe/evt_5' }).click();
   await page.getByRole('link', { name: 'Find its attempts' }).click();

@@ -124,6 +124,40 @@ const drawTiles = ({ axis, requests, attempts }) => {
   );
 };
 
+/**
+ * Leaves the counts of the row that the user has chosen, or else all.
+ * @param {Merged} merged
+ * @returns {Merged}
+ */
+const ofChosenRow = ({ axis, requests, attempts }) => {
+  const { ingestor, destination } = parameters();
+  if (!ingestor) return { axis, requests, attempts };
+  return {
+    axis,
+    requests: requests.filter(row => row.name === ingestor),
+    attempts: attempts.filter(row => row.ingestor === ingestor && (!destination || row.name === destination)),
+  };
+};
+
+const drawChosenRow = () => {
+  const { ingestor, destination } = parameters();
+  if (!ingestor) return false;
+  const all = make('a', { href: changed({ ingestor: undefined, destination: undefined }) }, 'Show all');
+  const target = destination ? ` and its deliveries to ${destination}` : '';
+  return styled('p', 'foot', `The charts show only ${ingestor}${target}. `, all);
+};
+
+/**
+ * Returns a row's name as a link that filters the charts, or ends the filter if the row is the chosen one.
+ * @param {{ ingestor: string, destination: string }} row
+ */
+const drawChooser = ({ ingestor, destination }) => {
+  const isChosen = parameters().ingestor === ingestor && parameters().destination === destination;
+  const href = changed(isChosen ? { ingestor: undefined, destination: undefined } : { ingestor, destination });
+  const title = isChosen ? 'Show all in the charts' : 'Show only this row in the charts';
+  return make('a', { href, title, 'aria-current': String(isChosen) }, make('b', {}, destination));
+};
+
 /** @param {Merged} merged */
 const drawCharts = ({ axis, requests, attempts }) => {
   const series = (/** @type {string} */ word, /** @type {number[][]} */ rows) => ({
@@ -184,7 +218,7 @@ const drawTarget = (ingestor, name, rows) => {
     styled(
       'div',
       'row',
-      styled('div', 'cut', make('b', {}, name), styled('small', 'soft cut', host)),
+      styled('div', 'cut', drawChooser(own), styled('small', 'soft cut', host)),
       suspendButton(name),
     ),
     make('span', {}, drawState(state)),
@@ -315,7 +349,8 @@ const showTraffic = async ({ isCurrent }) => {
     if (isNew) return [drawStart(objects.ingestors)];
     // Without an answer, zeros would be a guess.
     if (!answers.length) return [];
-    const traffic = styled('div', 'card', drawTiles(merged), drawCharts(merged), drawGaps(answers, merged.axis));
+    const charts = drawCharts(ofChosenRow(merged));
+    const traffic = styled('div', 'card', drawTiles(merged), charts, drawChosenRow(), drawGaps(answers, merged.axis));
     return [traffic, drawFlows(objects, merged)];
   });
   return isNew ? 2000 : 10_000;
