@@ -2573,6 +2573,12 @@ spec:
                       pattern: >-
                         ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
+                    breakingEvent:
+                      description: >-
+                        The `webhook-id` of an event that keeps breaking connections, and may crash the
+                        service.
+                      maxLength: 1024
+                      type: string
                     damaged:
                       description: Events that were lost to disk damage; normally 0.
                       maximum: 9007199254740991.0
@@ -2595,6 +2601,15 @@ spec:
                       maximum: 9007199254740991.0
                       minimum: 0.0
                       type: integer
+                    lastDeadLetterTime:
+                      description: >-
+                        Time at which an event has last failed for good or expired. Cancelled events
+                        don't count.
+                      format: date-time
+                      maxLength: 35
+                      pattern: >-
+                        ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
                     lost:
                       description: Events that waited in a gateway when `zen-fabric abandon` gave it up.
                       maximum: 9007199254740991.0
@@ -2759,7 +2774,7 @@ spec:
                   description: A time in which the deliveries to one Destination fail.
                   properties:
                     behindSince:
-                      description: "Time since which the entry was behind, across restarts of gateways. Absent: dead letters opened the incident."
+                      description: "Time since which the entry was behind or its oldest event had waited, across restarts of gateways. Absent: dead letters opened the incident."
                       format: date-time
                       maxLength: 35
                       pattern: >-
@@ -3279,6 +3294,11 @@ spec:
                 - last
                 - lastTime
                 type: object
+              unhandledDeadLetters:
+                description: "Dead letters that nobody has retried, cancelled or discarded, without those of `expireAfter`. Absent: there are none."
+                maximum: 9007199254740991.0
+                minimum: 1.0
+                type: integer
               waiting:
                 description: >-
                   Number of events that wait in each gateway's journal. Gateways without waiting

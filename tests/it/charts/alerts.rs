@@ -354,12 +354,11 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
         ],
         ("journal", "gateway-0"),
     ),
-    // Another journal of the gateway has more.
+    // In an adopted journal, for longer than any timer.
     (
         "ZenFabricDeadLetters",
         &[
-            r#"events_ended{pod="gateway-0",end="dead_lettered"} 7x50"#,
-            r#"events_ended{pod="gateway-0",journal="gateway-1",end="dead_lettered"} 0x30 1x19"#,
+            r#"journal_unhandled_dead_letters{pod="gateway-0",journal="gateway-1",output="observations"} 1x200"#,
         ],
         ("journal", "gateway-1"),
     ),
@@ -374,7 +373,7 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
     ),
     (
         "ZenFabricDeadLetters",
-        &[r#"events_ended{pod="gateway-0",instance="a",end="dead_lettered"} 7x30 8x20"#],
+        &[r#"journal_unhandled_dead_letters{pod="gateway-0",output="observations"} 0x30 1x20"#],
         ("pod", "gateway-0"),
     ),
     (

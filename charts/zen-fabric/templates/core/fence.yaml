@@ -59,6 +59,7 @@ spec:
         && object.?status.?destinations == oldObject.?status.?destinations
         && object.?status.?forwarded == oldObject.?status.?forwarded
         && object.?status.?deadLettered == oldObject.?status.?deadLettered
+        && object.?status.?unhandledDeadLetters == oldObject.?status.?unhandledDeadLetters
         && object.?status.?evictedDeadLetters == oldObject.?status.?evictedDeadLetters
         && object.?status.?lost == oldObject.?status.?lost
         && object.?status.?journals == oldObject.?status.?journals

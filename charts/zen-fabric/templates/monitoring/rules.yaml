@@ -227,12 +227,17 @@ spec:
         - alert: ZenFabricDeadLetters
           # Of forwarded events ZenFabricDestinationDeadLetters tells, unless the gateway has --hide-names.
           expr: >-
-            {{ include "zen-fabric.risen" (printf `zen_fabric_events_ended{%s,end="dead_lettered"}` $here) }}
-            or sum by (pod) (increase(zen_fabric_forward_dead_letters_total{ {{- $here -}} }[1h])) > 0
-            unless on (pod) last_over_time(zen_fabric_forward_destination_dead_letters_total{ {{- $here -}} }[1h])
+            max by (pod, journal) (label_replace(
+              max_over_time(zen_fabric_journal_unhandled_dead_letters{ {{- $here -}} ,output="observations"}[5m]),
+              "pod", "", "journal", ".+"
+            )) > 0
+            or (
+              sum by (pod) (zen_fabric_journal_unhandled_dead_letters{ {{- $here -}} ,output="destinations"}) > 0
+              or sum by (pod) (increase(zen_fabric_forward_dead_letters_total{ {{- $here -}} }[1h])) > 0
+            ) unless on (pod) last_over_time(zen_fabric_forward_destination_dead_letters_total{ {{- $here -}} }[1h])
           labels: { severity: warning, {{ $about }} }
           annotations:
-            summary: "{{`{{ or $labels.journal $labels.pod }} has new dead letters: events that could not be processed or forwarded.`}}"
+            summary: "{{`{{ or $labels.journal $labels.pod }} has dead letters: events that could not be processed or forwarded.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdeadletters
         - alert: ZenFabricCertificateExpires
           # Certificates between Pods last 7 days and are renewed 56 hours before their end. Without TLS for
@@ -420,17 +425,26 @@ spec:
             summary: "{{`Waiting events fill {{ humanizePercentage $value }} of the share of Ingestor {{ $labels.exported_namespace }}/{{ $labels.ingestor }}; when it is full, senders get 429.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricsharefilling
         - alert: ZenFabricDestinationDeadLetters
-          # A new series can begin above 0, which is no increase. The alert ends when all are replayed or discarded.
+          # It lasts until all are retried, cancelled or discarded. For expired events and those of deleted Ingestors, it
+          # ends after an hour. A new series can begin above 0, which is no increase.
           expr: |-
             sum by (exported_namespace, destination) (
+              max_over_time(zen_fabric_forward_destination_unhandled_dead_letters{ {{- $destinations -}} }[5m])
+            ) > 0
+            or sum by (exported_namespace, destination) (
               increase(zen_fabric_forward_destination_dead_letters_total{ {{- $here -}} }[1h]) > 0
                 or max_over_time(zen_fabric_forward_destination_dead_letters_total{ {{- $here -}} }[1h]) > 0
                   unless max_over_time(zen_fabric_forward_destination_dead_letters_total{ {{- $here -}} }[1h] offset 1h)
             )
-            and on (exported_namespace, destination) max_over_time(zen_fabric_forward_destination_dead_letters{ {{- $destinations -}} }[5m]) > 0
+            and on (exported_namespace, destination) (
+              max_over_time(zen_fabric_forward_destination_dead_letters{ {{- $destinations -}} }[5m]) > 0
+                unless zen_fabric_forward_destination_cancelled_dead_letters{ {{- $destinations -}} } > 0
+                  and zen_fabric_forward_destination_cancelled_dead_letters{ {{- $destinations -}} }
+                    == zen_fabric_forward_destination_dead_letters{ {{- $destinations -}} }
+            )
           labels: { severity: warning, {{ $about }} }
           annotations:
-            summary: "{{`The Destination {{ $labels.exported_namespace }}/{{ $labels.destination }} has new dead letters: events that were given up.`}}"
+            summary: "{{`The Destination {{ $labels.exported_namespace }}/{{ $labels.destination }} has dead letters: events that were given up.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdestinationdeadletters
         - alert: ZenFabricEventsDropped
           # A new series can begin above 0, which is no increase.

@@ -48,7 +48,7 @@ struct UsageReader {
     journal: Arc<dyn Journal>,
     queues: Arc<dyn ForwardQueues>,
     statuses: Arc<StatusTable>,
-    descriptions: [GaugeVec; 3],
+    descriptions: [GaugeVec; 4],
 }
 
 pub(super) fn start(statuses: Arc<StatusTable>, process: &Surroundings<'_>) -> Result<(), Error> {
@@ -151,8 +151,16 @@ impl UsageReader {
             for (ingestor, counts) in self.queues.letter_counts() {
                 if counts.unreplayed > 0 {
                     let of_queue = ingestor.split_forward_queue().map(|(owner, _)| owner);
-                    let owner = of_queue.unwrap_or_else(|| ingestor.clone());
-                    usages.entry(owner).or_default().dead_letters += counts.unreplayed;
+                    let of_mapping = if of_queue.is_none() {
+                        counts.unhandled
+                    } else {
+                        0
+                    };
+                    let usage = usages
+                        .entry(of_queue.unwrap_or_else(|| ingestor.clone()))
+                        .or_default();
+                    usage.dead_letters += counts.unreplayed;
+                    *usage.unhandled_mapping_letters.get_or_insert(0) += of_mapping;
                 }
                 let Some(evicted) = counts.evicted else {
                     continue;
@@ -216,6 +224,20 @@ impl UsageReader {
         }
     }
 
+    fn count_unhandled_letters(&self, gauges: &GaugeVec) {
+        let [observations, destinations] =
+            ["observations", "destinations"].map(|it| gauges.with_label_values(&[it]));
+        for (queue, counts) in self.queues.letter_counts() {
+            let (ingestor, gauge) = match queue.split_forward_queue() {
+                Some((ingestor, _)) => (ingestor, &destinations),
+                None => (queue, &observations),
+            };
+            if counts.unhandled > 0 && self.statuses.facts(&ingestor).is_some() {
+                gauge.add(to_f64(counts.unhandled));
+            }
+        }
+    }
+
     /// Gives series to the queues with the highest values.
     fn set_highest(&self, gauges: &GaugeVec, mut values: Vec<(f64, IngestorUid)>) {
         values.sort_by(|(one, _), (other, _)| other.total_cmp(one));
@@ -229,7 +251,7 @@ impl UsageReader {
     }
 }
 
-fn empty_gauges() -> prometheus::Result<[GaugeVec; 3]> {
+fn empty_gauges() -> prometheus::Result<[GaugeVec; 4]> {
     let gauges = |name, help| GaugeVec::new(Opts::new(name, help), &["namespace", INGESTOR]);
     Ok([
         gauges(
@@ -247,6 +269,13 @@ fn empty_gauges() -> prometheus::Result<[GaugeVec; 3]> {
             ),
             &["namespace", "destination"],
         )?,
+        GaugeVec::new(
+            Opts::new(
+                "journal_unhandled_dead_letters",
+                "Dead letters that nobody has retried or cancelled, without expired ones and those of deleted Ingestors, by output: observations or destinations",
+            ),
+            &["output"],
+        )?,
     ])
 }
 
@@ -256,7 +285,7 @@ impl Collector for UsageReader {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let Ok([shares, evictions, replaced]) = empty_gauges() else {
+        let Ok([shares, evictions, replaced, unhandled]) = empty_gauges() else {
             return Vec::new();
         };
         let ratios = self.share_ratios(self.all_tallies()).into_values();
@@ -276,6 +305,10 @@ impl Collector for UsageReader {
             });
         self.set_highest(&evictions, evicted.collect());
         self.count_letters_of_replaced_namespaces(&replaced);
-        [shares.collect(), evictions.collect(), replaced.collect()].concat()
+        self.count_unhandled_letters(&unhandled);
+        [shares, evictions, replaced, unhandled]
+            .iter()
+            .flat_map(Collector::collect)
+            .collect()
     }
 }

@@ -315,6 +315,10 @@ pub struct DestinationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = SAFE_INTEGER))]
     pub orphaned_backlog: Option<i64>,
+    /// Time at which a Destination for forwarded events was last enabled again. For `failingAfter`, waiting counts from then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub resumed_at: Option<String>,
     /// The subscribers that are `Ready`, as `namespace/name`: at most the first 1,000.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(

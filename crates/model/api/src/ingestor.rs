@@ -43,6 +43,8 @@ pub use history::{HistoryStatus, history_reasons};
 pub use incident::{DELIVERY_FAILING, Incident, IncidentPhase};
 pub use informer::{Followed, Gap, Informer, Initial, Listed, Missed};
 pub use inside::{ClusterSource, Watched};
+#[doc(hidden)]
+pub use journal_usage::dead_letters_advice;
 pub use journal_usage::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters, IDS_FORGOTTEN};
 pub use journals::{JOURNALS_IN_STATUS, JournalCounts, QueueCounts};
 pub use keys::{
@@ -385,6 +387,10 @@ pub struct IngestorStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub dead_lettered: Option<i64>,
+    /// Dead letters that nobody has retried, cancelled or discarded, without those of `expireAfter`. Absent: there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = SAFE_INTEGER))]
+    pub unhandled_dead_letters: Option<i64>,
     /// Dead letters that were deleted for lack of room. Absent: there were none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evicted_dead_letters: Option<EvictedDeadLetters>,

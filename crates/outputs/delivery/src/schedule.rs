@@ -172,6 +172,7 @@ struct Pause {
 
 /// State of sending one queue. Times are measured from any fixed start.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Schedule {
     /// All events up to this one were tried, or are in `untried_replays`.
     cursor: Option<Position>,

@@ -110,7 +110,7 @@ pub struct ForwardStates {
     pub by_ingestor: HashMap<IngestorUid, Vec<ForwardState>>,
     /// The queues of deleted Ingestors in which events wait, by the UID of their Destination.
     pub orphans_by_destination: HashMap<DestinationUid, Vec<ForwardState>>,
-    /// The queues with dead letters that nobody has retried or discarded.
+    /// The queues with dead letters that nobody has retried, cancelled or discarded.
     pub with_dead_letters: HashSet<QueueId>,
 }
 

@@ -1,6 +1,7 @@
 //! Computes an Ingestor's status from the facts that the owning core and the gateways know. It does no I/O.
 
 mod auth;
+mod dead_letters;
 mod forward;
 mod history;
 pub(crate) mod incidents;
@@ -162,6 +163,7 @@ pub(crate) fn compute_fleet_status(
         owner: stored_status.and_then(|status| status.owner.clone()),
         counters: Some(counters),
         dead_lettered: Some(dead_letters.fold(counters.dead_lettered, i64::saturating_add)),
+        unhandled_dead_letters: dead_letters::count(inputs),
         evicted_dead_letters: journal_usage::evicted(inputs),
         backlog: backlog.or_else(|| Some(saturating_i64(inputs.tally.backlog))),
         forwarded: forward::totals(&destinations),
@@ -234,6 +236,7 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
     };
     let same_counters = before.counters == after.counters
         && before.dead_lettered == after.dead_lettered
+        && before.unhandled_dead_letters == after.unhandled_dead_letters
         && before.evicted_dead_letters == after.evicted_dead_letters
         && before.backlog == after.backlog
         && before.waiting == after.waiting
@@ -368,8 +371,8 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
 }
 
 /// Computes the condition `Degraded` from the first cause that applies: writes back off after failures, the journal
-/// quota is full or half full, a pause, a problem of the history or the source, or a recent dead letter, truncation or expression
-/// error.
+/// quota is full or half full, a pause, a problem of the history or the source, a recent truncation or
+/// expression error, or else dead letters. Those can last for days, and so come last.
 fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let message_if_recent = |failure: Option<&(Millis, String)>| {
         failure
@@ -409,7 +412,9 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if let Some(eviction) = journal_usage::eviction_condition(inputs) {
         return eviction;
     }
-    if let Some(dead_letter) = message_if_recent(inputs.letter) {
+    if let Some(dead_letter) = message_if_recent(inputs.letter)
+        && dead_letters::is_mapping_uncounted(inputs)
+    {
         return condition_true(Reason::DeadLetters, dead_letter);
     }
     if let Some(problem) = forward::recent_problem_condition(inputs) {
@@ -426,6 +431,7 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     }
     full_history
         .or_else(|| journal_usage::forgotten_ids_condition(inputs))
+        .or_else(|| dead_letters::condition(inputs))
         .unwrap_or_else(|| condition_false(Reason::AsExpected, "events are processed"))
 }
 

@@ -6,7 +6,7 @@ use kube::{Client, Resource, core::ListMeta};
 use serde::Deserialize;
 
 use self::conditions::Object;
-pub use self::conditions::{Level, ObjectProblem, ObjectSummary};
+pub use self::conditions::{HinderedEntry, Level, ObjectProblem, ObjectSummary};
 use api::{Destination, Ingestor, RemediationRule, ingestor::ForwardTotals};
 use base::Millis;
 use ops::kube::{
@@ -26,7 +26,7 @@ const PAGE_SIZE: usize = 500;
 /// State of the Ingestors, Destinations and remediation rules of all namespaces.
 #[derive(Debug, Default)]
 pub struct HealthReport {
-    /// One problem for each object that has any, the failures first.
+    /// One problem for each object that has any, and one for dead letters beside it. The failures come first.
     pub problems: Vec<ObjectProblem>,
     /// Number of objects that fail, with those for which `problems` has no room.
     pub failure_count: usize,
@@ -112,8 +112,12 @@ impl HealthReport {
                 };
             // A drill delays its events on purpose, and judges them itself.
             page.items.retain(|it| !it.is_from_drill());
-            for problem in page.items.iter().filter_map(|it| it.problem(&kind, now)) {
-                self.add(problem);
+            for object in &page.items {
+                let problem = object.problem(&kind, now);
+                let dead_letters = object.hidden_dead_letters(&kind, problem.as_ref());
+                for problem in problem.into_iter().chain(dead_letters) {
+                    self.add(problem);
+                }
             }
             let summaries = page.items.iter().map(|it| it.summary(&kind, now));
             self.objects.extend(summaries.take(room));

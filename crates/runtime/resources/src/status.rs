@@ -187,6 +187,7 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
         "forwarded": status.forwarded,
         "incidents": non_empty(&status.incidents),
         "deadLettered": status.dead_lettered,
+        "unhandledDeadLetters": status.unhandled_dead_letters,
         "evictedDeadLetters": status.evicted_dead_letters,
         "history": status.history.as_ref().map(|history| json!({
             "since": history.since,

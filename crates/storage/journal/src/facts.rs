@@ -5,7 +5,10 @@
 use std::{borrow::Cow, fmt, time::Duration};
 
 use super::changes::{ChangeSet, Cursor};
-use base::{IngestorUid, Millis};
+use base::{
+    IngestorUid, Millis,
+    failing_events::{BreakingEvent, FailingEvents},
+};
 
 /// State of the Secrets to which an Ingestor refers: usable, or why not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -180,12 +183,47 @@ pub struct ForwardState {
     pub host: Option<String>,
     /// Why events don't reach the receiver now.
     pub failure: Option<ForwardProblem>,
-    /// The parts of `failure`, if its reason is `EventsFailing`. Gateways before 0.5.0 leave it out.
-    pub failing_events: Option<base::failing_events::FailingEvents>,
+    /// The parts of `failure`, if its reason is `EventsFailing`.
+    pub failing_events: Option<FailingEvents>,
+    /// An event that may crash the service. `failure` doesn't name it.
+    pub breaking_event: Option<BreakingEvent>,
+    /// Since when the oldest event has waited for anything but `rateLimit` or a suspension. It is set after ten seconds.
+    pub waiting_since: Option<Millis>,
+    /// `None`: a gateway before 0.7.0 has the queue.
+    pub letters: Option<LetterReport>,
+    /// Reason of the last dead letter that the gateway has made since its start.
+    pub last_letter_reason: Option<String>,
     /// Since when events don't reach the receiver. It is set once that has lasted for ten seconds.
     pub behind_since: Option<Millis>,
     /// The last dead letter, dropped event or failed expression, for ten minutes, or a mistake in `when` or `key`.
     pub recent_problem: Option<ForwardProblem>,
+}
+
+impl ForwardState {
+    /// Returns `failure` as people read it, with the event that may have caused it.
+    #[must_use]
+    pub fn explained_failure(&self) -> Option<ForwardProblem> {
+        let mut failure = self.failure.clone()?;
+        if let Some(event) = &self.breaking_event {
+            failure.message = match &self.failing_events {
+                Some(all) => {
+                    FailingEvents::new(all.count, event.message(&all.last_failure)).message()
+                }
+                None => event.message(&failure.message),
+            };
+        }
+        Some(failure)
+    }
+}
+
+/// The dead letters of a forward queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LetterReport {
+    /// Number of those that have failed, and that nobody has retried or cancelled.
+    pub unhandled: u64,
+    /// When an event has last failed or expired. `None`: all were retried or removed.
+    pub last_given_up_at: Option<Millis>,
 }
 
 /// State of an Ingestor's history at a gateway.
@@ -223,6 +261,9 @@ pub struct JournalUsage {
     pub last_evicted_at: Option<Millis>,
     /// Number of unreplayed dead letters, of the mapping and of all Destinations.
     pub dead_letters: u64,
+    /// Part of them that the mapping has failed on, and that nobody has cancelled. `None`: a gateway before 0.7.0 has
+    /// some dead letters, or there are none.
+    pub unhandled_mapping_letters: Option<u64>,
     /// True if ids of deliveries were recently forgotten before their window had ended.
     #[doc(hidden)]
     pub forgets_ids: bool,

@@ -1,15 +1,12 @@
 //! Adds up the event counts and the facts of an Ingestor over all gateways, for its status. Does no I/O.
 
-use base::{
-    failing_events::{self, FailingEvents, breaking_event_notice, with_notice},
-    pace::{PACED, is_pacing_reason},
-};
+use base::pace::{PACED, is_pacing_reason};
 
 use crate::{
     Tally,
     facts::{
-        ForwardProblem, ForwardState, HistoryState, IngestorState, RefusedRequests, RepeatCounts,
-        SecretState, SubscriptionReport,
+        ForwardProblem, ForwardState, HistoryState, IngestorState, JournalUsage, LetterReport,
+        RefusedRequests, RepeatCounts, SecretState, SubscriptionReport,
     },
 };
 
@@ -66,6 +63,9 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         usage.evicted_dead_letters = usage
             .evicted_dead_letters
             .saturating_add(other_usage.evicted_dead_letters);
+        usage.unhandled_mapping_letters = unhandled_mapping_letters(usage)
+            .zip(unhandled_mapping_letters(&other_usage))
+            .map(|(one, other)| one.saturating_add(other));
         usage.dead_letters = usage.dead_letters.saturating_add(other_usage.dead_letters);
         usage.last_evicted_at = usage.last_evicted_at.max(other_usage.last_evicted_at);
         merged.handshakes = merged.handshakes.saturating_add(other.handshakes);
@@ -98,6 +98,15 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         }
         merged
     })
+}
+
+/// `None`: the gateway is too old to tell.
+#[doc(hidden)]
+#[must_use]
+pub fn unhandled_mapping_letters(usage: &JournalUsage) -> Option<u64> {
+    usage
+        .unhandled_mapping_letters
+        .or_else(|| (usage.dead_letters == 0).then_some(0))
 }
 
 fn add_repeats(sum: &mut RepeatCounts, other: RepeatCounts) {
@@ -180,23 +189,34 @@ fn add_forward_queue(totals: &mut Vec<ForwardState>, queue: ForwardState) {
     let is_behind_longer = queue
         .behind_since
         .is_some_and(|since| total.behind_since.is_none_or(|other| since < other));
-    let notice = notice_of(total)
-        .or_else(|| notice_of(&queue))
-        .map(str::to_owned);
     if is_behind_longer || urgency(&queue) > urgency(total) {
         (total.failure, total.behind_since) = (queue.failure, queue.behind_since);
         total.failing_events = queue.failing_events;
-    } else if let Some(mut sum) = failing_events_of(total)
-        && let Some(other) = failing_events_of(&queue)
+    } else if let Some(sum) = &mut total.failing_events
+        && let Some(other) = queue.failing_events
         && let Some(failure) = &mut total.failure
     {
         sum.count = sum.count.saturating_add(other.count);
         failure.message = sum.message();
-        total.failing_events = Some(sum);
     }
-    if let Some(notice) = notice.filter(|_| notice_of(total).is_none()) {
-        add_notice(total, &notice);
+    total.breaking_event = total.breaking_event.take().or(queue.breaking_event);
+    total.waiting_since = total
+        .waiting_since
+        .into_iter()
+        .chain(queue.waiting_since)
+        .min();
+    let given_up_at = |letters: Option<LetterReport>| letters?.last_given_up_at;
+    if total.last_letter_reason.is_none() || given_up_at(queue.letters) > given_up_at(total.letters)
+    {
+        total.last_letter_reason = queue.last_letter_reason;
     }
+    total.letters = total
+        .letters
+        .zip(queue.letters)
+        .map(|(one, other)| LetterReport {
+            unhandled: one.unhandled.saturating_add(other.unhandled),
+            last_given_up_at: one.last_given_up_at.max(other.last_given_up_at),
+        });
     total.host = total.host.take().or(queue.host);
     total.recent_problem = total.recent_problem.take().or(queue.recent_problem);
 }
@@ -209,33 +229,6 @@ fn urgency(queue: &ForwardState) -> u8 {
         Some(reason) if is_pacing_reason(reason) => 1,
         Some(_) => 3,
     }
-}
-
-fn notice_of(queue: &ForwardState) -> Option<&str> {
-    breaking_event_notice(&queue.failure.as_ref()?.message)
-}
-
-fn add_notice(total: &mut ForwardState, notice: &str) {
-    let failing = failing_events_of(total);
-    let Some(failure) = &mut total.failure else {
-        return;
-    };
-    if let Some(mut failing) = failing {
-        failing.last_failure = with_notice(notice, &failing.last_failure);
-        failure.message = failing.message();
-        total.failing_events = Some(failing);
-    } else {
-        failure.message = with_notice(notice, &failure.message);
-    }
-}
-
-fn failing_events_of(queue: &ForwardState) -> Option<FailingEvents> {
-    let failure = queue
-        .failure
-        .as_ref()
-        .filter(|it| it.reason == failing_events::REASON)?;
-    let counted = queue.failing_events.clone();
-    counted.or_else(|| FailingEvents::from_older_gateway(&failure.message))
 }
 
 /// Adds the requests that one gateway refused to the totals by reason. The details of the latest request are kept.
@@ -268,7 +261,10 @@ const fn secret_severity(secret: &SecretState) -> u8 {
 mod tests {
     use super::*;
     use crate::ItemTally;
-    use base::Millis;
+    use base::{
+        Millis,
+        failing_events::{self, BreakingEvent, FailingEvents},
+    };
 
     const NOTICE: &str = "the event e1 keeps breaking connections, and may crash the service. `zen-fabric cancel -n shop --destination billing e1` gives it up: ";
 
@@ -286,7 +282,7 @@ mod tests {
         [(one, other), (other, one)].map(|(first, second)| {
             let mut totals = vec![first.clone()];
             add_forward_queue(&mut totals, second.clone());
-            totals.remove(0).failure.unwrap()
+            totals.remove(0).explained_failure().unwrap()
         })
     }
 
@@ -312,7 +308,11 @@ mod tests {
             queue.failing_events = Some(events);
             queue
         };
-        let named = failing(&format!("{NOTICE}reset"));
+        let command = "zen-fabric cancel -n shop --destination billing e1";
+        let named = ForwardState {
+            breaking_event: Some(BreakingEvent::new("e1".to_owned(), command.to_owned())),
+            ..failing("reset")
+        };
         let down = ForwardState {
             behind_since: Some(Millis(1)),
             ..waiting("Unreachable", "refused")
@@ -334,13 +334,7 @@ mod tests {
     #[test]
     fn failing_events_are_counted_at_all_gateways() {
         let mut totals = Vec::new();
-        let of_older_gateway =
-            "4 events keep failing, though the receiver has accepted others since: 503";
-        for (count, message) in [
-            (Some(1), "reworded"),
-            (None, of_older_gateway),
-            (Some(2), ""),
-        ] {
+        for (count, message) in [(1, "reworded"), (4, "503"), (2, "")] {
             let failure = Some(ForwardProblem {
                 reason: failing_events::REASON.to_owned(),
                 message: message.to_owned(),
@@ -349,7 +343,7 @@ mod tests {
                 &mut totals,
                 ForwardState {
                     failure,
-                    failing_events: count.map(|it| FailingEvents::new(it, "500".to_owned())),
+                    failing_events: Some(FailingEvents::new(count, "500".to_owned())),
                     ..ForwardState::default()
                 },
             );

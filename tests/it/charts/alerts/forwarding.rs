@@ -244,6 +244,28 @@ const INCIDENTS: &[Incident] = &[
         alerts: &["DestinationDeadLetters shop/billing 1-59"],
     },
     Incident {
+        name: "dead letters outlast a restart in minute 70, and are cancelled in minute 100",
+        end: 120,
+        series: &[
+            "~dead_letters_total{BILLING} 0x4 2x64 _x2 0x48",
+            "~dead_letters{BILLING} 0x4 2x64 _x2 2x48",
+            "~unhandled_dead_letters{BILLING} 0x4 2x64 _x2 2x27 0x20",
+            "~cancelled_dead_letters{BILLING} 0x69 _x2 0x27 2x20",
+        ],
+        alerts: &["DestinationDeadLetters shop/billing 5-103"],
+    },
+    Incident {
+        name: "dead letters are cancelled in minute 15",
+        end: 25,
+        series: &[
+            "~dead_letters_total{BILLING} 0x4 2x20",
+            "~dead_letters{BILLING} 0x4 2x20",
+            "~unhandled_dead_letters{BILLING} 0x4 2x9 0x10",
+            "~cancelled_dead_letters{BILLING} 0x14 2x10",
+        ],
+        alerts: &["DestinationDeadLetters shop/billing 5-18"],
+    },
+    Incident {
         name: "events are given up before the first scrape, and replayed in minute 15",
         end: 25,
         series: &[

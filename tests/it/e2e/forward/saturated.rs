@@ -1,6 +1,9 @@
 //! Tests what statuses and `check` say of a service that is saturated, or that an event crashes.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
 
 use testbed::server::Server;
 
@@ -46,28 +49,36 @@ async fn one_worker_is_down_and_then_saturated() {
 
 #[tokio::test]
 async fn an_event_that_breaks_connections_is_named_with_its_cancel_command() {
-    let service = recorder(|request| {
+    let breaks = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&breaks);
+    let service = recorder(move |request| {
         if request.body().starts_with(br#"["poison""#) {
+            counted.fetch_add(1, Ordering::SeqCst);
             // Ends the connection's task without a response, and prints nothing.
             std::panic::resume_unwind(Box::new(()));
         }
         StatusCode::NO_CONTENT
     });
     let shop = Shop::start(1).await;
-    // A hold takes a quarter of this time. No event overtakes the poison, so only the command gives it up.
+    // A hold takes a quarter of this time. No event follows the one that blames the poison, so only the command gives it up.
     let http = json!({ "url": service.url, "giveUpAfter": "16s" });
     shop.destination("billing", http).await;
     shop.ingestor(json!([{ "name": "billing" }])).await;
     shop.post("", &[], "[1]").await;
     shop.until_entry("billing", |it| it.sent == 1).await;
     shop.post("", &[], r#"["poison"]"#).await;
+    eventually("the poison is repeated", async || {
+        breaks.load(Ordering::SeqCst) >= 2
+    })
+    .await;
+    shop.post("", &[], "[2]").await;
 
     let entry = shop
-        .until_entry("billing", |it| says(it, "keeps breaking connections"))
+        .until_entry("billing", |it| it.breaking_event.is_some())
         .await;
-    let message = entry.message.unwrap();
-    // Cores must recognise the gateway's words.
-    let notice = base::failing_events::breaking_event_notice(&message).unwrap();
+    let id = entry.breaking_event.unwrap();
+    let notice = format!("`zen-fabric cancel -n shop --destination billing {id}` gives it up");
+    let notice = notice.as_str();
     eventually("check names the event", async || {
         let check = shop.dev.run("check", "").await;
         check.out.contains(notice) || check.err.contains(notice)
@@ -78,8 +89,8 @@ async fn an_event_that_breaks_connections_is_named_with_its_cancel_command() {
     let line = command.strip_prefix("zen-fabric ").unwrap();
     shop.dev.run(line, "").await.ok();
     shop.until_dead_letter("Skipped").await;
-    shop.post("", &[], "[2]").await;
-    shop.until_destination("billing", "AsExpected", 2).await;
+    shop.post("", &[], "[3]").await;
+    shop.until_destination("billing", "AsExpected", 3).await;
 }
 
 fn says(entry: &ForwardStatus, part: &str) -> bool {

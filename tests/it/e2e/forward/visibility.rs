@@ -240,3 +240,40 @@ async fn the_example_of_the_readme_reaches_the_service_with_stripes_signature() 
     })
     .await;
 }
+
+#[tokio::test]
+async fn dead_letters_show_across_restarts_until_they_are_retried_or_cancelled() {
+    let mut shop = Shop::start(1).await;
+    let service = recorder(|_| StatusCode::UNPROCESSABLE_ENTITY);
+    shop.destination("billing", json!({ "url": service.url, "giveUpOn": [422] }))
+        .await;
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    for id in ["one", "two"] {
+        shop.post("", &[("idempotency-key", id)], "[]").await;
+    }
+    let unhandled =
+        |count| move |it: IngestorStatus| (it.unhandled_dead_letters == count).then_some(());
+    shop.until_status("two dead letters", unhandled(Some(2)))
+        .await;
+    let cancelled = shop.zen("cancel --failed -n shop one").await;
+    cancelled.prints(0, "one cancelled for billing");
+
+    shop.dev.kill();
+    shop.dev = Dev::start_with(&shop.dir.path().join("data"), &["--replicas=1"]).await;
+    shop.until_metric(r#"unhandled_dead_letters{destination="billing",namespace="shop"} 1"#)
+        .await;
+    shop.until_status("one dead letter", unhandled(Some(1)))
+        .await;
+    eventually("check warns, and passes", async || {
+        let check = shop.dev.run("check", "").await;
+        check.code == 0 && check.err.contains("DeadLetters: 1 dead letter waits")
+    })
+    .await;
+
+    let cancelled = shop.zen("cancel --failed -n shop --yes").await;
+    assert_contains(&cancelled.err, "seen and not needed");
+    cancelled.prints(0, "1 event cancelled for billing");
+    shop.until_status("no dead letter", unhandled(None)).await;
+    shop.until_condition("Degraded=False").await;
+    assert_eq!(shop.dead_letters().await.len(), 2);
+}

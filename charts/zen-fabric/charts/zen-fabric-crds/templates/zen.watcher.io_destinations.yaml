@@ -3506,6 +3506,15 @@ spec:
                 pattern: >-
                   ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
+              resumedAt:
+                description: >-
+                  Time at which a Destination for forwarded events was last enabled again. For
+                  `failingAfter`, waiting counts from then.
+                format: date-time
+                maxLength: 35
+                pattern: >-
+                  ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                type: string
               sent:
                 default: 0
                 description: Number of Observations or forwarded events that the receiver has accepted.

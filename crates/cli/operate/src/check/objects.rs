@@ -1,10 +1,12 @@
 //! Checks whether each Ingestor, Destination and remediation rule works, by its conditions.
 
-use resources::health::{HealthReport, Level, ObjectProblem, ObjectSummary};
+use resources::health::{HealthReport, HinderedEntry, Level, ObjectProblem, ObjectSummary};
 
 use super::Finding;
-use api::ingestor::{ForwardTotals, forward_reasons::DESTINATION_BEHIND};
-use base::failing_events::breaking_event_notice;
+use api::{
+    destination::DestinationReason,
+    ingestor::{ForwardTotals, forward_reasons::DESTINATION_BEHIND},
+};
 
 /// Returns a failed finding for each object that doesn't work, and notes for warnings and for kinds that the user may
 /// not list. Ingestors in `closed` are left out, since the check of endpoints reports them.
@@ -65,37 +67,59 @@ pub(super) fn judge(report: &HealthReport, closed: &[String]) -> (Vec<Finding>, 
     (findings, notes)
 }
 
+/// Returns the entries that name the Destination of a problem, each with the problem of its Ingestor.
+fn entries_for<'a>(
+    problem: &'a ObjectProblem,
+    report: &'a HealthReport,
+) -> impl Iterator<Item = (&'a ObjectProblem, &'a HinderedEntry)> {
+    let destination = problem
+        .name
+        .split_once('/')
+        .filter(|_| problem.kind == "Destination");
+    let troubled = report
+        .objects
+        .iter()
+        .filter_map(|it| Some((it.problem.as_ref()?, &it.hindered_entries)));
+    troubled
+        .flat_map(|(of_ingestor, entries)| entries.iter().map(move |entry| (of_ingestor, entry)))
+        .filter(move |(of_ingestor, entry)| {
+            let namespace = of_ingestor.name.split_once('/').map(|(it, _)| it);
+            namespace.map(|it| (it, &*entry.name)) == destination
+        })
+}
+
 /// Returns whether the line of an Ingestor already names this Destination and the reason of its failure.
 fn is_reported_by_ingestor(
     problem: &ObjectProblem,
     report: &HealthReport,
     closed: &[String],
 ) -> bool {
-    let parts = problem.name.split_once('/');
-    let Some((namespace, name)) = parts.filter(|_| problem.kind == "Destination") else {
-        return false;
-    };
-    let (prefix, mention) = (format!("{namespace}/"), format!("the Destination {name} "));
-    report.problems.iter().any(|other| {
-        other.reason == DESTINATION_BEHIND
-            && other.name.starts_with(&prefix)
-            && !closed.contains(&other.name)
-            && other.message.contains(&mention)
-            && other.message.contains(&problem.reason)
-            && breaking_event_notice(&problem.message).is_none_or(|it| other.message.contains(it))
+    let has_breaking_event =
+        entries_for(problem, report).any(|(_, it)| it.breaking_event.is_some());
+    entries_for(problem, report).any(|(of_ingestor, entry)| {
+        of_ingestor.reason == DESTINATION_BEHIND
+            && !closed.contains(&of_ingestor.name)
+            && entry.behind_since.is_some()
+            && entry.reason.as_ref() == Some(&problem.reason)
+            && entry.breaking_event.is_some() == has_breaking_event
     })
 }
 
 /// Returns whether the note of an Ingestor already names the event that breaks this Destination's connections.
 fn is_quoted_by_ingestor(problem: &ObjectProblem, report: &HealthReport) -> bool {
-    let notice = breaking_event_notice(&problem.message).filter(|_| problem.kind == "Destination");
-    notice.is_some_and(|notice| {
-        report.problems.iter().any(|other| {
-            other.kind == "Ingestor"
-                && other.level == Level::Warning
-                && other.message.contains(notice)
+    let is_failing = |reason: &String| *reason == DestinationReason::EventsFailing;
+    is_failing(&problem.reason)
+        && entries_for(problem, report).any(|(of_ingestor, entry)| {
+            // Its condition has only the first entry whose events fail.
+            let summary = report
+                .objects
+                .iter()
+                .find(|it| it.problem.as_ref() == Some(of_ingestor));
+            let mut entries = summary.into_iter().flat_map(|it| &it.hindered_entries);
+            is_failing(&of_ingestor.reason)
+                && entry.breaking_event.is_some()
+                && entries.find(|it| it.reason.as_ref().is_some_and(is_failing)) == Some(entry)
         })
-    })
 }
 
 fn suspension_note(object: &ObjectSummary) -> Option<String> {
@@ -107,25 +131,37 @@ fn suspension_note(object: &ObjectSummary) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use base::Millis;
     use ops::kube::failure::{Cause, Failure, Verb};
+    use serde_json::json;
 
     use super::*;
 
     #[test]
     fn an_event_that_breaks_connections_is_noted_once() {
-        let named = "the event e1 keeps breaking connections, and may crash the service. `zen-fabric cancel -n shop --destination billing e1` gives it up: reset";
-        let warning = |kind: &str, message: &str| ObjectProblem {
-            level: Level::Warning,
-            kind: kind.to_owned(),
-            name: "shop/billing".to_owned(),
-            summary: "",
-            reason: String::new(),
-            message: message.to_owned(),
+        let named = "the event e1 may crash the service";
+        let object = |kind: &str, (condition, reason, message): (&str, &str, &str)| {
+            let condition = json!({ "type": condition, "status": "True", "reason": reason, "message": message });
+            let entry =
+                json!({ "name": "billing", "reason": "EventsFailing", "breakingEvent": "e1" });
+            let entries = Vec::from_iter((kind == "Ingestor").then_some(entry));
+            let status = json!({ "conditions": [condition], "destinations": entries });
+            let object =
+                json!({ "metadata": { "namespace": "shop", "name": "billing" }, "status": status });
+            ObjectSummary::of(kind, &object, Millis(0))
         };
-        for of_ingestor in [named, "an event was given up"] {
+        for (reason, message) in [
+            ("EventsFailing", named),
+            ("ShapingWarning", "another cause"),
+        ] {
             let mut report = HealthReport::default();
-            report.add(warning("Ingestor", of_ingestor));
-            report.add(warning("Destination", named));
+            for summary in [
+                object("Ingestor", ("Degraded", reason, message)),
+                object("Destination", ("Ready", "EventsFailing", named)),
+            ] {
+                report.add(summary.problem.clone().unwrap());
+                report.objects.push(summary);
+            }
             let (_, notes) = judge(&report, &[]);
             assert_eq!(notes.concat().matches(named).count(), 1, "{notes:?}");
         }

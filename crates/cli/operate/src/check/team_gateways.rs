@@ -91,17 +91,16 @@ fn judge_queues(queues: Vec<Queue>, report: &HealthReport) -> Finding {
 
 /// Returns whether the statuses already say why events wait for this Destination.
 fn is_reported(destination: &str, report: &HealthReport) -> bool {
-    let (suffix, mention) = (
-        format!("/{destination}"),
-        format!("the Destination {destination} "),
-    );
+    let suffix = format!("/{destination}");
     let mut objects = report.objects.iter();
     let own = objects.find(|it| it.kind == "Destination" && it.name.ends_with(&suffix));
     own.is_some_and(|it| !it.is_enabled || it.problem.is_some())
         || report
-            .problems
+            .objects
             .iter()
-            .any(|it| it.message.contains(&mention))
+            .filter(|it| it.problem.is_some())
+            .flat_map(|it| &it.hindered_entries)
+            .any(|it| it.name == destination)
 }
 
 #[cfg(test)]

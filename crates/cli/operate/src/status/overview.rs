@@ -28,7 +28,7 @@ pub(super) struct GatewayAnswer {
 
 /// What the overview needs of an Ingestor's status.
 pub(super) struct IngestorReport {
-    pub(super) problem: Option<ObjectProblem>,
+    pub(super) problems: Vec<ObjectProblem>,
     pub(super) waiting: Vec<Waiting>,
 }
 
@@ -147,7 +147,7 @@ impl Overview {
             ));
         }
         let waiting = count_waiting(&gateways, &ingestors);
-        let mut troubled: Vec<_> = ingestors.into_iter().filter_map(|it| it.problem).collect();
+        let mut troubled: Vec<_> = ingestors.into_iter().flat_map(|it| it.problems).collect();
         troubled.sort_by_key(|it| it.level);
         let describe =
             |it: &ObjectProblem| format!("Ingestor {} {}: {}", it.name, it.summary, it.reason);
@@ -283,7 +283,7 @@ gw-0     Ready  30       0
             ..Waiting::default()
         });
         let ingestor = IngestorReport {
-            problem: None,
+            problems: Vec::new(),
             waiting: waiting.into(),
         };
         // The gateway counts 30, the store has 10 in gw-2, and only the status knows of gw-1-local.

@@ -99,8 +99,13 @@ async fn read_ingestors(client: &Client) -> Result<Vec<IngestorReport>, String> 
     let report = |ingestor: &Value| {
         let waiting = ingestor.pointer("/status/waiting");
         let waiting = waiting.and_then(|it| Vec::<Waiting>::deserialize(it).ok());
+        let summary = ObjectSummary::of("Ingestor", ingestor, now);
         Some(IngestorReport {
-            problem: ObjectSummary::of("Ingestor", ingestor, now).problem,
+            problems: summary
+                .problem
+                .into_iter()
+                .chain(summary.dead_letters)
+                .collect(),
             waiting: waiting.unwrap_or_default(),
         })
     };

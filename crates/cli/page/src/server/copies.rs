@@ -64,7 +64,7 @@ impl PageServer {
                 CopyState::Replayed => ("Failed, and queued again", None),
                 CopyState::Waits => {
                     let entry = entries.iter().find(|entry| entry.name == name);
-                    let failure = entry.and_then(|entry| entry.failure.as_ref());
+                    let failure = entry.and_then(ForwardState::explained_failure);
                     let describe = |it: &ForwardProblem| {
                         if is_pacing_reason(&it.reason) {
                             it.message.clone()
@@ -72,7 +72,7 @@ impl PageServer {
                             format!("the queue's last failure: {}", it.message)
                         }
                     };
-                    ("Waits", failure.map(describe))
+                    ("Waits", failure.as_ref().map(describe))
                 }
                 CopyState::DeadLetter => ("Failed", self.last_answer(event, name).await),
             };

@@ -1,6 +1,6 @@
 // Turns the statuses of a namespace into badges, and into one notice for each problem.
 
-import { link } from './address.js';
+import { link, namespace } from './address.js';
 import { badge, code, make, notice, quietBadge } from './dom.js';
 import { count, shortTime, sum } from './format.js';
 import { withHost } from './server.js';
@@ -16,9 +16,6 @@ const PACED = new Map([
   ['RateLimited', 'is at its rate limit'],
   ['WaitingForTurn', 'gets its events in order'],
 ]);
-
-/** Words of a message that names an event which may crash the service, as in `base::failing_events`. */
-const BREAKS_CONNECTIONS = 'keeps breaking connections';
 
 /** Reasons of a condition that only repeat what the entries of `status.destinations` say. */
 const ABOUT_ENTRIES = ['DestinationBehind', 'Paused'];
@@ -82,7 +79,7 @@ const drawDestinationProblem = (name, queues) => {
   const [{ entry }] = queues.toSorted(
     (a, b) => urgency(b.entry) - urgency(a.entry) || b.entry.backlog - a.entry.backlog,
   );
-  const breaking = [entry, ...queues.map(queue => queue.entry)].find(it => it.message?.includes(BREAKS_CONNECTIONS));
+  const breaking = [entry, ...queues.map(queue => queue.entry)].find(it => it.breakingEvent);
   const state = stateOfEntry(entry);
   const since = queues.flatMap(queue => queue.entry.behindSince ?? []).sort()[0];
   const failing = since ? `has been failing since ${shortTime(since)}` : 'gets no events';
@@ -122,6 +119,15 @@ const drawObjectProblem = (kind, { name, state, reason, problem }) => {
   return notice({ colour: state === 'failing' ? 'red' : 'amber', title, action }, make('p', {}, problem));
 };
 
+/** @param {Ingestor} ingestor */
+const drawDeadLetters = ({ name, status }) => {
+  const action = make('a', { class: 'button', href: link('letters', { ingestor: name }) }, 'Show dead letters');
+  const title = `The Ingestor ${name} has ${count(status.unhandledDeadLetters ?? 0, 'dead letter')}`;
+  const advice = 'Retry them, or mark them as not needed with ';
+  const command = `zen-fabric cancel --failed -n ${namespace()} --ingestor ${name}`;
+  return notice({ colour: 'amber', title, action }, make('p', {}, advice, code(command)));
+};
+
 /**
  * Returns the notices, the failures first. A Destination's problem stands once, however many objects report it.
  * @param {Objects} objects
@@ -136,6 +142,7 @@ export const drawProblems = ({ ingestors, destinations }) => {
   const notices = [
     ...[...byDestination].map(([name, queues]) => drawDestinationProblem(name, queues)),
     ...ingestors.filter(hasOwnProblem).map(it => drawObjectProblem('Ingestor', it)),
+    ...ingestors.filter(it => it.status.unhandledDeadLetters && it.reason !== 'DeadLetters').map(drawDeadLetters),
     ...destinations
       .filter(it => it.problem && !byDestination.has(it.name))
       .map(it => drawObjectProblem('Destination', it)),

@@ -42,6 +42,7 @@ export interface Entry extends OtherFields {
   reason?: string;
   message?: string;
   behindSince?: string;
+  breakingEvent?: string;
 }
 
 export interface RefusedRequests {
@@ -64,6 +65,7 @@ export interface IngestorStatus extends OtherFields {
   endpoint?: string;
   lastEventTime?: string;
   destinations?: Entry[];
+  unhandledDeadLetters?: number;
   refusedRequests?: RefusedRequests[];
   droppedRepeats?: DroppedRepeats;
 }

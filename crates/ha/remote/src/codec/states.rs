@@ -1,13 +1,18 @@
 //! Converts messages with the event counts and states of Ingestors.
 
+mod older_queue;
+
 use crate::pb;
-use base::{Millis, failing_events::FailingEvents};
+use base::{
+    Millis,
+    failing_events::{BreakingEvent, FailingEvents},
+};
 use journal::{
     ItemTally, Tally,
     facts::{
         ForwardProblem, ForwardState, HistoryState, HookReport, IngestorState, JournalUsage,
-        PlacementReport, Refusal, RefusedRequests, RepeatCounts, SecretState, SubscriptionReport,
-        Unused,
+        LetterReport, PlacementReport, Refusal, RefusedRequests, RepeatCounts, SecretState,
+        SubscriptionReport, Unused,
     },
 };
 
@@ -156,7 +161,19 @@ fn encode_problem(ForwardProblem { reason, message }: ForwardProblem) -> pb::For
 }
 
 fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
-    ForwardState {
+    let letters = queue.unhandled_dead_letters.map(|unhandled| {
+        let mut letters = LetterReport::default();
+        letters.unhandled = unhandled;
+        letters.last_given_up_at = queue.last_given_up_at.map(Millis);
+        letters
+    });
+    let mut state = ForwardState {
+        letters,
+        last_letter_reason: queue.last_letter_reason,
+        breaking_event: queue
+            .breaking_event
+            .map(|id| BreakingEvent::new(id, queue.cancel_command)),
+        waiting_since: queue.waiting_since.map(Millis),
         name: queue.name,
         is_removed: false,
         drops_oldest: false,
@@ -178,12 +195,26 @@ fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
         failure: queue.failure.map(parse_problem),
         behind_since: queue.behind_since.map(Millis),
         recent_problem: queue.recent_problem.map(parse_problem),
+    };
+    if state.letters.is_none() {
+        older_queue::read_messages(&mut state);
     }
+    state
 }
 
 fn encode_forward_queue(queue: &ForwardState) -> pb::ForwardQueue {
     let queue = queue.clone();
+    let breaking = queue
+        .breaking_event
+        .map(|it| (it.webhook_id, it.cancel_command));
+    let (breaking_event, cancel_command) = breaking.unzip();
     pb::ForwardQueue {
+        breaking_event,
+        cancel_command: cancel_command.unwrap_or_default(),
+        waiting_since: queue.waiting_since.map(|at| at.0),
+        unhandled_dead_letters: queue.letters.map(|it| it.unhandled),
+        last_given_up_at: queue.letters.and_then(|it| Some(it.last_given_up_at?.0)),
+        last_letter_reason: queue.last_letter_reason,
         name: queue.name,
         queued: queue.queued,
         sent: queue.sent,
@@ -211,6 +242,7 @@ fn parse_journal_usage(state: &pb::Facts) -> JournalUsage {
     usage.evicted_dead_letters = state.evicted_dead_letters;
     usage.forgets_ids = state.forgets_ids;
     usage.dead_letters = state.dead_letters;
+    usage.unhandled_mapping_letters = state.unhandled_mapping_letters;
     usage.last_evicted_at = state.last_evicted_at.map(Millis);
     usage
 }
@@ -282,6 +314,7 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
         share_half_full: state.journal_usage.is_share_half_full,
         evicted_dead_letters: state.journal_usage.evicted_dead_letters,
         dead_letters: state.journal_usage.dead_letters,
+        unhandled_mapping_letters: state.journal_usage.unhandled_mapping_letters,
         last_evicted_at: state.journal_usage.last_evicted_at.map(|at| at.0),
         is_of_destination: state.is_of_destination,
         refused_expression: expression,

@@ -129,6 +129,7 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
         journal_usage.is_share_half_full = serving;
         journal_usage.evicted_dead_letters = 6;
         journal_usage.dead_letters = 4;
+        journal_usage.unhandled_mapping_letters = Some(1);
         journal_usage.forgets_ids = !serving;
         journal_usage.last_evicted_at = generation.map(Millis);
         IngestorState {
@@ -191,7 +192,16 @@ fn forward_states(is_filled: bool) -> Vec<journal::facts::ForwardState> {
         reason: reason.into(),
         message: "why".into(),
     };
+    let mut letters = journal::facts::LetterReport::default();
+    (letters.unhandled, letters.last_given_up_at) = (2, Some(Millis(4)));
     let state = journal::facts::ForwardState {
+        letters: Some(letters),
+        last_letter_reason: Some("Expired".into()),
+        breaking_event: Some(base::failing_events::BreakingEvent::new(
+            "e1".into(),
+            "cancel e1".into(),
+        )),
+        waiting_since: Some(Millis(3)),
         sharing_fault: None,
         name: "billing".into(),
         queued: 10,

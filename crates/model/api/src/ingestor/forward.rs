@@ -160,6 +160,14 @@ pub struct ForwardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub behind_since: Option<String>,
+    /// The `webhook-id` of an event that keeps breaking connections, and may crash the service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = FORWARD_MESSAGE))]
+    pub breaking_event: Option<String>,
+    /// Time at which an event has last failed for good or expired. Cancelled events don't count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub last_dead_letter_time: Option<String>,
 }
 
 #[expect(

@@ -22,7 +22,7 @@ pub struct Incident {
     pub name: String,
     /// `Pending`: behind for less than `failingAfter`. `Opening`: the first Observation is due. `Open`: it was created. `Ending`: the second one is due.
     pub phase: IncidentPhase,
-    /// Time since which the entry was behind, across restarts of gateways. Absent: dead letters opened the incident.
+    /// Time since which the entry was behind or its oldest event had waited, across restarts of gateways. Absent: dead letters opened the incident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub behind_since: Option<String>,

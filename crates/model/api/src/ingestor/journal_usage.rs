@@ -27,3 +27,17 @@ pub struct EvictedDeadLetters {
     #[schemars(schema_with = "schema::timestamp")]
     pub last_time: String,
 }
+
+/// Says what to do about an Ingestor's `status.unhandledDeadLetters`.
+#[doc(hidden)]
+#[must_use]
+pub fn dead_letters_advice(count: i64, namespace: &str, ingestor: &str) -> String {
+    let letters = if count == 1 {
+        "dead letter waits"
+    } else {
+        "dead letters wait"
+    };
+    format!(
+        "{count} {letters}: `zen-fabric retry --failed -n {namespace} --ingestor {ingestor}` sends them again, and `cancel` in place of `retry` marks them as not needed"
+    )
+}

@@ -5,7 +5,11 @@ use std::time::Duration;
 use http::StatusCode;
 
 use api::{destination::DestinationReason, ingestor::FORWARD_MESSAGE};
-use base::{Millis, Position, failing_events::FailingEvents, pace::is_pacing_reason};
+use base::{
+    Millis, Position,
+    failing_events::{BreakingEvent, FailingEvents},
+    pace::is_pacing_reason,
+};
 use decide::text::clip;
 use delivery::shape::InvalidField;
 use journal::{facts::ForwardProblem, outgoing::NotSent};
@@ -75,7 +79,14 @@ pub(super) struct QueueHealth {
     pub(super) tried_up_to: Option<Position>,
     pub(super) failure: Option<ForwardProblem>,
     pub(super) failing_events: Option<FailingEvents>,
+    pub(super) breaking_event: Option<BreakingEvent>,
     pub(super) behind_since: Option<Millis>,
+    /// Set by the supervisor, in its copy.
+    pub(super) waiting_since: Option<Millis>,
+    /// When a user has last resumed the Destination, as its status says, or retried the oldest event.
+    pub(super) restarted_by_user_at: Millis,
+    pub(super) has_rate_limit: bool,
+    pub(super) is_namespace_deleted: bool,
     message_changed_at: Millis,
 }
 
@@ -118,25 +129,57 @@ impl QueueHealth {
         (self.behind_since.is_some() || *reason == DestinationReason::Disabled).then_some(reason)
     }
 
+    /// Returns whether events wait only because the Destination's spec says so.
+    pub(super) fn is_wait_intended(&self) -> bool {
+        self.failure
+            .as_ref()
+            .is_some_and(|ForwardProblem { reason, .. }| {
+                *reason == DestinationReason::Disabled
+                || *reason == DestinationReason::RateLimited
+                // The earlier events wait for the limit at another gateway, which reports any other cause by itself.
+                || *reason == DestinationReason::WaitingForTurn && self.has_rate_limit
+            })
+    }
+
     /// Returns the reason why events wait although nothing fails.
     pub(super) fn pacing_reason(&self) -> Option<&str> {
         Some(self.failure.as_ref()?.reason.as_str()).filter(|it| is_pacing_reason(it))
     }
 }
 
-/// Cuts a message behind the HTTP status that it names, for the log. The response's body follows there, which can quote
-/// the event, and nobody can erase it from a log.
-pub(super) fn without_response_body(message: &str) -> &str {
-    let ends_with_status = |text: &&str| {
-        let mut statuses = text
-            .split(' ')
-            .filter_map(|word| word.parse::<StatusCode>().ok());
-        statuses.any(|status| text.ends_with(&status.to_string()))
-    };
-    let mut beginnings = message
-        .match_indices(": ")
-        .filter_map(|(at, _)| message.get(..at));
-    beginnings.find(ends_with_status).unwrap_or(message)
+/// Returns what the log may say of a failure. A response can quote the event, and nobody can erase that from a log. So
+/// only the messages of reasons that never have one are logged, and otherwise the `status` of the last response.
+pub(super) fn cause_for_log(problem: &ForwardProblem, status: Option<StatusCode>) -> String {
+    use DestinationReason as Reason;
+    const WITHOUT_RESPONSE: [Reason; 20] = [
+        Reason::AddressRefused,
+        Reason::DestinationGone,
+        Reason::DestinationMissing,
+        Reason::Expired,
+        Reason::Forbidden,
+        Reason::GatewayBusy,
+        Reason::InvalidConfiguration,
+        Reason::InvalidExpression,
+        Reason::JournalFails,
+        Reason::Loop,
+        Reason::NamespaceReplaced,
+        Reason::ReadFailed,
+        Reason::SecretForbidden,
+        Reason::SecretMissing,
+        Reason::SecretUnusable,
+        Reason::TooLarge,
+        Reason::TooManyBrokers,
+        Reason::TopicMissing,
+        Reason::Unreachable,
+        Reason::Unreadable,
+    ];
+    if WITHOUT_RESPONSE.iter().any(|it| problem.reason == *it) {
+        return problem.message.clone();
+    }
+    status.map_or_else(
+        || "the Ingestor's status has the cause".to_owned(),
+        |it| it.to_string(),
+    )
 }
 
 #[cfg(test)]
@@ -145,25 +188,21 @@ mod tests {
 
     #[test]
     fn the_log_gets_no_response_body() {
-        for (message, logged) in [
+        let status = Some(StatusCode::UNPROCESSABLE_ENTITY);
+        for (reason, status, logged) in [
             (
-                "422 Unprocessable Entity: no user ann: 404 Not Found: x",
+                DestinationReason::ReceiverFails,
+                status,
                 "422 Unprocessable Entity",
             ),
             (
-                "after 3 attempts: 500 Internal Server Error: ann",
-                "after 3 attempts: 500 Internal Server Error",
+                DestinationReason::ReceiverFailed,
+                None,
+                "the Ingestor's status has the cause",
             ),
-            (
-                "499 <unknown status code>: ann",
-                "499 <unknown status code>",
-            ),
-            (
-                "connect to port 443: refused",
-                "connect to port 443: refused",
-            ),
+            (DestinationReason::Unreachable, status, "any words"),
         ] {
-            assert_eq!(without_response_body(message), logged);
+            assert_eq!(cause_for_log(&problem(reason, "any words"), status), logged);
         }
     }
 

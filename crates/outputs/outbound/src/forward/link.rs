@@ -40,6 +40,7 @@ pub(super) struct QueueLink {
     pub(super) backlog: AtomicU64,
     pub(super) policy: Mutex<EntryPolicy>,
     pub(super) health: Mutex<QueueHealth>,
+    pub(super) last_letter_reason: Mutex<Option<String>>,
     pub(super) used_objects: Mutex<UsedObjects>,
     series: OnceLock<Arc<DestinationSeries>>,
 }
@@ -64,6 +65,7 @@ impl QueueLink {
             backlog: AtomicU64::new(0),
             policy: Mutex::new(policy),
             health: Mutex::default(),
+            last_letter_reason: Mutex::default(),
             used_objects: Mutex::default(),
             series: OnceLock::new(),
         }

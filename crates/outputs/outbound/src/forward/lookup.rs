@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::{api::core::v1::Namespace, jiff::Timestamp};
 use kube::ResourceExt as _;
 
 use super::{
@@ -23,6 +23,7 @@ use api::{
     destination::DestinationReason,
     receiver::{ForwardSpec, ReceiverSpec},
 };
+use base::Millis;
 use fan_out::Rules;
 use ops::kube::call;
 
@@ -32,6 +33,8 @@ pub(super) struct Lookup {
     /// `None`: there is no Destination, or it isn't of the queue's team.
     pub(super) destination_uid: Option<String>,
     pub(super) destination_generation: Option<i64>,
+    pub(super) resumed_at: Option<Millis>,
+    pub(super) is_namespace_deleted: bool,
     /// Set if the Destination has `subscribers`, also while it is suspended.
     pub(super) sharing: Option<Arc<Rules>>,
     pub(super) used: UsedObjects,
@@ -64,6 +67,10 @@ pub(super) async fn look_up(
         let subscribers = api::destination::Subscribers::of(it)?;
         Some(Arc::new(Rules::new(subscribers, it.status.as_ref())))
     });
+    let resumed_at = destination.as_ref().ok().and_then(|it| {
+        let at: Timestamp = it.status.as_ref()?.resumed_at.as_ref()?.parse().ok()?;
+        Some(Millis(at.as_millisecond()))
+    });
     let address = Address::read(shared, &mut objects, destination.as_deref().ok()).await;
     let unchecked = async {
         let receiver = read_receiver(shared, &mut objects, &*destination?).await?;
@@ -72,6 +79,9 @@ pub(super) async fn look_up(
     let unchecked = unchecked.await;
     let namespace = read_namespace(shared, &mut objects, link).await;
     let destination_uid = destination_uid.filter(|_| namespace.is_ok());
+    let is_namespace_deleted = namespace
+        .as_ref()
+        .is_err_and(|it| it.cause == NoReceiverCause::DestinationMissing);
     let sharing = sharing.filter(|_| namespace.is_ok());
     let receiver = match (namespace, unchecked) {
         (Ok(namespace), Ok(it)) => open(shared, namespace, &address, it, current.as_ref()).await,
@@ -87,6 +97,8 @@ pub(super) async fn look_up(
     Lookup {
         destination_uid,
         destination_generation,
+        resumed_at,
+        is_namespace_deleted,
         receiver,
         sharing,
         used: objects.used,

@@ -16,7 +16,7 @@ use prometheus::{
 
 use ops::metrics::{Registrar, to_f64};
 
-/// Maximum number of Destinations that have series of their own, 29 each: in all, and of one namespace.
+/// Maximum number of Destinations that have series of their own, 31 each: in all, and of one namespace.
 const MAX_NAMED: usize = 300;
 const MAX_NAMED_IN_NAMESPACE: usize = 50;
 
@@ -74,6 +74,8 @@ pub(super) struct Levels {
 pub(super) struct DestinationLevel {
     pub(super) backlog: u64,
     pub(super) dead_letters: u64,
+    pub(super) unhandled_dead_letters: u64,
+    pub(super) cancelled_dead_letters: u64,
     /// Wait of the oldest event, and of the oldest that was never tried.
     pub(super) oldest: Duration,
     pub(super) lag: Duration,
@@ -246,12 +248,12 @@ fn choose_labels<T>(in_use: &HashMap<Labels, T>, namespace: &str, destination: &
 /// Makes the gauges anew for each scrape, so that none sees a series missing while the levels are replaced.
 #[derive(Clone)]
 struct DestinationGauges {
-    descriptions: [GaugeVec; 6],
+    descriptions: [GaugeVec; 8],
     levels: Arc<Mutex<HashMap<Labels, DestinationLevel>>>,
 }
 
 impl DestinationGauges {
-    fn empty() -> prometheus::Result<[GaugeVec; 6]> {
+    fn empty() -> prometheus::Result<[GaugeVec; 8]> {
         let gauges = |name, help| GaugeVec::new(Opts::new(name, help), &LABELS);
         let by_reason = |name, help| {
             GaugeVec::new(
@@ -264,6 +266,14 @@ impl DestinationGauges {
             gauges(
                 "forward_destination_dead_letters",
                 "Dead letters that nobody has replayed.",
+            )?,
+            gauges(
+                "forward_destination_unhandled_dead_letters",
+                "Dead letters that nobody has retried or cancelled, without expired ones and those of deleted Ingestors.",
+            )?,
+            gauges(
+                "forward_destination_cancelled_dead_letters",
+                "Dead letters that somebody has cancelled, and nobody has replayed.",
             )?,
             gauges(
                 "forward_destination_oldest_seconds",
@@ -294,12 +304,25 @@ impl Collector for DestinationGauges {
         let Ok(gauges) = Self::empty() else {
             return Vec::new();
         };
-        let [backlog, dead_letters, oldest, lag, blocked, paced] = &gauges;
+        let [
+            backlog,
+            dead_letters,
+            unhandled,
+            cancelled,
+            oldest,
+            lag,
+            blocked,
+            paced,
+        ] = &gauges;
         for (labels, level) in self.levels.lock().iter() {
-            backlog.with_label_values(labels).set(to_f64(level.backlog));
-            dead_letters
-                .with_label_values(labels)
-                .set(to_f64(level.dead_letters));
+            for (gauge, count) in [
+                (backlog, level.backlog),
+                (dead_letters, level.dead_letters),
+                (unhandled, level.unhandled_dead_letters),
+                (cancelled, level.cancelled_dead_letters),
+            ] {
+                gauge.with_label_values(labels).set(to_f64(count));
+            }
             oldest
                 .with_label_values(labels)
                 .set(level.oldest.as_secs_f64());

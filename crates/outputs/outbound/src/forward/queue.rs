@@ -81,6 +81,7 @@ struct QueueTask {
     /// The `webhook-id`s of events that are held for long, each with its last break.
     breaking_events: BTreeMap<Position, (String, ForwardProblem)>,
     last_failed_outcome: Option<Outcome>,
+    last_failed_status: Option<http::StatusCode>,
     /// How often a broker has failed as a whole on each event, which the schedule doesn't hold against the event.
     interruptions: BTreeMap<Position, u32>,
     /// The dead letters of events that must not be sent again: their request is under way, or the journal has no room.
@@ -147,6 +148,7 @@ fn new_task(queue: &Arc<Queue>) -> QueueTask {
         admission: Admission::default(),
         breaking_events: BTreeMap::new(),
         last_failed_outcome: None,
+        last_failed_status: None,
         schedule: Schedule::default(),
         interruptions: BTreeMap::new(),
         unrepeatable: BTreeMap::new(),

@@ -41,6 +41,7 @@ pub(super) struct Transport {
     pub(super) needs_new_connection: bool,
     /// `None`: no request was made.
     pub(super) outcome: Option<Outcome>,
+    pub(super) status: Option<http::StatusCode>,
 }
 
 /// Where an attempt is recorded for people: in the history, a trace and the status.

@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod tests;
 mod visits;
+mod waiting;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -14,7 +15,10 @@ use tokio::time::MissedTickBehavior;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::error;
 
-use self::visits::Activity;
+use self::{
+    visits::Activity,
+    waiting::{WaitClock, Waiter},
+};
 use super::{
     EntryOrder, EntryState, ForwardStates, Shared,
     health::{QueueHealth, problem},
@@ -25,11 +29,11 @@ use super::{
     queue,
 };
 use api::destination::DestinationReason;
-use base::{HISTORY_QUEUE, IngestorUid, Millis, QueueId};
+use base::{HISTORY_QUEUE, IngestorUid, Millis, Position, QueueId};
 use delivery::lanes::ORDER_BROKEN;
 use journal::{
     Tally,
-    facts::{ForwardProblem, ForwardState},
+    facts::{ForwardProblem, ForwardState, LetterReport},
     forward::LetterCounts,
 };
 
@@ -49,6 +53,7 @@ struct SupervisedQueue {
     /// True if the queue was empty at its last visit, and so at all rounds that have left it out since.
     was_empty: bool,
     sharing_fault: Option<&'static str>,
+    wait_clock: WaitClock,
 }
 
 pub(super) struct Supervisor {
@@ -145,6 +150,7 @@ impl Supervisor {
             empty_at: Millis::default(),
             was_empty: false,
             sharing_fault: None,
+            wait_clock: WaitClock::new(gateway.clock.now()),
         })
     }
 
@@ -214,13 +220,15 @@ impl Supervisor {
                 .destination_uid
                 .as_deref()
                 .map(|uid| IngestorUid(uid.into()));
-            let state = forward_state(name, &tally, &letters, health);
+            let mut state = forward_state(name, &tally, &letters, health);
+            let link = self.queues.get(&id).map(|it| &it.link);
+            state.last_letter_reason = link.and_then(|it| it.last_letter_reason.lock().clone());
             if let Some(destination) = destination.filter(|_| entry == EntryState::IngestorDeleted)
             {
                 let orphans = states.orphans_by_destination.entry(destination);
                 orphans.or_default().push(self.orphan_state(&id, &state));
             }
-            if letters.unreplayed > 0 {
+            if letters.unhandled + letters.expired > 0 {
                 states.with_dead_letters.insert(id.clone());
             }
             states.by_ingestor.entry(ingestor).or_default().push(state);
@@ -341,6 +349,17 @@ impl SupervisedQueue {
                 link.request(&link.must_look_up);
             }
         }
+        // Nobody could create the missing Destination, or has to.
+        if health.is_namespace_deleted {
+            (health.failure, health.behind_since) = (None, None);
+        } else {
+            let waiter = |after| oldest_waiter(shared, &link.id, after);
+            let oldest = (tally.backlog > 0).then(|| waiter(None)).flatten();
+            let untried = oldest.and_then(|_| waiter(health.tried_up_to));
+            health.waiting_since =
+                self.wait_clock
+                    .review(&mut health, tally, [oldest, untried], now);
+        }
         if std::mem::replace(&mut self.was_empty, tally.backlog == 0) {
             self.empty_at = last_round_at;
         }
@@ -355,6 +374,14 @@ impl SupervisedQueue {
             let level = levels.of(link.series(&shared.metrics));
             level.backlog += tally.backlog;
             level.dead_letters += letters.unreplayed;
+            level.cancelled_dead_letters +=
+                letters.unreplayed - letters.unhandled - letters.expired;
+            // Each removed preview environment would otherwise keep the alert on for days.
+            if letters.unhandled > 0
+                && shared.gateway.ingestors.entry_state(&link.id) != EntryState::IngestorDeleted
+            {
+                level.unhandled_dead_letters += letters.unhandled;
+            }
             level.oldest = level.oldest.max(wait_after(None));
             level.lag = level.lag.max(wait_after(health.tried_up_to));
             level
@@ -366,6 +393,14 @@ impl SupervisedQueue {
         }
         health
     }
+}
+
+fn oldest_waiter(shared: &Shared, queue: &QueueId, after: Option<Position>) -> Option<Waiter> {
+    let journal = &shared.gateway.queues;
+    Some(Waiter {
+        accepted_at: journal.accepted_at_after(queue, after)?,
+        is_replay: journal.is_replay(queue, journal.oldest_after(queue, after)?.position),
+    })
 }
 
 fn lost_spec_health() -> QueueHealth {
@@ -382,6 +417,8 @@ fn forward_state(
     letters: &LetterCounts,
     health: QueueHealth,
 ) -> ForwardState {
+    let mut report = LetterReport::default();
+    (report.unhandled, report.last_given_up_at) = (letters.unhandled, letters.last_given_up_at);
     ForwardState {
         name: name.to_owned(),
         queued: tally.requests + tally.replays,
@@ -396,7 +433,10 @@ fn forward_state(
         host: health.host,
         failure: health.failure,
         failing_events: health.failing_events,
+        breaking_event: health.breaking_event,
         behind_since: health.behind_since,
+        waiting_since: health.waiting_since,
+        letters: Some(report),
         ..ForwardState::default()
     }
 }

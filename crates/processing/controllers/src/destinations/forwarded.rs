@@ -25,7 +25,7 @@ use api::{
     ingestor::{Followed, ForwardStatus},
     receiver::ReceiverSpec,
 };
-use base::{Bucket, DestinationUid, IngestorUid, Millis, failing_events::breaking_event_notice};
+use base::{Bucket, DestinationUid, IngestorUid, Millis};
 use journal::facts::ForwardState;
 
 /// Shortest time between two looks at the Ingestors. Their counts change every five seconds at most.
@@ -168,10 +168,14 @@ fn has_backlog(destination: &str, ingestors: &[Arc<Ingestor>], orphans: &[Forwar
 }
 
 fn orphan_status(queue: ForwardState) -> ForwardStatus {
-    let (reason, message) = queue.failure.map(|it| (it.reason, it.message)).unzip();
+    let (reason, message) = queue
+        .explained_failure()
+        .map(|it| (it.reason, it.message))
+        .unzip();
     ForwardStatus {
         backlog: i64::try_from(queue.backlog).unwrap_or(i64::MAX),
         to: queue.host,
+        breaking_event: queue.breaking_event.map(|it| it.webhook_id),
         reason,
         message: message.map(|message| format!("events of a deleted Ingestor wait: {message}")),
         behind_since: queue.behind_since.map(|at| to_timestamp(at).to_string()),
@@ -265,14 +269,6 @@ fn accepted_condition(destination: &Destination) -> ConditionState {
     ConditionState::ok(DestinationReason::AsExpected, message)
 }
 
-fn names_breaking_event(queue: &ForwardStatus) -> bool {
-    queue
-        .message
-        .as_deref()
-        .and_then(breaking_event_notice)
-        .is_some()
-}
-
 /// Returns `Ready=True` with the most urgent reason why events wait for a Destination that works, if nobody has asked
 /// for that wait.
 fn hindered_condition<'a>(
@@ -280,7 +276,7 @@ fn hindered_condition<'a>(
 ) -> Option<ConditionState> {
     let ranked = queues.filter_map(|queue| {
         let (rank, reason) = match queue.reason.as_ref()? {
-            _ if names_breaking_event(queue) => (0, DestinationReason::EventsFailing),
+            _ if queue.breaking_event.is_some() => (0, DestinationReason::EventsFailing),
             it if *it == DestinationReason::GatewayMissing => {
                 (1, DestinationReason::GatewayMissing)
             }
@@ -291,6 +287,19 @@ fn hindered_condition<'a>(
     });
     let (_, reason, message) = ranked.min_by_key(|(rank, ..)| *rank)?;
     Some(ConditionState::ok(reason, message))
+}
+
+/// Lets a gateway that restarts know from when the waiting of old events counts.
+fn resumed_at(
+    destination: &Destination,
+    stored: &DestinationStatus,
+    now: Millis,
+) -> Option<String> {
+    let mut conditions = stored.conditions.iter();
+    if destination.spec.enabled && conditions.any(|it| it.reason == DestinationReason::Disabled) {
+        return Some(to_timestamp(now).to_string());
+    }
+    stored.resumed_at.clone()
 }
 
 /// The conditions `Ready=False` whose cause lies with the gateways.
@@ -324,7 +333,7 @@ fn compute_status(
     let queues = || entries.iter().map(|(_, entry)| *entry).chain(orphans);
     let failing = queues()
         .filter(|queue| queue.is_not_working())
-        .min_by_key(|queue| !names_breaking_event(queue));
+        .min_by_key(|queue| queue.breaking_event.is_none());
     let to = queues().find_map(|queue| queue.to.clone());
     let is_used = ingestors.iter().any(is_named) || queues().any(|queue| queue.backlog > 0);
     let ready =
@@ -366,6 +375,7 @@ fn compute_status(
         sent: sent.update(counts.collect(), stored.sent),
         orphaned_backlog: Some(orphans.iter().map(|queue| queue.backlog).sum())
             .filter(|sum| *sum > 0),
+        resumed_at: resumed_at(destination, &stored, now),
         source: behind_since.map(|since| Followed {
             behind_since: Some(since),
             ..Followed::default()
@@ -390,7 +400,7 @@ mod tests {
 
     #[test]
     fn a_working_destination_shows_its_most_urgent_hindrance() {
-        let named = "the event e1 keeps breaking connections, and may crash the service. `zen-fabric cancel -n shop --destination billing e1` gives it up: reset";
+        let named = "the event e1 keeps breaking connections";
         let mut queues = Vec::new();
         for (reason, message, shown) in [
             ("RateLimited", "limited", None),
@@ -402,6 +412,7 @@ mod tests {
             let queue = ForwardStatus {
                 reason: Some(reason.to_owned()),
                 message: Some(message.to_owned()),
+                breaking_event: (message == named).then(|| "e1".to_owned()),
                 ..ForwardStatus::default()
             };
             assert!(!queue.is_not_working(), "{reason}");

@@ -149,6 +149,7 @@ impl SendingState {
             subscribers: Vec::new(),
             away_subscribers: Vec::new(),
             orphaned_backlog: None,
+            resumed_at: None,
             observed_generation: generation,
             to: self.host.clone(),
             sent: self.sent,

@@ -12,7 +12,7 @@ use api::{
     drill,
     ingestor::{Counters, ForwardStatus, JournalCounts},
 };
-use base::{LogId, failing_events::breaking_event_notice};
+use base::LogId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Price {
@@ -85,6 +85,10 @@ fn differs_in_mere_counts(
     if !stored.incidents.is_empty() {
         return false;
     }
+    // Whoever is on call reads the backlog of such an entry.
+    if new.destinations.iter().any(is_behind) {
+        return false;
+    }
     let answers = |log: &str| base::parse_journal_id(log).is_some_and(|id| answering.contains(&id));
     let (mut patched, mut new) = (stored.clone(), new.clone());
     for (journal, new) in patched.journals.iter_mut().zip(&new.journals) {
@@ -150,16 +154,25 @@ fn was_last_request_refused(status: &IngestorStatus) -> bool {
     refusals.any(|refused| parse(&refused.last_time) > accepted_at)
 }
 
+/// Returns whether events wait, and neither the spec nor a short failure explains it.
+fn is_behind(entry: &ForwardStatus) -> bool {
+    let is_intended = |reason: &String| {
+        *reason == DestinationReason::Disabled || *reason == DestinationReason::RateLimited
+    };
+    entry.backlog > 0
+        && !works_or_fails_briefly(entry)
+        && !entry.reason.as_ref().is_some_and(is_intended)
+}
+
 /// Returns whether deliveries work, or the receiver has only just begun to fail.
 /// Other reasons, and an event that breaks connections, may show in the Destination's conditions.
 fn works_or_fails_briefly(entry: &ForwardStatus) -> bool {
     let blames_receiver = |reason: &String| {
         *reason == DestinationReason::ReceiverFails || *reason == DestinationReason::Unreachable
     };
-    let notice = entry.message.as_deref().and_then(breaking_event_notice);
     entry.reason.as_ref().is_none_or(blames_receiver)
         && entry.behind_since.is_none()
-        && notice.is_none()
+        && entry.breaking_event.is_none()
 }
 
 #[cfg(test)]

@@ -19,6 +19,13 @@ pub(super) struct PrunedFields {
     handshakes: bool,
     dropped_repeats: bool,
     destination_generations: bool,
+    unhandled_events: bool,
+}
+
+fn names_unhandled_events(status: &IngestorStatus) -> bool {
+    let mut entries = status.destinations.iter();
+    status.unhandled_dead_letters.is_some()
+        || entries.any(|it| it.breaking_event.is_some() || it.last_dead_letter_time.is_some())
 }
 
 impl PrunedFields {
@@ -35,6 +42,11 @@ impl PrunedFields {
             entries.any(|it| it.observed_generation.is_some())
         };
         let losses = [
+            (
+                &mut self.unhandled_events,
+                names_unhandled_events(written) && !names_unhandled_events(stored),
+                "count unhandled dead letters, or name an event that breaks connections",
+            ),
             (
                 &mut self.destination_generations,
                 has_generations(written) && !has_generations(stored),
@@ -88,6 +100,12 @@ impl PrunedFields {
         if self.destination_generations {
             for entry in &mut status.destinations {
                 entry.observed_generation = None;
+            }
+        }
+        if self.unhandled_events {
+            status.unhandled_dead_letters = None;
+            for entry in &mut status.destinations {
+                (entry.breaking_event, entry.last_dead_letter_time) = (None, None);
             }
         }
         if self.dropped_repeats {

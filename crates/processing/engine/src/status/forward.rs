@@ -1,6 +1,6 @@
 //! Computes what an Ingestor's status says about forwarding, from the gateways' reports. It does no I/O.
 
-use super::{StatusInputs, saturating_i64, to_timestamp};
+use super::{StatusInputs, dead_letters, saturating_i64, to_timestamp};
 use api::destination::DestinationReason;
 use api::ingestor::{
     DESTINATIONS_IN_STATUS, Forward, ForwardStatus, ForwardTotals,
@@ -22,6 +22,7 @@ pub(super) fn destinations(inputs: &StatusInputs<'_>) -> Vec<ForwardStatus> {
         let stored = stored.iter().find(|entry| entry.name == state.name);
         let stored = stored.cloned().unwrap_or_default();
         let least_backlog = if is_partial { stored.backlog } else { 0 };
+        let given_up_at = state.letters.and_then(|it| it.last_given_up_at);
         ForwardStatus {
             name: state.name.clone(),
             queued: saturating_i64(state.queued).max(stored.queued),
@@ -36,10 +37,15 @@ pub(super) fn destinations(inputs: &StatusInputs<'_>) -> Vec<ForwardStatus> {
             observed_generation: state.destination_generation,
             to: state.host.clone().or(stored.to),
             reason: state.failure.as_ref().map(|failure| failure.reason.clone()),
-            message: state
-                .failure
+            message: state.explained_failure().map(|failure| failure.message),
+            breaking_event: state
+                .breaking_event
                 .as_ref()
-                .map(|failure| failure.message.clone()),
+                .map(|it| it.webhook_id.clone()),
+            // The timestamps share one format, so they compare as strings.
+            last_dead_letter_time: given_up_at
+                .map(|at| to_timestamp(at).to_string())
+                .max(stored.last_dead_letter_time),
             behind_since: state.behind_since.map(|at| to_timestamp(at).to_string()),
         }
     };
@@ -114,7 +120,10 @@ fn name_and_host(state: &ForwardState) -> String {
 /// Returns `Degraded=True` if events have failed to reach a Destination for some time.
 pub(super) fn behind_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let describe = |state: &ForwardState| {
-        let (since, failure) = (to_timestamp(state.behind_since?), state.failure.as_ref()?);
+        let (since, failure) = (
+            to_timestamp(state.behind_since?),
+            state.explained_failure()?,
+        );
         let (name, reason, message) = (name_and_host(state), &failure.reason, &failure.message);
         Some(format!(
             "events haven't reached the Destination {name} since {since}, and are waiting on disk. {reason}: {message}"
@@ -133,7 +142,7 @@ pub(super) fn behind_condition(inputs: &StatusInputs<'_>) -> Option<ConditionSta
 /// Returns `Degraded=True` if single events keep failing at a Destination that accepts others.
 pub(super) fn failing_events_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     inputs.facts?.destinations.iter().find_map(|state| {
-        let failure = state.failure.as_ref();
+        let failure = state.explained_failure();
         let failure = failure.filter(|it| it.reason == DestinationReason::EventsFailing)?;
         let message = format!(
             "at the Destination {}, {}",
@@ -144,10 +153,13 @@ pub(super) fn failing_events_condition(inputs: &StatusInputs<'_>) -> Option<Cond
     })
 }
 
-/// Returns `Degraded=True` if a forwarded event has lately become a dead letter, or an entry's expression has failed.
+/// Returns `Degraded=True` if a forwarded event has lately expired, or an entry's expression has failed.
 pub(super) fn recent_problem_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let mut states = inputs.facts?.destinations.iter();
-    let problem = states.find_map(|state| state.recent_problem.as_ref())?;
+    let problem = states.find_map(|state| {
+        let problem = state.recent_problem.as_ref();
+        problem.filter(|it| !dead_letters::outlasts(state, it))
+    })?;
     Some(ConditionState::new(
         true,
         &problem.reason,

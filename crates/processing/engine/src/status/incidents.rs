@@ -5,6 +5,8 @@
 //!  dead letter ────────────────────────────▲
 //! ```
 //!
+//! An entry is behind while nothing reaches its receiver, or while its oldest event waits.
+//!
 //! A notice follows only from a stored phase, and writes of the status are fenced. So a former owner decides nothing,
 //! and a core that dies after a notice leaves an incident that the next one ends.
 
@@ -138,7 +140,8 @@ impl<'a> Entry<'a> {
             self.end_if_over(&mut incident);
         } else if self.evidence.can_notify {
             if incident.phase == IncidentPhase::Ending {
-                return self.begin(None, self.dead_letters_above(incident.dead_lettered));
+                let before = (incident.dead_lettered, incident.healthy_since.as_deref());
+                return self.begin(None, self.dead_letters_since(before));
             }
             incident.phase = IncidentPhase::Open;
         }
@@ -148,15 +151,16 @@ impl<'a> Entry<'a> {
     /// Returns the incident of an entry that has no open one.
     fn begin(&self, pending: Option<&Incident>, dead_letters: i64) -> Option<Incident> {
         self.failing_after?;
-        let reported = self.behind_since().map(|at| to_timestamp(at).to_string());
-        // A gateway that restarts or adopts a journal counts anew, so only a recovery lets the earlier time go.
-        let earlier = pending.filter(|_| !self.is_moving());
-        let earlier = earlier.and_then(|it| it.behind_since.clone());
-        let since = earlier.into_iter().chain(reported).min();
+        let earlier = pending.and_then(|it| it.behind_since.clone());
+        // A gateway that restarts may count an outage anew, so only a recovery lets the earlier time go.
+        let earlier = earlier.filter(|_| !self.is_moving() && !self.is_suspended());
+        let down_since = earlier.into_iter().chain(self.down_since()).min();
+        let is_overdue = self.down_since().is_some() && self.has_lasted(down_since.as_deref())
+            || self.has_lasted(self.waiting_since().as_deref());
+        let since = down_since.into_iter().chain(self.waiting_since()).min();
         let mut incident = Incident::default();
         self.name.clone_into(&mut incident.name);
-        let (reason, count) = if self.behind_since().is_some() && self.has_lasted(since.as_deref())
-        {
+        let (reason, count) = if is_overdue {
             incident.behind_since = since;
             let failure = self.report.and_then(|it| it.failure.as_ref());
             let reason = failure.map_or(DESTINATION_BEHIND, |it| it.reason.as_str());
@@ -177,7 +181,11 @@ impl<'a> Entry<'a> {
 
     fn end_if_over(&self, incident: &mut Incident) {
         let is_watched = self.failing_after.is_some();
-        let is_failing = self.behind_since().is_some() || self.new_dead_letters() > 0;
+        // A suspension mends nothing, and only hides whether the receiver works.
+        let is_failing = self.down_since().is_some()
+            || self.has_lasted(self.waiting_since().as_deref())
+            || self.is_suspended() && self.current.backlog > 0
+            || self.new_dead_letters() > 0;
         if !is_watched || is_failing || !self.is_known() {
             incident.healthy_since = None;
         } else if incident.healthy_since.is_none() && self.is_moving() {
@@ -191,20 +199,26 @@ impl<'a> Entry<'a> {
         }
     }
 
-    fn behind_since(&self) -> Option<Millis> {
-        self.report?.behind_since
+    fn down_since(&self) -> Option<String> {
+        Some(to_timestamp(self.report?.behind_since?).to_string())
+    }
+
+    fn waiting_since(&self) -> Option<String> {
+        Some(to_timestamp(self.report?.waiting_since?).to_string())
+    }
+
+    fn is_suspended(&self) -> bool {
+        self.current.reason.as_deref() == Some(DestinationReason::Disabled.as_str())
     }
 
     const fn is_known(&self) -> bool {
         self.report.is_some() && !self.has_absent_journal
     }
 
-    /// Returns whether events arrive, none waits, or they are meant to wait. That an entry isn't behind proves less:
-    /// a gateway that has just started doesn't know yet.
-    fn is_moving(&self) -> bool {
-        let current = &self.current;
-        let is_paused = current.reason.as_deref() == Some(DestinationReason::Disabled.as_str());
-        self.is_known() && (current.backlog == 0 || current.sent > self.stored.sent || is_paused)
+    /// Returns whether events arrive, or none waits. That an entry isn't behind proves less: a gateway that has just
+    /// started doesn't know yet.
+    const fn is_moving(&self) -> bool {
+        self.is_known() && (self.current.backlog == 0 || self.current.sent > self.stored.sent)
     }
 
     fn new_dead_letters(&self) -> i64 {
@@ -218,11 +232,24 @@ impl<'a> Entry<'a> {
         if are_old {
             return 0;
         }
-        self.dead_letters_above(self.stored.dead_lettered)
+        self.dead_letters_since((
+            self.stored.dead_lettered,
+            self.stored.last_dead_letter_time.as_deref(),
+        ))
     }
 
-    const fn dead_letters_above(&self, count: i64) -> i64 {
-        self.current.dead_lettered.saturating_sub(count)
+    /// Returns the number of dead letters beyond an earlier count. It is 0 if all since that time were cancelled.
+    fn dead_letters_since(&self, (count, time): (i64, Option<&str>)) -> i64 {
+        let added = self.current.dead_lettered.saturating_sub(count);
+        if self.report.is_none_or(|it| it.letters.is_none()) {
+            return added;
+        }
+        let last_time = self.current.last_dead_letter_time.as_deref();
+        // A status of an earlier release has no time, and a gateway may report a count one round before or after it.
+        if last_time > time && (added > 0 || !self.has_lasted(last_time)) {
+            return added.max(1);
+        }
+        0
     }
 
     /// Returns whether `failingAfter` has passed since a time in the status.
@@ -252,14 +279,12 @@ fn has_absent_journal(name: &str, status: &IngestorStatus, attached: &[(LogId, b
     })
 }
 
-/// Returns the reason of the last dead letter. Gateways report it only within a message, `… . Reason: response`. The
-/// result is one of our own words, so that nothing of a response can get into a notice.
+/// The result is one of our own words, whatever a gateway reports.
 fn dead_letter_reason(report: &ForwardState) -> Option<&'static str> {
-    let problem = report.recent_problem.as_ref();
-    let problem = problem.filter(|it| it.reason == DEAD_LETTERS)?;
-    let word = problem.message.split_once(": ")?.0.rsplit(' ').next()?;
     let known = DestinationReason::ALL.map(DestinationReason::as_str);
-    known.into_iter().find(|reason| *reason == word)
+    known
+        .into_iter()
+        .find(|it| Some(*it) == report.last_letter_reason.as_deref())
 }
 
 #[cfg(test)]

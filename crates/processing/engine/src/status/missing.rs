@@ -30,6 +30,7 @@ pub(crate) fn merge_current_facts(
     last.share_full = false;
     for queue in &mut last.destinations {
         (queue.failure, queue.behind_since, queue.recent_problem) = (None, None, None);
+        (queue.breaking_event, queue.waiting_since) = (None, None);
     }
     Some(last)
 }
@@ -46,6 +47,7 @@ pub(super) fn explain_backlogs(
             entry.reason.as_deref() == Some(DestinationReason::GatewayMissing.as_str());
         if was_missing || (inputs.facts.is_none() && inputs.unserved) {
             (entry.reason, entry.message, entry.behind_since) = (None, None, None);
+            entry.breaking_event = None;
         }
         let missing = journals.entries.iter().filter(|journal| journal.missing);
         let parts = missing.filter_map(|journal| {

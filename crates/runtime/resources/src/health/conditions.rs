@@ -13,7 +13,7 @@ use api::{
     destination::{DestinationReason, Refusals},
     ingestor::{
         Auth, Counters, DEAD_LETTERS_EVICTED, DETAILS_TRUNCATED, ForwardTotals, HOOK_HEALTHY,
-        RefusedRequests, UNSIGNED_BODY_WARNING, history_reasons, hook_reasons,
+        RefusedRequests, UNSIGNED_BODY_WARNING, dead_letters_advice, history_reasons, hook_reasons,
         placement_conditions::{DESTINATION_DOWN, FAILING_OVER, REGIONS_AGREE},
     },
 };
@@ -34,10 +34,12 @@ const MIN_REFUSALS: i64 = 3;
 /// Maximum length of a problem's message, in bytes. `kubectl describe` shows all of it.
 const MAX_MESSAGE_BYTES: usize = 1_024;
 
+const DEAD_LETTERS: &str = api::condition::Reason::DeadLetters.as_str();
+
 /// Reasons of `Degraded` with which an Ingestor still works: they are about single events, or the pause is intended.
 const WARNING_REASONS: [&str; 10] = [
     "ChangesMissed",
-    "DeadLetters",
+    DEAD_LETTERS,
     DEAD_LETTERS_EVICTED,
     DETAILS_TRUNCATED,
     DestinationReason::EventsFailing.as_str(),
@@ -80,6 +82,21 @@ pub struct ObjectSummary {
     /// Counts of its status in words, such as `350 accepted, 348 sent`.
     pub activity: String,
     pub problem: Option<ObjectProblem>,
+    /// An Ingestor's unhandled dead letters, if `problem` is about something else.
+    pub dead_letters: Option<ObjectProblem>,
+    /// The entries of an Ingestor's `status.destinations` that have a reason.
+    pub hindered_entries: Vec<HinderedEntry>,
+}
+
+/// A Destination for which an Ingestor's events wait.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct HinderedEntry {
+    pub name: String,
+    pub reason: Option<String>,
+    pub behind_since: Option<String>,
+    pub breaking_event: Option<String>,
 }
 
 impl ObjectSummary {
@@ -148,6 +165,8 @@ struct Status {
     forwarded: Option<ForwardTotals>,
     counters: Option<Counters>,
     dead_lettered: Option<i64>,
+    unhandled_dead_letters: Option<i64>,
+    destinations: Vec<HinderedEntry>,
     orphaned_backlog: Option<i64>,
     sent: Option<i64>,
     to: Option<String>,
@@ -224,8 +243,36 @@ impl Object {
             .chain(refusing)
             .chain(unsigned)
             .chain(doubled)
-            // Drift can prevent the failover, so it must not hide behind it.
-            .min_by_key(|it| (it.level, it.reason == DESTINATION_DOWN))
+            // Dead letters can last for days, and drift can prevent the failover. Neither may hide the others.
+            .min_by_key(|it| {
+                (
+                    it.level,
+                    it.reason == DEAD_LETTERS,
+                    it.reason == DESTINATION_DOWN,
+                )
+            })
+    }
+
+    /// Returns the warning about dead letters if another problem takes its place, or the Ingestor is disabled.
+    pub(super) fn hidden_dead_letters(
+        &self,
+        kind: &str,
+        shown: Option<&ObjectProblem>,
+    ) -> Option<ObjectProblem> {
+        let count = self.status.unhandled_dead_letters?;
+        let Metadata {
+            namespace, name, ..
+        } = &self.metadata;
+        shown
+            .is_none_or(|it| it.reason != DEAD_LETTERS)
+            .then(|| ObjectProblem {
+                level: Level::Warning,
+                kind: kind.to_owned(),
+                name: format!("{namespace}/{name}"),
+                summary: "has dead letters",
+                reason: DEAD_LETTERS.to_owned(),
+                message: dead_letters_advice(count, namespace, name),
+            })
     }
 
     pub(super) fn summary(&self, kind: &str, now: Millis) -> ObjectSummary {
@@ -245,7 +292,11 @@ impl Object {
             above_zero(given_up, "given up"),
             status.to.as_ref().map(|to| format!("to {}", clip(to))),
         ];
+        let problem = self.problem(kind, now);
+        let hindered = status.destinations.iter().filter(|it| it.reason.is_some());
         ObjectSummary {
+            dead_letters: self.hidden_dead_letters(kind, problem.as_ref()),
+            hindered_entries: hindered.cloned().collect(),
             kind: kind.to_owned(),
             name: format!("{}/{}", self.metadata.namespace, self.metadata.name),
             is_enabled: self.spec.enabled != Some(false),
@@ -254,7 +305,7 @@ impl Object {
                 .flatten()
                 .collect::<Vec<_>>()
                 .join(", "),
-            problem: self.problem(kind, now),
+            problem,
         }
     }
 
@@ -426,6 +477,26 @@ mod tests {
             assert_eq!(judge(&object, 0), expected, "{conditions}");
             object["spec"] = json!({ "enabled": false });
             assert_eq!(judge(&object, 0), "");
+        }
+    }
+
+    #[test]
+    fn dead_letters_neither_hide_a_warning_nor_are_hidden() {
+        for (conditions, shown, is_added) in [
+            ("Degraded=True DeadLetters", "DeadLetters", false),
+            (
+                "Degraded=True DeadLetters, Silent=True EventOverdue",
+                "EventOverdue",
+                true,
+            ),
+            ("Degraded=True DestinationBehind", "DestinationBehind", true),
+        ] {
+            let mut object = object(conditions);
+            object["status"]["unhandledDeadLetters"] = 2.into();
+            let summary = ObjectSummary::of("Ingestor", &object, Millis(0));
+            assert_eq!(summary.problem.unwrap().reason, shown);
+            let added = summary.dead_letters.map(|it| it.level);
+            assert_eq!(added, is_added.then_some(Level::Warning));
         }
     }
 

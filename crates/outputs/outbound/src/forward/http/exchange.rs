@@ -55,6 +55,7 @@ impl HttpReceiver {
                 self.idle.put(connection, slot);
             }
         }
+        transport.status = response.as_ref().ok().map(Response::status);
         let outcome = *transport.outcome.insert(outcome_of(&response));
         response.map_err(|error| {
             let problem = problem_of(&self.target.explain(&error));

@@ -34,6 +34,7 @@ impl QueueTask {
         otherwise: AttemptEnd,
     ) {
         let number = self.number_of(&attempt);
+        let letter = (letter, self.last_failed_status);
         let storing = Arc::clone(&self.queue).give_up((attempt, number), line, letter, otherwise);
         self.steps.push(storing.boxed());
     }

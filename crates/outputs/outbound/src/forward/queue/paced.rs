@@ -12,7 +12,7 @@ use crate::forward::{
     window::OpenRequest,
 };
 use api::destination::DestinationReason;
-use base::PackedEvent;
+use base::{PackedEvent, failing_events::BreakingEvent};
 use decide::forward::{WEBHOOK_ID_HEADER, header};
 use delivery::{
     pace::{Diagnosis, Hold, NextAttempt, Outcome},
@@ -48,6 +48,7 @@ impl QueueTask {
             transport: Transport {
                 needs_new_connection: attempt.needs_new_connection(),
                 outcome: None,
+                status: None,
             },
             suspect: attempt.follows_hold().then(id).flatten(),
         }
@@ -76,6 +77,7 @@ impl QueueTask {
         });
         let Some(failure) = failure else { return };
         self.last_failed_outcome = request.transport.outcome;
+        self.last_failed_status = request.transport.status;
         if let (NextAttempt::AfterHold(_, Hold::Long), Some(id)) = (verdict.next, request.suspect) {
             if self.breaking_events.len() < MAX_BREAKING_EVENTS {
                 self.breaking_events
@@ -87,22 +89,23 @@ impl QueueTask {
         }
     }
 
-    /// Adds to a failure which event keeps breaking connections, if one does, and how to get rid of it.
-    pub(super) fn with_breaking_event(&self, mut failure: ForwardProblem) -> ForwardProblem {
-        if let Some((id, last_break)) = self.breaking_events.values().next() {
-            // The connections that failed after its crash explain nothing once the service is back.
-            if self.last_failed_outcome == Some(Outcome::NoConnection)
-                && self.routes.window().is_some_and(|it| !it.state().is_outage)
-            {
-                failure.message.clone_from(&last_break.message);
-            }
-            failure.message = status_text(&format!(
-                "the event {id} keeps breaking connections, and may crash the service. `{}` gives it up: {}",
-                self.queue.cancel_command(id),
-                failure.message
-            ));
-        }
-        failure
+    pub(super) fn breaking_event(&self) -> Option<BreakingEvent> {
+        let (id, _) = self.breaking_events.values().next()?;
+        Some(BreakingEvent::new(
+            status_text(id),
+            status_text(&self.queue.cancel_command(id)),
+        ))
+    }
+
+    /// Returns the last failure that explains something. Connections that failed after a crash don't, once the service
+    /// is back.
+    pub(super) fn telling_failure(&self) -> Option<&ForwardProblem> {
+        let is_back = self.last_failed_outcome == Some(Outcome::NoConnection)
+            && self.routes.window().is_some_and(|it| !it.state().is_outage);
+        let crash = self.breaking_events.values().next().filter(|_| is_back);
+        crash
+            .map(|(_, failure)| failure)
+            .or(self.last_failure.as_ref())
     }
 
     /// Returns whether the queue's failing events are only too many for a service that works.
@@ -125,7 +128,7 @@ impl QueueTask {
         let (diagnosis, failure) = self.routes.window()?.diagnose()?;
         let message = match diagnosis {
             Diagnosis::Down { lasted } => {
-                return Some((self.with_breaking_event(failure?), Some(lasted)));
+                return Some((failure?, Some(lasted)));
             }
             Diagnosis::Refusing {
                 requests_per_second,

@@ -5,9 +5,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use tracing::{info, warn};
 
 use super::{QueueTask, route::Route};
-use crate::forward::health::{
-    BEHIND_AFTER, Hindrance, QueueHealth, problem, without_response_body,
-};
+use crate::forward::health::{BEHIND_AFTER, Hindrance, QueueHealth, cause_for_log, problem};
 use api::destination::DestinationReason;
 use delivery::schedule::Trouble;
 use journal::facts::ForwardProblem;
@@ -59,11 +57,7 @@ impl QueueTask {
                 Some(lasted) => Hindrance::Outage(problem, waited.min(*lasted)),
                 None => Hindrance::Paused(problem),
             });
-        let failure = self
-            .last_failure
-            .clone()
-            .map(|it| self.with_breaking_event(it));
-        let own = self.hindrance(failure.as_ref(), now);
+        let own = self.hindrance(self.telling_failure(), now);
         let hindrance = match starvation.or_else(|| self.combine(own, at_window, paced.is_some())) {
             Some(single @ Hindrance::SingleEvents(..)) if single.is_young() => {
                 paced.or(Some(single))
@@ -87,6 +81,11 @@ impl QueueTask {
                 .tried_up_to()
                 .filter(|_| self.ordered.is_none());
             health.update(hindrance.as_ref(), shared.gateway.clock.now());
+            let is_open = matches!(self.routes.route, Route::Open(_));
+            health.breaking_event = self
+                .breaking_event()
+                .filter(|_| is_open && health.failure.is_some());
+            health.has_rate_limit = self.routes.limiter().is_some();
             health.clone()
         };
         self.queue.link.has_reported.store(true, Ordering::Release);
@@ -182,7 +181,10 @@ impl QueueTask {
         let destination = &spec.forward.destination;
         match (&health.failure, self.has_logged_outage) {
             (Some(failure), false) if health.behind_since.is_some() && !self.queue.is_empty() => {
-                let (reason, cause) = (&failure.reason, without_response_body(&failure.message));
+                let (reason, cause) = (
+                    &failure.reason,
+                    cause_for_log(failure, self.last_failed_status),
+                );
                 warn!(%namespace, %ingestor, %destination, %reason, %cause, "events don't reach a Destination, and wait on disk");
                 self.has_logged_outage = true;
             }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{QueueTask, route::Route};
 use base::Position;
-use delivery::schedule::PlannedRetry;
+use delivery::schedule::{Backlog as _, PlannedRetry};
 use ops::queue_requests::{QueueAction, QueueAnswer, QueueRequest, RetryState};
 
 impl QueueTask {
@@ -22,6 +22,10 @@ impl QueueTask {
                 .retry_now(now, |it| requested_position(it).is_some());
             if let Some(window) = self.routes.window() {
                 window.end_rest();
+            }
+            let oldest = self.queue.oldest_after(None);
+            if oldest.is_some_and(|it| request.positions.contains(&it.position)) {
+                self.queue.link.health.lock().restarted_by_user_at = wall_time;
             }
         }
         let rest = self

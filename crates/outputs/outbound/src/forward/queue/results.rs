@@ -145,7 +145,13 @@ impl QueueTask {
         let link = Arc::clone(&self.queue.link);
         *link.used_objects.lock() = lookup.used;
         link.has_looked_up.store(true, Ordering::Release);
-        link.health.lock().destination_uid = lookup.destination_uid;
+        {
+            let mut health = link.health.lock();
+            health.destination_uid = lookup.destination_uid;
+            health.is_namespace_deleted = lookup.is_namespace_deleted;
+            let resumed_at = lookup.resumed_at.unwrap_or_default();
+            health.restarted_by_user_at = health.restarted_by_user_at.max(resumed_at);
+        }
         let entry = self.queue.shared.gateway.ingestors.entry_state(&link.id);
         if lookup.receiver.is_ok() && lookup.versions != self.routes.versions {
             if let Ok(Receiver::Http(http)) = &lookup.receiver

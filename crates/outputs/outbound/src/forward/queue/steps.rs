@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use http::StatusCode;
 use parking_lot::Mutex;
 use tracing::warn;
 
@@ -9,7 +10,7 @@ use super::{lease::while_leased, paced::PacedRequest};
 use crate::{
     forward::{
         Shared,
-        health::{status_text, without_response_body},
+        health::{cause_for_log, status_text},
         limiter::{Limiter, Ticket},
         link::QueueLink,
         lookup::{self, Lookup},
@@ -327,7 +328,7 @@ impl Queue {
         self: Arc<Self>,
         (attempt, number): (Attempt, u32),
         request: Option<Box<AttemptLine>>,
-        letter: ForwardProblem,
+        (letter, status): (ForwardProblem, Option<StatusCode>),
         otherwise: AttemptEnd,
     ) -> Step {
         let has_made_request = request.is_some();
@@ -347,7 +348,7 @@ impl Queue {
                 .filter(|line| line.gave_up || has_made_request),
         );
         if matches!(stored, Ok(true)) {
-            self.report_dead_letter(&letter, line.as_deref());
+            self.report_dead_letter(&letter, status, line.as_deref());
         }
         Step::GaveUp {
             attempt,
@@ -358,7 +359,12 @@ impl Queue {
     }
 
     /// Counts a dead letter, and shows it in the log and in the Ingestor's status.
-    pub(super) fn report_dead_letter(&self, letter: &ForwardProblem, line: Option<&AttemptLine>) {
+    pub(super) fn report_dead_letter(
+        &self,
+        letter: &ForwardProblem,
+        status: Option<StatusCode>,
+        line: Option<&AttemptLine>,
+    ) {
         let (namespace, name) = (
             &self.link.spec.ingestor.namespace,
             &self.link.spec.forward.destination,
@@ -369,9 +375,10 @@ impl Queue {
         // A deleted Destination can leave a million.
         if count <= 100 || count.is_multiple_of(1_000) {
             let webhook_id = line.map(|line| line.webhook_id.as_str());
-            let cause = without_response_body(message);
+            let cause = cause_for_log(letter, status);
             warn!(%namespace, destination = %name, webhook_id, %reason, %cause, "a forwarded event became a dead letter");
         }
+        *self.link.last_letter_reason.lock() = Some(reason.clone());
         // A retry by filter leaves expired events out.
         let is_expired = *reason == api::destination::DestinationReason::Expired;
         let id = if is_expired { " ID" } else { "" };

@@ -215,9 +215,8 @@ impl Gateway {
 
     pub(super) fn advises_cancel(&self) -> bool {
         let states = self.catalog.states.lock();
-        let queues = states.by_ingestor.values().flatten();
-        let mut failures = queues.filter_map(|it| it.failure.as_ref());
-        failures.any(|it| it.message.contains("zen-fabric cancel"))
+        let mut queues = states.by_ingestor.values().flatten();
+        queues.any(|it| it.breaking_event.is_some())
     }
 
     pub(super) fn queue(&self, ingestor: IngestorName, destination: &str) -> Option<CompiledQueue> {

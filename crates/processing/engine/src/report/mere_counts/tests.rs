@@ -76,8 +76,26 @@ fn counts_cost_a_token_and_one_for_each_destination_that_copies_them() {
 }
 
 #[test]
+fn the_counts_of_an_entry_that_is_behind_never_wait() {
+    for (field, value, may_wait) in [
+        ("behindSince", EARLY, false),
+        ("reason", "EventsFailing", false),
+        ("reason", "Paced", false),
+        ("reason", "Disabled", true),
+    ] {
+        let [stored, new] = [2, 3].map(|it| {
+            with(
+                busy(it),
+                &format!("/status/destinations/0/{field}"),
+                json!(value),
+            )
+        });
+        assert_eq!(price_of(stored, new).is_some(), may_wait, "{value}");
+    }
+}
+
+#[test]
 fn refusals_and_other_news_of_a_busy_ingestor_never_wait() {
-    let notice = "the event e1 keeps breaking connections, and may crash the service. `zen-fabric cancel -n shop --destination billing e1` gives it up: reset";
     for (pointer, value) in [
         ("/status/refusedRequests", refusals(EARLY)),
         ("/status/handshakes", json!(1)),
@@ -92,7 +110,7 @@ fn refusals_and_other_news_of_a_busy_ingestor_never_wait() {
         ("/status/journals/0/deadLetters", json!(1)),
         ("/status/destinations/0/dropped", json!(1)),
         ("/status/destinations/0/reason", json!("Paced")),
-        ("/status/destinations/0/message", json!(notice)),
+        ("/status/destinations/0/breakingEvent", json!("e1")),
         ("/status/destinations/0/behindSince", json!(EARLY)),
     ] {
         let changed = |n| with(busy(n), pointer, value.clone());

@@ -92,7 +92,7 @@ fn next_command(incident: &Incident, namespace: &str) -> String {
     if incident.behind_since.is_some() {
         return format!("zen-fabric check -n {namespace}");
     }
-    // A retry by filter leaves expired events out. Those without a reason may be cancelled for crashing the service.
+    // A retry by filter leaves expired events out. Those without a reason may have expired too.
     let needs_a_look =
         incident.reason == DestinationReason::Expired || incident.reason == super::DEAD_LETTERS;
     let verb = if needs_a_look { "get events" } else { "retry" };

@@ -59,6 +59,8 @@ impl Shop {
         self.queue.dead_lettered += 2;
         let message = format!("events became dead letters. {reason}: 422: private");
         self.queue.recent_problem = Some(problem("DeadLetters", &message));
+        self.queue.last_letter_reason = Some(reason.to_owned());
+        self.queue.letters.get_or_insert_default().last_given_up_at = Some(self.now);
     }
 
     /// Lets ten seconds pass, and creates the due notices. Returns the status that the core would write then.
@@ -132,6 +134,48 @@ fn short_outages_and_pacing_give_no_notice() {
         shop.queue.failure = Some(problem(reason, ""));
         assert_eq!(shop.after(20), "");
     }
+}
+
+#[test]
+fn an_old_waiting_event_opens_an_incident_although_others_arrive() {
+    let mut shop = Shop::new();
+    shop.queue.failure = Some(problem("Paced", ""));
+    (shop.queue.backlog, shop.queue.waiting_since) = (7, Some(shop.now));
+    let minute = |shop: &mut Shop| {
+        shop.queue.sent += 1;
+        shop.after(1)
+    };
+    let notices: Vec<_> = (0..30).map(|_| minute(&mut shop)).collect();
+    assert_eq!([&notices[9], &notices[10], &notices[29]], ["", "(", "("]);
+    assert_eq!(shop.notices[0].1["details"]["reason"], "Paced");
+    // Events still wait, but none for long.
+    for _ in 0..11 {
+        shop.queue.waiting_since = Some(shop.now);
+        minute(&mut shop);
+    }
+    assert_eq!(shop.notices.len(), 2);
+}
+
+#[test]
+fn a_suspension_ends_no_incident_and_lets_a_pending_one_count_anew() {
+    for (minutes, notices) in [(5, ""), (11, "(")] {
+        let mut shop = Shop::new();
+        shop.fail();
+        shop.after(minutes);
+        (shop.queue.failure, shop.queue.behind_since) = (Some(problem("Disabled", "")), None);
+        assert_eq!(shop.after(30), notices);
+        shop.fail();
+        assert_eq!(shop.after(9), notices);
+    }
+}
+
+#[test]
+fn cancelled_events_open_no_incident() {
+    let mut shop = Shop::new();
+    shop.give_up("ReceiverRejected");
+    assert_eq!(shop.after(12), "()");
+    shop.queue.dead_lettered += 1;
+    assert_eq!(shop.after(1), "()");
 }
 
 #[test]

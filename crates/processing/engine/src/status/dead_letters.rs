@@ -1,0 +1,147 @@
+//! Shows an Ingestor's dead letters until somebody has retried, cancelled or discarded them. It does no I/O.
+
+use kube::ResourceExt as _;
+
+use super::{StatusInputs, saturating_i64};
+use api::condition::Reason;
+use controllers::conditions::ConditionState;
+use journal::{
+    facts::{ForwardProblem, ForwardState, IngestorState},
+    totals::unhandled_mapping_letters,
+};
+
+fn unhandled(queue: &ForwardState) -> u64 {
+    queue.letters.map_or(0, |it| it.unhandled)
+}
+
+fn of_mapping(facts: &IngestorState) -> Option<u64> {
+    unhandled_mapping_letters(&facts.journal_usage)
+}
+
+/// Returns `status.unhandledDeadLetters`. It falls only if all gateways have reported.
+pub(super) fn count(inputs: &StatusInputs<'_>) -> Option<i64> {
+    let reported = inputs.facts.map(|facts| {
+        let forwarded = facts.destinations.iter().map(unhandled);
+        saturating_i64(forwarded.fold(of_mapping(facts).unwrap_or(0), u64::saturating_add))
+    });
+    let stored = inputs.ingestor.status.as_ref();
+    let stored = stored.filter(|_| !inputs.whole || reported.is_none());
+    let count = reported.max(stored.and_then(|it| it.unhandled_dead_letters));
+    count.filter(|count| *count > 0)
+}
+
+/// Returns whether a queue's recent problem is a dead letter that [`condition`] shows for longer.
+pub(super) fn outlasts(queue: &ForwardState, recent: &ForwardProblem) -> bool {
+    recent.reason == Reason::DeadLetters.as_str() && unhandled(queue) > 0
+}
+
+/// Returns whether only this core's memory tells of the mapping's dead letters, as with a gateway before 0.7.0.
+pub(super) fn is_mapping_uncounted(inputs: &StatusInputs<'_>) -> bool {
+    inputs.facts.and_then(of_mapping).is_none()
+}
+
+/// Returns `Degraded=True` while the Ingestor has such dead letters. The last one's cause is known for ten minutes.
+pub(super) fn condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+    let count = count(inputs)?;
+    let queues = inputs.facts.into_iter().flat_map(|it| &it.destinations);
+    let mut names: Vec<&str> = Vec::new();
+    let mut last = None;
+    if inputs.facts.and_then(of_mapping) > Some(0) {
+        names.push("Observations");
+        last = inputs.letter.map(|(_, message)| message);
+    }
+    for queue in queues.filter(|it| unhandled(it) > 0) {
+        names.push(&queue.name);
+        let recent = queue.recent_problem.as_ref();
+        last = last.or_else(|| Some(&recent.filter(|it| outlasts(queue, it))?.message));
+    }
+    let namespace = inputs.ingestor.namespace().unwrap_or_default();
+    let advice = api::ingestor::dead_letters_advice(count, &namespace, &inputs.ingestor.name_any());
+    let outputs = if names.is_empty() {
+        String::new()
+    } else {
+        format!(" They were meant for {}.", names.join(", "))
+    };
+    let last = last.map(|it| format!(" Lately, {it}")).unwrap_or_default();
+    let message = format!("{advice}.{outputs}{last}");
+    Some(ConditionState::new(
+        true,
+        Reason::DeadLetters.as_str(),
+        message,
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::status::{
+        compute_status,
+        tests::{ingestor, inputs},
+    };
+    use journal::{facts::LetterReport, totals::merge};
+
+    fn gateway(unhandled: u64, recent_reason: Option<&str>) -> IngestorState {
+        let mut letters = LetterReport::default();
+        letters.unhandled = unhandled;
+        let queue = ForwardState {
+            name: "billing".into(),
+            letters: Some(letters),
+            recent_problem: recent_reason.map(|reason| ForwardProblem {
+                reason: reason.to_owned(),
+                message: "the last".to_owned(),
+            }),
+            ..ForwardState::default()
+        };
+        IngestorState {
+            destinations: vec![queue],
+            ..IngestorState::default()
+        }
+    }
+
+    #[test]
+    fn dead_letters_show_without_a_timer_and_hide_no_other_reason() {
+        let ingestor = ingestor(&json!({ "output": { "destinations": [{ "name": "billing" }] } }));
+        for (gateways, count, reason, end) in [
+            (
+                [gateway(2, None), gateway(1, None)],
+                Some(3),
+                "DeadLetters",
+                "meant for billing.",
+            ),
+            (
+                [gateway(2, Some("DeadLetters")), gateway(0, None)],
+                Some(2),
+                "DeadLetters",
+                "Lately, the last",
+            ),
+            (
+                [gateway(2, Some("ShapingWarning")), gateway(0, None)],
+                Some(2),
+                "ShapingWarning",
+                "the last",
+            ),
+            (
+                [gateway(0, Some("DeadLetters")), gateway(0, None)],
+                None,
+                "DeadLetters",
+                "the last",
+            ),
+            (
+                [gateway(0, None), gateway(0, None)],
+                None,
+                "AsExpected",
+                "processed",
+            ),
+        ] {
+            let status = compute_status(&inputs(&ingestor, merge(gateways).as_ref()));
+            let degraded = &status.conditions[2];
+            assert_eq!(
+                (status.unhandled_dead_letters, &*degraded.reason),
+                (count, reason)
+            );
+            assert!(degraded.message.ends_with(end), "{}", degraded.message);
+        }
+    }
+}
