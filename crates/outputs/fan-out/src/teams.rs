@@ -51,6 +51,8 @@ pub(crate) struct Team {
     pub(crate) namespace: Option<Arc<Namespace>>,
     pub(crate) admission: Admission,
     pub(crate) presence: TeamPresence,
+    /// True if its Namespace is being deleted or gone, and no other has the name.
+    pub(crate) is_namespace_deleted: bool,
     /// True if its presence or its labels have changed since the worker last took this.
     pub(crate) has_changed: bool,
     /// When the publisher has last dropped events that it may have lacked.
@@ -227,9 +229,11 @@ impl Team {
 
     /// Also notes what has become of its Namespace.
     fn check_admission(&mut self, name: &Name, rules: &Rules, reading: &Reading) -> Admission {
+        // For a newcomer, the answer may be older than the Namespace.
+        let is_deleted = reading.namespace.is_none() && self.saved.was_admitted();
+        self.has_changed |= is_deleted != std::mem::replace(&mut self.is_namespace_deleted, is_deleted);
         let Some(namespace) = &reading.namespace else {
-            // For a newcomer, the answer may be older than the Namespace.
-            self.saved.is_gone = self.saved.was_admitted();
+            self.saved.is_gone = is_deleted;
             return Admission::Denied;
         };
         let is_admitted = rules.spec.admits(&name.namespace, &namespace.labels);

@@ -23,6 +23,7 @@ pub(crate) struct Member {
     away_since: Option<Millis>,
     leaves_at: Option<Millis>,
     is_gone: bool,
+    is_namespace_deleted: bool,
     /// The events that it gets in this turn, and its index among the recipients.
     pub(crate) turn: Option<(Fate, usize)>,
 }
@@ -81,6 +82,7 @@ impl Member {
                 .leaves_at()
                 .filter(|_| team.presence == TeamPresence::Lapsed),
             is_gone: team.saved.is_gone,
+            is_namespace_deleted: team.is_namespace_deleted,
             turn: None,
         }
     }
@@ -89,9 +91,9 @@ impl Member {
         self.leaves_at.is_none_or(|end| at < end)
     }
 
-    fn had_namespace_of(&self, debt: &Debt) -> bool {
+    fn owns(&self, debt: &Debt) -> bool {
         let hashes = debt.namespace.zip(self.debt.namespace);
-        hashes.is_none_or(|(then, now)| then == now) || planted!(HandoverSkipsUid)
+        !self.is_gone && hashes.is_none_or(|(then, now)| then == now) || planted!(HandoverSkipsUid)
     }
 }
 
@@ -145,16 +147,12 @@ impl Judge<'_> {
         let Some(member) = member else {
             return give_up(debt, Cause::Away);
         };
-        // Another Namespace subscribes under its name, as after a restore. Its owner may miss the event.
-        if !member.had_namespace_of(debt) {
-            return give_up(debt, Cause::NamespaceGone);
+        if member.is_namespace_deleted {
+            return if debt.is_tentative() { Fate::NotMeant } else { Fate::Waived };
         }
-        if member.is_gone {
-            return if debt.is_tentative() {
-                Fate::NotMeant
-            } else {
-                Fate::Waived
-            };
+        // Another Namespace has its name, as after a restore. Its team may miss the event, so the owner must hear of it.
+        if !member.owns(debt) {
+            return give_up(debt, Cause::NamespaceGone);
         }
         if debt.certainty != Certainty::Chosen && Some(self.accepted_at) < member.created_at {
             return Fate::NotMeant;

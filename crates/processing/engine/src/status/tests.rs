@@ -243,7 +243,9 @@ fn ready_names_unusable_secrets_and_values() {
 
 #[test]
 fn degraded_ranks_causes_and_expires() {
-    let (ingestor, facts) = (ingestor(&json!({})), serving());
+    let (ingestor, mut facts) = (ingestor(&json!({})), serving());
+    // A gateway before 0.7.0 doesn't say what became of its dead letters, so only the core's timer is left.
+    facts.journal_usage.dead_letters = 1;
     let reported = (Millis(1_700_000_000_000), "Refused: no".to_owned());
     let mut inputs = inputs(&ingestor, Some(&facts));
     inputs.expression = Some(&reported);
