@@ -2,7 +2,7 @@
   labels:
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: policy-reporter
-  name: policy-reporter-zn6h7z3xye6aebkk8af7
+  name: policy-reporter-jpac4rawzpbt0jvy8shv
   spec:
     category: security
     count: 1
@@ -19,8 +19,7 @@
     detectedAt: "2026-11-23T09:59:58Z"
     eventType: policy_fail
     resource:
-      apiVersion: apps/v1
-      kind: Deployment
+      kind: Workload
       name: ledger
       namespace: payments
     severity: high

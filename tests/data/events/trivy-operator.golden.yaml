@@ -2,7 +2,7 @@
   labels:
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: trivy
-  name: trivy-a9namvt7cbjtp5fbdhp4
+  name: trivy-q5n77rqevhk0t1dg97xq
   spec:
     category: security
     count: 1
@@ -10,12 +10,11 @@
       container: ledger
       fixedVersion: 2.5.0-1+deb12u1
       id: CVE-2024-45491
-      image: shop/ledger:1.14.2
+      image: shop/ledger
       installedVersion: 2.5.0-1
       package: libexpat1
       score: 7.3
       summary: "CVE-2024-45491 in libexpat1: libexpat: Integer Overflow or Wraparound"
-      target: ""
       title: "CVE-2024-45491 in libexpat1: libexpat: Integer Overflow or Wraparound"
       url: https://avd.aquasec.com/nvd/cve-2024-45491
     detectedAt: "2026-11-23T10:00:00Z"
@@ -31,7 +30,7 @@
   labels:
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: trivy
-  name: trivy-xqtfrcpwn0p9m6e06x96
+  name: trivy-j0yr1ykznb2eydexjdan
   spec:
     category: security
     count: 1
@@ -39,12 +38,11 @@
       container: ledger
       fixedVersion: 1.22.7, 1.23.1
       id: CVE-2024-34156
-      image: shop/ledger:1.14.2
+      image: shop/ledger
       installedVersion: v1.22.5
       package: stdlib
       score: 7.5
       summary: "CVE-2024-34156 in stdlib: encoding/gob: golang: Calling Decoder.Decode on a message which contains deeply nested structures can cause a panic"
-      target: ""
       title: "CVE-2024-34156 in stdlib: encoding/gob: golang: Calling Decoder.Decode on a message which contains deeply nested structures can cause a panic"
       url: https://avd.aquasec.com/nvd/cve-2024-34156
     detectedAt: "2026-11-23T10:00:00Z"

@@ -19,3 +19,29 @@
 - about: a ReplicaSet without a Deployment keeps its name
   body: { <<: *scan, metadata: { <<: *meta, labels: { trivy-operator.resource.kind: ReplicaSet, trivy-operator.resource.name: api-backend } } }
   makes: [{ resource: { kind: ReplicaSet, name: api-backend } }]
+- about: a finding has no tag, which a rollout would make false
+  body:
+    metadata: { <<: *meta, labels: { trivy-operator.resource.kind: StatefulSet, trivy-operator.resource.name: db, trivy-operator.container.name: main } }
+    report: { artifact: { repository: shop/db, tag: "1" }, vulnerabilities: [*found, { <<: *found, target: usr/bin/db }] }
+  makes: [{ details: { image: shop/db, container: main, target: null } }, { details: { target: usr/bin/db } }]
+- about: a Pod of CI stands for its image
+  body: &ci
+    metadata: { <<: *meta, labels: { trivy-operator.resource.kind: Pod, trivy-operator.resource.name: runner-u7yoe3ka, trivy-operator.container.name: build } }
+    report: { artifact: { repository: ci/build, tag: "1" }, vulnerabilities: [*found] }
+  makes: [{ resource: { kind: Image, name: ci/build }, details: { container: null } }]
+- about: so does a Job, whatever its container is called
+  body:
+    metadata: { <<: *meta, labels: { trivy-operator.resource.kind: Job, trivy-operator.resource.name: test-x2k9p, trivy-operator.container.name: step-1 } }
+    report: { artifact: { repository: ci/build, tag: "2" }, vulnerabilities: [*found] }
+  makes: []
+- about: another image is news
+  body: { <<: *ci, report: { artifact: { repository: ci/lint }, vulnerabilities: [*found] } }
+  makes: [{ resource: { kind: Image, name: ci/lint } }]
+- about: a failed check has no image, so the Pod's name is cut
+  body: &check
+    metadata: { <<: *meta, labels: { trivy-operator.resource.kind: Pod, trivy-operator.resource.name: build-x2k9p-test } }
+    report: { checks: [{ checkID: KSV001, severity: HIGH, success: false }] }
+  makes: [{ resource: { kind: Workload, name: build } }]
+- about: the next Pod fails it too
+  body: { <<: *check, metadata: { <<: *meta, labels: { trivy-operator.resource.kind: Pod, trivy-operator.resource.name: build-q7wzt-test } } }
+  makes: []

@@ -2,7 +2,7 @@
   labels:
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: policy-reports
-  name: policy-reports-ctxywwbtvpjq37x211yg
+  name: policy-reports-47q5pqeen082a0e8x82s
   spec:
     category: compliance
     count: 1
@@ -27,7 +27,7 @@
   labels:
     zen.io/event: dp8yztvhm5w28n7m72f1
     zen.io/source: policy-reports
-  name: policy-reports-jxw6daancytpw2v1ac60
+  name: policy-reports-80t7a819c820xjmqcf3b
   spec:
     category: compliance
     count: 1
@@ -41,8 +41,8 @@
     detectedAt: "2026-11-23T10:00:05Z"
     eventType: policy_violation
     resource:
-      kind: Pod
-      name: web-0
+      kind: Workload
+      name: web
       namespace: shop
     severity: high
     source: policy-reports
@@ -51,7 +51,7 @@
   labels:
     zen.io/event: dp8yztvhm5w28n7m72f1
     zen.io/source: policy-reports
-  name: policy-reports-61eavcha43ms5hhma37p
+  name: policy-reports-80t7a819c820xjmqcf3b
   spec:
     category: compliance
     count: 1
@@ -65,8 +65,8 @@
     detectedAt: "2026-11-23T10:00:05Z"
     eventType: policy_violation
     resource:
-      kind: Pod
-      name: web-1
+      kind: Workload
+      name: web
       namespace: shop
     severity: high
     source: policy-reports
@@ -75,7 +75,7 @@
   labels:
     zen.io/event: dp8yztvhm5w28n7m72f1
     zen.io/source: policy-reports
-  name: policy-reports-edxec4dhvc2bj4fwhbgk
+  name: policy-reports-vdvfs9ajnbpjjmdza1cs
   spec:
     category: compliance
     count: 1

@@ -2,7 +2,7 @@
   labels:
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: trivy-reports
-  name: trivy-reports-d28b87h3rk74pvy34tgn
+  name: trivy-reports-5nnwvmz9spsmvxjrk11h
   spec:
     category: security
     count: 1
@@ -10,12 +10,11 @@
       container: web
       fixedVersion: 3.0.15-1~deb12u1
       id: CVE-2024-5535
-      image: acme/shop:1.4.2
+      image: acme/shop
       installedVersion: 3.0.14-1~deb12u2
       package: libssl3
       score: 9.1
       summary: "CVE-2024-5535 in libssl3: openssl: SSL_select_next_proto buffer overread"
-      target: ""
       title: "CVE-2024-5535 in libssl3: openssl: SSL_select_next_proto buffer overread"
       url: https://avd.aquasec.com/nvd/cve-2024-5535
     detectedAt: "2026-11-23T09:58:00Z"
