@@ -32,3 +32,18 @@
 - about: Falco's own alert, without fields
   body: { <<: *alert, source: internal, output_fields: null }
   makes: [{ resource: { kind: Node, name: node-1 } }]
+- about: Falco's next report, with another number, is counted
+  body: { <<: *alert, source: internal, output: "10:00:30.1: Warning 5037 system calls dropped", output_fields: { n_drops: "5037" } }
+  makes: []
+- about: a plugin's alert with another text is news
+  body: { <<: *audit, output: "10:00:02.1: Warning Something happened | user=ci" }
+  makes: [{ resource: { kind: Secret, name: db } }]
+- about: a container whose Pod is unknown isn't its Node
+  body: { <<: *alert, output_fields: { container.id: 7e57c0a1b2c3, k8s.pod.name: null } }
+  makes: [{ resource: { kind: Container, name: 7e57c0a1b2c3 }, details: { host: node-1 } }]
+- about: a process of the host is
+  body: { <<: *alert, hostname: node-2, output_fields: { container.id: host } }
+  makes: [{ resource: { kind: Node, name: node-2 } }]
+- about: the rule and the priority are enough
+  body: { rule: Another rule, priority: Critical }
+  makes: [{ severity: critical, details: { summary: Another rule } }]
