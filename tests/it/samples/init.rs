@@ -54,13 +54,40 @@ async fn a_watch_and_its_grant_have_the_same_scope() {
 }
 
 #[tokio::test]
+async fn kyverno_may_write_openreports() {
+    let objects = init("kyverno -n shop -A --openreports").await;
+    assert_eq!(
+        objects[0]["rules"],
+        json!([{ "apiGroups": ["openreports.io"], "resources": ["reports"], "verbs": ["list", "watch"] }])
+    );
+    let informer = &objects.last().unwrap()["spec"]["source"]["informer"];
+    assert_eq!(informer["version"], "v1alpha1");
+    assert_eq!(informer["allNamespaces"], true);
+}
+
+#[tokio::test]
+async fn falcosidekicks_values_have_the_types_of_its_chart() {
+    let text = zen_fabric("init falco").await.quiet();
+    let lines = text.lines().skip_while(|line| !line.ends_with(" config:"));
+    let lines = lines.map_while(|line| line.strip_prefix("#      "));
+    let values: Value = serde_saphyr::from_str(&lines.collect::<Vec<_>>().join("\n")).unwrap();
+    assert_eq!(
+        values["config"],
+        json!({
+            "webhook": { "address": "ENDPOINT", "customHeaders": "X-Api-Key:VALUE" },
+            "extraEnv": [{ "name": "WEBHOOK_MAXCONCURRENTREQUESTS", "value": "64" }],
+        })
+    );
+}
+
+#[tokio::test]
 async fn slack_gets_alerts_at_once_and_findings_hourly() {
     let falco = init("falco -n shop --name edge --slack --rbac").await;
     let secrets = &falco[0]["rules"][0]["resourceNames"];
     assert_eq!(*secrets, json!(["edge-key", "edge-slack"]));
     assert_eq!(
         falco[2]["spec"]["when"],
-        "event.source in ['edge', 'zen-fabric']"
+        "event.source == 'zen-fabric' || event.source == 'edge' && event.severity != 'info'"
     );
     assert!(falco[2]["spec"]["every"].is_null());
     assert_eq!(init("trivy --slack").await[2]["spec"]["every"], "1h");
@@ -72,6 +99,8 @@ async fn init_tells_senders_from_sources_of_observations() {
         ("falco --to https://example.com/", "use --slack"),
         ("falco -n shop -A", "remove --all-namespaces"),
         ("trivy -A", "--namespace"),
+        ("trivy --openreports", "only for kyverno"),
+        ("stripe --openreports", "only for kyverno"),
         ("stripe --slack", "falco, trivy, kyverno"),
     ] {
         zen_fabric(&format!("init {arguments}"))

@@ -41,6 +41,7 @@ const MAX_NAME_CHARS: usize = 63;
 /// The arguments of `zen-fabric init`.
 #[derive(clap::Args, Debug)]
 #[command(group = clap::ArgGroup::new("subject").multiple(true).args(["positional_sender", "sender", "subscribe"]))]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Args {
     /// Name of the sender, such as paddle, or of a source of Observations, such as falco; without it, all are listed
     #[arg(value_name = "SENDER", group = "recipe", value_parser = SubjectParser, hide_possible_values = true)]
@@ -80,6 +81,9 @@ pub struct Args {
     /// For a source of Observations: also print a Destination that sends them to Slack
     #[arg(long, requires = "subject")]
     slack: bool,
+    /// For kyverno: watch the Reports of openreports.io, and not the policy reports of wgpolicyk8s.io
+    #[arg(long, requires = "subject")]
+    openreports: bool,
 }
 
 /// Returns the time as the CRD takes it, which is as typed where possible.
@@ -109,14 +113,10 @@ fn parse_name(text: &str) -> Result<String, String> {
 
 /// Runs `zen-fabric init`.
 pub fn run(args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
-    let named = match args.positional_sender.or(args.sender) {
+    let subject = args.positional_sender.or(args.sender);
+    signals::check_flags(args, subject)?;
+    let named = match subject {
         Some(Subject::Signal(signal)) => return signal.print(args, streams),
-        _ if args.slack || args.all_namespaces => {
-            let names = SIGNALS.each_ref().map(|it| it.name).join(", ");
-            return Err(Failure::usage(format!(
-                "--slack and --all-namespaces are for sources of Observations: {names}"
-            )));
-        }
         Some(Subject::Sender(named)) => Some(named),
         None => None,
     };

@@ -59,6 +59,17 @@ pub(super) static SIGNALS: [Signal; 4] = [
 const INFORMER_LINE: &str = "    informer:\n";
 const ALL_NAMESPACES_LINE: &str = "      allNamespaces: true\n";
 
+/// The lines that name Kyverno's reports in its example, and those that `--openreports` prints instead.
+const POLICY_REPORTS_LINES: &str =
+    "group: wgpolicyk8s.io\n      version: v1alpha2\n      resource: policyreports\n";
+const OPEN_REPORTS_LINES: &str =
+    "group: openreports.io\n      version: v1alpha1\n      resource: reports\n";
+
+/// Values for Falcosidekick's Helm chart, which takes headers only as one text, and has no value for the concurrency.
+const FALCOSIDEKICK_VALUES: &str = r#"config:
+  webhook: { address: "ENDPOINT", customHeaders: "X-Api-Key:VALUE" }
+  extraEnv: [{ name: WEBHOOK_MAXCONCURRENTREQUESTS, value: "64" }]"#;
+
 /// What `init` prints a manifest for.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Subject {
@@ -120,7 +131,29 @@ pub(super) fn advice_for_sample(file: &str) -> String {
     }
 }
 
+/// Refuses the flags for signals that don't apply to the subject.
+pub(super) fn check_flags(args: &Args, subject: Option<Subject>) -> Result<(), Failure> {
+    let signal = match subject {
+        Some(Subject::Signal(signal)) => Some(signal),
+        Some(Subject::Sender(_)) | None => None,
+    };
+    if args.openreports && !signal.is_some_and(Signal::watches_policy_reports) {
+        return Err(Failure::usage("--openreports is only for kyverno"));
+    }
+    if signal.is_none() && (args.slack || args.all_namespaces) {
+        let names = SIGNALS.each_ref().map(|it| it.name).join(", ");
+        return Err(Failure::usage(format!(
+            "--slack and --all-namespaces are for sources of Observations: {names}"
+        )));
+    }
+    Ok(())
+}
+
 impl Signal {
+    fn watches_policy_reports(&self) -> bool {
+        self.example.contains(POLICY_REPORTS_LINES)
+    }
+
     pub(super) fn print(&self, args: &Args, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
         let signal = self.name;
         if args.to.is_some() || args.share || args.subscribe.is_some() || args.keep_for.is_some() {
@@ -135,7 +168,7 @@ impl Signal {
             keep_for: KEEP_FOR,
             rbac: args.rbac.as_ref(),
         };
-        let text = self.ingestor_text(&choices, args.all_namespaces)?;
+        let text = self.ingestor_text(&choices, args)?;
         let object: Value = serde_saphyr::from_str(&text)?;
         let ingestor: Ingestor = serde_json::from_value(object.clone())?;
         let informer = ingestor.spec.source.informer.as_ref();
@@ -160,11 +193,7 @@ impl Signal {
         Ok(Exit::Success)
     }
 
-    fn ingestor_text(
-        &self,
-        choices: &Choices<'_>,
-        all_namespaces: bool,
-    ) -> Result<String, Failure> {
+    fn ingestor_text(&self, choices: &Choices<'_>, args: &Args) -> Result<String, Failure> {
         let head = serde_saphyr::to_string(&json!({
             "apiVersion": format!("{}/v1", api::GROUP), "kind": "Ingestor", "metadata": choices.metadata(choices.name),
         }))?;
@@ -175,7 +204,10 @@ impl Signal {
                 &format!("{}-key", choices.name),
             )
             .replace(ALL_NAMESPACES_LINE, "");
-        if all_namespaces {
+        if args.openreports {
+            spec = spec.replace(POLICY_REPORTS_LINES, OPEN_REPORTS_LINES);
+        }
+        if args.all_namespaces {
             spec = spec.replace(
                 INFORMER_LINE,
                 &[INFORMER_LINE, ALL_NAMESPACES_LINE].concat(),
@@ -205,10 +237,10 @@ impl Signal {
             format!("{kubectl} get ingestor {name}"),
         ));
         if is_webhook {
-            steps.push(Step::new(
-                "In Falcosidekick's configuration, with the ENDPOINT that this shows:",
-                "webhook: { address: ENDPOINT, customHeaders: { X-Api-Key: VALUE } }".to_owned(),
-            ));
+            steps.push(Step {
+                heading: "Give Falcosidekick's Helm chart these values, with that ENDPOINT. In Falco's chart, they go under `falcosidekick`:".to_owned(),
+                details: FALCOSIDEKICK_VALUES.lines().map(str::to_owned).collect(),
+            });
         }
         steps.push(Step::new(
             "Look at the Observations:",
@@ -216,6 +248,15 @@ impl Signal {
         ));
         let mut lines = numbered(self.title.to_owned(), &steps);
         lines.push(String::new());
+        if is_webhook {
+            lines.push("Without WEBHOOK_MAXCONCURRENTREQUESTS=64, alerts are sent one at a time, so urgent ones wait behind a burst.".to_owned());
+        }
+        if self.watches_policy_reports() && !args.openreports {
+            lines.push(
+                "If Kyverno's chart has openreports.enabled, run init with --openreports."
+                    .to_owned(),
+            );
+        }
         lines.push(if is_webhook {
             "Falcosidekick never retries: an alert that is refused or can't be sent is lost.".to_owned()
         } else if args.all_namespaces {
@@ -231,7 +272,14 @@ impl Signal {
 fn slack_destination(choices: &Choices<'_>, ingestor: &Ingestor) -> Value {
     let name = choices.name;
     let slack = json!({ "secretRef": { "name": format!("{name}-slack") } });
-    let when = format!("event.source in ['{name}', 'zen-fabric']");
+    let when = if ingestor.spec.source.webhook.is_some() {
+        // Falco's reports about itself are `info`. So are ends of remediations, which `minSeverity` would also drop.
+        format!(
+            "event.source == 'zen-fabric' || event.source == '{name}' && event.severity != 'info'"
+        )
+    } else {
+        format!("event.source in ['{name}', 'zen-fabric']")
+    };
     let is_scanner = ingestor.spec.dedup.until_absent_for.is_some();
     let spec = if is_scanner {
         json!({ "slack": slack, "when": when, "every": "1h" })
