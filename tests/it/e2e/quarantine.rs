@@ -30,6 +30,8 @@ async fn the_tutorial_leads_from_init_to_an_undone_quarantine() {
     shell.args(["-ec", &script]).current_dir(home);
     let printed = stdout_of(shell.env("HOME", home).env("PATH", path));
 
+    assert!(!printed.contains("app=web,quarantine"), "{printed}");
+
     let shown = blocks(&page, "text").replace('…', " ");
     let mut rest = printed.as_str();
     for word in shown.split_whitespace() {
