@@ -161,6 +161,8 @@ pub struct PaceState {
     pub is_outage: bool,
     pub ended_outages: u64,
     pub is_lossy: bool,
+    /// True if the open requests fill the window, so that another can only be a probe.
+    pub is_full: bool,
 }
 
 /// Late failures and refusals since the service last took or rejected an event.
@@ -235,6 +237,7 @@ impl Pacer {
             is_outage: self.streak.is_outage,
             ended_outages: self.ended_outages,
             is_lossy: self.holds.is_lossy(),
+            is_full: f64::from(self.open + 1) > window.max(1.0),
         }
     }
 
@@ -251,15 +254,28 @@ impl Pacer {
     pub fn check(&self, reserved: u32, now: Duration) -> Result<(), Wait> {
         let gap = self.gap();
         let is_full = f64::from(self.open + reserved + 1) > self.state().window.max(1.0);
+        let probe_at = self.next_probe_at().filter(|_| is_full && reserved == 0);
         // A gap counts from the beginning of the reserved request.
-        if is_full || reserved > 0 && gap.is_some() {
+        if is_full && probe_at.is_none() || reserved > 0 && gap.is_some() {
             return Err(Wait::ForOtherRequests);
         }
+        let rest_until = self.rest_until.max(probe_at.unwrap_or_default());
         let gap_end = gap.map_or(Duration::ZERO, |gap| self.last_began_at + gap);
-        match gap_end.max(self.rest_until).saturating_sub(now) {
+        match gap_end.max(rest_until).saturating_sub(now) {
             Duration::ZERO => Ok(()),
             wait => Err(Wait::For(wait)),
         }
+    }
+
+    /// Returns when one request may pass a full window, to learn whether the open ones hang by their own fault.
+    fn next_probe_at(&self) -> Option<Duration> {
+        let may_probe = f64::from(self.open) <= self.window.size()
+            && !self.streak.is_outage
+            && !self.settings.is_fixed;
+        let silent_since = self
+            .last_began_at
+            .max(self.succeeded_at.unwrap_or_default());
+        may_probe.then(|| silent_since + self.window.unusual_silence())
     }
 
     /// Counts a request as open, also one that didn't wait for [`Pacer::check`].
@@ -416,8 +432,9 @@ impl Pacer {
         now: Duration,
         jitter: f64,
     ) {
-        // In both cases the event may be slow by itself.
-        let was_passed = self.success_began_at > request.began_at;
+        // In these cases the event may be slow by itself.
+        let was_passed = self.success_began_at > request.began_at
+            || source.is_overtaken && self.window.is_quick();
         let is_alone = !source.has_waiting_events && self.open == 0 && !self.streak.is_last_late;
         if was_passed || is_alone {
             return;

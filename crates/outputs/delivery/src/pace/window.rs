@@ -28,6 +28,9 @@ const SHORTEST_LATE_FAILURE: Duration = Duration::from_secs(1);
 /// A quicker response, such as that to a ping, tells nothing about the time that work takes.
 const QUICK: Duration = Duration::from_millis(250);
 
+/// Few services take longer, and each event that hangs after a start delays the others by about this time.
+const SHORTEST_HANG: Duration = Duration::from_secs(3);
+
 #[derive(Debug, Default)]
 pub(super) struct Window {
     size: f64,
@@ -68,6 +71,11 @@ impl Window {
     /// Returns whether a 502 to 504 after this time comes from a proxy that has stopped waiting.
     pub(super) fn is_late(&self, took: Duration) -> bool {
         took > self.slowest_success.max(SHORTEST_LATE_FAILURE)
+    }
+
+    /// Returns the time without a response after which the open requests seem to hang.
+    pub(super) fn unusual_silence(&self) -> Duration {
+        (self.slowest_success * 2).max(SHORTEST_HANG)
     }
 
     /// Returns the wait after a request by which a window below one leaves the service to other gateways.

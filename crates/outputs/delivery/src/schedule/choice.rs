@@ -166,7 +166,9 @@ impl Schedule {
     /// Chooses a due retry or an untried event. They take turns, so that neither starves with one place.
     fn choose(&mut self, backlog: &impl Backlog, limits: &Limits, now: Micros) -> Option<Choice> {
         let retry = self.due_retry(backlog, limits, now);
-        if retry.is_some() && !self.was_last_a_retry {
+        // A probe takes the newest event, since those that follow the ones which hang may well hang too.
+        let is_probe = limits.pace.is_some_and(|it| it.is_full);
+        if retry.is_some() && !self.was_last_a_retry && !is_probe {
             return retry;
         }
         let is_throttled =
@@ -177,7 +179,9 @@ impl Schedule {
         if let Some(oldest) = self.oldest_untried(backlog) {
             // A wanted event would wait for hours behind a backlog that is tried so slowly.
             let is_slowed = self.rejected_first_attempts.next_attempt_at().is_some();
-            let newest = is_slowed.then(|| self.newest_untried(backlog)).flatten();
+            let newest = (is_slowed || is_probe)
+                .then(|| self.newest_untried(backlog))
+                .flatten();
             let newest = newest.filter(|it| !backlog.is_replay(it.position));
             return Some(newest.map_or(Choice::Untried(oldest), Choice::OutOfTurn));
         }

@@ -47,6 +47,8 @@ const ACCEPTED: Answer = Answer::Status(204);
 pub(super) enum Kind {
     /// Takes any number of requests at once.
     Parallel,
+    /// The same, but never responds to a poisonous event.
+    Hangs,
     /// This many share a queue without bound, and also run the requests whose client has left.
     Workers(usize),
     /// A token bucket that holds the requests of one second, and at least one.
@@ -276,7 +278,8 @@ impl App {
                 return Answer::Status(status);
             }
             Kind::Resets { percent } if random.chance(percent) => answer = Answer::Broken,
-            Kind::Parallel | Kind::Limiter { .. } | Kind::Resets { .. } => {}
+            Kind::Hangs if poison.is_some() => time = Duration::from_hours(1),
+            Kind::Parallel | Kind::Hangs | Kind::Limiter { .. } | Kind::Resets { .. } => {}
         }
         self.run(time).await;
         answer
