@@ -288,7 +288,7 @@ pub struct IngestorSpec {
         extend("x-kubernetes-validations" = [duration::bounds_rule("1m", "2400h")])
     )]
     pub silent_after: Option<String>,
-    /// Longest time for which an entry of `output.destinations` may be behind, 1m to 7d, such as `15m`. After that, or with a dead letter, an Observation of the type `delivery_failing` says so, and another one once neither has happened for this time. Absent: no Observation reports failing deliveries.
+    /// Longest time for which an event may wait for an entry of `output.destinations`, apart from its `rateLimit` and `suspend`, 1m to 7d, such as `15m`. After that, or with a dead letter, an Observation of the type `delivery_failing` says so, and another one once neither has happened for this time. Absent: no Observation reports failing deliveries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),

@@ -1,6 +1,6 @@
 //! Adds up the event counts and the facts of an Ingestor over all gateways, for its status. Does no I/O.
 
-use base::pace::{PACED, is_pacing_reason};
+use base::pace::{PACED, RATE_LIMITED, is_pacing_reason};
 
 use crate::{
     Tally,
@@ -221,13 +221,14 @@ fn add_forward_queue(totals: &mut Vec<ForwardState>, queue: ForwardState) {
     total.recent_problem = total.recent_problem.take().or(queue.recent_problem);
 }
 
-/// Ranks why events wait. A saturated service comes before the waits that the spec asks for.
+/// Ranks why events wait. A saturated service comes before the rate limit, and that before other gateways' turns.
 fn urgency(queue: &ForwardState) -> u8 {
     match queue.failure.as_ref().map(|it| it.reason.as_str()) {
         None => 0,
-        Some(PACED) => 2,
+        Some(PACED) => 3,
+        Some(RATE_LIMITED) => 2,
         Some(reason) if is_pacing_reason(reason) => 1,
-        Some(_) => 3,
+        Some(_) => 4,
     }
 }
 

@@ -85,7 +85,8 @@ pub(super) struct QueueHealth {
     pub(super) waiting_since: Option<Millis>,
     /// When a user has last resumed the Destination, as its status says, or retried the oldest event.
     pub(super) restarted_by_user_at: Millis,
-    pub(super) has_rate_limit: bool,
+    /// True if events have waited for `rateLimit` at this gateway within the last half minute.
+    pub(super) was_rate_limited: bool,
     pub(super) is_namespace_deleted: bool,
     message_changed_at: Millis,
 }
@@ -136,8 +137,8 @@ impl QueueHealth {
             .is_some_and(|ForwardProblem { reason, .. }| {
                 *reason == DestinationReason::Disabled
                 || *reason == DestinationReason::RateLimited
-                // The earlier events wait for the limit at another gateway, which reports any other cause by itself.
-                || *reason == DestinationReason::WaitingForTurn && self.has_rate_limit
+                // Gateways that take turns wait for the limit in turns too.
+                || *reason == DestinationReason::WaitingForTurn && self.was_rate_limited
             })
     }
 

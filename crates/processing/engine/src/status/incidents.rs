@@ -104,6 +104,10 @@ struct Entry<'a> {
     evidence: &'a Evidence<'a>,
 }
 
+fn is_rate_limited(entry: &ForwardStatus) -> bool {
+    entry.reason.as_deref() == Some(DestinationReason::RateLimited.as_str())
+}
+
 impl<'a> Entry<'a> {
     fn of(
         name: &'a str,
@@ -155,9 +159,18 @@ impl<'a> Entry<'a> {
         // A gateway that restarts may count an outage anew, so only a recovery lets the earlier time go.
         let earlier = earlier.filter(|_| !self.is_moving() && !self.is_suspended());
         let down_since = earlier.into_iter().chain(self.down_since()).min();
+        // A gateway whose events have waited for their turn doesn't know that a rate limit held the earlier ones.
+        let counted_from = match pending {
+            _ if is_rate_limited(&self.stored) => Some(self.now()),
+            Some(it) => it.behind_since.clone(),
+            None => None,
+        };
+        let waiting_since = self
+            .waiting_since()
+            .and_then(|it| Some(it).max(counted_from));
         let is_overdue = self.down_since().is_some() && self.has_lasted(down_since.as_deref())
-            || self.has_lasted(self.waiting_since().as_deref());
-        let since = down_since.into_iter().chain(self.waiting_since()).min();
+            || self.has_lasted(waiting_since.as_deref());
+        let since = down_since.into_iter().chain(waiting_since).min();
         let mut incident = Incident::default();
         self.name.clone_into(&mut incident.name);
         let (reason, count) = if is_overdue {
@@ -204,7 +217,11 @@ impl<'a> Entry<'a> {
     }
 
     fn waiting_since(&self) -> Option<String> {
-        Some(to_timestamp(self.report?.waiting_since?).to_string())
+        let since = self
+            .report?
+            .waiting_since
+            .filter(|_| !is_rate_limited(&self.current))?;
+        Some(to_timestamp(since).to_string())
     }
 
     fn is_suspended(&self) -> bool {

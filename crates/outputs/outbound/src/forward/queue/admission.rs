@@ -9,6 +9,9 @@ use crate::forward::limiter::{Limiter, Ticket};
 /// Time without a wait after which a queue no longer counts as limited.
 const LIMITED_FOR: Duration = Duration::from_secs(2);
 
+/// Time within which a gateway gets its turn again, if the events of a key alternate between gateways.
+const LIMITED_LATELY: Duration = Duration::from_secs(30);
+
 /// Times are measured from the start of the queue's task.
 #[derive(Default)]
 pub(super) struct Admission {
@@ -88,5 +91,10 @@ impl Admission {
     pub(super) fn limited_since(&self, now: Duration) -> Option<Duration> {
         let (since, last) = self.limited?;
         (self.waiting.is_some() || now < last + LIMITED_FOR).then_some(since)
+    }
+
+    pub(super) fn was_limited_lately(&self, now: Duration) -> bool {
+        self.limited
+            .is_some_and(|(_, last)| now < last + LIMITED_LATELY)
     }
 }

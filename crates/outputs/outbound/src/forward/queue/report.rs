@@ -85,7 +85,7 @@ impl QueueTask {
             health.breaking_event = self
                 .breaking_event()
                 .filter(|_| is_open && health.failure.is_some());
-            health.has_rate_limit = self.routes.limiter().is_some();
+            health.was_rate_limited = self.admission.was_limited_lately(now);
             health.clone()
         };
         self.queue.link.has_reported.store(true, Ordering::Release);

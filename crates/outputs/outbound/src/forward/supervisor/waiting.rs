@@ -10,7 +10,7 @@ use journal::Tally;
 /// Wait for a first attempt from which the receiver counts as saturated, although nothing holds requests back.
 const SATURATED_AFTER: Duration = Duration::from_secs(30);
 
-const SATURATED: &str = "events come faster than the receiver takes them. Add workers, or raise the Destination's concurrency";
+const SATURATED: &str = "events come faster than the receiver takes them. Make it answer sooner. Unless one key of `ordered` has them all, more workers and a higher concurrency help too";
 
 /// A waiting event.
 #[derive(Clone, Copy)]
@@ -76,7 +76,7 @@ impl WaitClock {
             .or_else(|| oldest.filter(|_| !has_sent));
         health.behind_since = health
             .behind_since
-            .map(|at| earlier.map_or(at, |it| it.min(at)));
+            .map(|at| earlier.map_or(at, |it| it.min(at)).max(self.intended_until));
         self.outage_began_at = health.behind_since;
 
         // Before that, the queue's task may not know yet that events wait for the rate limit.
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn waiting_counts_from_the_end_of_a_suspension_or_a_rate_limit() {
         use DestinationReason::*;
-        for (reason, has_rate_limit, since) in [
+        for (reason, was_rate_limited, since) in [
             (Disabled, false, 2_000),
             (RateLimited, true, 2_000),
             (WaitingForTurn, true, 2_000),
@@ -157,7 +157,7 @@ mod tests {
         ] {
             let mut trial = Trial::new();
             trial.health.failure = Some(problem(reason, ""));
-            trial.health.has_rate_limit = has_rate_limit;
+            trial.health.was_rate_limited = was_rate_limited;
             assert_eq!(
                 trial.review(2_000).0.is_none(),
                 since == 2_000,
@@ -166,6 +166,15 @@ mod tests {
             trial.health.failure = None;
             assert_eq!(trial.review(2_010).0, Some(at(since)), "{reason:?}");
         }
+    }
+
+    #[test]
+    fn an_outage_counts_anew_after_a_suspension() {
+        let mut trial = Trial::new();
+        trial.health.failure = Some(problem(DestinationReason::Disabled, ""));
+        trial.review(2_000);
+        (trial.health.failure, trial.health.behind_since) = (None, Some(at(1_500)));
+        assert_eq!(trial.review(2_010).1.behind_since, Some(at(2_000)));
     }
 
     #[test]

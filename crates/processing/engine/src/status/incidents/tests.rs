@@ -280,3 +280,14 @@ fn crashes_leave_one_pair_for_each_outage() {
     }
     assert_eq!(shop.after(0), "()".repeat(10));
 }
+
+#[test]
+fn a_wait_behind_another_gateways_rate_limit_counts_from_its_end() {
+    let mut shop = Shop::new();
+    shop.queue.failure = Some(problem("RateLimited", ""));
+    (shop.queue.backlog, shop.queue.waiting_since) = (7, Some(shop.now));
+    assert_eq!(shop.after(30), "");
+    shop.queue.failure = Some(problem("WaitingForTurn", ""));
+    assert_eq!(shop.after(9), "");
+    assert_eq!(shop.after(2), "(");
+}
