@@ -53,9 +53,13 @@ impl LeftOut {
     pub(super) const fn explanation(self) -> &'static str {
         match self {
             Self::Expired => "expired. Only `zen-fabric retry ID` sends an expired event",
-            Self::Sent => "already delivered. `zen-fabric resend` sends a delivered event again",
+            Self::Sent => {
+                "already delivered. `zen-fabric resend` sends a delivered event again, and `zen-fabric cancel --failed` ends the warning about its dead letter"
+            }
             Self::Waiting => "still waiting, so a copy would arrive twice. Use `zen-fabric retry`",
-            Self::Failed => "failed. `zen-fabric retry` sends a failed event again",
+            Self::Failed => {
+                "failed. `zen-fabric retry` sends a failed event again, and `zen-fabric cancel --failed` marks it as not needed"
+            }
             Self::Unknown => {
                 "outcome unknown, as after a drop. `zen-fabric resend --unknown` sends such events"
             }
@@ -263,7 +267,10 @@ impl Plan {
                 .as_ref()
                 .is_some_and(|id| id.parse::<LetterName>().is_ok()),
         };
-        is_meant && (self.only.is_empty() || self.only.contains(&delivery.outcome))
+        is_meant
+            && (self.only.is_empty()
+                || verb == Verb::CancelFailed
+                || self.only.contains(&delivery.outcome))
     }
 
     /// Refuses a dead letter if the plan has another delivery of the same event, as after a sender's repeat.
@@ -329,6 +336,10 @@ fn state_of(delivery: &Delivery) -> &'static str {
 /// Returns why a verb leaves a delivery as it is. `is_named` says that the user has given the event's id.
 fn refusal(verb: Verb, delivery: &Delivery, is_named: bool) -> Option<LeftOut> {
     match (verb, delivery.outcome) {
+        // Cancelled, it would lose the reason that keeps a filter of `retry` from sending it.
+        (Verb::CancelFailed, _) if has_reason(delivery, DestinationReason::Expired) => {
+            Some(LeftOut::Expired)
+        }
         (Verb::CancelFailed, _) => is_cancelled(delivery).then_some(LeftOut::Cancelled),
         (Verb::Retry, Outcome::Failed) => {
             let is_expired = has_reason(delivery, DestinationReason::Expired);
@@ -391,7 +402,7 @@ mod tests {
             (Verb::Retry, Some("0000000a/2/0"), "failed", None),
             (Verb::Resend, None, "sent", None),
             (Verb::Cancel, Some("evt_1"), "waiting", None),
-            (Verb::CancelFailed, None, "expired failed", None),
+            (Verb::CancelFailed, None, "failed", Some(&1)),
         ] {
             let mut plan = plan();
             assert!(plan.add(verb, 0, &event, id));

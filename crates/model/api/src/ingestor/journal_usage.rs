@@ -38,6 +38,6 @@ pub fn dead_letters_advice(count: i64, namespace: &str, ingestor: &str) -> Strin
         "dead letters wait"
     };
     format!(
-        "{count} {letters}: `zen-fabric retry --failed -n {namespace} --ingestor {ingestor}` sends them again, and `cancel` in place of `retry` marks them as not needed"
+        "{count} {letters}: `zen-fabric retry --failed -n {namespace} --ingestor {ingestor}` sends them again, also cancelled ones, and `cancel` in place of `retry` marks them as not needed"
     )
 }

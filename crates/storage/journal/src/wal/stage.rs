@@ -356,6 +356,12 @@ impl State {
         }
     }
 
+    pub(super) fn has_pending_replay(&self, position: u64) -> bool {
+        self.pending_replays
+            .iter()
+            .any(|it| it.record.position.0 == position)
+    }
+
     /// Fails a whole group commit: every caller that waits for it gets the error, and nothing of it is applied.
     pub(super) fn fail_commit(&mut self, staged: &mut StagedCommit, failure: &CommitFailure) {
         self.fail_events(staged, failure);

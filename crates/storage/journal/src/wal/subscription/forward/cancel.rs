@@ -54,6 +54,10 @@ pub(super) async fn cancel_letter(
             if state.is_closing {
                 return Err(SubscriptionError::Closing);
             }
+            // The new entry would follow the replay, and lack its mark.
+            if state.has_pending_replay(position) {
+                return Ok(false);
+            }
             stage_cancelled(engine, state, (position, location), &payload, remark)
         };
         if let Some(commit) = staged {
