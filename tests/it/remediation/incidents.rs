@@ -29,6 +29,8 @@ async fn rules_outlast_incidents() {
         Box::pin(each_attacked_pod_gets_one_proposal(&world)),
         Box::pin(vanished_pods_take_no_place(&world)),
         Box::pin(an_automatic_rule_gives_up_what_waited_or_floods(&world)),
+        Box::pin(a_proposal_ends_with_its_alert(&world)),
+        Box::pin(a_rule_knows_that_it_lacks_a_permission(&world)),
         Box::pin(a_listed_renewal_triggers_nothing(&world)),
         Box::pin(a_denial_needs_no_announcement(&world)),
         Box::pin(no_watch_starts_while_remediation_is_off(&world)),
@@ -140,8 +142,10 @@ async fn each_attacked_pod_gets_one_proposal(world: &World) {
 async fn vanished_pods_take_no_place(world: &World) {
     let (team, core, source) = start(world, "vanished", &quarantine(1)).await;
     drop(core);
-    alert(&team, &source, "recreated").await;
-    next_second().await;
+    let mut late = observation(&source, "recreated");
+    late["spec"]["resource"]["kind"] = "Pod".into();
+    late["metadata"]["annotations"]["zen.io/received-at"] = late["spec"]["detectedAt"].clone();
+    team.create(&late).await;
     create_pod(&team, "recreated").await;
     let _next = world.core(&team);
     let pods: Vec<_> = (1..1_000).map(|number| format!("gone-{number}")).collect();
@@ -175,10 +179,12 @@ async fn an_automatic_rule_gives_up_what_waited_or_floods(world: &World) {
     until_count(&team, "missed", 2).await;
     assert_eq!(remediations(&team).await.len(), 1);
 
-    // In an automatic rule, alerts about vanished objects use up the 19 places that are left.
+    // Patches that the API server refuses use up the 19 places that are left.
+    let refused = json!({ "spec": { "action": { "patch": "data: { door: 5 }" } } });
+    let generation = team.patch(RULE, &refused).await.unwrap()["metadata"]["generation"].as_u64();
+    until_count(&team, "observedGeneration", generation.unwrap() as usize).await;
     for number in 0..19 {
-        team.create(&observation(&source, &format!("gone-{number}")))
-            .await;
+        observe(&team, &source, &format!("refused-{number}")).await;
     }
     observe(&team, &source, "last").await;
     until_count(&team, "missed", 3).await;
@@ -187,6 +193,46 @@ async fn an_automatic_rule_gives_up_what_waited_or_floods(world: &World) {
         "given up",
     );
     assert_eq!(green_doors(&team).await, 0);
+}
+
+async fn a_proposal_ends_with_its_alert(world: &World) {
+    let (team, _core, source) = start(world, "withdrawn", &quarantine(5)).await;
+    let transition = async |name: &str, ended: bool| {
+        let mut alert = observation(&source, name);
+        alert["spec"]["resource"] = json!({ "kind": "Pod", "name": "web" });
+        alert["spec"]["ended"] = ended.into();
+        alert["metadata"]["labels"]["zen.io/alert-id"] = "miner".into();
+        team.create(&alert).await;
+    };
+    create_pod(&team, "web").await;
+    transition("begins", false).await;
+    team.until_observation("remediation_proposed").await;
+    let name = remediations(&team).await[0]["metadata"]["name"].take();
+    let name = name.as_str().unwrap();
+    let proposed = team.until_phase(name, "Proposed").await;
+    transition("ends", true).await;
+    // The proposal may be withdrawn before the approval comes.
+    team.decide(name, &proposed, "admin", "Approve").await.ok();
+    assert_eq!(
+        team.until_reason(name, "AlertEnded").await["phase"],
+        "Expired"
+    );
+    let withdrawal = team.until_observation("remediation_withdrawn").await;
+    assert_eq!(withdrawal["spec"]["severity"], "info");
+}
+
+async fn a_rule_knows_that_it_lacks_a_permission(world: &World) {
+    let team = world.namespace("unpermitted").await;
+    let _core = world.core(&team);
+    team.create(&ingestor(&team)).await;
+    let mut rule = rule("Required");
+    rule["spec"]["target"]["kind"] = "LimitRange".into();
+    team.create(&rule).await;
+    let grant = team.until_rule_reason("paint", "Forbidden").await;
+    for object in serde_saphyr::from_multiple::<Value>(&grant).unwrap() {
+        team.create(&object).await;
+    }
+    team.until_rule_reason("paint", "AsExpected").await;
 }
 
 async fn a_listed_renewal_triggers_nothing(world: &World) {

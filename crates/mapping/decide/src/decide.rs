@@ -124,6 +124,29 @@ impl CompiledSpec {
         }
     }
 
+    pub(super) fn observation_names(&self, mut record: Record) -> Option<Vec<String>> {
+        let mut names = Vec::new();
+        loop {
+            let mut rest = None;
+            for verdict in self.decide(&record).items {
+                match verdict {
+                    Verdict::Write(item) => names.push(item.name),
+                    Verdict::Dead(letter) if letter.index == WHOLE => return None,
+                    Verdict::Dead(letter) if letter.index >= REST => rest = Some(letter.index),
+                    Verdict::Dead(_) | Verdict::Filtered { .. } => {}
+                }
+            }
+            let Some(index) = rest else {
+                return Some(names);
+            };
+            let letter = base::LetterId {
+                record: record.id,
+                index,
+            };
+            record.event.origin = Origin::Replay { letter };
+        }
+    }
+
     /// Builds those CEL variables of a request that an expression uses. An unreadable body gives a dead letter with the
     /// item index [`WHOLE`], which stands for the whole event.
     fn inputs(&self, event: &Event) -> Result<Inputs, Letter> {
@@ -268,9 +291,12 @@ impl CompiledSpec {
         let event_label = names::event_label(&self.spec.ingestor, &event.event_id);
         labels.insert(annotations::SOURCE_LABEL.to_owned(), spec.source.clone());
         labels.insert(annotations::EVENT_LABEL.to_owned(), event_label);
-        if self.spec.dedup.require_beginning && spec.ended.is_some() {
+        if spec.ended.is_some() {
             let alert = names::alert_label(&self.spec.ingestor, spec);
-            labels.insert(annotations::ALERT_LABEL.to_owned(), alert);
+            if self.spec.dedup.require_beginning {
+                labels.insert(annotations::ALERT_LABEL.to_owned(), alert.clone());
+            }
+            labels.insert(annotations::ALERT_ID_LABEL.to_owned(), alert);
         }
         labels
     }

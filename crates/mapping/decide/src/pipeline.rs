@@ -213,6 +213,14 @@ impl Compiled {
     pub fn decide(&self, record: &Record) -> Decision {
         self.inner.decide(record)
     }
+
+    /// Returns the names of all Observations that an event stands for, also those beyond the items of one decision.
+    /// `None`: the event can't be read or split.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn observation_names(&self, record: Record) -> Option<Vec<String>> {
+        self.inner.observation_names(record)
+    }
 }
 
 #[cfg(test)]

@@ -47,3 +47,7 @@ pub const SOURCE_LABEL: &str = "zen.io/source";
 pub const EVENT_LABEL: &str = "zen.io/event";
 /// Label on an Observation, with `dedup.requireBeginning`: a hash that an alert's beginnings and ends share.
 pub const ALERT_LABEL: &str = "zen.io/alert";
+/// Label on an Observation that has `ended`, and on a remediation for its beginning: a hash that an alert's beginnings and ends share.
+pub const ALERT_ID_LABEL: &str = "zen.io/alert-id";
+/// Label on a finding, with the value `true`: no watched report has it any more.
+pub const ABSENT_LABEL: &str = "zen.io/absent";

@@ -9,6 +9,7 @@
 //!
 //! The pure crate `remedy` decides on the next step, from stored objects alone.
 
+mod cause;
 mod metrics;
 mod namespace;
 mod notify;

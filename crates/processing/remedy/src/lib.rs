@@ -10,6 +10,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod announcement;
+pub mod cause;
 pub mod hidden;
 pub mod jobs;
 pub mod plan;

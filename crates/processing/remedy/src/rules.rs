@@ -3,8 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use api::{
-    ObservationSpec, RemediationRule, RemediationRuleSpec, RemediationRuleStatus,
-    ZenAgentRemediation, ZenAgentRemediationSpec, names,
+    Observation, ObservationSpec, RemediationRule, RemediationRuleSpec, RemediationRuleStatus,
+    ZenAgentRemediation, ZenAgentRemediationSpec,
+    annotations::{ALERT_ID_LABEL, INGESTOR_UID, RECEIVED_AT},
+    names,
     remediation::{MadeBy, Phase, Target},
     rule::Mode,
 };
@@ -12,7 +14,7 @@ use base::Millis;
 use cel::{Budget, Program, Scope, Value, Variable};
 use delivery::event_inputs;
 
-use crate::{Refusal, announcement::short_summary, steps::parse_time};
+use crate::{Refusal, announcement::short_summary, cause::is_withdrawn, steps::parse_time};
 
 /// Namespace of Zen Fabric where no service account names it, as in `dev` and `validate`.
 const DEFAULT_SYSTEM_NAMESPACE: &str = "zen-system";
@@ -271,6 +273,18 @@ pub fn remediation(
     remediation
 }
 
+/// Copies to a remediation what it needs of its Observation's metadata to ask whether its cause still holds.
+pub fn note_cause(remediation: &mut ZenAgentRemediation, observation: &Observation) {
+    let only = |texts: &Option<BTreeMap<String, String>>, names: &[&str]| {
+        let mut texts = texts.clone()?;
+        texts.retain(|name, _| names.contains(&name.as_str()));
+        Some(texts).filter(|it| !it.is_empty())
+    };
+    let (from, to) = (&observation.metadata, &mut remediation.metadata);
+    to.labels = only(&from.labels, &[ALERT_ID_LABEL]);
+    to.annotations = only(&from.annotations, &[INGESTOR_UID, RECEIVED_AT]);
+}
+
 /// Returns the reference by which a remediation names the rule, and its generation, that created it.
 fn rule_ref(rule: &RemediationRule) -> MadeBy {
     let meta = &rule.metadata;
@@ -311,10 +325,11 @@ pub fn is_open(remediation: &ZenAgentRemediation) -> bool {
 }
 
 /// Decides whether a rule may create a remediation for an Observation that was created at `observed_at`.
+/// `present_uid` is that of the object which has the target's name now, if it could be read.
 #[must_use]
 pub fn may_create<'a>(
     rule: &RemediationRule,
-    target: &Target,
+    (target, present_uid): (&Target, Option<&str>),
     remediations: impl Iterator<Item = &'a ZenAgentRemediation>,
     observed_at: Millis,
     now: Millis,
@@ -322,10 +337,18 @@ pub fn may_create<'a>(
     let mut taken = 0;
     for remediation in made_by_rule(rule.metadata.uid.as_ref(), remediations) {
         let status = remediation.status.as_ref();
+        if status.is_some_and(is_withdrawn) {
+            continue;
+        }
+        let uids = status
+            .and_then(|it| it.target_uid.as_deref())
+            .zip(present_uid);
+        let is_open_for_it =
+            is_open(remediation) && uids.is_none_or(|(planned, present)| planned == present);
         let ended_at = parse_time(status.and_then(|status| status.ended_at.as_ref()));
         // The alert's own time counts, so that a repeat that has waited can't revive a denied proposal.
         let is_recent = ended_at.is_some_and(|ended_at| ended_at.plus(COOLDOWN) > observed_at);
-        if remediation.spec.target == *target && (is_open(remediation) || is_recent) {
+        if remediation.spec.target == *target && (is_open_for_it || is_recent) {
             return Admission::Repeat;
         }
         // One that ended without beginning, as when its patch is refused, counts for an hour. Nothing else limits these.
@@ -563,7 +586,7 @@ mod tests {
         let open = |name: &str| made(&rule, name, json!({ "phase": "Proposed" }));
         let web = open("web").spec.target;
         let has_room = |all: &[ZenAgentRemediation]| {
-            may_create(&rule, &web, all.iter(), NOW, NOW) == Admission::Create
+            may_create(&rule, (&web, None), all.iter(), NOW, NOW) == Admission::Create
         };
         assert!(has_room(&[open("db")]));
         assert!(!has_room(&[open("web")]));
@@ -589,8 +612,34 @@ mod tests {
             let status = json!({ "phase": phase, "endedAt": "2026-01-01T00:00:00Z" });
             let all = [made(&rule, "db", status)];
             let web = made(&rule, "web", Json::Null).spec.target;
-            assert_eq!(may_create(&rule, &web, all.iter(), NOW, NOW), expected);
+            assert_eq!(
+                may_create(&rule, (&web, None), all.iter(), NOW, NOW),
+                expected
+            );
         }
+    }
+
+    #[test]
+    fn a_proposal_hides_no_alert_about_the_next_object_and_a_withdrawn_one_none_at_all() {
+        let rule = rule(|spec| spec["maxOpen"] = 2.into());
+        let withdrawn = json!({ "type": "Ready", "status": "True", "reason": "TargetGone", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" });
+        let all = [
+            made(
+                &rule,
+                "web",
+                json!({ "phase": "Proposed", "targetUid": "old" }),
+            ),
+            made(
+                &rule,
+                "web",
+                json!({ "phase": "Expired", "endedAt": "2026-01-01T00:00:00Z", "conditions": [withdrawn] }),
+            ),
+        ];
+        let admit = |uid| may_create(&rule, (&all[0].spec.target, uid), all.iter(), NOW, NOW);
+        assert_eq!(
+            [Some("old"), None, Some("new")].map(admit),
+            [Admission::Repeat, Admission::Repeat, Admission::Create]
+        );
     }
 
     #[test]
@@ -598,7 +647,15 @@ mod tests {
         let rule = rule(|_| {});
         let status = json!({ "phase": "Denied", "endedAt": "2026-01-01T00:00:00Z" });
         let all = [made(&rule, "web", status)];
-        let admit = |at| may_create(&rule, &all[0].spec.target, all.iter(), at, NOW.plus(HOUR));
+        let admit = |at| {
+            may_create(
+                &rule,
+                (&all[0].spec.target, None),
+                all.iter(),
+                at,
+                NOW.plus(HOUR),
+            )
+        };
         assert_eq!(admit(Millis(NOW.0 - 1_000)), Admission::Repeat);
         assert_eq!(admit(NOW.plus(COOLDOWN)), Admission::Create);
     }

@@ -1,5 +1,7 @@
 //! Reads, patches and deletes a remediation's target, also as a dry run, with the rights of its namespace.
 
+mod access;
+
 use jiff::Timestamp;
 use kube::Client;
 use serde_json::{Value, json};
@@ -13,6 +15,8 @@ use ops::kube::{
     call::{self, Call, MERGE_PATCH},
     failure::{Cause, Failure, Verb},
 };
+
+pub use self::access::Access;
 
 /// Service account of a namespace's remediations. Its rights decide what they may change there.
 pub const ACCOUNT: &str = "zen-remediator";
@@ -38,7 +42,20 @@ pub struct Found {
     pub resource: String,
     /// The object's namespace; `None` for a cluster-wide kind.
     pub namespace: Option<String>,
+    is_in_all_namespaces: bool,
     uri: String,
+}
+
+impl Found {
+    /// Returns the same kind in another namespace, or with `None` in all. It serves only to ask for [`Access`].
+    #[must_use]
+    pub fn in_namespace(&self, namespace: Option<String>) -> Self {
+        Self {
+            is_in_all_namespaces: namespace.is_none(),
+            namespace,
+            ..self.clone()
+        }
+    }
 }
 
 impl std::fmt::Debug for Remediator {
@@ -101,6 +118,7 @@ impl Remediator {
             title: format!("{kind} {title_prefix}{name}"),
             group: group.to_owned(),
             resource: resource.clone(),
+            is_in_all_namespaces: false,
             uri: format!("{api_root}{namespace_path}/{resource}/{name}"),
             namespace,
         }))
@@ -116,6 +134,7 @@ impl Remediator {
             title: format!("{resource}.batch {namespace}/{name}"),
             group: "batch".to_owned(),
             resource: resource.to_owned(),
+            is_in_all_namespaces: false,
             namespace: Some(namespace.clone()),
             uri: uri.trim_end_matches('/').to_owned(),
         }
@@ -226,14 +245,17 @@ impl Remediator {
         self.send(target, call).await.map(drop)
     }
 
+    fn users_for(&self, target: &Found) -> Vec<String> {
+        let is_own_namespace = target.namespace.as_ref() == Some(&self.namespace);
+        let core_account = self.core_account.as_ref().filter(|_| !is_own_namespace);
+        accounts::users(core_account, ACCOUNT, &self.namespace)
+    }
+
     /// Sends a call as the service account `zen-remediator` of this namespace, and parses the JSON response. For a
     /// target elsewhere, first impersonates the account `zen-remediator.NAMESPACE` in the core's namespace.
     async fn send(&self, target: &Found, call: Call) -> Result<Value, Failure> {
         let (verb, object) = (call.verb, call.object.clone());
-        let is_own_namespace = target.namespace.as_ref() == Some(&self.namespace);
-        let core_account = self.core_account.as_ref().filter(|_| !is_own_namespace);
-        let users = accounts::users(core_account, ACCOUNT, &self.namespace);
-        let body = call::send_as(&self.client, call, &users).await?;
+        let body = call::send_as(&self.client, call, &self.users_for(target)).await?;
         serde_json::from_slice(&body).map_err(|error| Failure {
             verb,
             object,

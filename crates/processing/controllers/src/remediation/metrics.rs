@@ -14,7 +14,7 @@ const MAX_LABELLED: usize = 500;
 /// One namespace gets a tenth of them.
 const MAX_LABELLED_PER_NAMESPACE: usize = MAX_LABELLED / 10;
 
-const OUTCOMES: [&str; 4] = ["made", "repeat", "missed", "failed"];
+const OUTCOMES: [&str; 5] = ["made", "repeat", "ended", "missed", "failed"];
 
 /// Namespace and name of a rule.
 type Name = [String; 2];
@@ -23,6 +23,7 @@ type Name = [String; 2];
 pub struct Metrics {
     outcomes: IntCounterVec,
     open: IntGaugeVec,
+    failed: IntGaugeVec,
     wait: IntGaugeVec,
     blocked: IntGaugeVec,
     missed_at: IntGaugeVec,
@@ -55,6 +56,10 @@ impl Metrics {
             open: gauge(
                 "rule_open_remediations",
                 "Remediations of a rule that haven't ended.",
+            )?,
+            failed: gauge(
+                "rule_failed_remediations",
+                "Remediations of a rule that have failed, until they are deleted.",
             )?,
             wait: gauge(
                 "rule_wait_seconds",
@@ -115,9 +120,12 @@ impl RuleMetrics {
             .inc();
     }
 
-    pub(super) fn set_open(&self, count: usize) {
-        let gauge = self.all.open.with_label_values(&self.labels());
-        gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+    pub(super) fn set_counts(&self, open: usize, failed: usize) {
+        for (gauge, count) in [(&self.all.open, open), (&self.all.failed, failed)] {
+            gauge
+                .with_label_values(&self.labels())
+                .set(i64::try_from(count).unwrap_or(i64::MAX));
+        }
     }
 
     pub(super) fn set_times(
@@ -151,7 +159,13 @@ impl Drop for RuleMetrics {
         labelled.remove(&self.name);
         // The only error is that a series doesn't exist.
         let [namespace, rule] = self.labels();
-        for gauge in [&all.open, &all.wait, &all.blocked, &all.missed_at] {
+        for gauge in [
+            &all.open,
+            &all.failed,
+            &all.wait,
+            &all.blocked,
+            &all.missed_at,
+        ] {
             gauge.remove_label_values(&[namespace, rule]).ok();
         }
         for outcome in OUTCOMES {

@@ -1,12 +1,17 @@
 //! Carries out the steps of a namespace's remediations, one after the other.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use kube::ResourceExt as _;
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
 use super::{
+    cause::ended_alerts,
     remediator,
     target::{StepError, retry_delay},
 };
@@ -19,6 +24,7 @@ use ops::kube::{
 };
 use remedy::{
     Refusal,
+    cause::Cause,
     steps::{Step, end_message, next_step, waiting_reason},
 };
 use resources::{
@@ -31,6 +37,9 @@ const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 
 /// Longest time until all remediations of a namespace are checked again for steps that are due.
 const IDLE_RESYNC: Duration = Duration::from_mins(10);
+
+/// How often an open proposal of a rule asks whether its cause still holds.
+const ASK_CAUSE_EVERY: Duration = Duration::from_secs(30);
 
 /// Maximum number of steps that a remediation makes before the next has its turn.
 const MAX_STEPS_PER_TURN: usize = 8;
@@ -45,6 +54,7 @@ pub(super) struct NamespaceRemediations {
     remediations: BTreeMap<String, ZenAgentRemediation>,
     /// Blocked remediations by name. Each is retried when its `resourceVersion` differs from this one, or at this time.
     blocked_until: BTreeMap<String, (Option<String>, Millis)>,
+    causes_asked_at: Millis,
 }
 
 pub(super) struct StepRunner<'a> {
@@ -82,6 +92,7 @@ impl NamespaceRemediations {
             namespace_uid,
             remediations: BTreeMap::new(),
             blocked_until: BTreeMap::new(),
+            causes_asked_at: Millis(0),
         }
     }
 
@@ -118,7 +129,56 @@ impl NamespaceRemediations {
                 Err(relist_after) => return relist_after,
             }
         }
-        wait
+        wait.min(self.withdraw_proposals().await)
+    }
+
+    fn runner<'a>(&'a self, remediation: &'a ZenAgentRemediation) -> StepRunner<'a> {
+        StepRunner {
+            context: &self.context,
+            remediator: &self.remediator,
+            namespace: &self.namespace,
+            namespace_uid: &self.namespace_uid,
+            remediation,
+            siblings: &self.remediations,
+        }
+    }
+
+    /// Ends the proposals whose cause no longer holds, if it is time to ask. Returns when that is next.
+    async fn withdraw_proposals(&mut self) -> Duration {
+        let is_proposed = |it: &&ZenAgentRemediation| {
+            it.spec.rule.is_some()
+                && it
+                    .status
+                    .as_ref()
+                    .is_some_and(|it| it.phase == Some(Phase::Proposed))
+        };
+        let proposals: Vec<_> = self.remediations.values().filter(is_proposed).collect();
+        if proposals.is_empty() {
+            return IDLE_RESYNC;
+        }
+        let now = self.context.clock.now();
+        let left = ASK_CAUSE_EVERY.saturating_sub(now.since(self.causes_asked_at));
+        if !left.is_zero() || self.context.status_owner(&self.namespace_uid).is_none() {
+            return if left.is_zero() { BLOCKED_RETRY } else { left };
+        }
+        let ids: Vec<_> = proposals
+            .iter()
+            .filter_map(|it| Cause::of_remediation(it)?.alert_id)
+            .collect();
+        let ended = ended_alerts(&self.context.client, &self.namespace, &ids).await;
+        let ended = ended.unwrap_or_else(|failure| {
+            warn!(namespace = %self.namespace, %failure, "the ends of alerts can't be read, so their proposals stay open");
+            BTreeSet::new()
+        });
+        for proposal in proposals {
+            let runner = self.runner(proposal);
+            // Any other error shows when somebody approves it. The write wakes this loop, which then lists again.
+            if let Err(withdrawn @ StepError::Withdrawn(_)) = runner.require_cause(&ended).await {
+                runner.handle_error(withdrawn).await;
+            }
+        }
+        self.causes_asked_at = now;
+        ASK_CAUSE_EVERY
     }
 
     /// Carries out all steps of one remediation that are possible now. Returns the time until its next step. `Err`:
@@ -140,14 +200,7 @@ impl NamespaceRemediations {
             if let Step::Wait(until) = step {
                 return Ok(until.since(now));
             }
-            let runner = StepRunner {
-                context: &self.context,
-                remediator: &self.remediator,
-                namespace: &self.namespace,
-                namespace_uid: &self.namespace_uid,
-                remediation,
-                siblings: &self.remediations,
-            };
+            let runner = self.runner(remediation);
             let outcome = match runner.run(step).await {
                 Ok(outcome) => outcome,
                 Err(error) => runner.handle_error(error).await,
@@ -227,7 +280,19 @@ impl StepRunner<'_> {
                     written => written,
                 }
             }
-            StepError::Blocked(refusal) => self.report_blocked(refusal).await,
+            StepError::Withdrawn(refusal) => {
+                let mut status = self.ended_status(Phase::Expired);
+                // Nothing was changed, so it doesn't count against the rule's limits.
+                (status.target, status.began_at) = (Some(self.target_kind_and_name()), None);
+                let ready = ConditionState::ok(refusal.reason, refusal.message);
+                self.write_status(ready, status).await
+            }
+            StepError::Blocked(refusal) => {
+                if self.context.status_owner(self.namespace_uid).is_some() {
+                    self.announce_blocked(&refusal).await;
+                }
+                self.report_blocked(refusal).await
+            }
             // The API server answers, but something behind it fails, such as a webhook.
             StepError::Transient(failure) if matches!(failure.cause.code(), Some(500..)) => {
                 let written = self.write_waiting("Unavailable", failure.to_string()).await;
@@ -250,7 +315,7 @@ impl StepRunner<'_> {
                     StepOutcome::RetryAfter(retry_delay(&failure))
                 }
             },
-            Err(StepError::Permanent(_) | StepError::Blocked(_)) => {
+            Err(StepError::Permanent(_) | StepError::Withdrawn(_) | StepError::Blocked(_)) => {
                 StepOutcome::RetryAfter(BLOCKED_RETRY)
             }
         }

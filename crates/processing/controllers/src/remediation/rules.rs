@@ -1,5 +1,6 @@
 //! Runs the loop of one `RemediationRule`: it creates remediations or Jobs for the Observations that match the rule.
 
+mod access;
 mod jobs;
 mod proposals;
 mod report;
@@ -43,9 +44,6 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 /// Reason of `Ready` while Observations wait at a limit of the rule, or after it has given some up.
 const LIMIT_REACHED: &str = "LimitReached";
 
-/// Reason of `Ready` after an Observation named an object that no longer exists.
-const TARGET_GONE: &str = "TargetGone";
-
 /// Stands in for the digest of settings in `status.source.of`: a rule's position is valid for all settings.
 const ANY_SETTINGS_DIGEST: &str = "rule";
 
@@ -54,6 +52,8 @@ enum Outcome {
     Made,
     /// Its target has a remediation already.
     Repeat,
+    /// Its alert has ended meanwhile.
+    Ended,
     /// The rule gave it up.
     Missed,
     Failed(Refusal),
@@ -64,6 +64,7 @@ impl Outcome {
         match self {
             Self::Made => "made",
             Self::Repeat => "repeat",
+            Self::Ended => "ended",
             Self::Missed => "missed",
             Self::Failed(_) => "failed",
         }
@@ -89,6 +90,11 @@ struct RuleLoop {
     /// The rule's remediations, with those that it created since it listed them. `None`: they have to be listed.
     remediations: Option<Vec<ZenAgentRemediation>>,
     listed_at: Instant,
+    /// The UIDs of the targets that were read since then, so that a flood of repeats reads each once a second.
+    present_uids: Vec<(ChangeTarget, Option<String>)>,
+    /// What the last review of the rule's permissions has found missing, and when the next one is due.
+    missing_access: Option<ConditionState>,
+    review_at: Instant,
     /// True if the target's kind is cluster-scoped; `None` until the API server has said it.
     is_cluster_wide: Option<bool>,
     /// `None`: they have to be counted.
@@ -147,6 +153,9 @@ pub(super) async fn run(
         wake,
         remediations: None,
         listed_at: now,
+        present_uids: Vec::new(),
+        missing_access: None,
+        review_at: now,
         context,
         namespace_uid,
         compiled,
@@ -337,7 +346,7 @@ impl RuleLoop {
         }
         match outcome {
             Outcome::Made => self.status.made += 1,
-            Outcome::Repeat => self.status.passed_over += 1,
+            Outcome::Repeat | Outcome::Ended => self.status.passed_over += 1,
             Outcome::Missed => {
                 self.status.passed_over += 1;
                 *self.status.missed.get_or_insert(0) += 1;

@@ -6,13 +6,13 @@ use kube::{Client, core::ObjectMeta};
 use serde_json::Value;
 
 use super::namespace::StepRunner;
-use crate::{conditions::created_at, rights};
-use api::remediation::FieldChange;
+use crate::{Context, conditions::created_at, rights};
+use api::remediation::{Action, FieldChange};
 use ops::kube::{
     failure::{Cause, Failure, admission_text},
     fence::{self, Approvals},
 };
-use remedy::{Refusal, hidden, plan, verify};
+use remedy::{Refusal, cause::TARGET_GONE, hidden, plan, verify};
 use resources::target::{ACCOUNT, Found};
 
 /// How long a remediation waits after a failed call to the API server, if no answer says how long.
@@ -25,6 +25,8 @@ const CONFLICT_RETRY: Duration = Duration::from_millis(50);
 pub(super) enum StepError {
     /// The step will never be possible.
     Permanent(Refusal),
+    /// The cause for which a rule has made the remediation no longer holds.
+    Withdrawn(Refusal),
     /// The remediation can't go on before somebody has done something, such as grant a right.
     Blocked(Refusal),
     /// A call to the API server has failed. The remediation makes the same step again later.
@@ -46,6 +48,7 @@ pub(super) struct Plan {
 
 impl StepRunner<'_> {
     /// Computes by a dry run what the remediation would change, and the plan's digest, which an approval must name.
+    /// Each step before the change does so, and thereby asks whether a rule's cause still holds.
     pub(super) async fn plan_change(&self) -> Result<Plan, StepError> {
         let spec = &self.remediation.spec;
         if let Some(Err(error)) = spec.verify.as_ref().map(verify::compile) {
@@ -54,12 +57,16 @@ impl StepRunner<'_> {
         }
         let patch = plan::patch(self.remediation).map_err(StepError::Permanent)?;
         let target_ref = self.find_target().await?;
-        let Some(object) = self.read_target(&target_ref).await? else {
+        self.require_firing_alert(&target_ref, None).await?;
+        let object = self.read_target(&target_ref).await?;
+        self.require_same_target(&target_ref, object.as_ref())
+            .map_err(StepError::Withdrawn)?;
+        let Some(object) = object else {
             let why = match self.stored_status().target_uid {
                 Some(_) => format!("{} was deleted or recreated", target_ref.title),
                 None => format!("{} doesn't exist", target_ref.title),
             };
-            return Err(StepError::permanent("TargetGone", why));
+            return Err(StepError::permanent(TARGET_GONE, why));
         };
         if spec.action.restart.is_some() {
             plan::check_restartable(&object, &target_ref.title).map_err(StepError::Permanent)?;
@@ -156,23 +163,46 @@ impl StepRunner<'_> {
 
     /// Returns the RBAC YAML that lets the namespace's service account `ACCOUNT` read and change the `target`.
     fn grant_yaml(&self, failure: &Failure, target: &Found) -> String {
-        let (group, resource) = (&target.group, &target.resource);
-        let is_deletion = self.remediation.spec.action.delete.is_some();
-        let write_verb = if is_deletion { "delete" } else { "patch" };
-        let kind = format!("{resource}.{group}");
-        let kind = kind.trim_end_matches('.');
-        let scope = match &target.namespace {
-            Some(namespace) => format!("in namespace {namespace}"),
-            None => "in the cluster".to_owned(),
-        };
-        rights::grant_yaml(
-            &format!("{} {kind} {scope}", failure.verb),
-            (self.namespace, ACCOUNT, self.context.core_account()),
-            &format!("{ACCOUNT}-{write_verb}-{kind}"),
-            target.namespace.as_deref(),
-            &rights::rule_yaml(group, resource, &format!("get, {write_verb}")),
+        let verb = write_verb(&self.remediation.spec.action);
+        change_grant_yaml(
+            self.context,
+            self.namespace,
+            target,
+            (&failure.verb.to_string(), verb),
         )
     }
+}
+
+pub(super) const fn write_verb(action: &Action) -> &'static str {
+    if action.delete.is_some() {
+        "delete"
+    } else {
+        "patch"
+    }
+}
+
+/// Returns the RBAC YAML that lets a namespace's `ACCOUNT` read and change objects like `target`. Without a namespace,
+/// it stands for those of the whole cluster.
+pub(super) fn change_grant_yaml(
+    context: &Context,
+    own_namespace: &str,
+    target: &Found,
+    (denied_verb, write_verb): (&str, &str),
+) -> String {
+    let (group, resource) = (&target.group, &target.resource);
+    let kind = format!("{resource}.{group}");
+    let kind = kind.trim_end_matches('.');
+    let scope = match &target.namespace {
+        Some(namespace) => format!("in namespace {namespace}"),
+        None => "in the cluster".to_owned(),
+    };
+    rights::grant_yaml(
+        &format!("{denied_verb} {kind} {scope}"),
+        (own_namespace, ACCOUNT, context.core_account()),
+        &format!("{ACCOUNT}-{write_verb}-{kind}"),
+        target.namespace.as_deref(),
+        &rights::rule_yaml(group, resource, &format!("get, {write_verb}")),
+    )
 }
 
 impl StepError {

@@ -54,7 +54,9 @@ impl RuleLoop {
                     tokio::time::sleep(POLL_EVERY).await;
                     continue;
                 }
-                Err(StepError::Permanent(refusal)) => return Outcome::Failed(refusal),
+                Err(StepError::Permanent(refusal) | StepError::Withdrawn(refusal)) => {
+                    return Outcome::Failed(refusal);
+                }
                 Err(StepError::Blocked(refusal)) if refusal.reason == LIMIT_REACHED => {
                     let wait = recount_delay;
                     recount_delay = doubled(recount_delay, 1, max_delay);
@@ -279,18 +281,19 @@ fn is_already_exists(failure: &Failure) -> bool {
 
 /// Classifies a failed API call for a Job. A missing RBAC permission blocks it, with the YAML that grants it.
 fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
-    let (verb, object) = (failure.verb, &failure.object);
-    let grant = || {
-        rights::grant_yaml(
-            &format!("{verb} {object} in namespace {namespace}"),
-            (namespace, ACCOUNT, None),
-            &format!("{ACCOUNT}-jobs"),
-            Some(namespace),
-            "  - { apiGroups: [batch], resources: [cronjobs], verbs: [get] }\n  - { apiGroups: [batch], resources: [jobs], verbs: [create, list] }\n",
-        )
-    };
+    let grant = || job_grant_yaml(&failure.verb.to_string(), &failure.object, namespace);
     match rbac_refusal(&failure, grant) {
         Some(refusal) => StepError::Blocked(refusal),
         None => StepError::Transient(failure),
     }
+}
+
+pub(super) fn job_grant_yaml(denied_verb: &str, object: &str, namespace: &str) -> String {
+    rights::grant_yaml(
+        &format!("{denied_verb} {object} in namespace {namespace}"),
+        (namespace, ACCOUNT, None),
+        &format!("{ACCOUNT}-jobs"),
+        Some(namespace),
+        "  - { apiGroups: [batch], resources: [cronjobs], verbs: [get] }\n  - { apiGroups: [batch], resources: [jobs], verbs: [create, list] }\n",
+    )
 }

@@ -5,12 +5,16 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use kube::{Resource as _, ResourceExt as _};
 
-use super::{LIMIT_REACHED, Outcome, POLL_EVERY, RuleLoop, TARGET_GONE};
+use super::{LIMIT_REACHED, Outcome, POLL_EVERY, RuleLoop};
 use crate::{
-    conditions::{ConditionState, created_at, parse_time, to_timestamp},
-    remediation::remediator,
+    conditions::{ConditionState, created_at, to_timestamp},
+    remediation::{cause::ended_alerts, remediator, target::uid_of},
 };
-use api::{Observation, ZenAgentRemediation, remediation::Target, rule::Mode};
+use api::{
+    Observation, ZenAgentRemediation,
+    remediation::{Phase, Target},
+    rule::Mode,
+};
 use base::Millis;
 use ops::kube::{
     FIELD_MANAGER,
@@ -19,6 +23,7 @@ use ops::kube::{
 };
 use remedy::{
     Refusal,
+    cause::{self, Cause},
     rules::{self, Admission},
 };
 
@@ -39,6 +44,10 @@ impl RuleLoop {
         let name = self.name_for(observation);
         let observed_at = created_at(&observation.metadata);
         let needs_approval = self.rule.spec.approval == Mode::Required;
+        let cause = Cause::of_observation(observation, target);
+        if cause.alert_id.is_some() {
+            self.wait_for_possible_end(observation).await;
+        }
         loop {
             self.load_remediations().await;
             let existing = self.remediations.as_deref().unwrap_or_default();
@@ -46,19 +55,29 @@ impl RuleLoop {
                 // A previous owner created the remediation, and stopped before it stored the count.
                 return Outcome::Made;
             }
-            let now = self.context.clock.now();
-            let is_full =
-                match rules::may_create(&self.rule, target, existing.iter(), observed_at, now) {
-                    Admission::Repeat => return Outcome::Repeat,
-                    Admission::Full => true,
-                    Admission::Create => false,
-                };
-            if rules::is_too_old(&self.status, observed_at, now) || (is_full && !needs_approval) {
-                return Outcome::Missed;
+            let known = self.present_uids.iter().find(|(it, _)| it == target);
+            if known.is_some_and(|(_, uid)| {
+                self.admit(target, uid.as_deref(), observed_at) == Admission::Repeat
+            }) {
+                return Outcome::Repeat;
             }
-            // In an automatic rule, a vanished target takes a place, which is part of the brake against floods.
-            if needs_approval && let Some(why) = self.why_gone(target, observed_at).await {
-                return Outcome::Failed(Refusal::new(TARGET_GONE, why));
+            let present_uid = self.read_target(target, &cause).await;
+            let uid = present_uid.clone().unwrap_or_default();
+            let admission = self.admit(target, uid.as_deref(), observed_at);
+            if admission == Admission::Repeat {
+                self.present_uids.push((target.clone(), uid));
+                return Outcome::Repeat;
+            }
+            if let Err(gone) = present_uid {
+                return Outcome::Failed(gone);
+            }
+            if self.has_ended(&cause).await {
+                return Outcome::Ended;
+            }
+            let is_full = admission == Admission::Full;
+            let is_too_old = rules::is_too_old(&self.status, observed_at, self.context.clock.now());
+            if is_too_old || (is_full && !needs_approval) {
+                return Outcome::Missed;
             }
             if is_full {
                 self.wait_for_place(observation).await;
@@ -87,22 +106,60 @@ impl RuleLoop {
         }
     }
 
-    /// Says why the object that an alert was about no longer exists. Any error but its 404 gives `None`, so that the
+    fn admit(&self, target: &Target, present_uid: Option<&str>, observed_at: Millis) -> Admission {
+        let (existing, now) = (self.remediations.iter().flatten(), self.context.clock.now());
+        rules::may_create(
+            &self.rule,
+            (target, present_uid),
+            existing,
+            observed_at,
+            now,
+        )
+    }
+
+    /// Returns the UID of the object that the alert was about. Any error but its 404 gives `None`, so that the
     /// remediation is created and shows that error.
-    async fn why_gone(&mut self, target: &Target, observed_at: Millis) -> Option<String> {
-        let remediator = remediator(&self.context, self.rule.namespace()?);
-        let found = remediator.find(target).await.ok()??;
-        let title = &found.title;
-        match remediator.read(&found).await {
-            Ok(object) => {
-                let created = object.pointer("/metadata/creationTimestamp")?.as_str()?;
-                let is_younger = parse_time(created)? > observed_at;
-                is_younger.then(|| format!("{title} was created after the Observation"))
+    async fn read_target(
+        &mut self,
+        target: &Target,
+        cause: &Cause,
+    ) -> Result<Option<String>, Refusal> {
+        let remediator = remediator(&self.context, self.rule.namespace().unwrap_or_default());
+        let Ok(Some(found)) = remediator.find(target).await else {
+            return Ok(None);
+        };
+        let object = match remediator.read(&found).await {
+            Ok(object) => Some(object),
+            Err(failure) if failure.cause.is_object_missing() => None,
+            Err(_) => return Ok(None),
+        };
+        cause.check_target(&found.title, object.as_ref(), None)?;
+        Ok(object.map(|it| uid_of(&it).to_owned()))
+    }
+
+    /// A failed read counts as no end, since the remediation asks again.
+    async fn has_ended(&mut self, cause: &Cause) -> bool {
+        let namespace = self.rule.namespace().unwrap_or_default();
+        let ended = ended_alerts(&self.context.client, &namespace, cause.alert_id.as_slice()).await;
+        ended.is_ok_and(|it| !it.is_empty())
+    }
+
+    async fn wait_for_possible_end(&mut self, observation: &Observation) {
+        let observed_at = created_at(&observation.metadata);
+        let received_at =
+            cause::received_at(&observation.metadata.annotations).unwrap_or(observed_at);
+        loop {
+            let ingestor = self
+                .ingestor_uid()
+                .and_then(|uid| self.context.ingestors.get(&uid));
+            let backlog = ingestor
+                .and_then(|it| it.status.as_ref()?.backlog)
+                .unwrap_or(0);
+            if !cause::may_await_end(received_at, observed_at, backlog, self.context.clock.now()) {
+                return;
             }
-            Err(failure) if failure.cause.is_object_missing() => {
-                Some(format!("{title} doesn't exist"))
-            }
-            Err(_) => None,
+            self.write_status_if_due().await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
     }
 
@@ -114,7 +171,9 @@ impl RuleLoop {
         target: &Target,
     ) -> Option<Outcome> {
         self.context.status_owner(&self.namespace_uid)?;
-        let remediation = rules::remediation(name, &self.rule, target.clone(), &observation.spec);
+        let mut remediation =
+            rules::remediation(name, &self.rule, target.clone(), &observation.spec);
+        rules::note_cause(&mut remediation, observation);
         let path = ZenAgentRemediation::url_path(&(), self.rule.metadata.namespace.as_deref());
         let uri = format!("{path}?fieldManager={FIELD_MANAGER}");
         let body = serde_json::to_vec(&remediation).unwrap_or_default();
@@ -166,9 +225,13 @@ impl RuleLoop {
                     let uid = self.rule.metadata.uid.as_ref();
                     all.retain(|it| it.spec.rule.as_ref().map(|rule| &rule.uid) == uid);
                     if let Some(metrics) = &self.metrics {
-                        metrics.set_open(all.iter().filter(|it| rules::is_open(it)).count());
+                        let phases = all.iter().filter_map(|it| it.status.as_ref()?.phase);
+                        let failed = phases.filter(|it| *it == Phase::Failed).count();
+                        metrics
+                            .set_counts(all.iter().filter(|it| rules::is_open(it)).count(), failed);
                     }
                     self.remediations = Some(all);
+                    self.present_uids.clear();
                     self.listed_at = self.context.clock.instant();
                 }
                 Err(failure) => Self::back_off("read remediations", &failure).await,

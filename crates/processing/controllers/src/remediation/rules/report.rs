@@ -6,7 +6,7 @@ use ::feed::{FeedState, SourceError};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
-use super::{ANY_SETTINGS_DIGEST, LIMIT_REACHED, RuleLoop, TARGET_GONE};
+use super::{ANY_SETTINGS_DIGEST, LIMIT_REACHED, RuleLoop};
 use crate::{
     conditions::{ConditionState, standard_conditions, to_timestamp},
     kstatus::Rollout,
@@ -15,7 +15,7 @@ use crate::{
 };
 use api::{RemediationRule, RemediationRuleStatus};
 use base::Millis;
-use remedy::{jobs::hourly, steps::parse_time};
+use remedy::{cause::TARGET_GONE, jobs::hourly, steps::parse_time};
 use resources::status::{Target, replace_or_get};
 
 /// How often a rule's status is updated if only counts have changed, such as that of the created remediations.
@@ -28,6 +28,7 @@ impl RuleLoop {
     /// Writes the rule's status if it has changed: conditions at once, and counts (created, skipped, failed) later.
     /// During a batch, the counts from before it are written, since a core that takes over would repeat the batch.
     pub(super) async fn write_status_if_due(&mut self) {
+        Box::pin(self.review_access_if_due()).await;
         let now = self.context.now();
         let base_status = self.status_before_batch.as_ref().unwrap_or(&self.status);
         let mut status = base_status.clone();
@@ -129,8 +130,16 @@ impl RuleLoop {
                 let why = format!("the API server returns no Observations: {why}");
                 ConditionState::not_ok("SourceUnavailable", why)
             }
+            _ if let Some(denial) = self
+                .missing_access
+                .as_ref()
+                .filter(|it| it.is_true == Some(false)) =>
+            {
+                denial.clone()
+            }
             (_, Some(blocker), _) => blocker.clone(),
             (_, _, Some(trouble)) => trouble,
+            _ if let Some(warning) = &self.missing_access => warning.clone(),
             _ => {
                 let why = format!("it is watching the Observations of Ingestor {ingestor}");
                 ConditionState::ok("AsExpected", why)

@@ -18,6 +18,7 @@ pub(super) fn judge(spec: &Spec, condition: &Condition) -> Option<(Level, &'stat
         "InvalidTarget" | "NamespaceNotAllowed" | "Refused" | "TargetGone" => {
             Some((Level::Warning, "has skipped Observations"))
         }
+        "PartlyForbidden" => Some((Level::Warning, "may change only some objects")),
         _ => None,
     }
 }
