@@ -48,6 +48,8 @@ struct Annotations {
     hops: Option<Box<str>>,
     #[serde(rename = "zen.io/ingestor-uid")]
     ingestor_uid: Option<Box<str>>,
+    #[serde(rename = "zen.io/until-absent-for")]
+    until_absent_for: Option<Box<str>>,
 }
 
 /// Fields of an Observation's `spec` that decide how a message shows it.
@@ -98,6 +100,10 @@ impl Item {
     pub fn hops(&self) -> u32 {
         let hops = self.metadata.annotations.hops.as_deref();
         hops.and_then(|hops| hops.parse().ok()).unwrap_or_default()
+    }
+
+    pub(crate) const fn is_finding(&self) -> bool {
+        self.metadata.annotations.until_absent_for.is_some()
     }
 
     /// Returns whether this is one of the Observations that an Ingestor's `failingAfter` asks for.

@@ -2,6 +2,7 @@
 //!
 //! A checkpoint is a position in the watch of Observations, from which a restarted core can resume.
 
+mod scan;
 mod set_aside;
 
 use std::{
@@ -12,7 +13,10 @@ use std::{
 
 use api::{DestinationSpec, duration, receiver::ReceiverSpec};
 
-use self::set_aside::{MAX_STRIKES, SetAside};
+use self::{
+    scan::ScanWait,
+    set_aside::{MAX_STRIKES, SetAside},
+};
 use crate::notify::{
     Item, MessageContent,
     answer::{Reply, Verdict, retry_delay},
@@ -100,6 +104,7 @@ pub struct Outbox<P> {
     queue: VecDeque<Entry<P>>,
     queued_bytes: usize,
     next_summary: MessageContent,
+    scan: ScanWait,
     in_flight: Option<Attempt<P>>,
     set_aside: SetAside<P>,
     round: Round,
@@ -127,6 +132,7 @@ impl<P: Clone> Outbox<P> {
             queue: VecDeque::new(),
             queued_bytes: 0,
             next_summary: MessageContent::default(),
+            scan: ScanWait::default(),
             in_flight: None,
             set_aside: SetAside::new(),
             round: Round::Begins,
@@ -187,7 +193,7 @@ impl<P: Clone> Outbox<P> {
     #[must_use]
     pub fn next_wakeup(&self, now: Instant) -> Option<Instant> {
         self.backoff_until
-            .max(self.throttled_until)
+            .max(self.throttled_until.max(self.scan.until()))
             .filter(|at| *at > now)
     }
 
@@ -220,7 +226,7 @@ impl<P: Clone> Outbox<P> {
         let is_backing_off = is_future(self.backoff_until) && !ends_backoff;
         self.has_pending()
             && self.in_flight.is_none()
-            && !is_future(self.throttled_until)
+            && !is_future(self.throttled_until.max(self.scan.until()))
             && !is_backing_off
     }
 

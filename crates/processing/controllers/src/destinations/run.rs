@@ -271,7 +271,7 @@ impl DestinationLoop {
         let refusal = feedback::refusal(&item, &self.destination, &self.context.ingestors);
         let refusal = refusal.filter(|_| choice == Choice::Send);
         match refusal.unwrap_or(choice) {
-            Choice::Send => self.outbox.push(item),
+            Choice::Send => self.outbox.push_at(item, self.context.clock.instant()),
             Choice::Skip => {}
             Choice::Refuse(answer) => self.record_skipped(Rejection {
                 observation: item.namespaced_name(),
