@@ -13,6 +13,7 @@ mod large_events;
 mod link;
 mod logs;
 mod missing_gateways;
+mod month;
 mod observation_limit;
 mod ownership;
 mod panics;

@@ -22,7 +22,7 @@ use crate::common::api::ApiExt as _;
 const DAY: Duration = Duration::from_mins(2);
 
 /// Makes a finding of each key in an event's `data`.
-fn scanner() -> Value {
+pub(super) fn scanner() -> Value {
     let mut spec = expiring();
     spec["explode"] = json!("body.?data.orValue({}).map(key, key)");
     spec["normalize"] = json!({ "eventType": { "expression": "item" } });
@@ -31,7 +31,7 @@ fn scanner() -> Value {
     spec
 }
 
-fn report(findings: impl IntoIterator<Item = usize>) -> Value {
+pub(super) fn report(findings: impl IntoIterator<Item = usize>) -> Value {
     let data: Value = findings
         .into_iter()
         .map(|n| (format!("cve_{n}"), "found"))
@@ -59,6 +59,14 @@ async fn watching(count: usize) -> (Rig, Handle) {
 async fn uids(rig: &Rig) -> BTreeSet<String> {
     let all = rig.observations().await.into_iter();
     all.map(|it| it.metadata.uid.unwrap()).collect()
+}
+
+/// Returns the numbers of the findings that aren't marked as absent.
+pub(super) async fn open(rig: &Rig) -> BTreeSet<usize> {
+    let all = rig.observations().await.into_iter();
+    let open = all.filter(|it| !it.labels().contains_key("zen.io/absent"));
+    open.filter_map(|it| it.spec.event_type.strip_prefix("cve_")?.parse().ok())
+        .collect()
 }
 
 async fn only(rig: &Rig) -> Observation {
@@ -181,6 +189,53 @@ async fn distinct_findings_leave_room_for_an_alert() {
     sleep(Duration::from_secs(20)).await;
     let degraded = rig.condition("github", "Degraded").await.unwrap();
     assert_eq!(degraded.reason, "WritesHeld");
+    // The request was acknowledged, so no finding may vanish.
+    assert_eq!(rig.finished(&uid).await.dead_lettered, 1);
+    rig.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn skipped_findings_appear_once_old_ones_have_expired() {
+    const SKIPPED: &str = r#"findings_skipped{ingestor="github",namespace="team"}"#;
+    let (mut rig, engine) = watching(1).await;
+    let reports = rig.api::<ConfigMap>();
+    reports.upsert("preview", report(1..120)).await;
+    rig.until_observations(120).await;
+    assert!(engine.drain(Duration::from_secs(5)).await);
+    rig.max_observations = 120;
+    let _engine = rig.engine().await;
+    rig.until_degraded("github", "WritesHeld", "are skipped")
+        .await;
+    reports.delete_named("preview").await;
+    reports.upsert("new", report([500])).await;
+    sleep(Duration::from_secs(30)).await;
+    assert_eq!(open(&rig).await, [0].into());
+    rig.until("the new finding is open", async || {
+        let is_open = open(&rig).await.contains(&500);
+        let is_reported = rig.metric(SKIPPED);
+        assert!(is_open || is_reported.as_deref() == Some("1"));
+        is_open
+    })
+    .await;
+    rig.until_degraded("github", "AsExpected", "").await;
+    assert_eq!(rig.status("github").await.unwrap().dead_lettered, Some(0));
+    rig.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mark_that_cannot_be_written_is_reported_and_retried() {
+    let (rig, _engine) = watching(2).await;
+    rig.fail(observations(Verb::Update), Fault::InternalError);
+    rig.api::<ConfigMap>().delete_named("report-1").await;
+    rig.until_degraded("github", "WritesHeld", "zen.io/absent")
+        .await;
+    rig.faults().clear();
+    rig.until("it is marked", async || open(&rig).await == [0].into())
+        .await;
+    rig.until_degraded("github", "AsExpected", "").await;
+    let gauge =
+        r#"findings{ingestor="github",namespace="team",resource_namespace="",severity="info"}"#;
+    assert_eq!(rig.metric(gauge).as_deref(), Some("1"));
     rig.close().await;
 }
 

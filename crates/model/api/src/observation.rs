@@ -74,6 +74,12 @@ const DETAILS_MEMBERS: usize = 1_024;
         json_path = ".spec.count"
     ),
     printcolumn(
+        name = "Absent",
+        type_ = "string",
+        description = "True for a finding that no watched report has any more.",
+        json_path = ".metadata.labels.zen\\.io/absent"
+    ),
+    printcolumn(
         name = "Age",
         type_ = "date",
         description = "When it was written.",

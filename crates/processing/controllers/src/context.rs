@@ -125,7 +125,7 @@ impl fmt::Debug for Context {
 impl Context {
     /// Asks the API server for this core's service account, and retries until it answers or the core stops.
     /// Controllers need the account before they act for one namespace in another.
-    pub(crate) async fn load_core_account(&self) {
+    pub async fn load_core_account(&self) {
         let asking = self.account.get_or_init(async || {
             loop {
                 match CoreAccount::ask(&self.client).await {

@@ -13,7 +13,7 @@ mod gateway_choice;
 pub mod ingestors;
 mod journal_role;
 pub mod kstatus;
-mod loops;
+pub mod loops;
 pub mod lost_gateways;
 pub mod notification;
 mod observations;
@@ -21,6 +21,7 @@ pub mod remediation;
 pub mod rights;
 pub mod sessions;
 pub mod sources;
+pub mod watched;
 
 pub use context::{Context, Gateway, ObservationRoom, Ownership, RecentGateway};
 pub use journal_role::JournalRole;

@@ -16,13 +16,15 @@ use base::tasks::Tasks;
 const RESTART_AFTER: Duration = Duration::from_secs(10);
 
 /// One task per object, by its key `K`, started for its version `V`. All stop when this value is dropped.
-pub(crate) struct ControlLoops<K, V> {
+#[derive(Debug)]
+pub struct ControlLoops<K, V> {
     task_name: &'static str,
     tasks: Tasks,
     stop: CancellationToken,
     running: HashMap<K, RunningLoop<V>>,
 }
 
+#[derive(Debug)]
 struct RunningLoop<V> {
     /// Version of the object for which the loop was started.
     version: V,
@@ -36,7 +38,8 @@ struct RunningLoop<V> {
 
 impl<K: Clone + Eq + Hash, V: PartialEq> ControlLoops<K, V> {
     /// Creates an empty set of tasks, one per object (key `K`, version `V`), which all stop when `stop` is cancelled.
-    pub(crate) fn new(task_name: &'static str, tasks: Tasks, stop: &CancellationToken) -> Self {
+    #[must_use]
+    pub fn new(task_name: &'static str, tasks: Tasks, stop: &CancellationToken) -> Self {
         Self {
             task_name,
             tasks,
@@ -60,7 +63,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> ControlLoops<K, V> {
 
     /// Spawns `work` as the loop of the object `key` in this `version`. `work` gets a token that is cancelled when the
     /// loop has to stop, and the `Notify` that [`Self::wake`] triggers.
-    pub(crate) fn start<F>(
+    pub fn start<F>(
         &mut self,
         key: K,
         version: V,
@@ -93,7 +96,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> ControlLoops<K, V> {
 
     /// Keeps a running loop only if its key and version are `wanted`; dropping the others cancels them. Returns the
     /// wanted objects that have no loop, which includes those whose loops have ended and may restart.
-    pub(crate) fn reconcile(&mut self, mut wanted: HashMap<K, V>, now: Instant) -> HashMap<K, V> {
+    pub fn reconcile(&mut self, mut wanted: HashMap<K, V>, now: Instant) -> HashMap<K, V> {
         self.remove_ended(now);
         self.running
             .retain(|key, running| wanted.get(key) == Some(&running.version));

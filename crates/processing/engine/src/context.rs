@@ -7,7 +7,7 @@ use kube::Client;
 use prometheus::Registry;
 use tokio::sync::OnceCell;
 
-use crate::{log::GatewayJournal, shared::Shared};
+use crate::{log::GatewayJournal, presence, shared::Shared};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use controllers::{
     Context, Gateway, JournalRole, Ownership, RecentGateway, destinations, remediation, sessions,
@@ -56,6 +56,10 @@ pub(super) fn spawn(
         }
     });
     tasks.spawn("engine: sessions", sessions::manage(Arc::clone(&context)));
+    tasks.spawn(
+        "engine: presence",
+        presence::manage(Arc::clone(shared), Arc::clone(&context)),
+    );
     let sources = sources::manage(Arc::clone(&context), Arc::clone(&shared.sources));
     let shared = Arc::clone(shared);
     tasks.spawn("engine: sources", async move {

@@ -21,6 +21,7 @@ mod log;
 pub mod metrics;
 mod owned;
 mod ownership;
+mod presence;
 pub mod queue;
 pub mod redelivery;
 mod report;

@@ -6,6 +6,7 @@
 //!  all items of a record have their end ──ended──▶ journal ──committed──▶ gone
 //! ```
 
+mod item;
 mod open;
 mod pass;
 
@@ -16,16 +17,14 @@ use std::{
     time::Instant,
 };
 
-use base::{Letter, Millis, PayloadDigest, Position, Record, SpecDigest};
+use base::{Millis, Position, Record, SpecDigest};
 use journal::EventOutcome;
 
+use self::item::SKIPPED;
+pub use self::item::{Batch, ItemOutcome, PendingItem};
 use self::{open::BufferedEvent, pass::SkippedEvents};
 use crate::redelivery::Delivery;
-use decide::{
-    aggregate::ItemId,
-    names,
-    pipeline::{DedupKind, Item, Verdict},
-};
+use decide::{aggregate::ItemId, names, pipeline::Verdict};
 
 /// Namespace for an Ingestor's Observations. A later one of the same name gets none: it may be somebody else's.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,42 +32,6 @@ pub struct TargetNamespace {
     pub namespace: Box<str>,
     /// UID of the namespace when the event was accepted. A later namespace of the same name has another one.
     pub uid: Box<str>,
-}
-
-/// An item to write to an Observation.
-#[derive(Clone, Debug)]
-pub struct PendingItem {
-    pub id: ItemId,
-    pub accepted_at: Millis,
-    /// SHA-256 of the event's body.
-    pub payload: PayloadDigest,
-    /// True if a repetition of the event may have another body: see [`names::is_rewritten`].
-    pub is_rewritten: bool,
-    pub home: Arc<TargetNamespace>,
-    pub item: Arc<Item>,
-}
-
-impl PendingItem {
-    pub(crate) fn is_aggregate(&self) -> bool {
-        matches!(self.item.dedup, DedupKind::Aggregate { .. })
-    }
-}
-
-/// Items for the same Observation, in order. They are written together.
-#[derive(Clone, Debug)]
-pub struct Batch {
-    pub name: Arc<str>,
-    /// At least one. All have the same deduplication strategy and the same namespace.
-    pub items: Vec<PendingItem>,
-}
-
-/// Outcome of an item's write.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ItemOutcome {
-    Observed,
-    /// The event is a duplicate, or was added to the count of an Observation that existed already.
-    Deduplicated,
-    Dead(Letter),
 }
 
 /// Order in which Observations are written: position of the oldest event, index of its part if it was split, name.
@@ -358,6 +321,9 @@ impl EventBuffer {
                 event.observation_name = Some(Arc::clone(name));
             }
             ItemOutcome::Deduplicated => event.item_counts.deduplicated += 1,
+            ItemOutcome::Dead(letter) if &*letter.reason == SKIPPED => {
+                event.item_counts.filtered += 1;
+            }
             ItemOutcome::Dead(letter) => event.add_dead_letter(letter),
         }
         if event.unfinished_writes == 0 {

@@ -15,6 +15,7 @@ use super::{
     log::Journals,
     metrics::Metrics,
     owned::OwnedBuckets,
+    presence::Board,
     redelivery::FinishedRequests,
     slots::RunningQueues,
     sources::Sources,
@@ -50,6 +51,7 @@ pub(super) struct Shared {
     pub(super) namespaces: Arc<Namespaces>,
     pub(super) write_states: WriteStates,
     pub(super) sources: Arc<Sources>,
+    pub(super) presence: Board,
     /// Region of this core, which tells its incidents from those of other regions.
     pub(super) region: Mutex<String>,
     pub(super) metrics: Metrics,
@@ -99,6 +101,7 @@ impl Shared {
             namespaces: Arc::default(),
             write_states: WriteStates::default(),
             sources: Arc::new(Sources::new(registry, Arc::clone(clock))?),
+            presence: Board::register(registry)?,
             region: Mutex::new(config::Fleet::default().region),
             metrics,
             clock: Arc::clone(clock),

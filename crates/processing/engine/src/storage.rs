@@ -88,19 +88,25 @@ impl ObservationQuota {
         Some(WriteError::for_ingestor(HoldReason::StorageLimit, message))
     }
 
-    /// Does the same for the creation of a finding (`dedup.untilAbsentFor`), which stops earlier.
-    pub(super) fn error_for_new_finding(&self, namespace: &str) -> Option<WriteError> {
-        // This comes first, since it requests the count of a new namespace.
-        let general_error = self.error_if_exceeded(namespace);
+    /// Returns whether a namespace gets no new findings (`dedup.untilAbsentFor`), which stop earlier than others.
+    pub(super) fn lacks_room_for_findings(&self, namespace: &str) -> bool {
         let mut limit = self.limit.lock();
-        if !limit.is_full_for_findings(namespace) {
-            return general_error;
+        if limit.needs_first_count(namespace) {
+            self.recount_requested.notify_one();
         }
-        let message = format!(
-            "the cluster is near its limit of {} Observations, and namespace {namespace} keeps the rest of its share for alerts. New findings wait in the journal, and old ones don't expire meanwhile. Raise the limit (--max-observations, in the chart observations.max). A large Observation counts as several",
-            limit.max()
+        // A wait for the sweep ends by itself.
+        let is_full = matches!(
+            limit.wait_reason(namespace),
+            Some(Wait::OverShare | Wait::ClusterFull)
         );
-        Some(WriteError::for_ingestor(HoldReason::StorageLimit, message))
+        is_full || limit.is_full_for_findings(namespace)
+    }
+
+    pub(super) fn explain_lack_of_room(&self, namespace: &str) -> String {
+        format!(
+            "the cluster is near its limit of {} Observations, and namespace {namespace} keeps the rest of its share for alerts. Raise the limit (--max-observations, in the chart observations.max), or wait until old findings expire",
+            self.limit.lock().max()
+        )
     }
 }
 

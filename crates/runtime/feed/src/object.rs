@@ -11,6 +11,10 @@ use serde_json::value::RawValue;
 
 use crate::Version;
 
+/// Begins the id of each event that an object becomes, and of no other.
+#[doc(hidden)]
+pub const EVENT_ID_PREFIX: &str = "object/";
+
 /// One version of a Kubernetes object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Object {
@@ -29,9 +33,9 @@ impl Object {
     #[must_use]
     pub fn id(&self) -> String {
         if self.gone {
-            format!("object/{}/deleted", self.uid)
+            format!("{EVENT_ID_PREFIX}{}/deleted", self.uid)
         } else {
-            format!("object/{}/{}", self.uid, self.version)
+            format!("{EVENT_ID_PREFIX}{}/{}", self.uid, self.version)
         }
     }
 }

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use api::{Ingestor, duration};
+use api::Ingestor;
 use base::{IngestorUid, Millis};
 use feed::{Feed, FeedSettings, FeedState, Now, Progress, SourceError, WatchPosition};
 use informer::{Informer, InformerEvent};
@@ -15,10 +15,7 @@ use journal::batch::SourceEvent;
 use resources::objects::ObjectReader;
 
 use super::cursor;
-use crate::gateway_choice::round_event;
-
-/// Every second round renews a finding, which then has half of its period left. So a whole round may fail.
-const ROUNDS_PER_PERIOD: u64 = 4;
+use crate::{gateway_choice::round_event, watched};
 
 pub(super) struct Rounds {
     reader: ObjectReader,
@@ -35,12 +32,10 @@ pub(super) struct Rounds {
 impl Rounds {
     /// Returns `None` if the Ingestor needs no rounds.
     pub(super) fn new(ingestor: &Ingestor, reader: &ObjectReader) -> Option<Self> {
-        let period = ingestor.spec.dedup.until_absent_for.as_deref()?;
-        let period = duration::parse_within(period, &duration::UNTIL_ABSENT_FOR).ok()?;
         Some(Self {
             reader: reader.clone(),
             settings: cursor::feed_settings(ingestor.spec.source.informer.as_ref()?),
-            interval_ms: period.as_secs() * 1_000 / ROUNDS_PER_PERIOD,
+            interval_ms: watched::round_interval_ms(ingestor)?,
             number: 0,
             informer: None,
             is_appending: false,

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::{
-    ACCOUNT, Sources, cursor,
+    Sources, cursor,
     logs::{self, Logs},
     reporter::{SourceProgress, SourceReporter},
     rounds::{self, Rounds},
@@ -19,6 +19,7 @@ use super::{
 use crate::{
     Context, Gateway,
     gateway_choice::{self, GatewaySelector, Purpose, line_event, object_event},
+    watched,
 };
 use api::{Ingestor, ingestor::ClusterSource};
 use base::{
@@ -27,10 +28,9 @@ use base::{
 };
 use informer::{Informer, InformerEvent};
 use journal::batch::{BatchCounts, BatchError, SourceEvent};
-use ops::kube::accounts;
 use resources::{
     logs::Logs as Reader,
-    objects::{Answer, ObjectReader, ObjectSelector},
+    objects::{Answer, ObjectReader},
 };
 
 /// How long a batch waits for a gateway, which may just be learning of the Ingestor, and how often one is looked for.
@@ -75,9 +75,7 @@ impl Source {
         let source = ingestor.spec.source.in_cluster()?;
         let namespace = ingestor.metadata.namespace.clone()?;
         let client = context.client.clone();
-        let core_account = context.core_account();
-        let core_account = core_account.filter(|_| source.watched().all_namespaces);
-        let users_to_impersonate = accounts::users(core_account, ACCOUNT, &namespace);
+        let users_to_impersonate = watched::users(&context, source, &namespace);
         let status = ingestor.status.as_ref();
         let stored = status.and_then(|status| status.source.as_ref());
         let (feed, logs, has_stored_cursor, gap_count_and_last) = match source {
@@ -104,7 +102,7 @@ impl Source {
                 (feed, Some(logs), has_stored_cursor, gap_count_and_last)
             }
         };
-        let selection = selector(source, namespace);
+        let selection = watched::selector(source, namespace);
         let has_selectors = !selection.labels.is_empty() || !selection.fields.is_empty();
         let reader = ObjectReader::new(client, selection, users_to_impersonate);
         let now = context.clock.instant();
@@ -358,18 +356,5 @@ impl Source {
         }
         let (now, journal_id) = (self.context.now(), self.gateways.chosen_journal());
         self.reporter.report(now, state, progress, journal_id);
-    }
-}
-
-/// Returns which Kubernetes objects to request from the API server for an Ingestor that follows objects or logs.
-fn selector(source: ClusterSource<'_>, namespace: String) -> ObjectSelector {
-    let watched = source.watched();
-    ObjectSelector {
-        group: watched.group.to_owned(),
-        version: watched.version.to_owned(),
-        resource: watched.resource.to_owned(),
-        namespace: (!watched.all_namespaces).then_some(namespace),
-        labels: watched.label_selector.to_owned(),
-        fields: watched.field_selector.to_owned(),
     }
 }

@@ -4,6 +4,9 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use serde_json::json;
 
+use base::{Letter, PayloadDigest};
+use decide::pipeline::{DedupKind, Item};
+
 use super::*;
 use base::{
     Event, IngestorUid, LogId, Origin, RecordId, SpecDigest, testing::clock::ManualClock,

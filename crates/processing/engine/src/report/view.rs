@@ -107,6 +107,7 @@ impl ChangeTracker {
             ChangeSet::These(uids) => changed.extend(uids),
         }
         changed.extend(shared.sources.take_changed());
+        changed.extend(shared.presence.take_changed());
         let active = shared.running_queues.uids();
         changed.extend(std::mem::replace(&mut self.active_uids, active));
         changed.extend(self.active_uids.iter().cloned());

@@ -13,7 +13,7 @@ use crate::{
 use base::Position;
 use pacing::{
     account::{SharedWriteState, Truncations},
-    hold::{Failed, HoldReason},
+    hold::Failed,
     pace::Permission,
 };
 
@@ -104,7 +104,7 @@ impl IngestorQueue {
             self.buffer.write_one_by_one(&batch.name);
         }
         let has_progress = !result.ends.is_empty();
-        if has_progress && !self.still_lacks_room_for_findings(&batch) {
+        if has_progress {
             self.on_write_succeeded(&batch.name);
         }
         for (pending, outcome) in batch.items.iter().zip(&result.ends) {
@@ -119,28 +119,6 @@ impl IngestorQueue {
         let coalesce = is_aggregate && has_progress && !self.is_draining() && !has_full_batch;
         let until = coalesce.then(|| now + COALESCE_FOR);
         self.buffer.finish_batch(batch, result.ends, until);
-    }
-
-    /// Returns whether a scanner stays held although this batch has succeeded. A held queue reads its report again, and
-    /// the known findings in it need no room, so their success must not end the hold.
-    fn still_lacks_room_for_findings(&self, batch: &Batch) -> bool {
-        let Some(finding) = batch
-            .items
-            .first()
-            .filter(|it| it.finding_period().is_some())
-        else {
-            return false;
-        };
-        let state = self.write_state.lock();
-        let reason = state.backoffs.worst().map(|hold| hold.reason);
-        let waits_only_for_room = reason == Some(HoldReason::StorageLimit)
-            && state.backoffs.failure_count(&batch.name) == 0;
-        drop(state);
-        let quota = &self.shared.quota;
-        waits_only_for_room
-            && quota
-                .error_for_new_finding(&finding.home.namespace)
-                .is_some()
     }
 
     /// Counts a new Observation whose `details` were cut. Journals don't store this number, so it continues from the

@@ -7,17 +7,17 @@ use std::time::Duration;
 
 use api::{
     Observation,
-    annotations::{UNTIL_ABSENT_FOR, WINDOW_END},
+    annotations::{ABSENT_LABEL, EVENT_ID, UNTIL_ABSENT_FOR, WINDOW_END},
     duration,
 };
 use base::Millis;
 use controllers::conditions::{parse_time, to_timestamp};
 use ops::kube::failure::{Failure, Verb};
 
-use super::{WriteResult, Writer, item_outcome, item_outcomes, object};
+use super::{WriteResult, Writer, dead_letter, item_outcome, item_outcomes, object};
 use crate::{
-    queue::PendingItem,
-    verdict::{Verdict, verdict},
+    queue::{ItemOutcome, PendingItem},
+    verdict::{DeadReason, Verdict, verdict},
 };
 
 /// Bounds the writes for a finding, however often it is reported.
@@ -27,6 +27,12 @@ impl PendingItem {
     /// Returns the `dedup.untilAbsentFor` with which the item was made; `None` if it is no finding.
     pub(crate) fn finding_period(&self) -> Option<Duration> {
         duration::parse(self.item.annotations.get(UNTIL_ABSENT_FOR)?).ok()
+    }
+
+    /// Returns whether a watched object has the item, so that the next round brings it again.
+    fn is_from_watch(&self) -> bool {
+        let id = self.item.annotations.get(EVENT_ID);
+        id.is_some_and(|id| id.starts_with(feed::object::EVENT_ID_PREFIX))
     }
 }
 
@@ -51,7 +57,21 @@ impl Writer {
 
     /// Creates a finding if there is room. Later items of its batch are written next, since they may have to renew it.
     async fn create_finding(&self, first: &PendingItem) -> Result<WriteResult, Failure> {
-        if let Some(error) = self.quota.error_for_new_finding(&first.home.namespace) {
+        let namespace = &first.home.namespace;
+        // It must not wait: the sweep spares findings that a waiting report may renew, so room would never come.
+        if self.quota.lacks_room_for_findings(namespace) {
+            let outcome = if first.is_from_watch() {
+                ItemOutcome::skipped(first.id.index)
+            } else {
+                dead_letter(
+                    first,
+                    DeadReason::Refused,
+                    self.quota.explain_lack_of_room(namespace),
+                )
+            };
+            return Ok(WriteResult::completed(vec![outcome]));
+        }
+        if let Some(error) = self.quota.error_if_exceeded(namespace) {
             return Ok(WriteResult::failed(error));
         }
         let stored = self.create(first, first.item.spec.clone()).await?;
@@ -80,6 +100,29 @@ impl Writer {
             self.call(Verb::Update, update).await?;
         }
         Ok(WriteResult::completed(outcomes))
+    }
+
+    /// Sets or removes a finding's label `zen.io/absent`, if `may_write` still holds after the finding was read.
+    pub(crate) async fn mark_finding(
+        &self,
+        (namespace, name): (&str, &str),
+        is_absent: bool,
+        may_write: impl FnOnce() -> bool + Send,
+    ) -> Result<(), Failure> {
+        let mut stored = self
+            .call(Verb::Get, self.observations.get(namespace, name))
+            .await?;
+        let labels = stored.metadata.labels.get_or_insert_default();
+        if labels.contains_key(ABSENT_LABEL) == is_absent || !may_write() {
+            return Ok(());
+        }
+        if labels.remove(ABSENT_LABEL).is_none() {
+            labels.insert(ABSENT_LABEL.to_owned(), "true".to_owned());
+        }
+        let update = self
+            .observations
+            .update(namespace, name, object::update_body(stored));
+        self.call(Verb::Update, update).await
     }
 }
 

@@ -1,0 +1,68 @@
+//! Marks the findings that no watched report has any more, and counts the others (ADR 0078).
+//!
+//! ```text
+//!  reports ──decide──▶ names ──┐
+//!                              ├─▶ ledger ──▶ labels that are wrong ──▶ writer
+//!  Observations ──▶ findings ──┘      └─────▶ board: the gauges, and the status
+//! ```
+//!
+//! An Ingestor's owner runs one task for it. The task compares whole sets and stores nothing, so neither the order of
+//! events nor a takeover matters.
+
+mod board;
+mod full_watch;
+mod ledger;
+mod task;
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+pub(crate) use self::board::Board;
+use crate::{shared::Shared, standby::decision_spec_text};
+use base::Bucket;
+use controllers::{Context, Ownership as _, loops::ControlLoops};
+
+/// How often this core looks for Ingestors with findings that it has gained or lost.
+const RESYNC_EVERY: Duration = Duration::from_secs(2);
+
+/// Runs the tasks of this core's Ingestors until it stops. A new generation of an Ingestor restarts its task.
+pub(crate) async fn manage(shared: Arc<Shared>, context: Arc<Context>) {
+    context.load_core_account().await;
+    let mut loops = ControlLoops::new("engine: presence", context.tasks.clone(), &context.stop);
+    while !context.draining.is_cancelled() && !context.stop.is_cancelled() {
+        let owned = shared.owned();
+        let mut ingestors = shared.ingestors.all();
+        ingestors.retain(|(uid, it)| {
+            it.spec.enabled
+                && it.spec.dedup.until_absent_for.is_some()
+                && owned.contains(&Bucket::of(uid))
+        });
+        let wanted = ingestors
+            .iter()
+            .map(|(uid, it)| (uid.clone(), it.metadata.generation));
+        let now = shared.clock.instant();
+        let missing: HashMap<_, _> = loops.reconcile(wanted.collect(), now);
+        for (uid, ingestor) in ingestors
+            .into_iter()
+            .filter(|(uid, _)| missing.contains_key(uid))
+        {
+            let Some(spec_text) = decision_spec_text(&shared, &ingestor) else {
+                continue;
+            };
+            let (shared, context) = (Arc::clone(&shared), Arc::clone(&context));
+            loops.start(
+                uid.clone(),
+                ingestor.metadata.generation,
+                now,
+                |stop, _| async move {
+                    let running = task::run(&shared, &context, (&uid, &ingestor), &spec_text);
+                    stop.run_until_cancelled(Box::pin(running)).await;
+                },
+            );
+        }
+        tokio::select! {
+            () = context.draining.cancelled() => {}
+            () = context.stop.cancelled() => {}
+            () = tokio::time::sleep(RESYNC_EVERY) => {}
+        }
+    }
+}
