@@ -32,6 +32,13 @@ pub(super) struct Listed {
 #[derive(Deserialize)]
 struct Metadata {
     name: Box<str>,
+    labels: Option<Labels>,
+}
+
+#[derive(Deserialize)]
+struct Labels {
+    #[serde(rename = "zen.io/absent")]
+    absent: Option<Box<str>>,
 }
 
 #[derive(Deserialize)]
@@ -66,6 +73,8 @@ pub(super) struct ObservationRow {
     at: Option<Timestamp>,
     count: u64,
     has_ended: bool,
+    /// True for a finding that no watched report has any more.
+    is_absent: bool,
 }
 
 impl From<Listed> for ObservationRow {
@@ -87,6 +96,7 @@ impl From<Listed> for ObservationRow {
             at: spec.last_seen.unwrap_or(spec.detected_at).parse().ok(),
             count: spec.count.unwrap_or(1),
             has_ended: spec.ended == Some(true),
+            is_absent: metadata.labels.is_some_and(|it| it.absent.is_some()),
         }
     }
 }
@@ -133,6 +143,7 @@ pub(super) struct Filter {
     event_type: String,
     finding: String,
     text: String,
+    with_absent: bool,
     grouped: bool,
     newest_first: bool,
     offset: usize,
@@ -178,7 +189,7 @@ pub(super) fn select(rows: &[ObservationRow], filter: &Filter) -> Value {
     let mut namespaces = Facet::default();
     let mut types = Facet::default();
     let mut matches = Vec::new();
-    for row in rows {
+    for row in rows.iter().filter(|it| filter.with_absent || !it.is_absent) {
         if !allows(&filter.finding, &row.finding) || !row.has_words(&filter.text) {
             continue;
         }

@@ -119,7 +119,8 @@ const drawChosen = () =>
 const drawLine = ({ first, observations, resources }) => {
   const { name, severity, summary, finding, source, at } = first;
   const isGroup = observations > 1;
-  const notes = isGroup ? [] : [first.count > 1 && count(first.count, 'event'), first.hasEnded && 'ended'];
+  const state = first.isAbsent ? 'absent' : first.hasEnded && 'ended';
+  const notes = isGroup ? [] : [first.count > 1 && count(first.count, 'event'), state];
   const [title, subtitle] = parameters().grouped || !summary ? [finding, summary] : [summary, finding];
   const cells = [
     drawSeverity(severity),
@@ -160,6 +161,7 @@ const drawOpen = ({ row, category, createdAt, details }) => {
     ['Source', row.source],
     ['Type', `${row.eventType} (${category})`],
     ['State', row.hasEnded && 'The sender says that it has ended.'],
+    ['State', row.isAbsent && 'No report has this finding any more.'],
     ['Events', row.count > 1 && number(row.count)],
     ['Detected', row.at && `${fullTime(row.at)} UTC`],
     ['Stored', `${fullTime(createdAt)} UTC`],
@@ -186,6 +188,7 @@ const drawOpen = ({ row, category, createdAt, details }) => {
 export const showObservations = async visit => {
   const query = view.begin(visit);
   view.fill('switches', null, () => [
+    drawSwitch('withAbsent', 'Open', 'Also absent'),
     drawSwitch('grouped', 'Each', 'By finding'),
     drawSwitch('newestFirst', 'Most severe', 'Newest'),
   ]);

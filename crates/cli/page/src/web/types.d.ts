@@ -372,6 +372,7 @@ export interface ObservationRow extends Subject {
   at: string | null;
   count: number;
   hasEnded: boolean;
+  isAbsent: boolean;
 }
 
 /** One Observation, or all of a finding. */
