@@ -2,6 +2,7 @@
 
 mod accepted;
 mod destinations;
+mod findings;
 mod footprint;
 mod forward;
 mod gateways;
@@ -67,6 +68,8 @@ pub(crate) enum Row {
     Neighbours,
     /// Objects of the cluster that become events: the first list, and changes
     Sources,
+    /// A core's memory and writes for 100,000 findings that don't change
+    Findings,
     /// Forwarding: CPU and events a second beside nginx, which must be installed; latency; memory
     Forward,
     /// Forwarding with the manifests of `init`, which sign and keep a history, over TLS and with bodies of 8 KiB
@@ -132,6 +135,7 @@ impl Row {
             Self::Verification => results.add(verification::measure(bench).await?),
             Self::Neighbours => neighbours::measure(bench, results).await,
             Self::Sources => sources::measure(bench, results).await,
+            Self::Findings => results.add([findings::measure(bench).await?]),
             Self::Forward => forward::measure(bench, results).await,
             Self::Init => results.add([forward::init::measure(bench).await?]),
             Self::Replies => forward::replies::measure(bench, results).await,
