@@ -206,6 +206,11 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
         ("", ""),
     ),
     (
+        "ZenFabricFindingsSkipped",
+        &[r#"findings_skipped{pod="core-0",exported_namespace="security",ingestor="trivy"} 1x5 0"#],
+        ("ingestor", "trivy"),
+    ),
+    (
         "ZenFabricObservationsNearLimit",
         &[
             r#"engine_observations{pod="core-0"} 500+1x60"#,

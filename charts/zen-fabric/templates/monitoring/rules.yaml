@@ -124,6 +124,14 @@ spec:
           annotations:
             summary: Within a day there will be as many Observations as the cluster may have, and then events wait.
             runbook_url: {{ $rules.runbookUrl }}#zenfabricobservationsnearlimit
+        - alert: ZenFabricFindingsSkipped
+          # Expired Observations make room for moments, and a core that takes over needs some to count.
+          expr: |-
+            max by (exported_namespace, ingestor) (max_over_time(zen_fabric_findings_skipped{ {{- $here -}} }[5m])) > 0
+          labels: { severity: warning, {{ $about }} }
+          annotations:
+            summary: "{{`New findings of {{ $labels.exported_namespace }}/{{ $labels.ingestor }} get no Observations, because the cluster is near its limit.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabricfindingsskipped
         - alert: ZenFabricJournalFilling
           # All journals of a gateway share one limit.
           expr: |-

@@ -231,7 +231,8 @@ impl Team {
     fn check_admission(&mut self, name: &Name, rules: &Rules, reading: &Reading) -> Admission {
         // For a newcomer, the answer may be older than the Namespace.
         let is_deleted = reading.namespace.is_none() && self.saved.was_admitted();
-        self.has_changed |= is_deleted != std::mem::replace(&mut self.is_namespace_deleted, is_deleted);
+        self.has_changed |=
+            is_deleted != std::mem::replace(&mut self.is_namespace_deleted, is_deleted);
         let Some(namespace) = &reading.namespace else {
             self.saved.is_gone = is_deleted;
             return Admission::Denied;

@@ -148,7 +148,11 @@ impl Judge<'_> {
             return give_up(debt, Cause::Away);
         };
         if member.is_namespace_deleted {
-            return if debt.is_tentative() { Fate::NotMeant } else { Fate::Waived };
+            return if debt.is_tentative() {
+                Fate::NotMeant
+            } else {
+                Fate::Waived
+            };
         }
         // Another Namespace has its name, as after a restore. Its team may miss the event, so the owner must hear of it.
         if !member.owns(debt) {

@@ -150,7 +150,7 @@ spec:
                 minLength: 1
                 type: string
               failingAfter:
-                description: "Longest time for which an entry of `output.destinations` may be behind, 1m to 7d, such as `15m`. After that, or with a dead letter, an Observation of the type `delivery_failing` says so, and another one once neither has happened for this time. Absent: no Observation reports failing deliveries."
+                description: "Longest time for which an event may wait for an entry of `output.destinations`, apart from its `rateLimit` and `suspend`, 1m to 7d, such as `15m`. After that, or with a dead letter, an Observation of the type `delivery_failing` says so, and another one once neither has happened for this time. Absent: no Observation reports failing deliveries."
                 maxLength: 22
                 minLength: 2
                 pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$

@@ -43,6 +43,10 @@ spec:
       jsonPath: .spec.count
       name: Count
       type: integer
+    - description: True for a finding that no watched report has any more.
+      jsonPath: .metadata.labels.zen\.io/absent
+      name: Absent
+      type: string
     - description: When it was written.
       jsonPath: .metadata.creationTimestamp
       name: Age
