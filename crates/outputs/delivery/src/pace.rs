@@ -161,8 +161,8 @@ pub struct PaceState {
     pub is_outage: bool,
     pub ended_outages: u64,
     pub is_lossy: bool,
-    /// True if the open requests fill the window, so that another can only be a probe.
-    pub is_full: bool,
+    /// True if the open requests fill the window, or the last one has hung.
+    pub needs_probe: bool,
 }
 
 /// Late failures and refusals since the service last took or rejected an event.
@@ -237,7 +237,7 @@ impl Pacer {
             is_outage: self.streak.is_outage,
             ended_outages: self.ended_outages,
             is_lossy: self.holds.is_lossy(),
-            is_full: f64::from(self.open + 1) > window.max(1.0),
+            needs_probe: f64::from(self.open + 1) > window.max(1.0) || self.streak.is_last_late,
         }
     }
 

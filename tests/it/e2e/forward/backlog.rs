@@ -232,7 +232,7 @@ async fn services_that_hang_hold_up_no_other_queue() {
     for name in ["a", "b"] {
         shop.destination(
             name,
-            json!({ "url": url, "concurrency": 256, "timeout": "60s" }),
+            json!({ "url": url, "concurrency": 256, "timeout": "60s", "pace": "Fixed" }),
         )
         .await;
     }

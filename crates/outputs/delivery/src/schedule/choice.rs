@@ -167,7 +167,7 @@ impl Schedule {
     fn choose(&mut self, backlog: &impl Backlog, limits: &Limits, now: Micros) -> Option<Choice> {
         let retry = self.due_retry(backlog, limits, now);
         // A probe takes the newest event, since those that follow the ones which hang may well hang too.
-        let is_probe = limits.pace.is_some_and(|it| it.is_full);
+        let is_probe = limits.pace.is_some_and(|it| it.needs_probe);
         if retry.is_some() && !self.was_last_a_retry && !is_probe {
             return retry;
         }

@@ -7,7 +7,7 @@ const OPEN: PaceState = PaceState {
     is_outage: false,
     ended_outages: 0,
     is_lossy: false,
-    is_full: false,
+    needs_probe: false,
 };
 
 const fn refusal(next: NextAttempt) -> Verdict {

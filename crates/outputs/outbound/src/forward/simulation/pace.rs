@@ -184,7 +184,9 @@ fn poison_does_not_keep_three_replicas_down() {
 
 #[test]
 fn events_that_hang_after_a_start_hold_up_no_others() {
-    for (hanging, first_good_at, longest_wait) in [(2, 1, 5.0), (4, 1, 12.0), (4, 100, 65.0)] {
+    for (hanging, first_good_at, longest_wait) in
+        [(2, 1, 5.0), (4, 1, 12.0), (4, 5, 50.0), (4, 100, 65.0)]
+    {
         let mut arrivals = backlog(hanging);
         arrivals.iter_mut().for_each(|it| it.poison = Some(500));
         arrivals.extend(stream(120, SECOND * first_good_at, SECOND));
