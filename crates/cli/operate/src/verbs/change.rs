@@ -2,11 +2,10 @@
 
 mod args;
 mod copies;
+mod result;
 mod target;
 
 use std::collections::{BTreeMap, BTreeSet};
-
-use serde_json::json;
 
 use self::args::Args;
 pub use self::args::{CancelArgs, ResendArgs, RetryArgs};
@@ -24,7 +23,7 @@ use crate::{
     terminal::{confirms, count_events},
 };
 use api::session::Level;
-use command::{Environment, Exit, Failure, Streams, output::Format};
+use command::{Environment, Exit, Failure, Streams};
 use ops::{
     admin::history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
     admin::wire::LetterName,
@@ -450,42 +449,6 @@ impl<'a> Change<'a> {
         if gone > 0 {
             *self.plan.left_out.entry(LeftOut::Changed).or_default() += gone;
             note_left_out(LeftOut::Changed, gone, streams)?;
-        }
-        Ok(())
-    }
-
-    fn print_result(&self, finder: &Finder, streams: &mut Streams<'_>) -> Result<(), Failure> {
-        for warning in &self.warnings {
-            writeln!(streams.err, "warning: {}", one_line(warning))?;
-        }
-        for (destination, (count, why)) in &self.refused {
-            let (verb, events, why) = (self.verb.name(), count_events(*count), one_line(why));
-            writeln!(
-                streams.err,
-                "error: cannot {verb} {events} for {destination}: {why}"
-            )?;
-        }
-        if self.args.output == Format::Json {
-            let refused: usize = self.refused.values().map(|(count, _)| count).sum();
-            return streams.print_json(&json!({
-                "events": self.changed.values().sum::<usize>(), "refused": refused,
-                "complete": self.is_complete(finder), "leftOut": self.plan.left_out,
-                "dryRun": self.args.dry_run, "run": self.run_name.as_ref().filter(|_| !self.args.dry_run),
-            }));
-        }
-        let would = if self.args.dry_run { "would be " } else { "" };
-        let done = if matches!(self.verb, Verb::Cancel | Verb::CancelFailed) {
-            "cancelled"
-        } else {
-            "queued"
-        };
-        for ((id, destination), count) in self.changed.iter().filter(|(_, count)| **count > 0) {
-            let events = id.clone().unwrap_or_else(|| count_events(*count));
-            writeln!(
-                streams.out,
-                "{events} {would}{done} for {}",
-                finder.with_host(destination)
-            )?;
         }
         Ok(())
     }
