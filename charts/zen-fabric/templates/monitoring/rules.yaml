@@ -446,9 +446,9 @@ spec:
             )
             and on (exported_namespace, destination) (
               max_over_time(zen_fabric_forward_destination_dead_letters{ {{- $destinations -}} }[5m]) > 0
-                unless zen_fabric_forward_destination_cancelled_dead_letters{ {{- $destinations -}} } > 0
+                unless (zen_fabric_forward_destination_cancelled_dead_letters{ {{- $destinations -}} } > 0
                   and zen_fabric_forward_destination_cancelled_dead_letters{ {{- $destinations -}} }
-                    == zen_fabric_forward_destination_dead_letters{ {{- $destinations -}} }
+                    == zen_fabric_forward_destination_dead_letters{ {{- $destinations -}} })
             )
           labels: { severity: warning, {{ $about }} }
           annotations:
