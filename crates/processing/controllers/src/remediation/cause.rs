@@ -1,6 +1,6 @@
 //! Reads what says whether the cause of a rule's remediation still holds. If a read fails, nothing is withdrawn.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kube::{Client, Resource as _, ResourceExt as _, core::ListMeta};
 use serde::Deserialize;
@@ -27,6 +27,9 @@ const PAGE_SIZE: usize = 100;
 
 /// Number of alerts in one label selector, which then has 1 KiB.
 const ALERTS_PER_LIST: usize = 50;
+
+/// For each remediation by name, the alert that was last found to keep it open. The search reads all alerts.
+pub(super) type LaterAlerts = parking_lot::Mutex<BTreeMap<String, String>>;
 
 async fn visit_observations(
     client: &Client,
@@ -102,6 +105,24 @@ impl StepRunner<'_> {
     /// Returns whether another alert still fires that the rule has taken for a repeat of this remediation's.
     async fn has_later_alert(&self, target: &Found) -> Result<bool, Failure> {
         let (client, own) = (&self.context.client, self.remediation);
+        let known = self.later_alerts.lock().get(&own.name_any()).cloned();
+        if let Some(id) = known {
+            let (mut states, mut exists) = (AlertStates::default(), false);
+            let note = |it: &Observation| {
+                states.add(it);
+                exists = true;
+            };
+            visit_observations(
+                client,
+                self.namespace,
+                &format!("{ALERT_ID_LABEL}={id}"),
+                note,
+            )
+            .await?;
+            if exists && states.into_ended().is_empty() {
+                return Ok(true);
+            }
+        }
         let name = own.spec.rule.as_ref().map_or("", |it| &it.name);
         let rule = match call::get::<RemediationRule>(client, Some(self.namespace), name).await {
             Err(failure) if failure.cause.is_object_missing() => return Ok(false),
@@ -123,7 +144,12 @@ impl StepRunner<'_> {
         };
         visit_observations(client, self.namespace, ALERT_ID_LABEL, note).await?;
         let ids = Vec::from_iter(ids);
-        Ok(ended_alerts(client, self.namespace, &ids).await?.len() < ids.len())
+        let ended = ended_alerts(client, self.namespace, &ids).await?;
+        let Some(firing) = ids.into_iter().find(|id| !ended.contains(id)) else {
+            return Ok(false);
+        };
+        self.later_alerts.lock().insert(own.name_any(), firing);
+        Ok(true)
     }
 
     /// Fails if a rule has made the remediation for another object than `object`.

@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use tracing::{debug, warn};
 
 use super::{
-    cause::ended_alerts,
+    cause::{LaterAlerts, ended_alerts},
     remediator,
     target::{StepError, retry_delay},
 };
@@ -55,9 +55,11 @@ pub(super) struct NamespaceRemediations {
     /// Blocked remediations by name. Each is retried when its `resourceVersion` differs from this one, or at this time.
     blocked_until: BTreeMap<String, (Option<String>, Millis)>,
     causes_asked_at: Millis,
+    later_alerts: LaterAlerts,
 }
 
 pub(super) struct StepRunner<'a> {
+    pub(super) later_alerts: &'a LaterAlerts,
     pub(super) context: &'a Context,
     pub(super) remediator: &'a Remediator,
     pub(super) namespace: &'a str,
@@ -93,6 +95,7 @@ impl NamespaceRemediations {
             remediations: BTreeMap::new(),
             blocked_until: BTreeMap::new(),
             causes_asked_at: Millis(0),
+            later_alerts: LaterAlerts::default(),
         }
     }
 
@@ -140,6 +143,7 @@ impl NamespaceRemediations {
             namespace_uid: &self.namespace_uid,
             remediation,
             siblings: &self.remediations,
+            later_alerts: &self.later_alerts,
         }
     }
 
@@ -153,6 +157,9 @@ impl NamespaceRemediations {
                     .is_some_and(|it| it.phase == Some(Phase::Proposed))
         };
         let proposals: Vec<_> = self.remediations.values().filter(is_proposed).collect();
+        self.later_alerts
+            .lock()
+            .retain(|name, _| self.remediations.contains_key(name));
         if proposals.is_empty() {
             return IDLE_RESYNC;
         }

@@ -20,7 +20,7 @@ use resources::target::{Access, Found};
 const REVIEW_EVERY: Duration = Duration::from_mins(1);
 
 /// A grant often follows its rule by a moment, and a deployment tool waits for the rule meanwhile.
-const REVIEW_DENIAL_EVERY: Duration = Duration::from_secs(5);
+const REVIEW_DENIAL_EVERY: Duration = Duration::from_secs(10);
 
 /// Number of a rule's `target.namespaces` that are reviewed. Each costs three requests.
 const MAX_NAMESPACES: usize = 16;
@@ -86,22 +86,30 @@ impl RuleLoop {
             return Ok(None);
         }
         let write_verb = write_verb(&self.rule.spec.action.change);
-        let mut warning = None;
+        let (mut grant, mut has_some_access) = (None, false);
         for objects in self.covered_objects().await? {
+            let mut least = Access::All;
             for verb in ["get", write_verb] {
                 let access = remediator
                     .access(&objects, name.as_deref().unwrap_or_default(), verb)
                     .await?;
-                let grant =
-                    || change_grant_yaml(&self.context, &namespace, &objects, (verb, write_verb));
-                match access {
-                    Access::All => {}
-                    Access::Some => warning = Some(ConditionState::ok(PARTLY_FORBIDDEN, grant())),
-                    Access::None => return Ok(Some(ConditionState::not_ok("Forbidden", grant()))),
+                least = least.min(access);
+                if access != Access::All {
+                    grant.get_or_insert_with(|| {
+                        change_grant_yaml(&self.context, &namespace, &objects, (verb, write_verb))
+                    });
                 }
             }
+            has_some_access |= least != Access::None;
         }
-        Ok(warning)
+        let condition = |grant| {
+            if has_some_access {
+                ConditionState::ok(PARTLY_FORBIDDEN, grant)
+            } else {
+                ConditionState::not_ok("Forbidden", grant)
+            }
+        };
+        Ok(grant.map(condition))
     }
 
     /// Returns the rule's kind in each place that it covers. It is empty if the API server lacks the kind.

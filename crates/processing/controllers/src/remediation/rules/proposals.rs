@@ -71,13 +71,13 @@ impl RuleLoop {
             if let Err(gone) = present_uid {
                 return Outcome::Failed(gone);
             }
-            if self.has_ended(&cause).await {
-                return Outcome::Ended;
-            }
             let is_full = admission == Admission::Full;
             let is_too_old = rules::is_too_old(&self.status, observed_at, self.context.clock.now());
             if is_too_old || (is_full && !needs_approval) {
                 return Outcome::Missed;
+            }
+            if self.has_ended(&cause).await {
+                return Outcome::Ended;
             }
             if is_full {
                 self.wait_for_place(observation).await;

@@ -18,7 +18,10 @@ pub(super) fn judge(spec: &Spec, condition: &Condition) -> Option<(Level, &'stat
         "InvalidTarget" | "NamespaceNotAllowed" | "Refused" | "TargetGone" => {
             Some((Level::Warning, "has skipped Observations"))
         }
-        "PartlyForbidden" => Some((Level::Warning, "may change only some objects")),
+        "PartlyForbidden" => Some((
+            Level::Warning,
+            "may lack the permission for some or all objects",
+        )),
         _ => None,
     }
 }
