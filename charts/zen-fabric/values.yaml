@@ -19,6 +19,8 @@ imagePullSecrets: []
 fleet: zen-fabric
 # Region in which the fleet runs.
 region: local
+# Name that begins each title in Slack, Teams and PagerDuty, and each default key of an incident. Empty: none.
+clusterName: ""
 
 # Overrides the full name of all resources.
 fullnameOverride: ""

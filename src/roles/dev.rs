@@ -137,6 +137,7 @@ async fn start(
     gate.open();
     let regions = regions::open_dev(config, &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
+    let gateway = gateway.in_cluster(config.ring.cluster_name.as_deref());
     let mut ingress = Ingress::start(gateway, journals, api.client.clone(), config, &base).await?;
     let flags = page::ui::cluster_flags(Some(api.kubeconfig.as_path()), api.context.as_deref());
     ingress.cluster_flags = Some(flags);

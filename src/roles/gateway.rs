@@ -128,6 +128,7 @@ async fn start(
     let credentials = ingress::load_credentials(super::peer_files(&config.fleet), &base).await?;
     let regions = regions::open(config, Arc::clone(&credentials), &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
+    let gateway = gateway.in_cluster(config.ring.cluster_name.as_deref());
     let ingress = Ingress::start(gateway, journals, client.clone(), config, &base).await?;
     let ingress = Arc::new(ingress);
     let ring_routes = ring::join(config, Arc::clone(&credentials), &ingress, &base).await?;

@@ -67,6 +67,7 @@ gateway:
   - --body-timeout
   - --client-cert-header
   - --cluster-domain
+  - --cluster-name
   - --context
   - --core-dumps
   - --data-dir

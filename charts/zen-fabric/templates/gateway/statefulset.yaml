@@ -100,6 +100,9 @@ spec:
             {{- if and $hasRing ($gateway.ring).gatewaysPerEndpoint }}
             - --ring-gateways-per-endpoint={{ int $gateway.ring.gatewaysPerEndpoint }}
             {{- end }}
+            {{- with .Values.clusterName }}
+            - --cluster-name={{ . }}
+            {{- end }}
             {{- with $gateway.purgeWithin }}
             - --journal-purge-within={{ . }}
             {{- end }}

@@ -66,7 +66,10 @@ impl Handle {
                     networks: options.receivers.clone(),
                     own_services: shared.own_services.clone(),
                 },
-                Arc::clone(&shared.intake.regions.own_name),
+                (
+                    Arc::clone(&shared.intake.regions.own_name),
+                    shared.intake.regions.cluster_name.clone(),
+                ),
             ),
             local,
         })

@@ -191,6 +191,7 @@ impl PreparedGateway {
             certificates,
             regions: KnownRegions {
                 own_name: Arc::from(config::Fleet::default().region),
+                cluster_name: None,
                 others: None,
             },
             history: None,
@@ -209,8 +210,17 @@ impl PreparedGateway {
         let regions = KnownRegions {
             own_name: Arc::from(region),
             others: regions,
+            ..self.regions
         };
         Self { regions, ..self }
+    }
+
+    /// Sets the name that begins the titles of messages to people, and the default keys of incidents.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_cluster(mut self, name: Option<&str>) -> Self {
+        self.regions.cluster_name = name.map(Arc::from);
+        self
     }
 
     /// Makes the gateway start already drained: it accepts no events, and only reports Ingestors' states to cores.

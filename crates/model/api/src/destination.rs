@@ -139,7 +139,7 @@ pub struct DestinationSpec {
     /// Lowest severity of the Observations that are sent.
     #[serde(default = "default_min_severity")]
     pub min_severity: Severity,
-    /// CEL expression over `event`, the Observation's `spec`. Where it is false, the Observation isn't sent.
+    /// CEL expression over `event`, the Observation's `spec`, and `namespaceLabels`, the labels of its resource's namespace. Where it is false, the Observation isn't sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub when: Option<String>,

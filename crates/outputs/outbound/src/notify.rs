@@ -68,6 +68,7 @@ struct Dispatcher {
     tasks: Tasks,
     http_client: SsrfGuard,
     region: Arc<str>,
+    cluster: Option<Arc<str>>,
     allowed: AllowedReceivers,
     rate_limit: RateLimit,
     requests: FairPool,
@@ -135,7 +136,7 @@ impl Outbound {
         tasks: Tasks,
         fetch: &fetch::Options,
         allowed: AllowedReceivers,
-        region: Arc<str>,
+        (region, cluster): (Arc<str>, Option<Arc<str>>),
     ) -> Self {
         let options = fetch::Options {
             // The networks that are allowed for fetching signature keys aren't allowed for receivers.
@@ -149,6 +150,7 @@ impl Outbound {
             tasks,
             http_client: SsrfGuard::with_max_requests(options, MAX_REQUESTS.into()),
             region,
+            cluster,
             allowed,
             requests: FairPool::new(MAX_REQUESTS.into()),
             message_memory: FairPool::new(MAX_MESSAGES_BYTES),
@@ -235,7 +237,7 @@ impl Dispatcher {
         // A message with counts of omitted Observations isn't deduplicated, since the omitted ones may be new.
         if content.omitted_counts == SeverityCounts::default() {
             content.items.retain(|item| {
-                let incident = target.incident_key(item);
+                let incident = target.incident_key(item, self.cluster.as_deref());
                 !state.accepted.contains(item, incident.as_deref())
             });
         }
@@ -253,6 +255,7 @@ impl Dispatcher {
         let omits_sender_text = false;
         let mut style = ChatStyle {
             region,
+            cluster: self.cluster.as_deref(),
             omits_sender_text,
         };
         let first_try = self.send_message(&target, connection, &content, namespace, style);
@@ -268,7 +271,7 @@ impl Dispatcher {
             Verdict::Accepted => {
                 let now = self.clock.instant();
                 for item in &content.items {
-                    let incident = target.incident_key(item);
+                    let incident = target.incident_key(item, self.cluster.as_deref());
                     state.accepted.add(item, incident.as_deref(), now);
                 }
             }

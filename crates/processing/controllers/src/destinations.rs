@@ -11,6 +11,7 @@
 mod away;
 mod feedback;
 mod forwarded;
+mod labels;
 mod memory;
 mod metrics;
 mod outage;

@@ -1,22 +1,20 @@
 //! Caches the current Ingestors and namespaces, from the events of their watches. It does no I/O.
 
 mod index;
+mod namespaces;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
-use k8s_openapi::api::core::v1::Namespace;
-use kube::{
-    core::{DeserializeGuard, PartialObjectMeta},
-    runtime::watcher::Event,
-};
+use kube::{core::DeserializeGuard, runtime::watcher::Event};
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use tracing::warn;
 
 use self::index::{IngestorIndex, Name};
+pub use self::namespaces::Namespaces;
 use api::{Ingestor, condition::ConditionType, paths::Owner};
 use base::{Bucket, IngestorUid};
 use journal::changes::{ChangeSet, Cursor};
@@ -235,50 +233,6 @@ impl Cache {
             deleted.extend(displaced_namesake);
         }
         deleted
-    }
-}
-
-#[derive(Debug, Default)]
-pub struct Namespaces {
-    uids: RwLock<HashMap<String, Arc<str>>>,
-}
-
-impl Namespaces {
-    pub fn apply(&self, event: Event<PartialObjectMeta<Namespace>>) {
-        let mut uids = self.uids.write();
-        match event {
-            // Clearing is safe: on a cache miss, the engine reads the namespace from the API server.
-            Event::Init => uids.clear(),
-            Event::InitDone => {}
-            Event::Apply(namespace) | Event::InitApply(namespace) => {
-                let (name, uid) = (namespace.metadata.name, namespace.metadata.uid);
-                if let (Some(name), Some(uid)) = (name, uid) {
-                    uids.insert(name, uid.into());
-                }
-            }
-            Event::Delete(namespace) => {
-                if let Some(name) = namespace.metadata.name {
-                    uids.remove(&name);
-                }
-            }
-        }
-    }
-
-    /// Clears the cache of namespaces after their watch has failed, since it may be out of date.
-    pub fn forget(&self) {
-        self.uids.write().clear();
-    }
-
-    #[must_use]
-    pub fn uid(&self, name: &str) -> Option<Arc<str>> {
-        self.uids.read().get(name).cloned()
-    }
-
-    /// Returns whether the watch has shown that the namespace has this UID.
-    #[must_use]
-    pub fn is(&self, name: &str, uid: &str) -> bool {
-        let uids = self.uids.read();
-        uids.get(name).is_some_and(|known| **known == *uid)
     }
 }
 

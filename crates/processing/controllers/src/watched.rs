@@ -2,7 +2,7 @@
 
 use crate::{Context, observations, sources::ACCOUNT};
 use api::{Ingestor, duration, ingestor::ClusterSource};
-use ops::kube::accounts;
+use ops::kube::accounts::{self, CoreAccount};
 use resources::objects::{ObjectReader, ObjectSelector};
 
 /// Every second round renews a finding, which then has half of its period left. So a whole round may fail.
@@ -37,10 +37,24 @@ pub fn observations(context: &Context, namespace: &str) -> ObjectReader {
 
 /// Returns the users that a source impersonates, in the order in which it tries them.
 pub(crate) fn users(context: &Context, source: ClusterSource<'_>, namespace: &str) -> Vec<String> {
-    let core_account = context
-        .core_account()
-        .filter(|_| source.watched().all_namespaces);
-    accounts::users(core_account, ACCOUNT, namespace)
+    if source.watched().all_namespaces {
+        return cluster_users(context, namespace);
+    }
+    accounts::users(None, ACCOUNT, namespace)
+}
+
+/// Returns those for reading beyond `namespace`. A core that runs as a person, as in `zen-fabric dev --kubeconfig`, takes
+/// the accounts of a default installation, which are those that `zen-fabric init` grants.
+pub(crate) fn cluster_users(context: &Context, namespace: &str) -> Vec<String> {
+    let default = CoreAccount {
+        namespace: "zen-system".to_owned(),
+        name: "zen-fabric-core".to_owned(),
+    };
+    accounts::users(
+        Some(context.core_account().unwrap_or(&default)),
+        ACCOUNT,
+        namespace,
+    )
 }
 
 /// Returns which Kubernetes objects to request from the API server for an Ingestor that follows objects or logs.

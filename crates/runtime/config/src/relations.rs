@@ -99,6 +99,10 @@ fn check_fleet(config: &Config, problems: &mut Problems) {
             "must be a DNS name: lower-case letters, digits, `-` and `.`, 63 characters at most";
         problems.require(is_valid, name, message);
     }
+    let cluster = config.ring.cluster_name.as_deref();
+    let message = "must be a DNS label: lower-case letters, digits and `-`, 63 characters at most";
+    let is_label = |text: &str| text.len() <= LABEL && is_subdomain(text) && !text.contains('.');
+    problems.require(cluster.is_none_or(is_label), "cluster-name", message);
     let pod = fleet.pod_name.as_deref();
     let message =
         "must be a Pod's name: lower-case letters, digits, `-` and `.`, 253 characters at most";

@@ -375,7 +375,8 @@ settings! {
         "mark-lost-gateways" REPLICA "POD,…" => #[doc(hidden)] gateway_pods: Option<String> = None,
     }
 
-    /// Settings of the ring, which gives each delivery one gateway that stores it.
+    /// Settings of the ring, which gives each delivery one gateway that stores it. The cluster's name is here too, since
+    /// the released [`Gateway`] can't gain a field.
     #[derive(Clone, Debug)]
     #[non_exhaustive]
     pub struct Ring in ring {
@@ -386,6 +387,8 @@ settings! {
         "ring-port" SERVED "PORT" => port: u16 = 8088,
         /// Number of gateways of the ring that store the events of one endpoint; 0 means all
         "ring-gateways-per-endpoint" SERVED "NUMBER" => #[doc(hidden)] gateways_per_endpoint: usize = 0,
+        /// Name that begins each title in Slack, Teams and PagerDuty, and each default key of an incident
+        "cluster-name" GATEWAY "NAME" => #[doc(hidden)] cluster_name: Option<String> = None,
     }
 
     /// Settings of the fleet (all gateways and cores of one installation), and of this process within it.

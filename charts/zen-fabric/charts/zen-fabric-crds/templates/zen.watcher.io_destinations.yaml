@@ -3324,8 +3324,9 @@ spec:
                   rule: "!has(self.body) || !has(self.batch)"
               when:
                 description: >-
-                  CEL expression over `event`, the Observation's `spec`. Where it is false, the
-                  Observation isn't sent.
+                  CEL expression over `event`, the Observation's `spec`, and `namespaceLabels`,
+                  the labels of its resource's namespace. Where it is false, the Observation isn't
+                  sent.
                 maxLength: 4096
                 minLength: 1
                 type: string

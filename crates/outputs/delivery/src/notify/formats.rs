@@ -65,6 +65,7 @@ const fn severity_label(severity: Severity) -> &'static str {
 pub struct ChatStyle<'a> {
     /// Region of the gateway. Several often share a channel.
     pub region: &'a str,
+    pub cluster: Option<&'a str>,
     /// Leaves out all texts of senders, since the chat has refused them.
     pub omits_sender_text: bool,
 }
@@ -92,7 +93,7 @@ impl Entry {
     fn new(item: &Item, count: usize, style: ChatStyle<'_>) -> Self {
         let observation = item.observation().ok().filter(|_| !style.omits_sender_text);
         let spec = observation.map(|observation| observation.spec);
-        let title = title(item, spec.as_ref());
+        let title = in_cluster(style.cluster, title(item, spec.as_ref()));
         let mut bytes_left = MAX_DETAIL_BYTES / count.max(1);
         let mut lines_left = MAX_DETAIL_LINES / count.max(1);
         let max_line_bytes = bytes_left / 2;
@@ -233,7 +234,12 @@ pub fn teams(content: &MessageContent, style: ChatStyle<'_>) -> Value {
 
 /// Returns an event for PagerDuty's Events API v2, which triggers the incident or resolves it.
 #[must_use]
-pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, bool)) -> Value {
+pub fn pager_duty(
+    item: &Item,
+    routing_key: &str,
+    (incident, resolves): (&str, bool),
+    cluster: Option<&str>,
+) -> Value {
     let spec = item.observation().ok().map(|observation| observation.spec);
     let links = spec.as_ref().map(links).unwrap_or_default();
     let links = links.iter();
@@ -251,7 +257,7 @@ pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, b
         "dedup_key": incident,
         "links": links.collect::<Value>(),
         "payload": {
-            "summary": title(item, spec.as_ref()),
+            "summary": in_cluster(cluster, title(item, spec.as_ref())),
             "source": affected_resource.unwrap_or_else(|| item.namespaced_name()),
             "severity": severity,
             "timestamp": spec.as_ref().map(|spec| spec.detected_at.0.to_string()),
@@ -259,6 +265,13 @@ pub fn pager_duty(item: &Item, routing_key: &str, (incident, resolves): (&str, b
             "custom_details": spec.map(|spec| plain_value(&spec.details.into())),
         },
     })
+}
+
+fn in_cluster(cluster: Option<&str>, title: String) -> String {
+    match cluster {
+        Some(name) => format!("{name}: {title}"),
+        None => title,
+    }
 }
 
 /// Returns namespace and name of what an Observation is about, by which PagerDuty groups and routes events.
@@ -413,6 +426,7 @@ mod tests {
     use crate::notify::sample_item;
 
     const STYLE: ChatStyle<'_> = ChatStyle {
+        cluster: None,
         region: DEFAULT_REGION,
         omits_sender_text: false,
     };
@@ -489,7 +503,7 @@ mod tests {
         assert_eq!(link["text"], "runbook (a.test)");
         let last = "2026-01-01T00:00:00Z · team/one";
         assert_eq!(body[4]["inlines"][0]["text"], last);
-        let event = pager_duty(&digest.items[0], "R0", ("key", false));
+        let event = pager_duty(&digest.items[0], "R0", ("key", false), None);
         assert_eq!(event["payload"]["summary"], title);
         assert_eq!(event["links"][0]["text"], "runbook (a.test)");
     }
@@ -525,7 +539,7 @@ mod tests {
         }
         let card = teams(&digest(&details, 1), STYLE).to_string();
         assert!(!card.contains("selectAction") && !card.contains("\"TextBlock\""));
-        let event = pager_duty(&item(&details), "R0", ("key", false));
+        let event = pager_duty(&item(&details), "R0", ("key", false), None);
         assert_eq!(event["links"], json!([]));
     }
 
@@ -541,7 +555,7 @@ mod tests {
         ] {
             let changes =
                 json!({ "/spec/resource": resource, "/spec/details": { "summary": summary } });
-            let event = pager_duty(&sample_item(changes), "R0", ("key", false));
+            let event = pager_duty(&sample_item(changes), "R0", ("key", false), None);
             assert_eq!(
                 event["payload"]["summary"],
                 format!("[high] disk_full: {expected}")
@@ -566,7 +580,7 @@ mod tests {
         let log =
             "\u{1b}[1;31mERROR\u{1b}[0m \u{1b}]0;title\u{7}disk\u{202e}\u{0}\u{9b}\r\nf\u{fc}ll";
         let details = json!({ "message": log, "line": log, "more": { "lines": [log] } });
-        let event = pager_duty(&item(&details), "R0", ("key", false));
+        let event = pager_duty(&item(&details), "R0", ("key", false), None);
         let title = "[high] disk_full: ERROR disk f\u{fc}ll (10.0.0.7:9100)";
         assert_eq!(event["payload"]["summary"], title);
         assert_eq!(
@@ -601,7 +615,7 @@ mod tests {
             assert!(link.starts_with(&format!("<{url}|runbook (")), "{link}");
             assert!(!message["blocks"][0].to_string().contains("runbook"));
             assert!(message["unfurl_links"] == false && message["unfurl_media"] == false);
-            let event = pager_duty(&item(&details), "R0", ("key", false));
+            let event = pager_duty(&item(&details), "R0", ("key", false), None);
             assert_eq!(event["links"][0]["href"], url);
         }
         let message = slack(&digest(&json!({ "url": long.repeat(2) }), 1), STYLE);
@@ -664,7 +678,7 @@ mod tests {
     fn trigger_and_resolve_share_a_key() {
         let item = item(&json!({ "n": 1 }));
         for (resolves, action) in [(false, "trigger"), (true, "resolve")] {
-            let event = pager_duty(&item, "R0", ("key", resolves));
+            let event = pager_duty(&item, "R0", ("key", resolves), None);
             assert_eq!(event["event_action"], action);
             assert_eq!(event["dedup_key"], "key");
             assert_eq!(event["payload"]["severity"], "error");
@@ -684,5 +698,24 @@ mod tests {
         let data: Value = serde_json::from_slice(&item.body).unwrap();
         assert_eq!((&event["id"], &event["data"]), (&json!("u1"), &data));
         assert_eq!(event["time"], "2026-01-01T00:00:01Z");
+    }
+
+    #[test]
+    fn a_clusters_name_begins_each_title() {
+        let (item, cluster) = (sample_item(json!({})), Some("staging"));
+        let page = pager_duty(&item, "R0", ("key", false), cluster);
+        let content = MessageContent {
+            items: vec![item],
+            ..MessageContent::default()
+        };
+        let style = ChatStyle { cluster, ..STYLE };
+        let (slack, teams) = (slack(&content, style), teams(&content, style));
+        for title in [
+            &page["payload"]["summary"],
+            &slack["blocks"][0]["text"]["text"],
+            &teams["summary"],
+        ] {
+            assert!(title.as_str().unwrap().starts_with("staging: ["), "{title}");
+        }
     }
 }

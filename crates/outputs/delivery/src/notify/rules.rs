@@ -1,5 +1,7 @@
 //! Selects the Observations that a Destination sends.
 
+use std::collections::BTreeMap;
+
 use api::{DestinationSpec, Observation, ObservationSpec, observation::Severity};
 use cel::{AsJson, Budget, DEPTH, Inputs, Program, Scope, Value, Variable};
 use serde_json::json;
@@ -39,6 +41,7 @@ pub enum Choice {
 pub struct Rules {
     min_severity: Severity,
     when: Option<Program>,
+    uses_namespace_labels: bool,
     key_expression: Option<Program>,
     resolve_if: Option<Program>,
     body: Option<Program>,
@@ -59,26 +62,46 @@ impl Rules {
         let key = pager.and_then(|pager| pager.key.as_ref());
         let resolve_if = pager.and_then(|pager| pager.resolve_if.as_ref());
         let body = spec.webhook.as_ref().and_then(|it| it.body.as_ref());
+        let with_labels = |text| Program::compile_with(text, scope, vec!["namespaceLabels".into()]);
+        let when = spec.when.as_deref().map(with_labels).transpose();
         Ok(Self {
             min_severity: spec.min_severity,
-            when: compile("when", spec.when.as_ref())?,
+            when: when.map_err(|error| ("when", error))?,
+            // It compiles with the variable, so nothing else can be wrong without it.
+            uses_namespace_labels: compile("when", spec.when.as_ref()).is_err(),
             key_expression: compile("pagerDuty.key", key)?,
             resolve_if: compile("pagerDuty.resolveIf", resolve_if)?,
             body: compile("webhook.body", body)?,
         })
     }
 
+    #[must_use]
+    pub const fn uses_namespace_labels(&self) -> bool {
+        self.uses_namespace_labels
+    }
+
     /// Decides whether to send an Observation. The second value is the error of a CEL expression, for the status. If
     /// the filter `when` fails, the Observation is sent, so that a broken filter hides no alert.
     #[must_use]
-    pub fn choose(&self, item: &Item) -> (Choice, Option<String>) {
+    pub fn choose(
+        &self,
+        item: &Item,
+        namespace_labels: &BTreeMap<String, String>,
+    ) -> (Choice, Option<String>) {
         // Severities sort from the most severe to the least.
         let is_severe_enough = item.spec.severity <= self.min_severity;
         let resolve_if = self.resolve_if_for(item);
         if !is_severe_enough && resolve_if.is_none() {
             return (Choice::Skip, None);
         }
-        let when = self.when.as_ref().map(|when| condition(when, item));
+        let labels = namespace_labels
+            .iter()
+            .map(|(name, value)| (&**name, Value::text(value)));
+        let labels = vec![Value::record(labels.collect())];
+        let when = self
+            .when
+            .as_ref()
+            .map(|when| to_bool(&evaluate_with(when, item, labels)?));
         if when == Some(Ok(false)) {
             return (Choice::Skip, None);
         }
@@ -144,9 +167,10 @@ impl Rules {
 
     /// Returns the key of an Observation's PagerDuty incident: the result of `pagerDuty.key`, or else a default.
     #[must_use]
-    pub fn incident_key(&self, item: &Item) -> String {
+    pub fn incident_key(&self, item: &Item, cluster: Option<&str>) -> String {
+        let prefix = cluster.map(|name| format!("{name}/")).unwrap_or_default();
         let key = self.own_key(item).ok().flatten();
-        key.unwrap_or_else(|| self.default_key(item))
+        key.unwrap_or_else(|| prefix + &self.default_key(item))
     }
 
     /// Evaluates `pagerDuty.key`. `None`: there is no such expression, or it gives null, nothing or an empty text.
@@ -191,9 +215,12 @@ impl Rules {
 
 /// Evaluates an expression that must give true or false.
 fn condition(program: &Program, item: &Item) -> Result<bool, String> {
-    let value = evaluate(program, item)?;
+    to_bool(&evaluate(program, item)?)
+}
+
+fn to_bool(value: &Value) -> Result<bool, String> {
     if let Value::Bool(result) = value {
-        return Ok(result);
+        return Ok(*result);
     }
     Err(format!(
         "it gave a {}, not true or false",
@@ -213,9 +240,17 @@ fn body_text(value: &Value) -> Result<String, String> {
 }
 
 fn evaluate(program: &Program, item: &Item) -> Result<Value, String> {
+    evaluate_with(program, item, Vec::new())
+}
+
+fn evaluate_with(program: &Program, item: &Item, values: Vec<Value>) -> Result<Value, String> {
     let observation = item.observation();
     let observation = observation.map_err(|error| format!("it can't be read: {error}"))?;
-    let value = program.evaluate(&event_inputs(&observation.spec), &mut Budget::default());
+    let value = program.evaluate_with(
+        &event_inputs(&observation.spec),
+        values,
+        &mut Budget::default(),
+    );
     value.map_err(|fault| fault.to_string())
 }
 
@@ -256,7 +291,7 @@ mod tests {
         let choose = |copies: usize| {
             let body = format!("lists.range({copies}).map(n, event.details.text)");
             let spec = json!({ "webhook": { "url": "https://e.test", "body": body } });
-            rules(spec).unwrap().choose(&item)
+            rules(spec).unwrap().choose(&item, &BTreeMap::new())
         };
         assert_eq!(choose(100), (Choice::Send, None));
         let (Choice::Refuse(why), Some(_)) = choose(1_500) else {
@@ -278,15 +313,21 @@ mod tests {
         let rules = rules.unwrap();
         let firing = observation("critical", "alert_firing");
         let resolved = observation("info", "alert_resolved");
-        assert_eq!(rules.choose(&firing), (Choice::Send, None));
-        assert_eq!(rules.choose(&resolved), (Choice::Send, None));
+        assert_eq!(
+            rules.choose(&firing, &BTreeMap::new()),
+            (Choice::Send, None)
+        );
+        assert_eq!(
+            rules.choose(&resolved, &BTreeMap::new()),
+            (Choice::Send, None)
+        );
         let minor = observation("high", "alert_firing");
-        assert_eq!(rules.choose(&minor), (Choice::Skip, None));
+        assert_eq!(rules.choose(&minor, &BTreeMap::new()), (Choice::Skip, None));
         assert!(!rules.resolves(&firing) && rules.resolves(&resolved));
-        assert_eq!(rules.incident_key(&firing), "Down/10.0.0.7:9100");
-        assert_eq!(rules.incident_key(&resolved), "Down/10.0.0.7:9100");
+        assert_eq!(rules.incident_key(&firing, None), "Down/10.0.0.7:9100");
+        assert_eq!(rules.incident_key(&resolved, None), "Down/10.0.0.7:9100");
         let details = json!({ "/spec/details": { "fingerprint": "f1" } });
-        assert_eq!(rules.incident_key(&sample_item(details)), "f1");
+        assert_eq!(rules.incident_key(&sample_item(details), None), "f1");
     }
 
     #[test]
@@ -310,7 +351,7 @@ mod tests {
         let pager = json!({ "secretRef": { "name": "a" }, "key": "event.details.?fingerprint" });
         let rules = rules(json!({ "pagerDuty": pager })).unwrap();
         let details = json!({ "/spec/details": { "fingerprint": "f1" } });
-        assert_eq!(rules.incident_key(&sample_item(details)), "f1");
+        assert_eq!(rules.incident_key(&sample_item(details), None), "f1");
     }
 
     #[test]
@@ -320,7 +361,7 @@ mod tests {
             let incident = |event_type| {
                 let name = has_resource.then_some("shop");
                 let changes = json!({ "/spec/resource/name": name, "/spec/eventType": event_type, "/spec/details": {} });
-                rules.incident_key(&sample_item(changes))
+                rules.incident_key(&sample_item(changes), None)
             };
             incident("alert_firing") == incident("alert_resolved")
         };
@@ -353,7 +394,7 @@ mod tests {
             changes["/spec/eventType"] = event_type.into();
             let mut item = sample_item(changes);
             item.spec.ended = Some(ended);
-            rules.incident_key(&item)
+            rules.incident_key(&item, None)
         };
         let mut keys = std::collections::BTreeSet::new();
         for alert in &alerts {
@@ -369,7 +410,7 @@ mod tests {
         let error = |field: &str, expression: &str, severity| {
             let pager = json!({ "secretRef": { "name": "a" }, field: expression });
             let rules = rules(json!({ "pagerDuty": pager, "minSeverity": "high" })).unwrap();
-            let (choice, error) = rules.choose(&observation(severity, "x"));
+            let (choice, error) = rules.choose(&observation(severity, "x"), &BTreeMap::new());
             assert_eq!(choice == Choice::Send, severity == "high");
             error.unwrap_or_default()
         };
@@ -400,7 +441,7 @@ mod tests {
             ("'text'", Choice::Send, true),
         ] {
             let rules = rules(webhook(when)).unwrap();
-            let (choice, mistake) = rules.choose(&observation("info", "x"));
+            let (choice, mistake) = rules.choose(&observation("info", "x"), &BTreeMap::new());
             assert_eq!((choice, mistake.is_some()), (expected, is_mistake));
         }
         assert_eq!(rules(webhook("event.")).unwrap_err().0, "when");
@@ -419,9 +460,15 @@ mod tests {
         };
         let (begins, ends) = (alert("critical", false), alert("critical", true));
         assert_eq!([&begins, &ends].map(|it| rules.resolves(it)), [false, true]);
-        assert_eq!(rules.incident_key(&begins), rules.incident_key(&ends));
-        assert_eq!(rules.choose(&ends), (Choice::Send, None));
-        assert_eq!(rules.choose(&alert("high", true)), (Choice::Skip, None));
+        assert_eq!(
+            rules.incident_key(&begins, None),
+            rules.incident_key(&ends, None)
+        );
+        assert_eq!(rules.choose(&ends, &BTreeMap::new()), (Choice::Send, None));
+        assert_eq!(
+            rules.choose(&alert("high", true), &BTreeMap::new()),
+            (Choice::Skip, None)
+        );
     }
 
     #[test]
@@ -430,7 +477,7 @@ mod tests {
         let rules = rules(json!({ "webhook": { "url": "https://a.test", "body": body } })).unwrap();
         let sent = observation("info", "x");
         assert_eq!(rules.body(&sent).unwrap().unwrap(), r#"{"text":"Down"}"#);
-        assert_eq!(rules.choose(&sent), (Choice::Send, None));
+        assert_eq!(rules.choose(&sent, &BTreeMap::new()), (Choice::Send, None));
         let round = json!({ "/metadata/annotations": { "zen.io/hops": "3" } });
         let large = json!({ "/spec/details": { "alertname": "x".repeat(MAX_ITEM_BYTES) } });
         let without = json!({ "/spec/details": { "other": 1 } });
@@ -439,10 +486,42 @@ mod tests {
             (large, "larger", false),
             (without, "alertname", true),
         ] {
-            let (choice, mistake) = rules.choose(&sample_item(change));
+            let (choice, mistake) = rules.choose(&sample_item(change), &BTreeMap::new());
             let is_refused = matches!(choice, Choice::Refuse(it) if it.contains(why));
             assert!(is_refused, "{why}");
             assert_eq!(mistake.is_some(), is_mistake);
         }
+    }
+
+    #[test]
+    fn a_clusters_name_begins_only_the_default_key() {
+        let item = observation("high", "disk_full");
+        let key = |own: Option<&str>, cluster| {
+            let spec = json!({ "pagerDuty": { "secretRef": { "name": "key" }, "key": own } });
+            rules(spec).unwrap().incident_key(&item, cluster)
+        };
+        assert_eq!(
+            key(None, Some("staging")),
+            format!("staging/{}", key(None, None))
+        );
+        assert_eq!(key(Some("event.eventType"), Some("staging")), "disk_full");
+    }
+
+    #[test]
+    fn when_sees_the_labels_of_the_resources_namespace() {
+        let when = |text: &str| {
+            rules(json!({ "slack": { "secretRef": { "name": "url" } }, "when": text })).unwrap()
+        };
+        assert!(!when("event.source != 'namespaceLabels'").uses_namespace_labels());
+        let rules = when("['shop'].exists(it, namespaceLabels.?team.orValue('') == it)");
+        assert!(rules.uses_namespace_labels());
+        let choose = |name: &str, value: &str| {
+            rules.choose(
+                &observation("high", "oom"),
+                &[(name.to_owned(), value.to_owned())].into(),
+            )
+        };
+        assert_eq!(choose("team", "shop"), (Choice::Send, None));
+        assert_eq!(choose("tier", "shop"), (Choice::Skip, None));
     }
 }

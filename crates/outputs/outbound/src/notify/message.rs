@@ -28,9 +28,9 @@ impl Target {
     }
 
     /// Returns the key of an Observation's incident, if the receiver is PagerDuty.
-    pub(super) fn incident_key(&self, item: &Item) -> Option<String> {
+    pub(super) fn incident_key(&self, item: &Item, cluster: Option<&str>) -> Option<String> {
         self.spec.pager_duty.as_ref()?;
-        let key = self.rules.incident_key(item);
+        let key = self.rules.incident_key(item, cluster);
         // A key within PagerDuty's limit must stay unchanged, since an incident may be open under it.
         let is_long = key.chars().nth(MAX_INCIDENT_KEY).is_some();
         Some(if is_long {
@@ -82,9 +82,9 @@ impl Target {
                 return Ok((content_type, events.map_err(cannot_build)?));
             }
             (Some(ReceiverSpec::PagerDuty(_)), [item]) => {
-                let key = self.incident_key(item).unwrap_or_default();
+                let key = self.incident_key(item, style.cluster).unwrap_or_default();
                 let incident = (&*key, self.rules.resolves(item));
-                formats::pager_duty(item, self.secret.expose_secret(), incident)
+                formats::pager_duty(item, self.secret.expose_secret(), incident, style.cluster)
             }
             (Some(ReceiverSpec::Teams(_)), _) => formats::teams(content, style),
             (Some(ReceiverSpec::Slack(_)), _) => formats::slack(content, style),
@@ -133,7 +133,7 @@ mod tests {
                 "category": "operations", "detectedAt": "2026-01-01T00:00:00Z",
             } });
             let item = Item::parse(object.to_string().into()).unwrap();
-            target.incident_key(&item).unwrap()
+            target.incident_key(&item, None).unwrap()
         };
         let long = "x".repeat(254);
         assert_eq!(incident(&long, "1"), format!("{long}1"));

@@ -51,6 +51,10 @@ impl DestinationLoop {
                 source_error_message(&error),
             );
         }
+        if let Some(obstacle) = self.labels.as_ref().and_then(|it| it.obstacle.clone()) {
+            state.behind_since.get_or_insert(now.wall);
+            state.ready = obstacle;
+        }
         let metrics = &self.shared.metrics;
         metrics.set_behind(&self.name, state.behind_since);
         let status = state.status(&self.destination, now.wall);

@@ -18,12 +18,13 @@ use tracing::warn;
 
 use super::{
     SharedState, feedback,
+    labels::NamespaceLabels,
     memory::QueueShare,
     metrics::Name,
     outage::OutageReporter,
     report::StatusWrite,
     skipped::EventQuota,
-    status::{SendingState, SentUpTo},
+    status::{SendingState, SentUpTo, ready_after_answer},
     watch::new_informer,
 };
 use crate::{
@@ -73,6 +74,8 @@ pub(super) struct DestinationLoop {
     pub(super) destination: Destination,
     /// Rules for what to send. `None` if the Destination is disabled or its spec invalid; then nothing is sent.
     rules: Option<Rules>,
+    /// `None`: `when` doesn't use them.
+    pub(super) labels: Option<NamespaceLabels>,
     pub(super) state: SendingState,
     pub(super) informer: Informer,
     outbox: Outbox<SentUpTo>,
@@ -113,7 +116,7 @@ pub(super) async fn run(
         }
     };
     let mut run = DestinationLoop::new(context, shared, uid, name, destination);
-    stop.run_until_cancelled(run.run_forever()).await;
+    stop.run_until_cancelled(Box::pin(run.run_forever())).await;
     Box::pin(run.write_final_status()).await;
 }
 
@@ -145,6 +148,10 @@ impl DestinationLoop {
         let now = context.clock.instant();
         let informer = new_informer(&context, &destination, state.sent_up_to.progress.clone());
         Self {
+            labels: rules
+                .as_ref()
+                .filter(|it| it.uses_namespace_labels())
+                .map(|_| NamespaceLabels::new(now)),
             outages: OutageReporter::new(&destination),
             informer: informer.sharing(shared.watches.clone()),
             outbox: Outbox::new(&destination.spec),
@@ -174,10 +181,16 @@ impl DestinationLoop {
     async fn run_forever(&mut self) {
         let clock = Arc::clone(&self.context.clock);
         loop {
+            if let Some(labels) = &mut self.labels {
+                labels
+                    .check_permission_if_due(&self.context, &self.name[0])
+                    .await;
+            }
+            let may_read = self.labels.as_ref().is_none_or(|it| it.obstacle.is_none());
             let now = self.context.now();
             let is_enabled = self.rules.is_some();
             let free_bytes = self.memory_share.update(self.outbox.bytes());
-            let has_room = is_enabled && self.outbox.has_room(free_bytes);
+            let has_room = is_enabled && may_read && self.outbox.has_room(free_bytes);
             let send_at = is_enabled.then(|| self.send_if_due(now.instant)).flatten();
             if has_room {
                 self.informer.ask(now.instant);
@@ -189,10 +202,11 @@ impl DestinationLoop {
                 // Polls while there is no room: other Destinations may free some of the shared memory budget.
                 (is_enabled && !has_room).then(|| now.instant + POLL_EVERY),
                 self.outbox.next_wakeup(now.instant),
+                self.labels.as_ref().map(|it| it.check_at),
             ];
             let wakeups = wakeups.into_iter().flatten().min();
             tokio::select! {
-                event = self.informer.next(has_room) => self.on_informer_event(event),
+                event = self.informer.next(has_room) => self.on_informer_event(event).await,
                 result = await_and_clear(&mut self.pending_send) => self.on_send_result(result),
                 written = await_and_clear(&mut self.pending_write) => self.on_status_written(written),
                 () = sleep_until(&*clock, wakeups) => {}
@@ -202,7 +216,10 @@ impl DestinationLoop {
 
     /// Passes a watch event or list page to the informer, queues the new Observations, and then queues a checkpoint
     /// with the position (`place`) after them. The position is `Within` a list, or `After` a watched version.
-    fn on_informer_event(&mut self, event: InformerEvent) {
+    async fn on_informer_event(&mut self, mut event: InformerEvent) {
+        if let Some(labels) = &mut self.labels {
+            event = labels.read_for(&self.context, event).await;
+        }
         let now = self.context.now();
         let is_from_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
         if is_from_list {
@@ -263,7 +280,11 @@ impl DestinationLoop {
             self.created_watermark = self.created_watermark.max(created_at);
         }
         let Some(rules) = &self.rules else { return };
-        let (choice, cel_error) = rules.choose(&item);
+        let labels = self
+            .labels
+            .as_ref()
+            .and_then(|it| it.of_observation(&item.body));
+        let (choice, cel_error) = rules.choose(&item, &labels.unwrap_or_default());
         if let Some(cel_error) = cel_error {
             let why = format!("the spec is applied, but {cel_error}");
             self.state.accepted = ConditionState::ok(DestinationReason::ExpressionErrors, why);
@@ -372,7 +393,7 @@ impl DestinationLoop {
         let (verdict, retry_after, mut condition) = match result.answer {
             Ok(answer) => {
                 let verdict = verdict(answer.status);
-                let condition = Self::ready_after_answer(verdict, &answer, is_probe);
+                let condition = ready_after_answer(verdict, &answer, is_probe);
                 let retry_after = requested_delay(answer.status, answer.retry_after);
                 self.state.host = Some(answer.host);
                 (verdict, retry_after, condition)
@@ -449,26 +470,6 @@ impl DestinationLoop {
     fn set_ready(&mut self, condition: ConditionState) {
         if condition.reason != "GatewayUnavailable" || !self.state.receiver_fails {
             self.state.ready = condition;
-        }
-    }
-
-    /// Returns the condition `Ready` for a receiver's answer, or for a probe, which sends no Observation.
-    fn ready_after_answer(verdict: Verdict, answer: &Answer, is_probe: bool) -> ConditionState {
-        let host = &answer.host;
-        let failure = || format!("{host} answered {}: {}", answer.status, answer.text);
-        match verdict {
-            Verdict::Accepted if is_probe => ConditionState::ok(
-                DestinationReason::AsExpected,
-                "it is waiting for Observations",
-            ),
-            Verdict::Accepted => ConditionState::ok(
-                DestinationReason::AsExpected,
-                format!("{host} takes Observations"),
-            ),
-            Verdict::Refused => {
-                ConditionState::not_ok(DestinationReason::ReceiverRefuses, failure())
-            }
-            Verdict::Failed => ConditionState::not_ok(DestinationReason::ReceiverFails, failure()),
         }
     }
 

@@ -16,6 +16,7 @@ use api::{
     ingestor::Followed,
 };
 use base::{LogId, Millis};
+use journal::outgoing::Answer;
 
 /// How often a busy Destination's progress is written. If gateway and core both die, later messages are sent again.
 const BUSY_STATUS_INTERVAL: Duration = Duration::from_secs(5);
@@ -222,6 +223,28 @@ pub(super) fn write_delay(
     } else {
         IDLE_STATUS_INTERVAL
     })
+}
+
+/// Returns the condition `Ready` for a receiver's answer, or for a probe, which sends no Observation.
+pub(super) fn ready_after_answer(
+    verdict: Verdict,
+    answer: &Answer,
+    is_probe: bool,
+) -> ConditionState {
+    let host = &answer.host;
+    let failure = || format!("{host} answered {}: {}", answer.status, answer.text);
+    match verdict {
+        Verdict::Accepted if is_probe => ConditionState::ok(
+            DestinationReason::AsExpected,
+            "it is waiting for Observations",
+        ),
+        Verdict::Accepted => ConditionState::ok(
+            DestinationReason::AsExpected,
+            format!("{host} takes Observations"),
+        ),
+        Verdict::Refused => ConditionState::not_ok(DestinationReason::ReceiverRefuses, failure()),
+        Verdict::Failed => ConditionState::not_ok(DestinationReason::ReceiverFails, failure()),
+    }
 }
 
 #[cfg(test)]

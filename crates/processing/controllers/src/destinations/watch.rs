@@ -3,10 +3,9 @@
 use ::feed::{Progress, Scope};
 use kube::ResourceExt as _;
 
-use crate::{Context, observations, sources::ACCOUNT};
+use crate::{Context, observations, watched};
 use api::{Destination, observation::Severity};
 use informer::Informer;
-use ops::kube::accounts;
 use resources::objects::ObjectReader;
 
 /// Creates an informer for the Observations after `progress`. It reads all namespaces by impersonating the namespace's
@@ -34,7 +33,7 @@ pub(super) fn new_informer(
         .collect();
     let (client, fields) = (context.client.clone(), exclusions.join(","));
     if spec.all_namespaces {
-        let users_to_impersonate = accounts::users(context.core_account(), ACCOUNT, &namespace);
+        let users_to_impersonate = watched::cluster_users(context, &namespace);
         let objects = ObjectReader::new(
             client,
             observations::selector(None, fields),

@@ -137,7 +137,7 @@ impl Match {
 }
 
 fn try_destination(rules: &Rules, is_pager: bool, item: &Item) -> Option<Match> {
-    let error = match rules.choose(item) {
+    let error = match rules.choose(item, &BTreeMap::new()) {
         (Choice::Skip, error) => return error.map(Match::failure),
         (Choice::Refuse(why), _) => {
             return Some(Match::failure(format!("it can't be sent: {why}")));
@@ -158,7 +158,7 @@ fn try_destination(rules: &Rules, is_pager: bool, item: &Item) -> Option<Match> 
             "trigger"
         };
         values.insert("action".to_owned(), json!(action));
-        values.insert("key".to_owned(), json!(rules.incident_key(item)));
+        values.insert("key".to_owned(), json!(rules.incident_key(item, None)));
     }
     Some(Match {
         succeeds: true,
