@@ -771,6 +771,17 @@ spec:
                         description: "Label selector of the objects, such as `app=web,tier!=cache`. Absent: all."
                         maxLength: 4096
                         type: string
+                      onChangeOf:
+                        additionalProperties:
+                          maxLength: 4096
+                          minLength: 1
+                          type: string
+                        description: "Up to eight names, each with a CEL expression over `body`. An update is then an event only if one of their values differs. `headers.change` is `created`, `updated` or `unknown`, and an update's `headers.changes` reads like `image: a → b`."
+                        maxProperties: 8
+                        type: object
+                        x-kubernetes-validations:
+                        - message: names must be up to 63 letters, digits, `_`, `.` and `-`
+                          rule: self.all(name, name.matches('^[A-Za-z0-9_.-]{1,63}$'))
                       resource:
                         description: "The kind's plural name in lower case, as in RBAC rules: `deployments`."
                         maxLength: 63
@@ -3398,6 +3409,9 @@ spec:
         - fieldPath: .spec.dedup.untilAbsentFor
           message: "untilAbsentFor can't stand beside output.destinations: forward the requests with another Ingestor"
           rule: "!(has(self.spec.dedup) && has(self.spec.dedup.untilAbsentFor)) || (has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) == 0"
+        - fieldPath: .spec.dedup.untilAbsentFor
+          message: "untilAbsentFor can't stand beside source.informer.onChangeOf, since unchanged objects must renew their findings: remove one of the two"
+          rule: "!(has(self.spec.dedup) && has(self.spec.dedup.untilAbsentFor)) || !has(self.spec.source.informer) || !has(self.spec.source.informer.onChangeOf)"
         - fieldPath: .status.owner
           message: "never goes, its epoch never falls, and at the same epoch the holder stays: a later owner has written"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.owner) || (has(self.status) && has(self.status.owner) && (self.status.owner.epoch > oldSelf.status.owner.epoch || (self.status.owner.epoch == oldSelf.status.owner.epoch && self.status.owner.holder == oldSelf.status.owner.holder)))"

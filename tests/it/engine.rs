@@ -1,6 +1,7 @@
 //! Tests a core's engine, which processes events, between a journal and the embedded API. Time is simulated, so
 //! that hours pass in milliseconds, and the same seed gives the same run.
 
+mod changes;
 mod duplicate_deliveries;
 mod fairness;
 mod faults;

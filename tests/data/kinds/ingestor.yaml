@@ -58,6 +58,12 @@ creates:
             fieldSelector: metadata.name!=c
             initial: Emit
             deletions: true
+  - name: chosen changes
+    set: { spec: { source: { webhook: null, informer: { version: v1, resource: pods, onChangeOf: { phase: body.status.phase } } } } }
+  - name: a change whose name has a space
+    set: { spec: { source: { webhook: null, informer: { version: v1, resource: pods, onChangeOf: { "the phase": body.status.phase } } } } }
+    refused: spec.source.informer.onChangeOf
+    says: names must be
   - name: Secrets
     set: { spec: { source: { webhook: null, informer: { version: v1, resource: secrets } } } }
     refused: spec.source.informer
@@ -889,6 +895,10 @@ creates:
     set: { spec: { dedup: { strategy: fingerprint, fields: [resource], untilAbsentFor: 48h }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit, deletions: true } } } }
     refused: spec.dedup.untilAbsentFor
     says: without deletions
+  - name: findings of changes
+    set: { spec: { dedup: { strategy: fingerprint, fields: [resource], untilAbsentFor: 48h }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit, onChangeOf: { phase: body.status.phase } } } } }
+    refused: spec.dedup.untilAbsentFor
+    says: unchanged objects must renew
   - name: findings that end
     set: { spec: { dedup: { strategy: fingerprint, fields: [resource], untilAbsentFor: 48h }, normalize: { ended: { expression: body.ended } } } }
     refused: spec.dedup.untilAbsentFor

@@ -1,6 +1,6 @@
 //! Tests findings: Observations that stay while they are reported (`dedup.untilAbsentFor`).
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;
@@ -10,16 +10,20 @@ use zen_fabric::{
     api::Observation,
     embedded::faults::{Fault, RequestMatcher, Verb},
     engine::start::Handle,
+    journal::Local,
 };
 
 use super::{
     rig::{Rig, ends, observations, within},
     specs::{dropping_all, expiring},
 };
-use crate::common::api::ApiExt as _;
+use crate::common::{
+    api::{ApiExt as _, uid_of},
+    journal::{FakeFacts, serving},
+};
 
 /// Stands for a day. As in the samples, a finding stays for two.
-const DAY: Duration = Duration::from_mins(2);
+pub(super) const DAY: Duration = Duration::from_mins(2);
 
 /// Makes a finding of each key in an event's `data`.
 pub(super) fn scanner() -> Value {
@@ -256,5 +260,54 @@ async fn a_renewal_needs_no_room() {
     let end = "zen.io/window-end";
     assert!(renewed.annotations()[end] > first.annotations()[end]);
     assert_eq!(renewed.spec, first.spec);
+    rig.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_guides_filter_accepts_a_finding_until_its_date() {
+    let (rig, _engine) = watching(2).await;
+    let guide = include_str!("../../../docs/findings.md");
+    let filter = guide
+        .lines()
+        .find_map(|line| line.trim().strip_prefix("keepIf: "))
+        .unwrap();
+    // The rig's clock begins with 2026.
+    let filter = filter
+        .trim_matches('"')
+        .replace("2027-03-01T00:00", "2026-01-01T00:02")
+        .replace("CVE-2026-1000", "cve_1");
+    let normalize = json!({ "details": { "id": { "expression": "item" } } });
+    let spec =
+        json!({ "normalize": normalize, "filters": [{ "name": "accepted", "keepIf": filter }] });
+    rig.put_spec(&rig.edit("github", &spec).await).await;
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(open(&rig).await, [0].into());
+    sleep(DAY * 2).await;
+    assert_eq!(open(&rig).await, [0, 1].into());
+    rig.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_fingerprint_does_not_wait_for_the_next_round() {
+    let (mut rig, engine) = watching(2).await;
+    assert!(engine.drain(Duration::from_secs(5)).await);
+    let gateway = Arc::new(FakeFacts::serving_all());
+    let source = Local::new(Arc::clone(&rig.journal) as _, Arc::clone(&gateway) as _);
+    let _engine = rig.engine_on(Arc::new(source)).await;
+    for (fields, observations) in [
+        (json!(["eventType"]), 2),
+        (json!(["eventType", "severity"]), 4),
+    ] {
+        let spec = json!({ "dedup": { "fields": fields, "untilAbsentFor": "48h" } });
+        let edited = rig.edit("github", &spec).await;
+        rig.put_spec(&edited).await;
+        gateway.set(
+            &uid_of(&edited),
+            Some(serving(edited.metadata.generation.unwrap())),
+        );
+        sleep(Duration::from_secs(40)).await;
+        assert_eq!(uids(&rig).await.len(), observations);
+        assert_eq!(open(&rig).await, [0, 1].into());
+    }
     rig.close().await;
 }

@@ -17,7 +17,7 @@ use zen_fabric::{
 };
 
 use super::{
-    findings::{open, report, scanner},
+    findings::{DAY, open, report, scanner},
     rig::Rig,
     specs::expiring,
 };
@@ -110,7 +110,10 @@ impl Cluster {
 
     async fn maybe_take_over(&mut self) {
         if self.random.chance(20) {
-            self.engine.drain(Duration::from_secs(5)).await;
+            if self.random.chance(50) {
+                self.engine.drain(Duration::from_secs(5)).await;
+            }
+            self.engine.stopped().cancel();
             self.engine = self.rig.engine().await;
         }
     }
@@ -223,7 +226,7 @@ impl Cluster {
 async fn findings_and_changes_follow_the_present_for_a_month() {
     let mut cluster = Cluster::new(139).await;
     for day in 0..30 {
-        cluster.play(day).await;
+        tokio::join!(cluster.play(day), sleep(DAY));
         if day == 15 {
             cluster.break_scanner(day).await;
         }
@@ -233,5 +236,14 @@ async fn findings_and_changes_follow_the_present_for_a_month() {
         "{}",
         cluster.changed_pods
     );
+    // The previews of the first weeks have expired. The webhook has sent nothing since its finding, which stays.
+    let types = cluster
+        .rig
+        .observations()
+        .await
+        .into_iter()
+        .map(|it| it.spec.event_type);
+    let mut numbers = types.filter_map(|it| it.strip_prefix("cve_")?.parse::<usize>().ok());
+    assert!(!numbers.any(|it| (100..220).contains(&it)));
     cluster.rig.close().await;
 }

@@ -102,7 +102,7 @@ fn severity_by(expression: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mended_mapping_clears_condition() {
+async fn a_mended_mapping_is_accepted_and_its_dead_letters_still_show() {
     let world = World::new().await;
     world.engine().await;
     let first = ingestor_manifest("team", "mapped", severity_by("body.severity"));
@@ -120,13 +120,11 @@ async fn mended_mapping_clears_condition() {
     until_condition("Degraded", "True", "DeadLetters").await;
 
     let mend = async |expression: &str| world.edit("mapped", severity_by(expression)).await;
-    mend("'info'").await;
-    until_condition("Degraded", "False", "AsExpected").await;
-
     mend("body.").await;
     until_condition("Accepted", "False", "InvalidExpression").await;
     mend("'low'").await;
     until_condition("Accepted", "True", "AsExpected").await;
+    until_condition("Degraded", "True", "DeadLetters").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -124,20 +124,22 @@ impl CompiledSpec {
         }
     }
 
-    pub(super) fn observation_names(&self, mut record: Record) -> Option<Vec<String>> {
-        let mut names = Vec::new();
+    pub(super) fn observation_names(&self, mut record: Record) -> (Vec<String>, bool) {
+        let (mut names, mut is_complete) = (Vec::new(), true);
         loop {
             let mut rest = None;
             for verdict in self.decide(&record).items {
                 match verdict {
                     Verdict::Write(item) => names.push(item.name),
-                    Verdict::Dead(letter) if letter.index == WHOLE => return None,
-                    Verdict::Dead(letter) if letter.index >= REST => rest = Some(letter.index),
-                    Verdict::Dead(_) | Verdict::Filtered { .. } => {}
+                    Verdict::Dead(letter) if letter.index >= REST && letter.index != WHOLE => {
+                        rest = Some(letter.index);
+                    }
+                    Verdict::Dead(_) => is_complete = false,
+                    Verdict::Filtered { .. } => {}
                 }
             }
             let Some(index) = rest else {
-                return Some(names);
+                return (names, is_complete);
             };
             let letter = base::LetterId {
                 record: record.id,

@@ -11,6 +11,7 @@
 
 pub mod aggregate;
 pub mod body;
+pub mod changes;
 mod compat;
 mod compiler;
 mod decide;

@@ -215,10 +215,10 @@ impl Compiled {
     }
 
     /// Returns the names of all Observations that an event stands for, also those beyond the items of one decision.
-    /// `None`: the event can't be read or split.
+    /// The second value is false if the event or an item can't be decided.
     #[doc(hidden)]
     #[must_use]
-    pub fn observation_names(&self, record: Record) -> Option<Vec<String>> {
+    pub fn observation_names(&self, record: Record) -> (Vec<String>, bool) {
         self.inner.observation_names(record)
     }
 }

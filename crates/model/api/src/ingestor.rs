@@ -178,6 +178,9 @@ fn output_count() -> String {
     validation = Rule::new(format!("!{HAS_FINDINGS} || {DESTINATION_COUNT} == 0"))
         .message("untilAbsentFor can't stand beside output.destinations: forward the requests with another Ingestor")
         .field_path(".spec.dedup.untilAbsentFor"),
+    validation = Rule::new(format!("!{HAS_FINDINGS} || !has(self.spec.source.informer) || !has(self.spec.source.informer.onChangeOf)"))
+        .message("untilAbsentFor can't stand beside source.informer.onChangeOf, since unchanged objects must renew their findings: remove one of the two")
+        .field_path(".spec.dedup.untilAbsentFor"),
     validation = Rule::new(FENCE).message(FENCED).field_path(".status.owner"),
     printcolumn(
         name = "Ready",

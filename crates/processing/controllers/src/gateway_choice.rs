@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use decide::names;
+use decide::{changes::CHANGE_HEADER, names};
 use feed::{Object, SourceError, tails::Line};
 
 use crate::{Context, Gateway, JournalRole, sources::cursor};
@@ -33,9 +33,6 @@ const OBJECT_DEDUP_WINDOW: Duration = Duration::from_hours(7 * 24);
 
 /// How long a journal recognises a repeated line. There may be 1,000 a second, and a takeover repeats only seconds.
 const LINE_DEDUP_WINDOW: Duration = Duration::from_mins(10);
-
-/// Name of the header that marks the event of a deleted Kubernetes object.
-const CHANGE_HEADER: &str = "change";
 
 /// What a gateway is chosen for.
 #[derive(Clone, Copy, Debug)]

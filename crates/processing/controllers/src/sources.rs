@@ -9,6 +9,7 @@
 //! The pure `feed` decides a source's next step. A core that takes over resumes from the cursor in the status, and the
 //! journal drops what was appended since.
 
+mod changes;
 pub mod cursor;
 mod ingestor_metrics;
 mod logs;
@@ -31,7 +32,7 @@ use self::{
     ingestor_metrics::{IngestorMetrics, SourceGauges},
     metrics::Metrics,
 };
-use crate::{Context, loops::ControlLoops};
+use crate::{Context, conditions::ConditionState, loops::ControlLoops};
 use api::{
     Ingestor,
     ingestor::{ClusterSource, Followed},
@@ -55,11 +56,14 @@ pub struct Sources {
     metrics: Metrics,
     ingestor_metrics: IngestorMetrics,
     states: Mutex<States>,
+    change_memory: changes::Memory,
 }
 
 #[derive(Debug, Default)]
 struct States {
     by_uid: HashMap<IngestorUid, Arc<SourceState>>,
+    requested_rounds: BTreeSet<IngestorUid>,
+    change_problems: HashMap<IngestorUid, ConditionState>,
     /// Ingestors with new progress or trouble in following objects or logs, since the last [`Sources::take_changed`].
     changed: BTreeSet<IngestorUid>,
 }
@@ -76,12 +80,42 @@ impl Sources {
             metrics: Metrics::register(registry)?,
             ingestor_metrics,
             states: Mutex::default(),
+            change_memory: changes::Memory::default(),
         })
     }
 
     /// Returns the progress and state of an Ingestor's source. `None`: this core doesn't run it, or has just begun.
     pub fn state(&self, uid: &IngestorUid) -> Option<Arc<SourceState>> {
         self.states.lock().by_uid.get(uid).cloned()
+    }
+
+    /// Lets an Ingestor's source read all objects again, because some of their findings have no Observation.
+    #[doc(hidden)]
+    pub fn request_round(&self, uid: &IngestorUid) {
+        self.states.lock().requested_rounds.insert(uid.clone());
+    }
+
+    /// Returns the condition `Degraded` that an Ingestor's `onChangeOf` causes.
+    #[doc(hidden)]
+    pub fn change_problem(&self, uid: &IngestorUid) -> Option<ConditionState> {
+        self.states.lock().change_problems.get(uid).cloned()
+    }
+
+    fn set_change_problem(
+        &self,
+        uid: &IngestorUid,
+        problem: Option<ConditionState>,
+        stop: &CancellationToken,
+    ) {
+        let mut states = self.states.lock();
+        if stop.is_cancelled() || states.change_problems.get(uid) == problem.as_ref() {
+            return;
+        }
+        states.change_problems.remove(uid);
+        states
+            .change_problems
+            .extend(problem.map(|it| (uid.clone(), it)));
+        states.changed.insert(uid.clone());
     }
 
     /// Returns the Ingestors with new progress or trouble in following objects or logs since the last call.
@@ -111,6 +145,7 @@ impl Sources {
         let mut states = self.states.lock();
         self.ingestor_metrics.set(uid, None);
         states.by_uid.remove(uid);
+        states.change_problems.remove(uid);
         states.changed.insert(uid.clone());
     }
 }
@@ -168,6 +203,10 @@ impl Manager {
         for uid in self.loops.remove_ended(self.context.clock.instant()) {
             self.reconcile_source(&uid);
         }
+        let requested = std::mem::take(&mut self.sources.states.lock().requested_rounds);
+        for uid in &requested {
+            self.loops.wake(uid);
+        }
         let running = i64::try_from(self.loops.len()).unwrap_or(i64::MAX);
         self.sources.metrics.running.set(running);
     }
@@ -192,16 +231,21 @@ impl Manager {
         };
         let (context, sources) = (Arc::clone(&self.context), Arc::clone(&self.sources));
         let now = self.context.clock.instant();
-        self.loops
-            .start(uid.clone(), (digest.clone(), period), now, |stop, _| {
+        self.loops.start(
+            uid.clone(),
+            (digest.clone(), period),
+            now,
+            |stop, round_requested| {
                 let spec = (&*ingestor, &*digest);
                 let source = run::Source::new(context, sources, uid.clone(), spec, stop.clone());
                 async move {
                     if let Some(source) = source {
-                        stop.run_until_cancelled(Box::pin(source.run())).await;
+                        stop.run_until_cancelled(Box::pin(source.run(&round_requested)))
+                            .await;
                     }
                 }
-            });
+            },
+        );
     }
 }
 

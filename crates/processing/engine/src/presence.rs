@@ -12,6 +12,7 @@
 mod board;
 mod full_watch;
 mod ledger;
+mod missing;
 mod task;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};

@@ -397,7 +397,8 @@ impl StatusReporter {
             core: self.context.core_account(),
             now: wall_time,
         };
-        let mut status = compute_fleet_status(&inputs, Some(&by_journal), effects);
+        let change_problem = self.shared.sources.change_problem(uid);
+        let mut status = compute_fleet_status(&inputs, Some(&by_journal), effects, change_problem);
         let cut_expires_in = truncation_shown_for(status.truncated.as_ref(), wall_time);
         let eviction_expires_in =
             eviction_shown_for(status.evicted_dead_letters.as_ref(), wall_time);

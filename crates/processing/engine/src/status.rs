@@ -105,7 +105,7 @@ pub enum StatusChange {
 /// Computes an Ingestor's status from its stored status, the gateways' report (`facts`) and their backlogs (`waiting`).
 #[must_use]
 pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
-    compute_fleet_status(inputs, None, None)
+    compute_fleet_status(inputs, None, None, None)
 }
 
 /// Computes the status like [`compute_status`]. With `journals`, it also counts the events of gateways that are gone.
@@ -114,6 +114,7 @@ pub(crate) fn compute_fleet_status(
     inputs: &StatusInputs<'_>,
     journals: Option<&CountsByJournal>,
     effects: Option<String>,
+    change_problem: Option<ConditionState>,
 ) -> IngestorStatus {
     let ingestor = inputs.ingestor;
     let stored_status = ingestor.status.as_ref();
@@ -125,7 +126,7 @@ pub(crate) fn compute_fleet_status(
     let last_event_time = last_event_time(&inputs.tally, stored_status);
     let degraded = subscription::degraded_condition(inputs)
         .or_else(|| missing::degraded_condition(waiting, journals))
-        .unwrap_or_else(|| degraded_condition(inputs));
+        .unwrap_or_else(|| degraded_condition(inputs, change_problem));
     let silent = silence::silent_condition(inputs, last_event_time.as_deref());
     let unauthenticated = auth::unauthenticated_condition(inputs);
     let accepted = invalid_expression::with_effects(accepted_condition(inputs), effects);
@@ -373,7 +374,10 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
 /// Computes the condition `Degraded` from the first cause that applies: writes back off after failures, the journal
 /// quota is full or half full, a pause, a problem of the history or the source, a recent truncation or
 /// expression error, or else dead letters. Those can last for days, and so come last.
-fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
+fn degraded_condition(
+    inputs: &StatusInputs<'_>,
+    change_problem: Option<ConditionState>,
+) -> ConditionState {
     let message_if_recent = |failure: Option<&(Millis, String)>| {
         failure
             .filter(|(at, _)| inputs.now.0.saturating_sub(at.0) < RECENT_MS)
@@ -406,16 +410,16 @@ fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         let message = "maxPerMinute is 0; events wait in the journal";
         return condition_true(Reason::Paused, message);
     }
-    if let Some(degraded) = source::degraded_condition(inputs) {
+    if let Some(degraded) = source::degraded_condition(inputs).or(change_problem) {
         return degraded;
     }
     if let Some(eviction) = journal_usage::eviction_condition(inputs) {
         return eviction;
     }
-    if let Some(dead_letter) = message_if_recent(inputs.letter)
-        && dead_letters::is_mapping_uncounted(inputs)
+    if let Some(recent) =
+        message_if_recent(inputs.letter).and_then(|it| dead_letters::recent_condition(inputs, it))
     {
-        return condition_true(Reason::DeadLetters, dead_letter);
+        return recent;
     }
     if let Some(problem) = forward::recent_problem_condition(inputs) {
         return problem;

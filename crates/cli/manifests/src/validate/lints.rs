@@ -131,6 +131,11 @@ fn missing_ttl(ingestor: &Ingestor) -> Option<Complaint> {
 /// Returns the fault in an Ingestor's source for which an API server would refuse to list the objects.
 fn invalid_source(ingestor: &Ingestor) -> Option<Complaint> {
     let source = ingestor.spec.source.in_cluster()?;
+    if let Some(informer) = &ingestor.spec.source.informer
+        && let Err(fault) = decide::changes::ChangeExpressions::new(&informer.on_change_of)
+    {
+        return Some(error(format!("spec.{}", fault.field), fault.message));
+    }
     let watched = source.watched();
     if watched.group == "core" {
         let message = "the core group has no name: leave `group` out";

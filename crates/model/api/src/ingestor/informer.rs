@@ -1,5 +1,7 @@
 //! Settings of a source that follows the Kubernetes objects of one kind, and the stored progress of such a source.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +52,24 @@ pub struct Informer {
     /// Whether an event is also made when an object is deleted or stops matching the selectors. `body` is then the object's last state, and `headers.change` is `deleted`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deletions: bool,
+    /// Up to eight names, each with a CEL expression over `body`. An update is then an event only if one of their values differs. `headers.change` is `created`, `updated` or `unknown`, and an update's `headers.changes` reads like `image: a → b`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "on_change_of")]
+    pub on_change_of: BTreeMap<String, String>,
+}
+
+/// Bounds the memory for each watched object.
+const MAX_COMPARED_VALUES: usize = 8;
+
+fn on_change_of(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+    schemars::json_schema!({
+        "type": "object", "maxProperties": MAX_COMPARED_VALUES,
+        "additionalProperties": { "type": "string", "minLength": 1, "maxLength": EXPRESSION },
+        "x-kubernetes-validations": [rule(
+            "self.all(name, name.matches('^[A-Za-z0-9_.-]{1,63}$'))",
+            "names must be up to 63 letters, digits, `_`, `.` and `-`",
+        )],
+    })
 }
 
 /// Treatment of objects that exist already when an Ingestor starts to follow them.

@@ -101,14 +101,23 @@ impl<'a> ClusterSource<'a> {
     }
 
     /// Explains why no event of this source has the header `name`; `None` if one may have it. Pod logs (`Lines`) have
-    /// `cut` on a truncated line. Objects have `change` only if the Ingestor sets `informer.deletions`.
+    /// `cut` on a truncated line. Objects have `change` only if the Ingestor sets `informer.deletions` or `onChangeOf`.
     #[must_use]
     pub fn lacks_header(self, name: &str) -> Option<String> {
         match (self, name) {
             (_, "content-type") | (Self::Lines(_), "pod" | "container" | "time" | "cut") => None,
             (Self::Objects(informer), "change") if informer.deletions => None,
-            (Self::Objects(_), "change") => {
-                Some("headers.change comes with source.informer.deletions alone".to_owned())
+            (Self::Objects(informer), "change" | "changes")
+                if !informer.on_change_of.is_empty() =>
+            {
+                None
+            }
+            (Self::Objects(_), "change") => Some(
+                "headers.change comes with source.informer.deletions or onChangeOf alone"
+                    .to_owned(),
+            ),
+            (Self::Objects(_), "changes") => {
+                Some("headers.changes comes with source.informer.onChangeOf alone".to_owned())
             }
             _ => Some(format!(
                 "what comes from inside the cluster has no header {name}"

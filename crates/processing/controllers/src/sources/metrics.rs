@@ -16,6 +16,7 @@ pub struct Metrics {
     events: IntCounterVec,
     gaps: IntCounterVec,
     pub lists: IntCounter,
+    pub(super) change_errors: IntCounter,
     pub running: IntGauge,
     /// Number of Ingestors on this core whose objects or logs can't be followed without delay at the moment.
     pub behind: IntGauge,
@@ -58,6 +59,7 @@ impl Metrics {
                 "source_lists_total",
                 "Pages of lists that sources have read.",
             )?,
+            change_errors: add.counter("source_change_errors_total", "Versions of objects for which an expression of onChangeOf has failed.")?,
             running: add.gauge("sources", "Sources inside the cluster that run here.")?,
             behind: add.gauge(
                 "sources_behind",

@@ -80,6 +80,11 @@ impl SourceProgress<'_> {
 }
 
 impl SourceReporter {
+    pub(super) fn report_change_problem(&self, problem: Option<crate::conditions::ConditionState>) {
+        self.sources
+            .set_change_problem(&self.uid, problem, &self.stop);
+    }
+
     /// Creates the reporter of a source's progress and lag to its Ingestor's status and the metrics. `gap_count` and
     /// `last_gap` are the periods of possibly missed events (`missed` is the cause) that the status has so far.
     pub(super) fn new(

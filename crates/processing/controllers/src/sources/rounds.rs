@@ -23,6 +23,9 @@ pub(super) struct Rounds {
     interval_ms: u64,
     /// Number of the round that runs, or else of the last one.
     number: u64,
+    /// Part of the ids of its events. A requested round has its time there, so that no journal drops them as repeats.
+    id: u64,
+    is_requested: bool,
     /// Reads the list of the round that runs.
     informer: Option<Informer>,
     /// True while the source appends a batch of the round.
@@ -37,6 +40,8 @@ impl Rounds {
             settings: cursor::feed_settings(ingestor.spec.source.informer.as_ref()?),
             interval_ms: watched::round_interval_ms(ingestor)?,
             number: 0,
+            id: 0,
+            is_requested: false,
             informer: None,
             is_appending: false,
         })
@@ -47,16 +52,25 @@ impl Rounds {
         self.number = since_1970_ms(now) / self.interval_ms;
     }
 
+    pub(super) const fn request(&mut self) {
+        self.is_requested = true;
+    }
+
     /// Ends a round that the journal has stored, begins one that is due, and starts its next request.
     pub(super) fn advance(&mut self, now: Now) {
         if self.informer.as_ref().is_some_and(is_listed) {
             self.informer = None;
         }
         let current = since_1970_ms(now.wall) / self.interval_ms;
-        if self.informer.is_none() && current != self.number {
+        if self.informer.is_none() && (current != self.number || self.is_requested) {
             let feed = Feed::new(self.settings, Progress::default());
             self.informer = Some(Informer::new(feed, self.reader.clone()));
             self.number = current;
+            self.id = if std::mem::take(&mut self.is_requested) {
+                since_1970_ms(now.wall)
+            } else {
+                current
+            };
         }
         // Only one page is in memory, and the watch's changes get their turn while the next one is read.
         if let Some(informer) = &mut self.informer
@@ -85,11 +99,7 @@ impl Rounds {
     pub(super) fn take_batch(&mut self, uid: &IngestorUid) -> Option<Vec<SourceEvent>> {
         let objects = self.informer.as_mut()?.feed.take_batch()?.into_iter();
         self.is_appending = true;
-        Some(
-            objects
-                .map(|it| round_event(uid, it, self.number))
-                .collect(),
-        )
+        Some(objects.map(|it| round_event(uid, it, self.id)).collect())
     }
 
     pub(super) const fn is_appending(&self) -> bool {

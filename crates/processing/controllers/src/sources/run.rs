@@ -5,13 +5,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::feed::{Feed, FeedState, Progress, SourceError};
+use ::feed::{Feed, FeedState, Progress, SourceError, WatchEvent, WatchPosition};
 use futures::{FutureExt as _, future::BoxFuture};
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::{
-    Sources, cursor,
+    Sources,
+    changes::{Changes, read_baseline},
+    cursor,
     logs::{self, Logs},
     reporter::{SourceProgress, SourceReporter},
     rounds::{self, Rounds},
@@ -21,7 +24,10 @@ use crate::{
     gateway_choice::{self, GatewaySelector, Purpose, line_event, object_event},
     watched,
 };
-use api::{Ingestor, ingestor::ClusterSource};
+use api::{
+    Ingestor,
+    ingestor::{ClusterSource, Initial},
+};
 use base::{
     IngestorUid, LogId,
     wait::{await_and_clear, sleep_until},
@@ -49,6 +55,9 @@ pub(super) struct Source {
     has_selectors: bool,
     pod_logs: Option<Logs>,
     rounds: Option<Rounds>,
+    /// `None` without `onChangeOf`.
+    changes: Option<Changes>,
+    reader: ObjectReader,
     gateways: GatewaySelector,
     /// True if the status has a cursor for the current settings. Until then, a gateway must first have loaded them.
     has_stored_cursor: bool,
@@ -64,7 +73,7 @@ pub(super) struct Source {
 
 impl Source {
     /// Creates the source of an Ingestor's objects or log lines. It resumes from the cursor in the status, unless that
-    /// has another `settings_digest`. `None`: the Ingestor has no source inside the cluster.
+    /// has another `settings_digest`. `None`: the Ingestor has no source inside the cluster, or an invalid `onChangeOf`.
     pub(super) fn new(
         context: Arc<Context>,
         sources: Arc<Sources>,
@@ -102,6 +111,7 @@ impl Source {
                 (feed, Some(logs), has_stored_cursor, gap_count_and_last)
             }
         };
+        let changes = Changes::of(ingestor, &sources.change_memory).ok()?;
         let selection = watched::selector(source, namespace);
         let has_selectors = !selection.labels.is_empty() || !selection.fields.is_empty();
         let reader = ObjectReader::new(client, selection, users_to_impersonate);
@@ -119,7 +129,9 @@ impl Source {
                 stop,
             ),
             rounds: Rounds::new(ingestor, &reader),
-            informer: Informer::new(feed, reader),
+            informer: Informer::new(feed, reader.clone()),
+            reader,
+            changes,
             pod_logs: logs,
             gateways: GatewaySelector::new(
                 uid.clone(),
@@ -138,14 +150,19 @@ impl Source {
 
     /// Follows the source's objects or logs until it is dropped. Each turn reports the status, appends a batch to a
     /// journal, starts the informer's next API request (`ask`), and waits for the next result or timer.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(mut self, round_requested: &Notify) {
         let clock = Arc::clone(&self.context.clock);
         if let Some(rounds) = &mut self.rounds
             && !self.has_stored_cursor
         {
             rounds.skip_current(clock.now());
         }
-        loop {
+        // If it ends, the manager starts another from the stored cursor.
+        while !self
+            .changes
+            .as_ref()
+            .is_some_and(Changes::should_start_anew)
+        {
             let now = self.context.now();
             // The tick precedes the report, since it marks a watch without changes as established after a while.
             self.informer.feed.on_tick(now.instant);
@@ -172,22 +189,62 @@ impl Source {
             let has_room = self.informer.feed.has_room();
             let has_room_for_lines = logs.is_some_and(|logs| logs.tailer.has_room());
             tokio::select! {
-                event = self.informer.next(has_room) => self.on_informer_event(event),
+                event = self.informer.next(has_room) => self.on_informer_event(event).await,
                 event = logs::next(&mut self.pod_logs), if has_room_for_lines => self.on_log_event(event),
                 answer = rounds::next(self.rounds.as_mut()) => self.on_round_answer(answer),
                 (journal_id, result) = await_and_clear(&mut self.appending) => self.on_append_result(journal_id, result),
+                () = round_requested.notified() => self.rounds.iter_mut().for_each(Rounds::request),
                 () = sleep_until(&*clock, wakeups) => {}
             }
         }
     }
 
     /// Passes an event to the informer, and counts list pages, including those of old snapshots (`ListedBefore`).
-    fn on_informer_event(&mut self, event: InformerEvent) {
+    async fn on_informer_event(&mut self, event: InformerEvent) {
+        let event = self.track_changes(event).await;
         if let InformerEvent::Answer(Answer::Listed(..) | Answer::ListedBefore(..)) = event {
             self.sources.metrics.lists.inc();
         }
         let (now, jitter) = (self.context.now(), rand::random());
         self.informer.take(event, now, jitter);
+    }
+
+    /// Shows `onChangeOf` what the feed would keep from it. If its baseline can't be read, returns that failure in place
+    /// of the current version, which the feed then asks for again.
+    async fn track_changes(&mut self, event: InformerEvent) -> InformerEvent {
+        let (Some(changes), feed) = (&mut self.changes, &self.informer.feed) else {
+            return event;
+        };
+        match &event {
+            InformerEvent::Answer(Answer::Looked(current))
+                if let Some(initial) = changes.unread_baseline =>
+            {
+                let position = match &feed.progress().place {
+                    Some(WatchPosition::After(version)) => Some(*version),
+                    Some(WatchPosition::Within(list)) => list.above.or(list.first),
+                    None => Some(*current).filter(|_| initial == Initial::Skip),
+                };
+                // After a restore of etcd, the position may be in the future.
+                if let Some(position) = position
+                    && let Err(failure) =
+                        Box::pin(read_baseline(changes, &self.reader, position.min(*current))).await
+                {
+                    return InformerEvent::Failed(failure);
+                }
+                changes.unread_baseline = None;
+            }
+            InformerEvent::Answer(Answer::Listed(page, _)) => {
+                changes.on_page(page, feed.awaits_first_page())
+            }
+            InformerEvent::Change(WatchEvent::Deleted(object)) => {
+                changes.on_deleted(object, feed.has_objects());
+            }
+            InformerEvent::Answer(_)
+            | InformerEvent::Change(_)
+            | InformerEvent::End
+            | InformerEvent::Failed(_) => {}
+        }
+        event
     }
 
     fn on_round_answer(&mut self, answer: InformerEvent) {
@@ -227,9 +284,38 @@ impl Source {
         if let Some(events) = self.rounds.as_mut().and_then(|it| it.take_batch(uid)) {
             return Some(events);
         }
-        let objects = self.informer.feed.take_batch()?.into_iter();
+        let objects = self.informer.feed.take_batch()?;
         let to_event = |object| object_event(uid, object, self.has_selectors);
-        Some(objects.map(to_event).collect())
+        let Some(changes) = &mut self.changes else {
+            return Some(objects.into_iter().map(to_event).collect());
+        };
+        let events = changes
+            .select(objects)
+            .into_iter()
+            .map(|(object, headers)| {
+                let mut event = to_event(object);
+                event.headers.extend(headers);
+                event
+            });
+        let events: Vec<_> = events.collect();
+        if std::mem::take(&mut changes.has_new_gap) {
+            self.informer
+                .feed
+                .record_replaced_versions(self.context.now());
+        }
+        if events.is_empty() {
+            self.buffered_since = None;
+            self.acknowledge_objects(0);
+            self.report_status();
+            return None;
+        }
+        Some(events)
+    }
+
+    fn acknowledge_objects(&mut self, too_large: u64) {
+        self.changes.iter_mut().for_each(Changes::commit);
+        let now = self.context.now();
+        self.end_append().acknowledge_batch(now, too_large);
     }
 
     /// Starts to append the next batch to a journal. Without a gateway, it waits up to `HOLD_BATCH_FOR`, then fails.
@@ -307,7 +393,7 @@ impl Source {
                 self.has_stored_cursor = true;
                 match &mut self.pod_logs {
                     Some(logs) => logs.tailer.acknowledge_batch(now, counts.too_large),
-                    None => self.end_append().acknowledge_batch(now, counts.too_large),
+                    None => self.acknowledge_objects(counts.too_large),
                 }
             }
             Err(error) => {
@@ -327,6 +413,7 @@ impl Source {
     /// Drops unstored events after a failed append. The log tailer, or for objects the informer, rereads them later.
     fn on_append_failed(&mut self, error: SourceError) {
         (self.waiting_batch, self.buffered_since) = (None, None);
+        self.changes.iter_mut().for_each(Changes::discard);
         let jitter = rand::random();
         let now = self.context.now();
         match &mut self.pod_logs {
@@ -340,6 +427,13 @@ impl Source {
 
     /// Reports the state and progress of the source for the Ingestor's status and the metrics.
     fn report_status(&mut self) {
+        if let Some(changes) = &mut self.changes {
+            self.sources
+                .metrics
+                .change_errors
+                .inc_by(changes.take_error_count());
+            self.reporter.report_change_problem(changes.problem());
+        }
         let mut state = self.informer.feed.state();
         let mut progress = SourceProgress::Objects(self.informer.feed.progress());
         if let Some(logs) = &self.pod_logs {

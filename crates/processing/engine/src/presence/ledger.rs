@@ -1,7 +1,7 @@
 //! Compares the findings of an Ingestor with those that its reports carry. It does no I/O.
 
 use std::{
-    collections::{BTreeMap, HashMap, hash_map::Entry},
+    collections::{BTreeMap, BTreeSet, HashMap, hash_map::Entry},
     hash::{DefaultHasher, Hash as _, Hasher as _},
     sync::Arc,
     time::Duration,
@@ -63,6 +63,8 @@ pub(super) struct Ledger {
     /// How many reports carry each finding.
     carriers: HashMap<Key, u32>,
     findings: HashMap<Key, Finding>,
+    /// The number of keys that both of these have.
+    carried_findings: usize,
     /// The findings whose label is wrong, and when to write it.
     wrong: HashMap<Key, Millis>,
     open: OpenCounts,
@@ -86,20 +88,18 @@ impl Ledger {
 
     /// Returns whether a report carries a finding that has no Observation.
     pub(super) fn lacks_findings(&self) -> bool {
-        self.carriers
-            .keys()
-            .any(|key| !self.findings.contains_key(key))
+        self.carriers.len() > self.carried_findings
     }
 
     pub(super) fn has_wrong_labels(&self) -> bool {
         !self.wrong.is_empty()
     }
 
-    /// Stores the `names` of a report's findings. With `None`, it can't be decided, and keeps its earlier ones.
+    /// Stores the `names` of a report's findings. Unless they are complete, it also keeps its earlier ones.
     pub(super) fn put_report(
         &mut self,
         uid: &str,
-        names: Option<&[String]>,
+        (names, is_complete): (&[String], bool),
         written_at: Millis,
         now: Millis,
     ) {
@@ -108,13 +108,14 @@ impl Ledger {
             .remove(&key_of(uid))
             .map(|it| it.findings)
             .unwrap_or_default();
-        let findings = names.map_or_else(
-            || earlier.clone(),
-            |it| it.iter().map(|name| key_of(name)).collect(),
-        );
+        let kept = earlier.iter().copied().filter(|_| !is_complete);
+        let findings: BTreeSet<_> = names.iter().map(|name| key_of(name)).chain(kept).collect();
+        let findings: Box<[_]> = findings.into_iter().collect();
         self.references += findings.len();
         for key in &findings {
-            *self.carriers.entry(*key).or_default() += 1;
+            let carriers = self.carriers.entry(*key).or_default();
+            self.carried_findings += usize::from(*carriers == 0 && self.findings.contains_key(key));
+            *carriers += 1;
             self.review(*key, now);
         }
         self.reports.insert(
@@ -157,6 +158,7 @@ impl Ledger {
                 *carriers.get_mut() -= 1;
                 if *carriers.get() == 0 {
                     carriers.remove();
+                    self.carried_findings -= usize::from(self.findings.contains_key(key));
                 }
             }
             self.review(*key, now);
@@ -186,6 +188,7 @@ impl Ledger {
         {
             self.wrong.remove(&key);
         }
+        self.carried_findings += usize::from(earlier.is_none() && self.carriers.contains_key(&key));
         self.uncount(earlier);
         let counted = open.map(|(namespace, severity)| (self.count(namespace, severity), severity));
         self.findings.insert(
@@ -206,6 +209,7 @@ impl Ledger {
     fn forget_finding(&mut self, key: Key) {
         self.wrong.remove(&key);
         let finding = self.findings.remove(&key);
+        self.carried_findings -= usize::from(finding.is_some() && self.carriers.contains_key(&key));
         self.uncount(finding);
     }
 
@@ -293,7 +297,7 @@ mod tests {
 
     fn write(ledger: &mut Ledger, uid: &str, names: &str, second: i64) {
         let names: Vec<_> = names.chars().map(String::from).collect();
-        ledger.put_report(uid, Some(&names), at(second), at(second));
+        ledger.put_report(uid, (&names, true), at(second), at(second));
     }
 
     /// Makes the corrections, and returns them: `-a` marks `a` as absent, and `+a` opens it again.
@@ -337,7 +341,7 @@ mod tests {
         let mut ledger = ledger();
         ledger.delete_report("one", at(100));
         write(&mut ledger, "next", "a", 109);
-        ledger.put_report("next", None, at(110), at(110));
+        ledger.put_report("next", (&[], false), at(110), at(110));
         assert_eq!(correct(&mut ledger, 200), "");
     }
 
@@ -346,7 +350,7 @@ mod tests {
         let mut ledger = ledger();
         ledger.delete_report("one", at(601));
         ledger.begin_list_of_reports();
-        ledger.put_report("two", Some(&["b".to_owned()]), at(0), at(700));
+        ledger.put_report("two", (&["b".to_owned()], true), at(0), at(700));
         ledger.end_list_of_reports(at(700));
         assert_eq!(correct(&mut ledger, 1_000), "");
         write(&mut ledger, "three", "", 1_000);

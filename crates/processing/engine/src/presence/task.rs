@@ -11,6 +11,7 @@ use super::{
     board::{MAX_HASHES, Place},
     full_watch::{FullWatch, Update},
     ledger::{Ledger, OpenCounts},
+    missing::{MissingFindings, Situation},
 };
 use crate::{retention::Backlog as _, shared::Shared};
 use api::{
@@ -72,8 +73,8 @@ struct Task<'a> {
     write_failure: Option<(Millis, Failure, u32)>,
     round_interval_ms: u64,
     round: u64,
-    /// The last round in which new findings lacked room.
-    lacked_room_in: Option<u64>,
+    missing: MissingFindings,
+    has_counted: bool,
 }
 
 pub(super) async fn run(
@@ -111,7 +112,8 @@ pub(super) async fn run(
             write_failure: None,
             round_interval_ms,
             round: shared.clock.now().0.unsigned_abs() / round_interval_ms,
-            lacked_room_in: None,
+            missing: MissingFindings::default(),
+            has_counted: false,
         };
         task.run_while_it_fits(is_too_large).await;
         is_too_large = true;
@@ -184,9 +186,10 @@ impl Task<'_> {
                 } else {
                     created_at(&report).min(now)
                 };
-                let names = compiled.observation_names(record_of(self.uid, &report, now));
+                let (names, is_complete) =
+                    compiled.observation_names(record_of(self.uid, &report, now));
                 self.ledger
-                    .put_report(&report.uid, names.as_deref(), written_at, now);
+                    .put_report(&report.uid, (&names, is_complete), written_at, now);
                 tokio::task::yield_now().await;
             }
         }
@@ -195,7 +198,10 @@ impl Task<'_> {
     fn on_observations(&mut self, update: Update) {
         let observations = match update {
             Update::ListBegins => return self.ledger.begin_list_of_findings(),
-            Update::ListEnds => return self.ledger.end_list_of_findings(),
+            Update::ListEnds => {
+                self.has_counted = true;
+                return self.ledger.end_list_of_findings();
+            }
             Update::Listed(observations) | Update::Changed(observations) => observations,
         };
         let now = self.shared.clock.now();
@@ -269,16 +275,34 @@ impl Task<'_> {
             failure.map(|it| (self.shared.clock.now(), it, failures.saturating_add(1)));
     }
 
+    fn situation(&self, lacks_room: bool) -> Situation {
+        if lacks_room {
+            Situation::NoRoom
+        } else if !self.is_current() {
+            Situation::Unsettled
+        } else if !self.ledger.lacks_findings() {
+            Situation::Complete
+        } else if self
+            .shared
+            .journals
+            .backlog(self.uid, self.shared.clock.instant())
+            > 0
+        {
+            Situation::Unsettled
+        } else {
+            Situation::Missing
+        }
+    }
+
     fn publish(&mut self) {
         let quota = &self.shared.quota;
         let lacks_room = quota.lacks_room_for_findings(self.namespace);
-        // What was skipped stays missing until the next round has brought it.
-        let is_awaited = |round: &u64| self.round <= round + 1 && self.ledger.lacks_findings();
-        self.lacked_room_in = if lacks_room {
-            Some(self.round)
-        } else {
-            self.lacked_room_in.filter(is_awaited)
-        };
+        if self
+            .missing
+            .review(self.situation(lacks_room), self.shared.clock.now())
+        {
+            self.shared.sources.request_round(self.uid);
+        }
         if !self.ledger.has_wrong_labels() {
             self.write_failure = None;
         }
@@ -292,8 +316,8 @@ impl Task<'_> {
                 "new findings {fate}: {}",
                 quota.explain_lack_of_room(self.namespace)
             ))
-        } else if self.lacked_room_in.is_some() {
-            Some("findings were skipped at the limit of Observations. There is room again, and they appear within a quarter of dedup.untilAbsentFor".to_owned())
+        } else if self.missing.are_skipped {
+            Some("findings were skipped at the limit of Observations. There is room again, and the reports will be read again".to_owned())
         } else if let Some((_, failure, 2..)) = &self.write_failure {
             Some(format!(
                 "the label {ABSENT_LABEL} can't be written, and is tried again: {failure}"
@@ -307,8 +331,14 @@ impl Task<'_> {
         } else {
             None
         };
-        self.place
-            .publish(self.ledger.open(), self.lacked_room_in.is_some(), problem);
+        // The counts of half a list would look like a drop.
+        let none = OpenCounts::new();
+        let open = if self.has_counted {
+            self.ledger.open()
+        } else {
+            &none
+        };
+        self.place.publish(open, self.missing.are_skipped, problem);
     }
 }
 

@@ -35,9 +35,21 @@ pub(super) fn outlasts(queue: &ForwardState, recent: &ForwardProblem) -> bool {
     recent.reason == Reason::DeadLetters.as_str() && unhandled(queue) > 0
 }
 
-/// Returns whether only this core's memory tells of the mapping's dead letters, as with a gateway before 0.7.0.
-pub(super) fn is_mapping_uncounted(inputs: &StatusInputs<'_>) -> bool {
-    inputs.facts.and_then(of_mapping).is_none()
+/// Returns the condition for a new dead letter of the mapping, which matters more than the expression error that has
+/// caused it. With a gateway before 0.7.0, only this core's memory tells of it.
+pub(super) fn recent_condition(
+    inputs: &StatusInputs<'_>,
+    message: String,
+) -> Option<ConditionState> {
+    match inputs.facts.and_then(of_mapping) {
+        None => Some(ConditionState::new(
+            true,
+            Reason::DeadLetters.as_str(),
+            message,
+        )),
+        Some(0) => None,
+        Some(_) => condition(inputs),
+    }
 }
 
 /// Returns `Degraded=True` while the Ingestor has such dead letters. The last one's cause is known for ten minutes.

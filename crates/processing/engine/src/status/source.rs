@@ -20,6 +20,7 @@ use controllers::{
     rights,
     sources::{ACCOUNT, SourceState},
 };
+use decide::changes::ChangeExpressions;
 use journal::facts::Refusal;
 
 /// Returns `status.source`: how far the Ingestor has read its objects or logs, as last reported or else as stored.
@@ -58,8 +59,21 @@ pub(super) fn inherited_ready_condition<'a>(inputs: &StatusInputs<'a>) -> Option
     })
 }
 
+/// Gateways don't compile these expressions, so they report no mistake in them.
+fn invalid_on_change_of(ingestor: &Ingestor) -> Option<ConditionState> {
+    let error =
+        ChangeExpressions::new(&ingestor.spec.source.informer.as_ref()?.on_change_of).err()?;
+    Some(condition_false(
+        Reason::InvalidExpression,
+        format!("{error}; nothing is watched until this is fixed"),
+    ))
+}
+
 /// Computes the condition `Accepted` for an Ingestor that watches objects or logs, from the gateways' report.
 pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
+    if let Some(invalid) = invalid_on_change_of(inputs.ingestor) {
+        return invalid;
+    }
     let pending = |message| condition_unknown(Reason::Pending, message);
     let Some(report) = inputs.facts else {
         return pending("no gateway has it yet");
@@ -92,6 +106,9 @@ pub(super) fn ready_condition(
     inputs: &StatusInputs<'_>,
     source: ClusterSource<'_>,
 ) -> ConditionState {
+    if let Some(invalid) = invalid_on_change_of(inputs.ingestor) {
+        return invalid;
+    }
     let namespace = inputs.ingestor.metadata.namespace.as_deref();
     let namespace = namespace.unwrap_or_default();
     let resource = rights::resource(source);

@@ -29,6 +29,7 @@ use base::{
     SpecDigest,
 };
 use command::cluster::text_at;
+use decide::changes::{CHANGE_HEADER, CHANGES_HEADER, ChangeExpressions, Values};
 use decide::{
     forward::{self, CompiledQueue},
     names,
@@ -420,7 +421,18 @@ fn informer_event(ingestor: &Ingestor, object: &Value) -> Option<Arrival> {
     if own.is_some_and(|own| !namespace.is_empty() && own != namespace) {
         return None;
     }
-    let headers = vec![("content-type".into(), "application/json".into())];
+    let mut headers = vec![("content-type".into(), "application/json".into())];
+    // A file has no previous version, so each value comes from none.
+    if !informer.on_change_of.is_empty() {
+        let expressions = ChangeExpressions::new(&informer.on_change_of).ok()?;
+        let (values, error) = expressions.values(object.to_string().as_bytes());
+        if let Some(error) = error {
+            return Some(Err(error));
+        }
+        let changes = expressions.describe(&Values::default(), &values);
+        headers.push((CHANGE_HEADER.into(), "updated".into()));
+        headers.push((CHANGES_HEADER.into(), changes.into()));
+    }
     match embedded::selects(object, &informer.label_selector, &informer.field_selector) {
         Ok(is_selected) => {
             is_selected.then(|| Ok(trial_event(headers, object.to_string().into_bytes())))

@@ -96,7 +96,7 @@ fn after(uptime: Duration, stored: &IngestorStatus, gateways: &[Gateway]) -> Ing
             },
             ..inputs(&ingestor, facts.as_ref())
         };
-        compute_fleet_status(&inputs, Some(&journals), None)
+        compute_fleet_status(&inputs, Some(&journals), None, None)
     };
     let status = compute(stored);
     assert_eq!(compute(&status), status);

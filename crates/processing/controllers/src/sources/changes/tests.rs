@@ -1,0 +1,113 @@
+use serde_json::json;
+
+use super::{memory::MAX_INGESTOR_BYTES, *};
+
+fn changes(memory: &Memory) -> Changes {
+    let texts = [("color".to_owned(), "body.color".to_owned())];
+    Changes::new(
+        ChangeExpressions::new(&texts.into()).unwrap(),
+        memory.share("team"),
+    )
+}
+
+fn object(uid: &str, version: Version, color: &str) -> Object {
+    let body = if color.is_empty() {
+        json!({})
+    } else {
+        json!({ "color": color })
+    };
+    Object {
+        key: uid.into(),
+        uid: uid.into(),
+        version,
+        body: body.to_string().into(),
+        gone: false,
+    }
+}
+
+/// Returns the last header of each event that these versions of `door` become.
+fn told(changes: &mut Changes, versions: &[(Version, &str)]) -> Vec<Box<str>> {
+    let objects = versions
+        .iter()
+        .map(|(version, color)| object("door", *version, color));
+    let events = changes.select(objects.collect()).into_iter();
+    events
+        .map(|(_, mut headers)| headers.pop().unwrap().1)
+        .collect()
+}
+
+#[test]
+fn a_change_counts_only_once_the_journal_has_it() {
+    let mut changes = changes(&Memory::default());
+    let versions = [(1, "blue"), (2, "blue"), (3, "red")];
+    for _ in 0..2 {
+        changes.discard();
+        assert_eq!(
+            told(&mut changes, &versions),
+            ["created".into(), "color: blue → red".into()]
+        );
+    }
+    changes.commit();
+    assert!(told(&mut changes, &[(4, "red")]).is_empty());
+}
+
+#[test]
+fn changes_before_a_baseline_of_the_present_are_unknown() {
+    let mut changes = changes(&Memory::default());
+    changes.learn(object("door", 9, "red"), 5);
+    let said = told(&mut changes, &[(7, "blue"), (9, "red"), (10, "green")]);
+    assert_eq!(said.join(", "), "unknown, unknown, color: red → green");
+    assert!(changes.has_new_gap);
+}
+
+#[test]
+fn an_error_shows_until_its_object_is_deleted_or_missing_in_a_list() {
+    let mut changes = changes(&Memory::default());
+    changes.learn(object("wall", 1, ""), 1);
+    changes.on_deleted(&object("door", 3, ""), true);
+    told(&mut changes, &[(2, "")]);
+    changes.commit();
+    assert!(changes.problem().unwrap().message.contains("for 1 of"));
+    changes.on_page(&Page::default(), false);
+    assert_eq!(changes.entries.len(), 1, "a list that resumes");
+    changes.on_page(&Page::default(), true);
+    assert!(changes.problem().is_none() && changes.entries.is_empty());
+    assert_eq!(changes.take_error_count(), 2);
+}
+
+#[test]
+fn a_namespace_without_room_gets_unknown_changes_until_there_is_some() {
+    let memory = Memory::default();
+    let mut others = [
+        memory.share("team"),
+        memory.share("team"),
+        memory.share("other"),
+    ];
+    assert!(
+        others
+            .iter_mut()
+            .all(|it| it.take(MAX_INGESTOR_BYTES) && !it.take(1))
+    );
+    let mut changes = changes(&memory);
+    changes.learn(object("door", 1, "blue"), 1);
+    assert_eq!(told(&mut changes, &[(2, "red")]), ["unknown".into()]);
+    assert_eq!(changes.problem().unwrap().reason, "ChangesMissed");
+    assert!(!changes.should_start_anew());
+    drop(others);
+    assert!(changes.should_start_anew());
+}
+
+#[test]
+fn an_object_may_leave_the_selectors_and_return_within_a_batch() {
+    let mut changes = changes(&Memory::default());
+    changes.on_deleted(&object("door", 2, "blue"), true);
+    assert_eq!(
+        told(&mut changes, &[(1, "blue"), (3, "blue")]).join(", "),
+        "created, created"
+    );
+    changes.commit();
+    assert_eq!(
+        told(&mut changes, &[(4, "red")]),
+        ["color: blue → red".into()]
+    );
+}
