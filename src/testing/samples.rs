@@ -38,9 +38,10 @@ pub const SAMPLES: [&str; 17] = [
 ];
 
 /// Names of the sample Ingestors in `examples/` that follow objects or logs of the cluster.
-pub const SOURCES: [&str; 9] = [
+pub const SOURCES: [&str; 10] = [
     "cluster/certificates",
     "cluster/config-changes",
+    "cluster/deployment-changes",
     "cluster/error-logs",
     "cluster/failed-jobs",
     "cluster/failed-rollouts",

@@ -1,6 +1,7 @@
 //! Tests `zen-fabric` as a running process, from the view of users, webhook senders and operators.
 
 mod brokers;
+mod changes;
 mod destinations;
 pub(crate) mod dev;
 mod examples;

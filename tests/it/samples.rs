@@ -252,6 +252,7 @@ fn no_watch_announces_an_old_state_again() {
     // Each event of these samples is something that has just happened.
     let happenings = [
         "cluster/config-changes",
+        "cluster/deployment-changes",
         "cluster/error-logs",
         "cluster/warnings",
     ];

@@ -1,5 +1,6 @@
 - dedup: "Fingerprint { window_end: Millis(1795430784161) }"
   labels:
+    zen.io/alert-id: cw83j82ge9zdwjgzs6xc
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: alertmanager
   name: alertmanager-z7wy5m863xptxc3k9h05
@@ -38,6 +39,7 @@
     ttlSecondsAfterCreation: 604800
 - dedup: "Fingerprint { window_end: Millis(1795495080870) }"
   labels:
+    zen.io/alert-id: pfyx2keh9rvds7zrzwtb
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: alertmanager
   name: alertmanager-g7kf2sbxrjx6bfepyn0q

@@ -1,5 +1,6 @@
 - dedup: Event
   labels:
+    zen.io/alert-id: gn3fq3rb306j7as5cpgz
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: amazon-sns
   name: amazon-sns-p9ddfydk923nzktwkfyy

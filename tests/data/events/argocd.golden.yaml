@@ -30,6 +30,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795450742585) }"
   labels:
     zen.io/alert: nsda1mxz9t0ywhhkh8wx
+    zen.io/alert-id: nsda1mxz9t0ywhhkh8wx
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: argocd
   name: argocd-zf5928f8n4sqzz76zrzq
@@ -61,6 +62,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795488799925) }"
   labels:
     zen.io/alert: 97qgvhw4bhern1hc2dw9
+    zen.io/alert-id: 97qgvhw4bhern1hc2dw9
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: argocd
   name: argocd-z6hdv74m0rnvr4h2z1em
@@ -121,6 +123,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795431575474) }"
   labels:
     zen.io/alert: s0t1b2b2qwccq625kyxr
+    zen.io/alert-id: s0t1b2b2qwccq625kyxr
     zen.io/event: dp8yztvhm5w28n7m72f1
     zen.io/source: argocd
   name: argocd-39xa4yx8jp8s16nkjyyz
@@ -152,6 +155,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795500303369) }"
   labels:
     zen.io/alert: 23t92vzc1zsx3avxd90p
+    zen.io/alert-id: 23t92vzc1zsx3avxd90p
     zen.io/event: dp8yztvhm5w28n7m72f1
     zen.io/source: argocd
   name: argocd-k8z6pjs94yrzx7ha43bv
@@ -183,6 +187,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795503271386) }"
   labels:
     zen.io/alert: rtj4nf09mb2jc1m71z10
+    zen.io/alert-id: rtj4nf09mb2jc1m71z10
     zen.io/event: z4ejspa38agh35htdavt
     zen.io/source: argocd
   name: argocd-savj0bjw3j9832yfjwse

@@ -27,6 +27,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795462894380) }"
   labels:
     zen.io/alert: qa5jpfwy7yjb5vrdbq9c
+    zen.io/alert-id: qa5jpfwy7yjb5vrdbq9c
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: flux
   name: flux-2pb1mtessvf918whrgrg
@@ -81,6 +82,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795494648605) }"
   labels:
     zen.io/alert: t96hn6s8m9nhmqw429cx
+    zen.io/alert-id: t96hn6s8m9nhmqw429cx
     zen.io/event: dp8yztvhm5w28n7m72f1
     zen.io/source: flux
   name: flux-tk5j60ysf2gaz5gcqwth

@@ -1,5 +1,6 @@
 - dedup: Event
   labels:
+    zen.io/alert-id: 52xtanejp1n9tvfar8e1
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: github
   name: github-p9ddfydk923nzktwkfyy

@@ -46,6 +46,7 @@
     ttlSecondsAfterCreation: 604800
 - dedup: Event
   labels:
+    zen.io/alert-id: kavwnxtyc8ja4z3zzjky
     zen.io/event: z4ejspa38agh35htdavt
     zen.io/source: gitlab
   name: gitlab-2ajcbs916wdkm47mj35a

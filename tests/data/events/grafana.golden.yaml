@@ -1,5 +1,6 @@
 - dedup: "Fingerprint { window_end: Millis(1795498060573) }"
   labels:
+    zen.io/alert-id: q1yn9x0472a82amt9h75
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: grafana
   name: grafana-f8g4b932s5rkp42xp1bf
@@ -38,6 +39,7 @@
     ttlSecondsAfterCreation: 604800
 - dedup: "Fingerprint { window_end: Millis(1795464252071) }"
   labels:
+    zen.io/alert-id: ejqf8n5nvgm8tzcy9rm9
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: grafana
   name: grafana-a2a5212kk7jdtcxj76xy
@@ -77,6 +79,7 @@
     ttlSecondsAfterCreation: 604800
 - dedup: "Fingerprint { window_end: Millis(1795483793815) }"
   labels:
+    zen.io/alert-id: ch8xemz8b8tyt0dkpgp2
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: grafana
   name: grafana-af7achgbvq8q64g32sc9

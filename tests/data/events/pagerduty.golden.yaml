@@ -1,5 +1,6 @@
 - dedup: Event
   labels:
+    zen.io/alert-id: v887zf3x4f0n52xv25r7
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: pagerduty
   name: pagerduty-p9ddfydk923nzktwkfyy
@@ -51,6 +52,7 @@
     ttlSecondsAfterCreation: 2592000
 - dedup: Event
   labels:
+    zen.io/alert-id: v887zf3x4f0n52xv25r7
     zen.io/event: z4ejspa38agh35htdavt
     zen.io/source: pagerduty
   name: pagerduty-2ajcbs916wdkm47mj35a

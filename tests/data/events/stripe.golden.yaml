@@ -1,5 +1,6 @@
 - dedup: Event
   labels:
+    zen.io/alert-id: 6tzs1h4wgbms743cp22y
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: stripe
   name: stripe-p9ddfydk923nzktwkfyy
@@ -26,6 +27,7 @@
     ttlSecondsAfterCreation: 2592000
 - dedup: Event
   labels:
+    zen.io/alert-id: vsxavm474fpddy22b6sq
     zen.io/event: dp8yztvhm5w28n7m72f1
     zen.io/source: stripe
   name: stripe-438a04t3ggr4g1f65epk

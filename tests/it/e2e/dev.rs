@@ -78,10 +78,16 @@ impl Dev {
     ) -> Self {
         let _ = fs::remove_file(data.with_extension("ready.json"));
         let mut process = Process::run("dev", data, |command| {
-            let command = configure(command.args(["--gateway-port=0", "--api-port=0"]));
-            let sets_cores = |arg: &OsStr| arg.to_string_lossy().starts_with("--replicas");
-            if !command.get_args().any(sets_cores) {
-                command.arg("--replicas=1");
+            let command = configure(command.arg("--gateway-port=0"));
+            for (own, default) in [
+                (&["--replicas"][..], "--replicas=1"),
+                (&["--kubeconfig", "--api-port"], "--api-port=0"),
+            ] {
+                let is_own =
+                    |arg: &OsStr| own.iter().any(|it| arg.to_string_lossy().starts_with(it));
+                if !command.get_args().any(is_own) {
+                    command.arg(default);
+                }
             }
             command
         });

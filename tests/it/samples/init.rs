@@ -19,6 +19,7 @@ async fn init_prints_the_specs_of_the_samples() {
         ("trivy -n security -A", "cluster/trivy-reports"),
         ("kyverno -n security -A", "cluster/policy-reports"),
         ("kubernetes-warnings", "cluster/warnings"),
+        ("deployments", "cluster/deployment-changes"),
     ] {
         let ingestor = init(arguments).await.pop().unwrap();
         assert_eq!(ingestor["spec"], samples::manifest(sample)["spec"]);

@@ -75,7 +75,7 @@ pub struct Args {
     #[arg(long, value_name = "NAMESPACE:NAME", requires = "subject", value_parser = grant::parse_account)]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "zen-system:zen-fabric-gateway")]
     rbac: Option<grant::Account>,
-    /// For trivy, kyverno and kubernetes-warnings: watch the whole cluster. The Observations stay in --namespace
+    /// For trivy, kyverno, kubernetes-warnings and deployments: watch the whole cluster. The Observations stay in --namespace
     #[arg(short = 'A', long, requires = "namespace")]
     all_namespaces: bool,
     /// For a source of Observations: also print a Destination that sends them to Slack

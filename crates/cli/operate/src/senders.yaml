@@ -163,7 +163,7 @@ azure-event-grid:
     - The key doesn't cover the body.
     - With Microsoft Entra ID, use jwt instead of the key.
   retries: for up to 24 hours by default
-  limits: "one request may have several events: `explode: body`"
+  limits: "one request may have several events. It is forwarded whole, with the type of the first"
   checked: docs
 
 bitbucket:

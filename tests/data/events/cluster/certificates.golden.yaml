@@ -1,6 +1,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795492981605) }"
   labels:
     zen.io/alert: 8xs8z9pavtr7ps8q0yxm
+    zen.io/alert-id: 8xs8z9pavtr7ps8q0yxm
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: certificates
   name: certificates-ezj7y11hr78r1j9rfv5y

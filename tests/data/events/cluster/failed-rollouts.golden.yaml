@@ -1,6 +1,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795445746031) }"
   labels:
     zen.io/alert: n7pdetfd7bxn15fjj2j7
+    zen.io/alert-id: n7pdetfd7bxn15fjj2j7
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: failed-rollouts
   name: failed-rollouts-gd2n6czxcsm8539j6ap2

@@ -28,7 +28,7 @@ pub(super) struct Signal {
     sender_sample: Option<&'static str>,
 }
 
-pub(super) static SIGNALS: [Signal; 4] = [
+pub(super) static SIGNALS: [Signal; 5] = [
     Signal {
         name: "falco",
         title: "Alerts of Falco",
@@ -51,6 +51,12 @@ pub(super) static SIGNALS: [Signal; 4] = [
         name: "kubernetes-warnings",
         title: "Warnings of Kubernetes",
         example: include_str!("../../../../../examples/cluster/warnings.yaml"),
+        sender_sample: None,
+    },
+    Signal {
+        name: "deployments",
+        title: "What changes in Deployments",
+        example: include_str!("../../../../../examples/cluster/deployment-changes.yaml"),
         sender_sample: None,
     },
 ];
