@@ -1,6 +1,7 @@
 //! Benchmarks for docs/dev/performance.md.
 
 mod accepted;
+mod changes;
 mod destinations;
 mod findings;
 mod footprint;
@@ -70,6 +71,8 @@ pub(crate) enum Row {
     Sources,
     /// A core's memory and writes for 100,000 findings that don't change
     Findings,
+    /// A core's memory for the values of `onChangeOf` of 10,000 Deployments
+    Changes,
     /// Forwarding: CPU and events a second beside nginx, which must be installed; latency; memory
     Forward,
     /// Forwarding with the manifests of `init`, which sign and keep a history, over TLS and with bodies of 8 KiB
@@ -136,6 +139,7 @@ impl Row {
             Self::Neighbours => neighbours::measure(bench, results).await,
             Self::Sources => sources::measure(bench, results).await,
             Self::Findings => results.add([findings::measure(bench).await?]),
+            Self::Changes => results.add([changes::measure(bench).await?]),
             Self::Forward => forward::measure(bench, results).await,
             Self::Init => results.add([forward::init::measure(bench).await?]),
             Self::Replies => forward::replies::measure(bench, results).await,

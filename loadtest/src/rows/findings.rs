@@ -21,7 +21,7 @@ const WATCH_FOR: Duration = Duration::from_secs(40);
 
 pub(super) async fn measure(bench: &Bench) -> Result<Measured> {
     let rig = bench
-        .start_with(Api::Embedded, 1, "--max-observations=1000000")
+        .start_with(Api::Embedded, 2, "--max-observations=1000000")
         .await?;
     for report in 0..REPORTS {
         let data: Value = (0..FINDINGS_EACH)
