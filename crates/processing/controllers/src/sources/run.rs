@@ -234,7 +234,7 @@ impl Source {
                 changes.unread_baseline = None;
             }
             InformerEvent::Answer(Answer::Listed(page, _)) => {
-                changes.on_page(page, feed.awaits_first_page())
+                changes.on_page(page, feed.awaits_first_page());
             }
             InformerEvent::Change(WatchEvent::Deleted(object)) => {
                 changes.on_deleted(object, feed.has_objects());

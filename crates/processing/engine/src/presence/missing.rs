@@ -41,7 +41,7 @@ impl MissingFindings {
         match situation {
             Situation::NoRoom => (self.are_skipped, self.has_tried) = (true, false),
             Situation::Complete => {
-                (self.are_skipped, self.has_tried, self.rounds) = (false, false, 0)
+                (self.are_skipped, self.has_tried, self.rounds) = (false, false, 0);
             }
             Situation::Unsettled | Situation::Missing => {}
         }
