@@ -1,10 +1,8 @@
 # What docs/production.md puts into my.yaml, for all regions. The image and the way in for senders are in fleet.yaml.
+# That is a cloud's load balancer, which ignores core.markLostGateways. Set that only for a region with an Ingress.
 gateway:
   historyBytes: 2Gi
   deliverToOwnServices: true
-core:
-  # Cores of version 0.5.0 don't start with this.
-  markLostGateways: true
 teams:
   enabled: true
   # All who may look up their own events.

@@ -73,8 +73,13 @@ fn a_new_region_has_the_guides_values() {
     for (name, value) in added.as_object().unwrap() {
         region["gateway"][name] = value.clone();
     }
-    // fleet.yaml has the image, and the way in for senders.
-    let elsewhere = ["repository", "ingress", "trustedProxies"];
+    // fleet.yaml has the image, and the way in for senders, which ignores marks on lost gateways.
+    let elsewhere = [
+        "repository",
+        "ingress",
+        "trustedProxies",
+        "markLostGateways",
+    ];
     for (section, values) in guide.as_object().unwrap() {
         for (name, value) in values.as_object().into_iter().flatten() {
             if !elsewhere.contains(&name.as_str()) {
