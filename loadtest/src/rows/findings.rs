@@ -44,7 +44,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Measured> {
     )
     .to_owned();
     let total = REPORTS * FINDINGS_EACH;
-    rig.rate(&uid, total, |tally| tally.observed).await?;
+    rig.rate(&uid, REPORTS, |tally| tally.observed).await?;
     let list: Value =
         serde_json::from_str(&get(&rig, "limit=1").await?).attempt("read the list")?;
     let version = text(&list, "/metadata/resourceVersion");
