@@ -62,7 +62,7 @@ impl<K: Clone + Eq + Hash, V: PartialEq> ControlLoops<K, V> {
     }
 
     /// Spawns `work` as the loop of the object `key` in this `version`. `work` gets a token that is cancelled when the
-    /// loop has to stop, and the `Notify` that [`Self::wake`] triggers.
+    /// loop has to stop, and the `Notify` that `wake` triggers.
     pub fn start<F>(
         &mut self,
         key: K,
