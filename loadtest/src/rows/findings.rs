@@ -45,6 +45,8 @@ pub(super) async fn measure(bench: &Bench) -> Result<Measured> {
     .to_owned();
     let total = REPORTS * FINDINGS_EACH;
     rig.rate(&uid, REPORTS, |tally| tally.observed).await?;
+    // The rate leaves out the last tenth, whose new findings would count as writes.
+    rig.until_drained().await?;
     let list: Value =
         serde_json::from_str(&get(&rig, "limit=1").await?).attempt("read the list")?;
     let version = text(&list, "/metadata/resourceVersion");
