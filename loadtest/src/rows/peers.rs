@@ -60,7 +60,10 @@ impl System {
                 let receiver = Receiver::start(HEALTHY)?;
                 Box::pin(on_jetstream::bento(&bench.scratch, bus, receiver)).await
             }
-            Self::ArgoEvents(bus) => Box::pin(on_jetstream::argo_events(&bench.scratch, bus)).await,
+            Self::ArgoEvents(bus) => {
+                let receiver = Receiver::start(HEALTHY)?;
+                Box::pin(on_jetstream::argo_events(&bench.scratch, bus, receiver, 1)).await
+            }
         }
     }
 }

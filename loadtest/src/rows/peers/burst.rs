@@ -43,6 +43,7 @@ const fn bus(servers: usize, sync: SyncInterval) -> Bus {
 }
 
 pub(super) const SYNCED_REPLICAS: Bus = bus(3, SyncInterval::Always);
+pub(super) const UNSYNCED_REPLICAS: Bus = bus(3, SyncInterval::Default);
 
 /// Zen Fabric comes first and Bento second, here and in [`REPLICATED`].
 pub(super) const SINGLE: [(System, &str); 4] = [
@@ -74,7 +75,7 @@ pub(super) const REPLICATED: [(System, &str); 3] = [
         "Bento, with three copies in JetStream, each synced",
     ),
     (
-        System::ArgoEvents(bus(3, SyncInterval::Default)),
+        System::ArgoEvents(UNSYNCED_REPLICAS),
         "Argo Events, with three copies in JetStream, synced every 2 minutes",
     ),
 ];

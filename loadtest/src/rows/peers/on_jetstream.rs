@@ -1,5 +1,7 @@
 //! Runs Bento and Argo Events, each with NATS servers of its own.
 
+mod argo_objects;
+
 use std::{
     ffi::OsString,
     fs,
@@ -10,12 +12,12 @@ use std::{
 };
 
 use async_nats::jetstream;
-use futures::StreamExt as _;
+use futures::TryStreamExt as _;
 use harness::{
     endpoints::SECRET,
     error::{Attempt as _, Error, Result},
     objects::eventually,
-    receiver::{HEALTHY, Receiver},
+    receiver::Receiver,
     sender::HttpClient,
 };
 use tempfile::TempDir;
@@ -24,7 +26,10 @@ use zen_fabric::testing::{cluster::Process, provided};
 use super::{CONNECTIONS, Running};
 use crate::generator::{Requests, Sender};
 
-pub(super) const PATH: &str = "/hook";
+/// Returns the path of a peer's route. Bento has only the first. All are equally long, as [`Requests::paths`] needs.
+pub(super) fn path_of(route: usize) -> String {
+    format!("/hook-{route:03}")
+}
 
 /// Name and subject of the stream in the settings of Bento.
 const STREAM: &str = "hooks";
@@ -36,6 +41,9 @@ const RARE_COLLECTIONS: &str = "GOGC=400";
 
 /// NATS and Argo Events work on one message at a time, so a second thread only looks for work.
 const ONE_THREAD: &str = "GOMAXPROCS=1";
+
+/// A `Sensor` subscribes all of its triggers at once, and with 128 that didn't always finish.
+const ROUTES_OF_A_SENSOR: usize = 16;
 
 /// When NATS syncs its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,7 +124,7 @@ impl Peer {
     fn write(&self, name: &str, template: &str) -> Result<OsString> {
         let text = template
             .replace("$PORT", &self.endpoint.port().to_string())
-            .replace("$PATH", PATH)
+            .replace("$PATH", &path_of(0))
             .replace("$SECRET", SECRET)
             .replace("$BUS", &self.bus_url())
             .replace("$REPLICAS", &self.servers.len().to_string())
@@ -155,14 +163,15 @@ impl Peer {
     /// Waits until the peer listens, and checks that it verifies requests.
     async fn into_running(self) -> Result<Running> {
         self.until_listening(self.endpoint).await?;
-        let url = format!("http://{}{PATH}", self.endpoint);
+        let path = path_of(0);
+        let url = format!("http://{}{path}", self.endpoint);
         let status = HttpClient::default().status_unsigned(&url).await?;
         if !status.is_client_error() {
             return Err(Error::new(format!(
                 "a peer answers an unsigned request with {status}"
             )));
         }
-        let mut sender = Sender::new(self.endpoint, CONNECTIONS, "", Requests::github(PATH));
+        let mut sender = Sender::new(self.endpoint, CONNECTIONS, "", Requests::github(&path));
         sender.success = 200;
         let mut storage_pids: Vec<_> = self.processes.iter().filter_map(Process::id).collect();
         Ok(Running {
@@ -218,36 +227,52 @@ pub(super) async fn bento(scratch: &Path, bus: Bus, receiver: Receiver) -> Resul
     peer.into_running().await
 }
 
-/// Starts an `EventSource` and a `Sensor`. They read Secrets from a fixed path, so the peer's folder is their root.
-pub(super) async fn argo_events(scratch: &Path, bus: Bus) -> Result<Running> {
-    let (mut peer, bus) = Peer::start(scratch, bus, Receiver::start(HEALTHY)?).await?;
+/// Starts an `EventSource` and its `Sensor`s. They read Secrets from a fixed path, so the peer's folder is their root.
+pub(super) async fn argo_events(
+    scratch: &Path,
+    bus: Bus,
+    receiver: Receiver,
+    routes: usize,
+) -> Result<Running> {
+    let (mut peer, bus) = Peer::start(scratch, bus, receiver).await?;
     let deleted = bus.delete_stream(STREAM).await;
     deleted.attempt("delete the stream that only Bento uses")?;
     let root = peer.dir.path().to_owned();
     fs::copy(find("argo-events")?, root.join("program")).attempt("copy Argo Events")?;
     peer.write("argo-events/secrets/github/token", SECRET)?;
     peer.write("bus.yaml", include_str!("argo-events/bus.yaml"))?;
-    peer.write("source.yaml", include_str!("argo-events/source.yaml"))?;
-    peer.write("sensor.yaml", include_str!("argo-events/sensor.yaml"))?;
+    peer.write("source.yaml", &argo_objects::source(routes).to_string())?;
     let variables = ["LOG_LEVEL=error", RARE_COLLECTIONS, ONE_THREAD];
-    let in_root = |role: &str| {
+    let in_root = |role: &str, file: &str| {
         let unshare = ["unshare", "--map-root-user", "--root"].map(OsString::from);
-        let command = ["/program", role, &format!("/{role}.yaml"), "/bus.yaml"].map(OsString::from);
+        let command = ["/program", role, file, "/bus.yaml"].map(OsString::from);
         [&unshare[..], &[root.clone().into()], &command].concat()
     };
-    peer.spawn(&variables, &in_root("source"))?;
+    peer.spawn(&variables, &in_root("source", "/source.yaml"))?;
     // The source makes the stream.
     peer.until_listening(peer.endpoint).await?;
-    peer.spawn(&variables, &in_root("sensor"))?;
+    for first in (0..routes).step_by(ROUTES_OF_A_SENSOR) {
+        let (end, file) = (
+            routes.min(first + ROUTES_OF_A_SENSOR),
+            format!("sensor-{first}.yaml"),
+        );
+        peer.write(&file, &argo_objects::sensor(first..end).to_string())?;
+        peer.spawn(&variables, &in_root("sensor", &format!("/{file}")))?;
+        until_subscribed(&bus, end).await?;
+    }
+    peer.into_running().await
+}
+
+async fn until_subscribed(bus: &jetstream::Context, triggers: usize) -> Result<()> {
     eventually("the Sensor has subscribed", START_WITHIN, async || {
         let stream = bus
             .get_stream("default")
             .await
             .attempt("find the stream of Argo Events")?;
         // With replicas, a consumer is listed before it has begun, and it takes only events that come later.
-        let consumer = stream.consumers().next().await;
-        Ok(consumer.is_some_and(|it| it.is_ok_and(|it| it.num_waiting > 0)))
+        let consumers = stream.consumers().try_collect::<Vec<_>>().await;
+        Ok(consumers
+            .is_ok_and(|all| all.iter().filter(|it| it.num_waiting > 0).count() == triggers))
     })
-    .await?;
-    peer.into_running().await
+    .await
 }

@@ -130,7 +130,7 @@ fn running_fleet(mut rig: Rig, sender: Sender) -> (Running, Rc<Rig>) {
 
 async fn start_bento(bench: &Bench, load: Load) -> Result<Running> {
     let mut running = REPLICATED[1].0.start(bench).await?;
-    running.sender.requests = Requests::github_varied(on_jetstream::PATH, load.body_bytes);
+    running.sender.requests = Requests::github_varied(&on_jetstream::path_of(0), load.body_bytes);
     running.sender.connections = CONNECTIONS;
     warm(running).await
 }

@@ -1,4 +1,4 @@
-//! Measures a real day beside Bento: GitHub's payloads, many Ingestors, a slow service and a distant store.
+//! Measures a real day beside Bento and Argo Events: GitHub's payloads, many Ingestors, a slow service and a distant store.
 
 mod ageing;
 mod api_server;
@@ -36,13 +36,13 @@ use crate::{
     rows::{
         gateways::require_no_errors,
         peers::{
-            burst::{SYNCED_REPLICAS, figures},
+            burst::{SYNCED_REPLICAS, UNSYNCED_REPLICAS, figures},
             on_jetstream,
         },
     },
 };
 
-/// Events a second in the warm-up. Both systems keep up with that.
+/// Events a second in the warm-up. All systems keep up with that.
 const WARM_UP_RATE: u32 = 100;
 
 /// Events that are under way at the limit. This is more than Bento sends at once.
@@ -51,8 +51,12 @@ const UNDER_WAY: usize = 1_536;
 /// Time at the limit. Each journal has several checkpoints in it.
 const LIMIT_SECONDS: u64 = 40;
 
-/// Bento has no periodic work, so a short time shows what a rate costs it.
-const BENTO_SECONDS: u64 = 15;
+/// The peers have no periodic work, so a short time shows what a rate costs them.
+const PEER_SECONDS: u64 = 15;
+
+/// Routes of Argo Events, which get equal shares of the events. Each delivers one at a time, so together they
+/// pass 630 a second. More routes cost NATS more CPU than two processors have left.
+const ARGO_ROUTES: usize = 80;
 
 const LIKE_BENTO: &str = ", without history and signing";
 
@@ -113,10 +117,11 @@ pub(crate) const LARGE: Day = Day {
 };
 
 impl Day {
-    /// Runs one system after the other, because a fleet and its API server would take CPU from Bento's turns.
+    /// Runs one system after the other, because a fleet and its API server would take CPU from a peer's turns.
     pub(crate) async fn measure(&self, bench: &Bench, results: &mut Results) -> Result<()> {
         provided::find("octokit").map_err(Error::new)?;
         let bento = Box::pin(self.measure_bento(bench, results)).await?;
+        Box::pin(self.measure_argo_events(bench, results)).await?;
         let ours = Box::pin(self.measure_fleet(bench, results)).await?;
         results.add(self.ratios("", (&ours, 0.85, 1.4), &bento))?;
         let like_bento = Box::pin(self.measure_like_bento(bench, results)).await?;
@@ -164,26 +169,44 @@ impl Day {
     async fn measure_bento(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
         let receiver = Receiver::start_realistic()?;
         let bento = on_jetstream::bento(&bench.scratch, SYNCED_REPLICAS, receiver);
-        let mut bento = Box::pin(bento).await?;
-        bento.sender.requests = Requests::github_examples(on_jetstream::PATH);
-        warm_up(&mut bento, &[on_jetstream::PATH.to_owned()]).await?;
+        let bento = Box::pin(bento).await?;
+        self.measure_peer(bench, ("Bento", bento), 1, results).await
+    }
+
+    /// Argo Events would sync each event by itself, so it runs with the faster default of NATS.
+    async fn measure_argo_events(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
+        let receiver = Receiver::start_realistic()?;
+        let argo =
+            on_jetstream::argo_events(&bench.scratch, UNSYNCED_REPLICAS, receiver, ARGO_ROUTES);
+        let argo = Box::pin(argo).await?;
+        self.measure_peer(bench, ("Argo Events", argo), ARGO_ROUTES, results)
+            .await
+    }
+
+    async fn measure_peer(
+        &self,
+        bench: &Bench,
+        (name, mut peer): (&str, Running),
+        routes: usize,
+        results: &mut Results,
+    ) -> Result<Turn> {
+        let paths: Vec<_> = (0..routes).map(on_jetstream::path_of).collect();
+        peer.sender.requests = Requests::github_examples(&paths[0]);
+        warm_up(&mut peer, &paths).await?;
         for step in &STEPS {
-            let phase = hold_rate(&mut bento, step.rate, scaled(bench, BENTO_SECONDS)).await?;
+            let phase = hold_rate(&mut peer, step.rate, scaled(bench, PEER_SECONDS)).await?;
             let mut result = format!("{:.0} millicores with NATS", phase.millicores);
             if step.rate > 0 {
                 let [p50, p95, p99] =
                     [50, 95, 99].map(|it| format_number(percentile(&phase.delays, it)));
                 result = format!("{result}; p50 {p50}, p95 {p95}, p99 {p99} ms to the service");
             }
-            let what = format!("Bento at {}/s", step.rate);
+            let what = format!("{name} at {}/s", step.rate);
             results.add([figures(self.row, &what, result)])?;
         }
-        let (limit, refused) = hold_limit(&mut bento, scaled(bench, LIMIT_SECONDS)).await?;
-        results.add([figures(
-            self.row,
-            "Bento at its limit",
-            describe_limit(&limit, refused),
-        )])?;
+        let (limit, refused) = hold_limit(&mut peer, scaled(bench, LIMIT_SECONDS)).await?;
+        let what = format!("{name} at its limit");
+        results.add([figures(self.row, &what, describe_limit(&limit, refused))])?;
         Ok(limit)
     }
 
