@@ -34,11 +34,15 @@ PROGRAMS_kafka := kafka
 PROGRAMS_nats := nats-server
 PROGRAMS_peers := nats-server bento argo-events seaweedfs
 PROGRAMS_production := nats-server bento seaweedfs
-PROGRAMS_real := $(PROGRAMS_production) octokit
+PROGRAMS_real := $(PROGRAMS_peers) octokit
 PROGRAMS_store := seaweedfs
 PROGRAMS_search = seaweedfs
+PROGRAMS_throughput := octokit
 PROGRAMS_webhooks := seaweedfs octokit
 ROW_PROGRAMS = $(foreach row,$(if $(NAMES_ROWS),$(foreach name,$(ARGS),$(firstword $(subst -, ,$(name)))),kafka nats peers real store),$(PROGRAMS_$(row)))
+# The row `throughput` compares with release 0.2.0.
+FIRST_RELEASE := target/first-release/target/release/zen-fabric
+ROW_BUILDS = $(if $(filter throughput,$(if $(NAMES_ROWS),$(ARGS),throughput)),$(FIRST_RELEASE))
 # `off` skips the profile-guided optimization of the shipped program, which takes half of its build.
 PGO ?= $(if $(filter image,$(MAKECMDGOALS)),off,on)
 image dist release shipped: export PGO := $(PGO)
@@ -265,7 +269,13 @@ harness:
 api-server:
 	./tools/provide.sh etcd kube-apiserver kubectl
 
-load: shipped harness ## Measure the performance goals, and write docs/dev/performance.md: over an hour; ARGS=accepted: that row alone
+$(FIRST_RELEASE):
+	test -d target/first-release || git clone --quiet --no-checkout . target/first-release
+	git -C target/first-release checkout --quiet --detach 13b2fb6f
+	cd target/first-release && ../../tools/record.sh target/release/zen-fabric release off \
+		$(CARGO) build --locked --release --bin zen-fabric --target-dir target
+
+load: shipped harness $(ROW_BUILDS) ## Measure the performance goals, and write docs/dev/performance.md: over an hour; ARGS=accepted: that row alone
 	./tools/provide.sh etcd kube-apiserver kubectl $(ROW_PROGRAMS)
 	$(LOADTEST) $(ARGS)
 

@@ -36,6 +36,9 @@ struct Cli {
     /// The zen-fabric program to measure
     #[arg(long, default_value = "target/shipped/zen-fabric")]
     binary: PathBuf,
+    /// The program of release 0.2.0, for the row throughput
+    #[arg(long, default_value = "target/first-release/target/release/zen-fabric")]
+    first_release: PathBuf,
     /// Folder for data directories; its disk is the one that is measured
     #[arg(long, default_value = "target/loadtest")]
     scratch: PathBuf,
@@ -170,6 +173,7 @@ async fn run(cli: &Cli) -> Result<bool> {
     raise_open_files_limit()?;
     let bench = Bench {
         binary: cli.binary.clone(),
+        first_release: cli.first_release.clone(),
         scratch: cli.scratch.clone(),
         broker_events: cli.broker_events,
         ring_events: cli.ring_events,

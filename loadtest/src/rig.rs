@@ -41,6 +41,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) struct Bench {
     /// The `zen-fabric` program to measure.
     pub(crate) binary: PathBuf,
+    /// The program of release 0.2.0.
+    pub(crate) first_release: PathBuf,
     /// Folder for data directories. Its disk is the one that is measured.
     pub(crate) scratch: PathBuf,
     /// Number of events in one turn of the benchmarks of brokers.

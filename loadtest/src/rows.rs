@@ -24,7 +24,7 @@ use crate::rig::Bench;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Row {
-    /// GitHub's payloads to 50 Ingestors, with a slow service and a distant store, beside Bento: CPU, limit, latency and bill
+    /// GitHub's payloads to 50 Ingestors, with a slow service and a distant store, beside Bento and Argo Events: CPU, limit, latency and bill
     RealDay,
     /// The same with 1,000 Ingestors
     #[value(name = "real-day-1000")]
@@ -45,6 +45,8 @@ pub(crate) enum Row {
     ProductionLarge,
     /// The same set-up after 600,000 events, beside Bento: lasting rate, CPU, and latency at fixed rates
     ProductionSustained,
+    /// The highest rate without a growing backlog, against that of release 0.2.0
+    Throughput,
     /// Forwarding by a plain gateway, by Argo Events and by Bento, each with NATS `JetStream`. Argo Events needs user namespaces
     Peers,
     /// The highest rate that each of these delivers for a minute without a growing backlog
@@ -126,6 +128,7 @@ impl Row {
             Self::ProductionSustained => {
                 Box::pin(peers::production::lasting::measure(bench, results)).await
             }
+            Self::Throughput => Box::pin(peers::throughput::measure(bench, results)).await,
             Self::Peers => results.add(peers::burst::measure(bench).await?),
             Self::PeersSustained => peers::sustained::measure(bench, results).await,
             Self::PeersReplicated => results.add(peers::burst::measure_replicated(bench).await?),

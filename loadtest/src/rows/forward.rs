@@ -66,7 +66,7 @@ fn dropper() -> Value {
     ingestor
 }
 
-async fn until_it_has(receiver: &Receiver, requests: u64) -> Result<()> {
+pub(super) async fn until_it_has(receiver: &Receiver, requests: u64) -> Result<()> {
     eventually("the receiver has all events", TIMEOUT, async || {
         Ok(receiver.received.lock().requests >= requests)
     })

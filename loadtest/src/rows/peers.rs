@@ -5,6 +5,7 @@ pub(super) mod burst;
 mod on_jetstream;
 pub(super) mod production;
 pub(super) mod sustained;
+pub(super) mod throughput;
 
 use std::{any::Any, sync::Arc};
 
