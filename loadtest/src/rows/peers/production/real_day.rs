@@ -55,8 +55,9 @@ const LIMIT_SECONDS: u64 = 40;
 const PEER_SECONDS: u64 = 15;
 
 /// Routes of Argo Events, which get equal shares of the events. Each delivers one at a time, so together they
-/// pass 630 a second. More routes cost NATS more CPU than two processors have left.
-const ARGO_ROUTES: usize = 80;
+/// pass 700 a second. More routes cost NATS more CPU than two processors have left. The number shares no factor with
+/// 100, or the events that the service fails would all take the same few routes.
+const ARGO_ROUTES: usize = 89;
 
 const LIKE_BENTO: &str = ", without history and signing";
 
