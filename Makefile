@@ -40,8 +40,8 @@ PROGRAMS_search = seaweedfs
 PROGRAMS_throughput := octokit
 PROGRAMS_webhooks := seaweedfs octokit
 ROW_PROGRAMS = $(foreach row,$(if $(NAMES_ROWS),$(foreach name,$(ARGS),$(firstword $(subst -, ,$(name)))),kafka nats peers real store),$(PROGRAMS_$(row)))
-# The row `throughput` compares with release 0.2.0.
-FIRST_RELEASE := target/first-release/target/release/zen-fabric
+# The row `throughput` compares with release 0.2.0, in the profile that it was shipped with.
+FIRST_RELEASE := target/first-release/target/dist/zen-fabric
 ROW_BUILDS = $(if $(filter throughput,$(if $(NAMES_ROWS),$(ARGS),throughput)),$(FIRST_RELEASE))
 # `off` skips the profile-guided optimization of the shipped program, which takes half of its build.
 PGO ?= $(if $(filter image,$(MAKECMDGOALS)),off,on)
@@ -272,8 +272,8 @@ api-server:
 $(FIRST_RELEASE):
 	test -d target/first-release || git clone --quiet --no-checkout . target/first-release
 	git -C target/first-release checkout --quiet --detach 13b2fb6f
-	cd target/first-release && ../../tools/record.sh target/release/zen-fabric release off \
-		$(CARGO) build --locked --release --bin zen-fabric --target-dir target
+	cd target/first-release && ../../tools/record.sh target/dist/zen-fabric dist off \
+		$(CARGO) build --locked --profile dist --bin zen-fabric --target-dir target
 
 load: shipped harness $(ROW_BUILDS) ## Measure the performance goals, and write docs/dev/performance.md: over an hour; ARGS=accepted: that row alone
 	./tools/provide.sh etcd kube-apiserver kubectl $(ROW_PROGRAMS)

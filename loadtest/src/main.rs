@@ -37,7 +37,7 @@ struct Cli {
     #[arg(long, default_value = "target/shipped/zen-fabric")]
     binary: PathBuf,
     /// The program of release 0.2.0, for the row throughput
-    #[arg(long, default_value = "target/first-release/target/release/zen-fabric")]
+    #[arg(long, default_value = "target/first-release/target/dist/zen-fabric")]
     first_release: PathBuf,
     /// Folder for data directories; its disk is the one that is measured
     #[arg(long, default_value = "target/loadtest")]
