@@ -42,7 +42,7 @@ use command::{
 };
 use coordination::records::{Grant, Life, MemberRecord, MemberState, ShardMapSpec};
 use ops::kube::fence::{self, POLICY};
-use resources::health::HealthReport;
+use resources::health::DetailedReport;
 
 /// Interval at which `zen-fabric check` reads the leader's Lease until it is renewed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -209,7 +209,7 @@ async fn run_checks(
     }
     // An error is ignored: `objects::judge` reports it if Ingestors can't be listed.
     let (of_endpoints, closed) = incoming::check_endpoints(client).await.unwrap_or_default();
-    let report = HealthReport::read(client, SystemClock.now()).await;
+    let report = DetailedReport::read(client, None, SystemClock.now()).await;
     let (mut of_objects, mut notes) = objects::judge(&report, &closed);
     if !has_leader {
         notes.push(distrust_statuses(&mut of_objects));
@@ -217,7 +217,7 @@ async fn run_checks(
     if only_fleet {
         notes.extend(take_failures(&mut of_objects));
     }
-    let sizes = history_size::note(&fleet_client, &report, SystemClock.now());
+    let sizes = history_size::note(&fleet_client, &report.health, SystemClock.now());
     notes.extend(Box::pin(sizes).await);
     notes.extend(repeats::notes(client, None, SystemClock.now()).await);
     findings.extend(of_endpoints.into_iter().chain(of_objects));

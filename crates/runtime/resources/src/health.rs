@@ -42,6 +42,16 @@ pub struct HealthReport {
     pub object_count: usize,
 }
 
+/// A [`HealthReport`], with the facts by which `check` tells each problem only once.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct DetailedReport {
+    pub health: HealthReport,
+    /// For the Ingestors in `health.objects` that have both: the worst problem, and the entries that have a reason.
+    pub hindered: Vec<(ObjectProblem, Vec<HinderedEntry>)>,
+}
+
 #[derive(Deserialize)]
 struct Page {
     metadata: ListMeta,
@@ -56,13 +66,7 @@ impl HealthReport {
 
     /// Like [`HealthReport::read`], for one namespace. `None`: for all.
     pub async fn read_in(client: &Client, namespace: Option<&str>, now: Millis) -> Self {
-        let mut report = Self::default();
-        report.add_kind::<Ingestor>(client, namespace, now).await;
-        report.add_kind::<Destination>(client, namespace, now).await;
-        report
-            .add_kind::<RemediationRule>(client, namespace, now)
-            .await;
-        report
+        DetailedReport::read(client, namespace, now).await.health
     }
 
     /// Returns the number of problems of this level that are counted, but not listed.
@@ -87,6 +91,27 @@ impl HealthReport {
         self.problems.insert(index, problem);
         self.problems.truncate(MAX_LISTED);
     }
+}
+
+impl DetailedReport {
+    /// Lists the objects of one namespace, or with `None` of all, and judges each by its status.
+    pub async fn read(client: &Client, namespace: Option<&str>, now: Millis) -> Self {
+        let mut report = Self::default();
+        report.add_kind::<Ingestor>(client, namespace, now).await;
+        report.add_kind::<Destination>(client, namespace, now).await;
+        report
+            .add_kind::<RemediationRule>(client, namespace, now)
+            .await;
+        report
+    }
+
+    fn add_summary(&mut self, kind: &str, object: &Object, now: Millis) {
+        let (summary, entries) = (object.summary(kind, now), object.hindered_entries());
+        if let Some(problem) = summary.problem.as_ref().filter(|_| !entries.is_empty()) {
+            self.hindered.push((problem.clone(), entries));
+        }
+        self.health.objects.push(summary);
+    }
 
     async fn add_kind<K: Resource<DynamicType = ()>>(
         &mut self,
@@ -108,23 +133,22 @@ impl HealthReport {
                     Ok(page) => page,
                     // The kind isn't installed, so it has no objects.
                     Err(failure) if failure.cause.code() == Some(404) => return,
-                    Err(failure) => return self.unchecked.push((kind.into_owned(), failure)),
+                    Err(failure) => {
+                        return self.health.unchecked.push((kind.into_owned(), failure));
+                    }
                 };
             // A drill delays its events on purpose, and judges them itself.
             page.items.retain(|it| !it.is_from_drill());
-            for object in &page.items {
-                let problem = object.problem(&kind, now);
-                let dead_letters = object.hidden_dead_letters(&kind, problem.as_ref());
-                for problem in problem.into_iter().chain(dead_letters) {
-                    self.add(problem);
-                }
+            for problem in page.items.iter().flat_map(|it| it.problems(&kind, now)) {
+                self.health.add(problem);
             }
-            let summaries = page.items.iter().map(|it| it.summary(&kind, now));
-            self.objects.extend(summaries.take(room));
-            self.object_count += page.items.len();
+            for object in page.items.iter().take(room) {
+                self.add_summary(&kind, object, now);
+            }
+            self.health.object_count += page.items.len();
             room = room.saturating_sub(page.items.len());
             for own in page.items.iter().filter_map(Object::forwarded) {
-                let sums = self.forwarded.get_or_insert_default();
+                let sums = self.health.forwarded.get_or_insert_default();
                 sums.sent = sums.sent.saturating_add(own.sent);
                 sums.backlog = sums.backlog.saturating_add(own.backlog);
             }
@@ -170,6 +194,24 @@ mod tests {
         assert_eq!(unlisted, [0, 23]);
         let unchecked = report.unchecked.iter().map(|(kind, _)| kind);
         assert!(unchecked.eq(["Destination"]));
+    }
+
+    #[tokio::test]
+    async fn only_entries_with_a_reason_are_hindered() {
+        let service = tower::service_fn(async |request: Request<Body>| {
+            let mut list = page(2, "DestinationBehind", "");
+            if request.uri().path().ends_with("ingestors") {
+                list["items"][0]["status"]["destinations"] =
+                    json!([{ "name": "audit" }, { "name": "billing", "reason": "ReceiverFails" }]);
+            }
+            Response::builder().body(Body::from(list.to_string().into_bytes()))
+        });
+        let report = DetailedReport::read(&Client::new(service, "default"), None, Millis(0)).await;
+        let [(problem, entries)] = &report.hindered[..] else {
+            panic!("{:?}", report.hindered);
+        };
+        assert_eq!(problem.reason, "DestinationBehind");
+        assert!(entries.iter().map(|it| &it.name).eq(["billing"]));
     }
 
     #[tokio::test]

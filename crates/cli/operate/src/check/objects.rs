@@ -1,6 +1,6 @@
 //! Checks whether each Ingestor, Destination and remediation rule works, by its conditions.
 
-use resources::health::{HealthReport, HinderedEntry, Level, ObjectProblem, ObjectSummary};
+use resources::health::{DetailedReport, HinderedEntry, Level, ObjectProblem, ObjectSummary};
 
 use super::Finding;
 use api::{
@@ -10,7 +10,8 @@ use api::{
 
 /// Returns a failed finding for each object that doesn't work, and notes for warnings and for kinds that the user may
 /// not list. Ingestors in `closed` are left out, since the check of endpoints reports them.
-pub(super) fn judge(report: &HealthReport, closed: &[String]) -> (Vec<Finding>, Vec<String>) {
+pub(super) fn judge(detailed: &DetailedReport, closed: &[String]) -> (Vec<Finding>, Vec<String>) {
+    let report = &detailed.health;
     let (mut findings, mut notes) = (Vec::new(), Vec::new());
     for problem in &report.problems {
         let ObjectProblem {
@@ -24,9 +25,9 @@ pub(super) fn judge(report: &HealthReport, closed: &[String]) -> (Vec<Finding>, 
         let text = format!("{kind} {name} {summary}: {reason}: {message}");
         match level {
             Level::Failure if kind == "Ingestor" && closed.contains(name) => {}
-            Level::Failure if is_reported_by_ingestor(problem, report, closed) => {}
+            Level::Failure if is_reported_by_ingestor(problem, detailed, closed) => {}
             Level::Failure => findings.push(Finding::failed(text)),
-            Level::Warning if is_quoted_by_ingestor(problem, report) => {}
+            Level::Warning if is_quoted_by_ingestor(problem, detailed) => {}
             Level::Warning => notes.push(text),
         }
     }
@@ -70,17 +71,15 @@ pub(super) fn judge(report: &HealthReport, closed: &[String]) -> (Vec<Finding>, 
 /// Returns the entries that name the Destination of a problem, each with the problem of its Ingestor.
 fn entries_for<'a>(
     problem: &'a ObjectProblem,
-    report: &'a HealthReport,
+    report: &'a DetailedReport,
 ) -> impl Iterator<Item = (&'a ObjectProblem, &'a HinderedEntry)> {
     let destination = problem
         .name
         .split_once('/')
         .filter(|_| problem.kind == "Destination");
-    let troubled = report
-        .objects
+    report
+        .hindered
         .iter()
-        .filter_map(|it| Some((it.problem.as_ref()?, &it.hindered_entries)));
-    troubled
         .flat_map(|(of_ingestor, entries)| entries.iter().map(move |entry| (of_ingestor, entry)))
         .filter(move |(of_ingestor, entry)| {
             let namespace = of_ingestor.name.split_once('/').map(|(it, _)| it);
@@ -91,7 +90,7 @@ fn entries_for<'a>(
 /// Returns whether the line of an Ingestor already names this Destination and the reason of its failure.
 fn is_reported_by_ingestor(
     problem: &ObjectProblem,
-    report: &HealthReport,
+    report: &DetailedReport,
     closed: &[String],
 ) -> bool {
     let has_breaking_event =
@@ -106,16 +105,13 @@ fn is_reported_by_ingestor(
 }
 
 /// Returns whether the note of an Ingestor already names the event that breaks this Destination's connections.
-fn is_quoted_by_ingestor(problem: &ObjectProblem, report: &HealthReport) -> bool {
+fn is_quoted_by_ingestor(problem: &ObjectProblem, report: &DetailedReport) -> bool {
     let is_failing = |reason: &String| *reason == DestinationReason::EventsFailing;
     is_failing(&problem.reason)
         && entries_for(problem, report).any(|(of_ingestor, entry)| {
             // Its condition has only the first entry whose events fail.
-            let summary = report
-                .objects
-                .iter()
-                .find(|it| it.problem.as_ref() == Some(of_ingestor));
-            let mut entries = summary.into_iter().flat_map(|it| &it.hindered_entries);
+            let own = report.hindered.iter().filter(|(it, _)| it == of_ingestor);
+            let mut entries = own.flat_map(|(_, entries)| entries);
             is_failing(&of_ingestor.reason)
                 && entry.breaking_event.is_some()
                 && entries.find(|it| it.reason.as_ref().is_some_and(is_failing)) == Some(entry)
@@ -140,28 +136,25 @@ mod tests {
     #[test]
     fn an_event_that_breaks_connections_is_noted_once() {
         let named = "the event e1 may crash the service";
-        let object = |kind: &str, (condition, reason, message): (&str, &str, &str)| {
+        let problem = |kind: &str, (condition, reason, message): (&str, &str, &str)| {
             let condition = json!({ "type": condition, "status": "True", "reason": reason, "message": message });
-            let entry =
-                json!({ "name": "billing", "reason": "EventsFailing", "breakingEvent": "e1" });
-            let entries = Vec::from_iter((kind == "Ingestor").then_some(entry));
-            let status = json!({ "conditions": [condition], "destinations": entries });
+            let status = json!({ "conditions": [condition] });
             let object =
                 json!({ "metadata": { "namespace": "shop", "name": "billing" }, "status": status });
-            ObjectSummary::of(kind, &object, Millis(0))
+            ObjectSummary::of(kind, &object, Millis(0)).problem.unwrap()
         };
+        let entry = json!({ "name": "billing", "reason": "EventsFailing", "breakingEvent": "e1" });
+        let entry: HinderedEntry = serde_json::from_value(entry).unwrap();
         for (reason, message) in [
             ("EventsFailing", named),
             ("ShapingWarning", "another cause"),
         ] {
-            let mut report = HealthReport::default();
-            for summary in [
-                object("Ingestor", ("Degraded", reason, message)),
-                object("Destination", ("Ready", "EventsFailing", named)),
-            ] {
-                report.add(summary.problem.clone().unwrap());
-                report.objects.push(summary);
-            }
+            let of_ingestor = problem("Ingestor", ("Degraded", reason, message));
+            let of_destination = problem("Destination", ("Ready", "EventsFailing", named));
+            let mut report = DetailedReport::default();
+            report.health.add(of_ingestor.clone());
+            report.health.add(of_destination);
+            report.hindered.push((of_ingestor, vec![entry.clone()]));
             let (_, notes) = judge(&report, &[]);
             assert_eq!(notes.concat().matches(named).count(), 1, "{notes:?}");
         }
@@ -175,8 +168,11 @@ mod tests {
                 object: "destinations".into(),
                 cause: Cause::from_answer(code, None, b""),
             };
-            let mut report = HealthReport::default();
-            report.unchecked.push(("Destination".to_owned(), failure));
+            let mut report = DetailedReport::default();
+            report
+                .health
+                .unchecked
+                .push(("Destination".to_owned(), failure));
             let (findings, notes) = judge(&report, &[]);
             assert!(findings.iter().all(|finding| !finding.ok));
             assert_eq!((findings.len(), notes.len()), (failed, noted));

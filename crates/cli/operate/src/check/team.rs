@@ -18,7 +18,7 @@ use command::{
     cluster::{self, text_at},
     connection::{ClusterFlags, non_empty_variable},
 };
-use resources::health::HealthReport;
+use resources::health::DetailedReport;
 
 /// Returns the namespace whose objects alone are to be checked: that of the `flag` if it has no fleet, or that of the
 /// kubeconfig's context for a user who names none and may not read the fleet. `None`: the fleet is to be checked.
@@ -79,9 +79,9 @@ impl<'a> TeamCheck<'a> {
         namespace: &str,
     ) -> (Vec<Finding>, Vec<String>) {
         let now = SystemClock.now();
-        let report = HealthReport::read_in(client, Some(namespace), now).await;
+        let report = DetailedReport::read(client, Some(namespace), now).await;
         let (mut findings, mut notes) = objects::judge(&report, &[]);
-        if report.object_count == 0 {
+        if report.health.object_count == 0 {
             let text = format!(
                 "you can see neither a fleet nor an Ingestor in the namespace {namespace}: name the release's namespace, or a team's, with -n"
             );
@@ -105,7 +105,7 @@ impl<'a> TeamCheck<'a> {
     async fn ask_gateways(
         &mut self,
         namespace: &str,
-        report: &HealthReport,
+        report: &DetailedReport,
     ) -> Result<Finding, Failure> {
         let levels = Levels::exactly(Level::Events);
         let gateways = match self.gateways.take() {

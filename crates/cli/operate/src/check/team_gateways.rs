@@ -12,7 +12,7 @@ use crate::{
 };
 use command::Failure;
 use ops::admin::history::OBSERVATIONS;
-use resources::health::HealthReport;
+use resources::health::DetailedReport;
 
 /// Gateways answer from memory, but a journal may be on its way to another one.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -42,7 +42,10 @@ impl Queue {
 }
 
 /// Compares what the gateways say now with the statuses in `report`. Fails if one of them can't be asked.
-pub(super) async fn check(gateways: &Gateways, report: &HealthReport) -> Result<Finding, Failure> {
+pub(super) async fn check(
+    gateways: &Gateways,
+    report: &DetailedReport,
+) -> Result<Finding, Failure> {
     let asking = async {
         let survey = gateways.survey().await;
         if let Some(outage) = judge_store(&survey.lists) {
@@ -65,12 +68,13 @@ fn judge_store(lists: &Lists) -> Option<Finding> {
     ))
 }
 
-fn judge_queues(queues: Vec<Queue>, report: &HealthReport) -> Finding {
+fn judge_queues(queues: Vec<Queue>, report: &DetailedReport) -> Finding {
     let (of_cores, forwarded): (Vec<_>, Vec<_>) =
         queues.into_iter().partition(|it| it.name == OBSERVATIONS);
     let unprocessed: u64 = of_cores.iter().map(|it| it.waiting).sum();
     let waiting: u64 = forwarded.iter().map(|it| it.waiting).sum();
     let in_statuses = report
+        .health
         .forwarded
         .map_or(0, |it| u64::try_from(it.backlog).unwrap_or(0));
     let hidden: BTreeSet<&str> = forwarded
@@ -90,17 +94,13 @@ fn judge_queues(queues: Vec<Queue>, report: &HealthReport) -> Finding {
 }
 
 /// Returns whether the statuses already say why events wait for this Destination.
-fn is_reported(destination: &str, report: &HealthReport) -> bool {
+fn is_reported(destination: &str, report: &DetailedReport) -> bool {
     let suffix = format!("/{destination}");
-    let mut objects = report.objects.iter();
+    let mut objects = report.health.objects.iter();
     let own = objects.find(|it| it.kind == "Destination" && it.name.ends_with(&suffix));
+    let mut entries = report.hindered.iter().flat_map(|(_, entries)| entries);
     own.is_some_and(|it| !it.is_enabled || it.problem.is_some())
-        || report
-            .objects
-            .iter()
-            .filter(|it| it.problem.is_some())
-            .flat_map(|it| &it.hindered_entries)
-            .any(|it| it.name == destination)
+        || entries.any(|it| it.name == destination)
 }
 
 #[cfg(test)]
@@ -135,10 +135,8 @@ mod tests {
                 sent: sent.into(),
                 failed: vec![0, 4, 0],
             };
-            let report = HealthReport {
-                forwarded: Some(ForwardTotals { sent: 9, backlog }),
-                ..HealthReport::default()
-            };
+            let mut report = DetailedReport::default();
+            report.health.forwarded = Some(ForwardTotals { sent: 9, backlog });
             let Finding { ok, text } = judge_queues(vec![queue], &report);
             assert!(ok == is_ok && text.contains("6 events wait"), "{text}");
         }

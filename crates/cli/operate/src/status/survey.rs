@@ -20,7 +20,7 @@ use command::{
     connection::{ClusterAccess, ClusterFlags},
 };
 use ops::admin::gateway::Status;
-use resources::health::ObjectSummary;
+use resources::health::ObjectProblem;
 
 /// The processes' answers must not wait long for an API server that is down.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -99,13 +99,8 @@ async fn read_ingestors(client: &Client) -> Result<Vec<IngestorReport>, String> 
     let report = |ingestor: &Value| {
         let waiting = ingestor.pointer("/status/waiting");
         let waiting = waiting.and_then(|it| Vec::<Waiting>::deserialize(it).ok());
-        let summary = ObjectSummary::of("Ingestor", ingestor, now);
         Some(IngestorReport {
-            problems: summary
-                .problem
-                .into_iter()
-                .chain(summary.dead_letters)
-                .collect(),
+            problems: ObjectProblem::all_of("Ingestor", ingestor, now),
             waiting: waiting.unwrap_or_default(),
         })
     };

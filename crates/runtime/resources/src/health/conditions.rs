@@ -82,13 +82,10 @@ pub struct ObjectSummary {
     /// Counts of its status in words, such as `350 accepted, 348 sent`.
     pub activity: String,
     pub problem: Option<ObjectProblem>,
-    /// An Ingestor's unhandled dead letters, if `problem` is about something else.
-    pub dead_letters: Option<ObjectProblem>,
-    /// The entries of an Ingestor's `status.destinations` that have a reason.
-    pub hindered_entries: Vec<HinderedEntry>,
 }
 
 /// A Destination for which an Ingestor's events wait.
+#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
@@ -97,6 +94,16 @@ pub struct HinderedEntry {
     pub reason: Option<String>,
     pub behind_since: Option<String>,
     pub breaking_event: Option<String>,
+}
+
+impl ObjectProblem {
+    /// Returns the worst problem of an object, and its dead letters if that problem is about something else.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn all_of(kind: &str, object: &serde_json::Value, now: Millis) -> Vec<Self> {
+        let object = Object::deserialize(object).unwrap_or_default();
+        object.problems(kind, now)
+    }
 }
 
 impl ObjectSummary {
@@ -185,7 +192,7 @@ struct Condition {
 
 impl Object {
     /// Returns the object's worst problem; of equal ones, that of the first condition. A disabled object has none.
-    pub(super) fn problem(&self, kind: &str, now: Millis) -> Option<ObjectProblem> {
+    fn problem(&self, kind: &str, now: Millis) -> Option<ObjectProblem> {
         if self.spec.enabled == Some(false) {
             return None;
         }
@@ -253,8 +260,20 @@ impl Object {
             })
     }
 
+    pub(super) fn problems(&self, kind: &str, now: Millis) -> Vec<ObjectProblem> {
+        let worst = self.problem(kind, now);
+        let dead_letters = self.hidden_dead_letters(kind, worst.as_ref());
+        worst.into_iter().chain(dead_letters).collect()
+    }
+
+    /// Returns the entries of an Ingestor's `status.destinations` that have a reason.
+    pub(super) fn hindered_entries(&self) -> Vec<HinderedEntry> {
+        let entries = self.status.destinations.iter();
+        entries.filter(|it| it.reason.is_some()).cloned().collect()
+    }
+
     /// Returns the warning about dead letters if another problem takes its place, or the Ingestor is disabled.
-    pub(super) fn hidden_dead_letters(
+    fn hidden_dead_letters(
         &self,
         kind: &str,
         shown: Option<&ObjectProblem>,
@@ -292,11 +311,7 @@ impl Object {
             above_zero(given_up, "given up"),
             status.to.as_ref().map(|to| format!("to {}", clip(to))),
         ];
-        let problem = self.problem(kind, now);
-        let hindered = status.destinations.iter().filter(|it| it.reason.is_some());
         ObjectSummary {
-            dead_letters: self.hidden_dead_letters(kind, problem.as_ref()),
-            hindered_entries: hindered.cloned().collect(),
             kind: kind.to_owned(),
             name: format!("{}/{}", self.metadata.namespace, self.metadata.name),
             is_enabled: self.spec.enabled != Some(false),
@@ -305,7 +320,7 @@ impl Object {
                 .flatten()
                 .collect::<Vec<_>>()
                 .join(", "),
-            problem,
+            problem: self.problem(kind, now),
         }
     }
 
@@ -493,9 +508,9 @@ mod tests {
         ] {
             let mut object = object(conditions);
             object["status"]["unhandledDeadLetters"] = 2.into();
-            let summary = ObjectSummary::of("Ingestor", &object, Millis(0));
-            assert_eq!(summary.problem.unwrap().reason, shown);
-            let added = summary.dead_letters.map(|it| it.level);
+            let problems = ObjectProblem::all_of("Ingestor", &object, Millis(0));
+            assert_eq!(problems[0].reason, shown);
+            let added = problems.get(1).map(|it| it.level);
             assert_eq!(added, is_added.then_some(Level::Warning));
         }
     }
