@@ -18,7 +18,7 @@ const LISTING: &str = "contracts/rust-api.txt";
 
 /// Only the kinds gain paths freely. The count of all others rises only for a field or variant that a message needs.
 const OPEN_PART: &str = "api::";
-const CLOSED_PATHS: usize = 6_814;
+const CLOSED_PATHS: usize = 6_831;
 
 /// The description of each of our crates, by name.
 struct Crates(BTreeMap<String, Value>);

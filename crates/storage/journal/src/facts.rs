@@ -201,6 +201,7 @@ pub struct ForwardState {
 
 impl ForwardState {
     /// Returns `failure` as people read it, with the event that may have caused it.
+    #[doc(hidden)]
     #[must_use]
     pub fn explained_failure(&self) -> Option<ForwardProblem> {
         let mut failure = self.failure.clone()?;
@@ -217,6 +218,7 @@ impl ForwardState {
 }
 
 /// The dead letters of a forward queue.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LetterReport {
@@ -263,6 +265,7 @@ pub struct JournalUsage {
     pub dead_letters: u64,
     /// Part of them that the mapping has failed on, and that nobody has cancelled. `None`: a gateway before 0.7.0 has
     /// some dead letters, or there are none.
+    #[doc(hidden)]
     pub unhandled_mapping_letters: Option<u64>,
     /// True if ids of deliveries were recently forgotten before their window had ended.
     #[doc(hidden)]

@@ -39,10 +39,13 @@ pub struct LetterCounts {
     /// Number of events that have a dead letter which nobody has replayed.
     pub unreplayed: u64,
     /// Part of `unreplayed` that has failed: it has neither expired, nor has anybody cancelled it.
+    #[doc(hidden)]
     pub unhandled: u64,
     /// Part of `unreplayed` that has expired, and that nobody has cancelled.
+    #[doc(hidden)]
     pub expired: u64,
     /// When an event has last failed or expired. `None`: no unreplayed dead letter is left.
+    #[doc(hidden)]
     pub last_given_up_at: Option<Millis>,
     /// Dead letters that `zen-fabric events discard` has removed. The position covers the waiting events too.
     pub discarded: Option<RemovedLetters>,
