@@ -19,26 +19,12 @@ struct StoredResult {
     name: String,
     /// Number of the run among those of this name, from 1.
     run: u32,
-    /// `None` in results that are older than the records of builds.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    program: Option<Identity>,
-    /// Only in those older results: the commit that was checked out, whichever program ran.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    commit: Option<String>,
-    /// What was changed by hand. The page says so.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    edited: Option<String>,
+    program: Identity,
     machine: String,
     measured: Measured,
 }
 
 impl StoredResult {
-    fn is_of(&self, program: &Identity) -> bool {
-        self.program
-            .as_ref()
-            .is_some_and(|it| it.sha256 == program.sha256)
-    }
-
     /// Names the run, if there are several.
     fn run_suffix(&self, all: &[Self]) -> String {
         if last_run(all, &self.name) > 1 {
@@ -49,16 +35,11 @@ impl StoredResult {
     }
 
     fn origin(&self) -> String {
-        let program = match (&self.program, &self.commit) {
-            (Some(program), _) => program.to_string(),
-            (None, Some(commit)) => format!("an unknown program (checkout: {commit})"),
-            (None, None) => "an unknown program".to_owned(),
-        };
-        format!("Measured with {program} on {}", self.machine)
+        format!("Measured with {} on {}", self.program, self.machine)
     }
 }
 
-/// One of the few figures with which a page begins.
+/// One of the few figures with which a page begins, if its benchmark or scenario has results.
 #[derive(Clone, Copy, Debug)]
 pub struct Headline {
     /// The figure in a user's words.
@@ -96,14 +77,12 @@ impl Report {
         let machine = [machine::processor(), machine::memory(), machine::kernel()].join(", ");
         let mut all = self.load()?;
         all.retain(|stored| self.names.contains(&stored.name));
-        all.retain(|stored| stored.name != name || stored.is_of(program));
+        all.retain(|stored| stored.name != name || stored.program.sha256 == program.sha256);
         let run = last_run(&all, name) + 1;
         all.extend(results.iter().map(|measured| StoredResult {
             name: name.to_owned(),
             run,
-            program: Some(program.clone()),
-            commit: None,
-            edited: None,
+            program: program.clone(),
             machine: machine.clone(),
             measured: measured.clone(),
         }));
@@ -165,7 +144,8 @@ impl Report {
             };
             format!("| {question} | {result} | `{}{name}` |\n", self.command)
         };
-        let rows: String = self.headlines.iter().map(row).collect();
+        let has_run = |headline: &&Headline| last_run(all, headline.name) > 0;
+        let rows: String = self.headlines.iter().filter(has_run).map(row).collect();
         format!("| what | measured | command |\n|---|---|---|\n{rows}")
     }
 
@@ -206,15 +186,11 @@ fn last_run(all: &[StoredResult], name: &str) -> u32 {
     own.map(|it| it.run).max().unwrap_or_default()
 }
 
-/// Says with which program and on which machine the results were measured, and what was edited by hand.
+/// Says with which program and on which machine the results were measured.
 fn origins(all: &[StoredResult]) -> String {
     let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for stored in all {
         let name = format!("{}{}", stored.name, stored.run_suffix(all));
-        if let Some(edit) = &stored.edited {
-            let note = format!("**Edited by hand** ({edit})");
-            names.entry(note).or_default().insert(name.clone());
-        }
         names.entry(stored.origin()).or_default().insert(name);
     }
     let line = |(origin, of_origin): (&String, &BTreeSet<String>)| match names.len() {
@@ -284,20 +260,13 @@ mod tests {
     }
 
     #[test]
-    fn edit_is_named_until_it_is_measured_again() {
+    fn scenario_without_results_has_no_headline() {
         let dir = tempfile::tempdir().unwrap();
-        let (report, new) = (report_in(dir.path()), program("new"));
-        let data = serde_json::json!([{
-            "name": "kill", "run": 1, "commit": "0123", "edited": "the commit",
-            "machine": "any", "measured": measured(&[5.0]),
-        }]);
-        write_file(&report.data, data.to_string()).unwrap();
-        report.store("pause", &new, &[measured(&[7.0])]).unwrap();
-        let page = report.text().unwrap();
-        assert!(page.contains("**Edited by hand** (the commit): kill."));
-        assert!(page.contains("an unknown program (checkout: 0123) on any: kill."));
-        report.store("kill", &new, &[measured(&[7.0])]).unwrap();
-        assert!(!report.text().unwrap().contains("Edited"));
+        let (report, any) = (report_in(dir.path()), program("any"));
+        report.store("pause", &any, &[measured(&[7.0])]).unwrap();
+        assert!(!report.text().unwrap().contains("How long?"));
+        report.store("kill", &any, &[measured(&[7.0])]).unwrap();
+        assert!(report.text().unwrap().contains("| How long? | 7 ms |"));
     }
 
     #[test]
