@@ -217,6 +217,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn headlines_have_known_names() {
+        let names = report_in(Path::new("")).names;
+        for Headline { name, .. } in HEADLINES {
+            assert!(names.iter().any(|it| it == name), "{name}");
+        }
+    }
+
+    #[test]
     fn published_page_is_written_from_its_data() {
         let report = report_in(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/dev"));
         let page = std::fs::read_to_string(&report.page).unwrap();

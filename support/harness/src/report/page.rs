@@ -166,7 +166,7 @@ impl Report {
         let rows: String = all.iter().map(row).collect();
         let command = self.command;
         format!(
-            "## All results\n\n| `{command}…` | what | goal | measured | goal met? |\n|---|---|---|---|---|\n{rows}"
+            "## Results\n\n| `{command}…` | what | goal | measured | goal met? |\n|---|---|---|---|---|\n{rows}"
         )
     }
 
