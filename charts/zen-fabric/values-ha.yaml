@@ -21,7 +21,7 @@ core:
   autoscaling:
     enabled: true
   resources:
-    # A core is added when the others use 70 % of it, which is some 400 events a second for each.
+    # A core is added when the others use 70 % of it.
     requests: { cpu: 250m }
 peerTls:
   builtin: { gatewaySecret: true }

@@ -289,8 +289,8 @@ priorityClass:
 
 observations:
   # How many the cluster may have, of all namespaces together; a large one counts once for each 2 KiB. Beyond it the
-  # events of namespaces with the most of them wait. One takes about 2 KB in etcd, and 24 KB of memory in each API
-  # server (docs/sizing.md). null: 100000, or 500000 in a cluster that had more than that when it was upgraded.
+  # events of namespaces with the most of them wait. One takes an estimated 2 KB in etcd, and 24 KB of memory in each
+  # API server (docs/sizing.md). null: 100000, or 500000 in a cluster that had more than that when it was upgraded.
   max: null
 
 # What the Ingestors of a namespace may follow, objects or logs (pods, pods/log), in their namespace or, with
