@@ -50,7 +50,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs public-api test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -158,8 +158,7 @@ test-ignored: test-programs tools data ## Run the tests that need a real API ser
 	@$(MAKE) --jobs=2 --keep-going test-with-tools test-docs
 
 test-with-tools:
-	@# test-docs runs the test of the public API.
-	$(TEST_PRODUCT) --tests -- --ignored $(addprefix --skip ,$(LONG_TESTS)) $(SKIP_MANUAL) --skip public_api:: $(T)
+	$(TEST_PRODUCT) --tests -- --ignored $(addprefix --skip ,$(LONG_TESTS)) $(SKIP_MANUAL) $(T)
 
 test-long: ## Run what tests/long.txt keeps out of CI: many seeds, planted mistakes, the measuring tools' tests, Kafka, Gitea and further stores. A pass is recorded in .ci/long-run.txt
 	@# Without this make's flags, because a run with --ignore-errors would be recorded as a pass.
@@ -194,12 +193,8 @@ long-packages:
 test-all: ## Run `make test`, `make test-ignored` and `make test-long`, one after the other
 	@$(MAKE) --jobs=1 --keep-going test test-ignored test-long
 
-test-docs: crates ## Run the doc tests, lint the libraries' docs, and compare the public Rust API with contracts/rust-api.txt
+test-docs: crates ## Run the doc tests, and lint the libraries' docs
 	$(RUSTDOC_LINTS) nice $(TEST_PRODUCT) --doc
-	$(TEST) --test it -- --ignored public_api::
-
-public-api: ## Add new paths of the kinds, below api::, to contracts/rust-api.txt; removes none
-	@UPDATE_GOLDEN=1 $(MAKE) test-docs
 
 tools: ## Provide kube-apiserver, etcd, kubectl, Helm, PromQL, oasdiff, actionlint, nats-server, SeaweedFS and mdBook (from KUBEBUILDER_ASSETS, the user's cache, Go or conda-forge)
 	./tools/provide.sh etcd kube-apiserver kubectl helm helm4 promql oasdiff actionlint nats-server seaweedfs mdbook

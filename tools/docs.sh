@@ -63,8 +63,6 @@ summary() {
     # The last entry of that file is the list of decisions, so they are folded below it.
     printf '%s\n' docs/dev/adr/[0-9]*.md | entries '    '
     echo '- [All pages](docs/SUMMARY.md)'
-    # Released programs and charts still link to these stubs.
-    { grep -rl --include='*.md' '^# Moved: ' docs || true; } | sort | entries '  '
 }
 
 mdbook=$(./tools/provide.sh mdbook | cut -d' ' -f2-)

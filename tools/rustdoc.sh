@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Stands in for rustdoc in `cargo test --doc`: runs a crate's doc tests, lints its docs, and describes its public items
-# in target/api for tests/it/public_api.rs. Unlike `cargo doc`, that uses the crates which were compiled for the tests.
+# Stands in for rustdoc in `cargo test --doc`: runs a crate's doc tests, and lints its docs. Unlike `cargo doc`, that
+# uses the crates which were compiled for the tests.
 set -euo pipefail
 
 rustdoc "$@"
@@ -14,6 +14,6 @@ while (($# > 0)); do
     esac
     shift
 done
-# The JSON isn't stable, but rust-toolchain.toml pins its format. The names of earlier releases are hidden items.
+# JSON is quicker to write than HTML, and nothing reads either. It isn't stable, so it needs RUSTC_BOOTSTRAP.
 RUSTC_BOOTSTRAP=1 exec rustdoc "${arguments[@]}" -Z unstable-options --output-format json --document-hidden-items \
-    --deny warnings --out-dir target/api
+    --deny warnings --out-dir target/doc-lints

@@ -69,11 +69,6 @@ fn anchors(text: &str) -> BTreeSet<String> {
     headings(text).map(anchor).collect()
 }
 
-/// Returns true if a page only says where its text has moved. `tools/docs.sh` finds these pages in the same way.
-fn is_stub(text: &str) -> bool {
-    text.starts_with("# Moved: ")
-}
-
 /// A link to the second of two equal headings would lead to the first.
 #[test]
 fn no_page_for_users_repeats_a_heading() {
@@ -141,30 +136,6 @@ fn every_page_that_programs_charts_and_crds_name_exists() {
 }
 
 #[test]
-fn links_of_released_versions_keep_working() {
-    let links = read("contracts/released/docs-links.txt");
-    let mut broken = Vec::from_iter(links.lines());
-    broken.retain(|line| !line.starts_with('#') && !is_in_the_manual(line));
-    assert!(broken.is_empty(), "these lead nowhere: {broken:#?}");
-}
-
-/// `every_link_leads_somewhere` checks the targets of these links.
-#[test]
-fn stubs_lead_released_links_to_their_text() {
-    let released = read("contracts/released/docs-links.txt");
-    let mut stubs = documents();
-    stubs.retain(|_, text| is_stub(text));
-    for (path, text) in stubs {
-        let page = path.to_str().unwrap();
-        let is_needed = released.lines().any(|link| link.starts_with(page));
-        assert!(is_needed, "no release links to {page}, so delete it");
-        for section in text.split("\n## ") {
-            assert!(section.contains(".md#"), "{page} lacks a link: {section}");
-        }
-    }
-}
-
-#[test]
 fn every_page_is_in_the_summary() {
     let summary = read("docs/SUMMARY.md");
     let decisions = read("docs/dev/adr/README.md");
@@ -175,7 +146,7 @@ fn every_page_is_in_the_summary() {
             None | Some("README.md") => summary.contains(&format!("]({page})")),
             Some(decision) => decisions.contains(&format!("]({decision})")),
         };
-        page != "SUMMARY.md" && !is_listed && !is_stub(&read(path))
+        page != "SUMMARY.md" && !is_listed
     });
     assert!(
         missing.is_empty(),

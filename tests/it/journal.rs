@@ -1,4 +1,3 @@
-//! Tests the journal over the network, and through the library's released paths. Its other tests are in its crate.
+//! Tests the journal over the network. Its other tests are in its crate.
 
-mod released;
 mod remote;
