@@ -10,9 +10,7 @@
 //! Pure code has no async, no clock, no sockets and no Kubernetes client. `tests/it/architecture.rs` has the list of
 //! pure files.
 //!
-//! [`api`] is the part to use: it has the kinds. The other modules are internals, kept for the programs that use them.
-//! Every path in `contracts/rust-api.txt` stays, so the library re-exports no globs. A hidden item that isn't listed
-//! there can change in any release.
+//! [`api`] is the part to use: it has the kinds. Any release can change any path of this library.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

@@ -11,6 +11,6 @@ global:
   weight: 50
 region: us
 gateway:
-  image: { tag: "0.7.0" } # gateway
+  image: { tag: "0.8.0" } # gateway
 core:
-  image: { tag: "0.7.0" } # core
+  image: { tag: "0.8.0" } # core

@@ -83,7 +83,7 @@ impl World {
         copy(&root().join("charts"), &world.path("charts"));
         let phase = world.path("phase");
         fs::write(&phase, "Succeeded").unwrap();
-        world.gateways_run("0.7.0");
+        world.gateways_run("0.8.0");
         world.mock_program("helm", "echo '{}'");
         world.mock_program("curl", "cat \"$0.answer\"; echo \"$*\" >>\"$0.log\"");
         world.mock_program(
@@ -202,15 +202,15 @@ fn handover_introduces_regions() {
 #[test]
 fn version_is_promoted_and_rolled_back() {
     let world = World::new();
-    let (old, new) = ("0.7.0", "0.8.0");
-    world.make("promote WAVE=1 CORE=0.8.0").unwrap();
+    let (old, new) = ("0.8.0", "0.9.0");
+    world.make("promote WAVE=1 CORE=0.9.0").unwrap();
     assert_eq!(world.versions(), [new, old, old, old]);
-    world.make("promote WAVE=1 GATEWAY=0.8.0").unwrap();
+    world.make("promote WAVE=1 GATEWAY=0.9.0").unwrap();
     assert_eq!(world.versions(), [new, new, old, old]);
-    let early = world.make("promote WAVE=2 CORE=0.8.0").unwrap_err();
-    assert_contains(&early, "eu.yaml wants 0.8.0");
+    let early = world.make("promote WAVE=2 CORE=0.9.0").unwrap_err();
+    assert_contains(&early, "eu.yaml wants 0.9.0");
     world.gateways_run(new);
-    world.make("promote WAVE=2 CORE=0.8.0").unwrap();
+    world.make("promote WAVE=2 CORE=0.9.0").unwrap();
     assert_eq!(world.versions(), [new, new, new, old]);
     // Only the second wave had somebody before it to ask.
     for call in read(world.path("kubectl.log")).lines() {
@@ -227,12 +227,12 @@ fn version_is_promoted_and_rolled_back() {
 #[test]
 fn wave_waits_for_earlier_ones() {
     let world = World::new();
-    let early = world.make("promote WAVE=1 GATEWAY=0.8.0").unwrap_err();
+    let early = world.make("promote WAVE=1 GATEWAY=0.9.0").unwrap_err();
     assert_contains(&early, "cores come first");
     fs::write(world.path("phase"), "Failed").unwrap();
-    let unhealthy = world.make("promote WAVE=2 CORE=0.8.0").unwrap_err();
+    let unhealthy = world.make("promote WAVE=2 CORE=0.9.0").unwrap_err();
     assert_contains(&unhealthy, "eu isn't healthy");
-    assert_eq!(world.versions(), ["0.7.0"; 4]);
+    assert_eq!(world.versions(), ["0.8.0"; 4]);
     let unnamed = world.make("render").unwrap_err();
     assert_contains(&unnamed, "make render R=eu");
 }
@@ -249,16 +249,16 @@ fn wave_waits_for_prometheus() {
     let promote = || {
         let mut make = world.command("make");
         make.env("PROMETHEUS", "http://$REGION.invalid:9090");
-        output_of(make.args(["--silent", "promote", "WAVE=2", "CORE=0.8.0"]))
+        output_of(make.args(["--silent", "promote", "WAVE=2", "CORE=0.9.0"]))
     };
     answer(r#"{"metric":{"why":"more events are damaged"},"value":[1,"3"]}"#);
     let worse = promote().unwrap_err();
     let reported = "eu: more events are damaged, so wave 2 stays as it is";
     assert_contains(&worse, reported);
-    assert_eq!(world.versions(), ["0.7.0"; 4]);
+    assert_eq!(world.versions(), ["0.8.0"; 4]);
     answer("");
     promote().unwrap();
-    assert_eq!(world.versions()[2], "0.8.0");
+    assert_eq!(world.versions()[2], "0.9.0");
     let asked = read(world.path("curl.log"));
     assert_contains(&asked, "http://eu.invalid:9090/api/v1/query");
 }

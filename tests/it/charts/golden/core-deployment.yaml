@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: zen-fabric
     app.kubernetes.io/instance: zen-fabric
     app.kubernetes.io/component: core
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zen-fabric-0.7.0
+    helm.sh/chart: zen-fabric-0.8.0
 spec:
   replicas: 3
   # The new core is there before an old one goes: each bucket moves once, and not to a Pod that goes next.
@@ -58,7 +58,7 @@ spec:
       terminationGracePeriodSeconds: 45
       initContainers:
         - name: certify
-          image: zen-fabric:0.7.0
+          image: zen-fabric:0.8.0
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
           args:
@@ -97,7 +97,7 @@ spec:
             - { name: peer, mountPath: /etc/zen-fabric/peer }
       containers:
         - name: core
-          image: zen-fabric:0.7.0
+          image: zen-fabric:0.8.0
           imagePullPolicy: IfNotPresent
           args:
             - core

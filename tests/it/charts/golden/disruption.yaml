@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zen-fabric
     app.kubernetes.io/instance: zen-fabric
     app.kubernetes.io/component: core
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zen-fabric-0.7.0
+    helm.sh/chart: zen-fabric-0.8.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow

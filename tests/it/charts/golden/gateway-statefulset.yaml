@@ -7,9 +7,9 @@ metadata:
     app.kubernetes.io/name: zen-fabric
     app.kubernetes.io/instance: zen-fabric
     app.kubernetes.io/component: gateway
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zen-fabric-0.7.0
+    helm.sh/chart: zen-fabric-0.8.0
 spec:
   replicas: 1
   serviceName: zen-fabric-journal
@@ -68,7 +68,7 @@ spec:
       terminationGracePeriodSeconds: 60
       initContainers:
         - name: certify
-          image: zen-fabric:0.7.0
+          image: zen-fabric:0.8.0
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
           args:
@@ -107,7 +107,7 @@ spec:
             - { name: peer, mountPath: /etc/zen-fabric/peer }
       containers:
         - name: gateway
-          image: zen-fabric:0.7.0
+          image: zen-fabric:0.8.0
           imagePullPolicy: IfNotPresent
           args:
             - gateway

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zen-fabric
     app.kubernetes.io/instance: zen-fabric
     app.kubernetes.io/component: certify
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zen-fabric-0.7.0
+    helm.sh/chart: zen-fabric-0.8.0
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-weight: "-5"
@@ -26,9 +26,9 @@ metadata:
     app.kubernetes.io/name: zen-fabric
     app.kubernetes.io/instance: zen-fabric
     app.kubernetes.io/component: certify
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zen-fabric-0.7.0
+    helm.sh/chart: zen-fabric-0.8.0
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-weight: "-5"
@@ -52,9 +52,9 @@ metadata:
     app.kubernetes.io/name: zen-fabric
     app.kubernetes.io/instance: zen-fabric
     app.kubernetes.io/component: certify
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zen-fabric-0.7.0
+    helm.sh/chart: zen-fabric-0.8.0
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-weight: "-5"
@@ -77,9 +77,9 @@ metadata:
     app.kubernetes.io/name: zen-fabric
     app.kubernetes.io/instance: zen-fabric
     app.kubernetes.io/component: certify
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zen-fabric-0.7.0
+    helm.sh/chart: zen-fabric-0.8.0
   annotations:
     helm.sh/hook: pre-install,pre-upgrade
     helm.sh/hook-weight: "0"
@@ -101,7 +101,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: certify
-          image: zen-fabric:0.7.0
+          image: zen-fabric:0.8.0
           imagePullPolicy: IfNotPresent
           args:
             - certify

@@ -9,9 +9,9 @@ metadata:
     app.kubernetes.io/name: zen-fabric
     app.kubernetes.io/instance: zen-fabric
     app.kubernetes.io/component: check
-    app.kubernetes.io/version: "0.7.0"
+    app.kubernetes.io/version: "0.8.0"
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: zen-fabric-0.7.0
+    helm.sh/chart: zen-fabric-0.8.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
@@ -24,7 +24,7 @@ spec:
     seccompProfile: { type: RuntimeDefault }
   containers:
     - name: check
-      image: zen-fabric:0.7.0
+      image: zen-fabric:0.8.0
       imagePullPolicy: IfNotPresent
       args:
         - check
