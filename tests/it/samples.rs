@@ -20,7 +20,7 @@ use zen_fabric::{
 };
 
 use crate::{
-    common::{assert_matches, journal::event},
+    common::{assert_contains, assert_matches, journal::event},
     repository::{assert_golden, files},
 };
 
@@ -123,7 +123,6 @@ fn samples_are_valid() {
     for name in example_names() {
         valid(&[input(&name)], samples::objects(&name).len());
     }
-    // Several bring the same namespace, which is no contradiction.
     let objects = samples::SAMPLES.map(|name| samples::objects(name).len());
     valid(&samples::SAMPLES.map(input), objects.iter().sum());
 }
@@ -137,15 +136,34 @@ pub(crate) fn secret_command(name: &str) -> Option<String> {
     found.map(str::to_owned)
 }
 
+/// `kubectl delete -f`, or the prune of a GitOps tool, would delete a Namespace with all that is in it.
 #[test]
-fn samples_bring_namespace_and_secret_command() {
+fn no_sample_contains_a_namespace() {
+    for name in example_names() {
+        for object in samples::objects(&name) {
+            assert_ne!(object["kind"], "Namespace", "{name}");
+        }
+    }
+}
+
+#[test]
+fn samples_say_how_to_create_their_namespace() {
+    for name in samples::SAMPLES.into_iter().chain(samples::SOURCES) {
+        let namespace = samples::ingestor(name).metadata.namespace.unwrap();
+        assert_contains(
+            &samples::text(&format!("examples/{name}.yaml")),
+            &format!("kubectl create namespace {namespace}"),
+        );
+    }
+}
+
+#[test]
+fn samples_bring_their_secret_command() {
     // The sample for GitHub uses what `dev` has made, with a secret that is already in use.
     for name in samples::SAMPLES.iter().filter(|name| **name != "github") {
         let ingestor = samples::ingestor(name);
         let namespace = ingestor.metadata.namespace.as_deref().unwrap();
         let objects = samples::objects(name);
-        assert_eq!(objects[0]["kind"], "Namespace", "{name}");
-        assert_eq!(objects[0]["metadata"]["name"], namespace, "{name}");
         // Applying the file again would overwrite the user's own.
         let has_secret = objects.iter().any(|object| object["kind"] == "Secret");
         assert!(!has_secret, "{name}");
@@ -164,7 +182,7 @@ fn samples_bring_namespace_and_secret_command() {
 }
 
 #[test]
-fn sources_bring_namespace_and_rights() {
+fn sources_bring_their_rights() {
     for name in samples::SOURCES {
         let ingestor = samples::ingestor(name);
         let namespace = ingestor.metadata.namespace.as_deref().unwrap();
@@ -181,10 +199,9 @@ fn sources_bring_namespace_and_rights() {
             }
         };
         let objects = samples::objects(name);
-        let [namespace_object, role, binding, others @ .., _] = &objects[..] else {
-            panic!("{name}: four objects or more");
+        let [role, binding, others @ .., _] = &objects[..] else {
+            panic!("{name}: three objects or more");
         };
-        assert_eq!(namespace_object["metadata"]["name"], namespace, "{name}");
         assert_eq!(role["rules"], rules, "{name}");
         let elsewhere = format!("zen-source.{namespace}");
         let (account, account_namespace) = if everywhere {

@@ -35,9 +35,8 @@ pub(super) async fn measure(bench: &Bench) -> Result<Measured> {
     };
     let before: Vec<_> = memory().collect();
     let sample = include_str!("../../../examples/cluster/deployment-changes.yaml");
-    let (_, objects) = sample.split_once("---\n").unwrap_or_default();
     rig.load
-        .apply(&objects.replace(
+        .apply(&sample.replace(
             "namespace: demo",
             &format!("namespace: {}", harness::endpoints::LOAD),
         ))

@@ -99,6 +99,10 @@ async fn samples_apply_and_observe() {
     let (_, made_by_dev) = dev.sample().await;
     let client = dev.client().await;
 
+    // `dev` has made the third one, `demo`.
+    for namespace in ["monitoring", "security"] {
+        stdout_of(kubectl().args(["create", "namespace", namespace]));
+    }
     // Until the user has created the Secrets, they let nobody in.
     shuffled(1).into_iter().for_each(apply);
     let flux = samples::ingestor("flux");

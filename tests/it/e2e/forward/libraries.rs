@@ -101,7 +101,7 @@ impl Shop {
             text = text.replace(written, actual);
         }
         let objects: Vec<Value> = serde_saphyr::from_multiple(&text).unwrap();
-        let [_namespace, mut ingestor, destination] = objects.try_into().unwrap();
+        let [mut ingestor, destination] = objects.try_into().unwrap();
         ingestor["metadata"]["name"] = json!("hook");
         let auth = serde_json::from_value(ingestor["spec"]["source"]["webhook"]["auth"][0].clone())
             .unwrap();
