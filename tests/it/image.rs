@@ -8,6 +8,7 @@ use std::{
     process::Command,
 };
 
+use regex::Regex;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use zen_fabric::gateway::sign::hex;
@@ -99,4 +100,55 @@ fn dockerfile_has_our_compiler() {
     let dockerfile = read("Dockerfile");
     assert_contains(&dockerfile, &format!("FROM rust:{version}-slim-"));
     assert_contains(&dockerfile, &format!("RUSTUP_TOOLCHAIN={version}"));
+}
+
+/// Returns what a line of `.dockerignore` leaves out of a build. As in Docker, a pattern begins at the root, and covers
+/// all that is below a folder. `**/` stands for any folders or none, and `*` and `?` stay within one name.
+fn ignored_by(line: &str) -> Regex {
+    assert!(!line.contains(['!', '[', '\\']), "can't interpret {line}");
+    let pattern = regex::escape(line.trim_matches('/'))
+        .replace(r"\*\*/", "(.*/)?")
+        .replace(r"\*\*", ".*")
+        .replace(r"\*", "[^/]*")
+        .replace(r"\?", "[^/]");
+    Regex::new(&format!("^{pattern}(/.*)?$")).unwrap()
+}
+
+/// Returns the files below a folder of the repository, relative to its root, without those that match `skipped`.
+fn files_below(folder: &Path, skipped: &[Regex]) -> Vec<String> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(root().join(folder)).unwrap() {
+        let entry = entry.unwrap();
+        let path = folder.join(entry.file_name()).display().to_string();
+        if skipped.iter().any(|pattern| pattern.is_match(&path)) {
+            continue;
+        }
+        if entry.file_type().unwrap().is_dir() {
+            paths.extend(files_below(Path::new(&path), skipped));
+        } else {
+            paths.push(path);
+        }
+    }
+    paths
+}
+
+fn patterns(file: &str) -> Vec<Regex> {
+    let text = read(file);
+    let lines = text.lines().filter(|line| !line.starts_with('#'));
+    lines.map(ignored_by).collect()
+}
+
+/// The build also compiles in manifests, pages and scripts, so this covers all files, and not only Rust.
+#[test]
+fn dockerfile_gets_every_file_of_the_repository() {
+    assert!(ignored_by("**/target").is_match("crates/a/src/target/url.rs"));
+    assert!(!ignored_by("/target").is_match("crates/a/src/target/url.rs"));
+
+    let untracked = [patterns(".gitignore"), vec![ignored_by("/.git")]].concat();
+    let files = files_below(Path::new(""), &untracked);
+    assert!(files.contains(&"src/lib.rs".to_owned()));
+    for pattern in patterns(".dockerignore") {
+        let lost = Vec::from_iter(files.iter().filter(|path| pattern.is_match(path)));
+        assert!(lost.is_empty(), ".dockerignore hides {lost:#?}");
+    }
 }
