@@ -79,6 +79,7 @@ async fn falcosidekicks_values_have_the_types_of_its_chart() {
             "extraEnv": [{ "name": "WEBHOOK_MAXCONCURRENTREQUESTS", "value": "64" }],
         })
     );
+    assert_eq!(values["enabled"], true);
 }
 
 #[tokio::test]

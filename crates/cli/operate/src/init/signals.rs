@@ -74,7 +74,8 @@ const OPEN_REPORTS_LINES: &str =
 /// Values for Falcosidekick's Helm chart, which takes headers only as one text, and has no value for the concurrency.
 const FALCOSIDEKICK_VALUES: &str = r#"config:
   webhook: { address: "ENDPOINT", customHeaders: "X-Api-Key:VALUE" }
-  extraEnv: [{ name: WEBHOOK_MAXCONCURRENTREQUESTS, value: "64" }]"#;
+  extraEnv: [{ name: WEBHOOK_MAXCONCURRENTREQUESTS, value: "64" }]
+enabled: true # without it, Falco's chart installs no Falcosidekick"#;
 
 /// What `init` prints a manifest for.
 #[derive(Clone, Copy, Debug)]
