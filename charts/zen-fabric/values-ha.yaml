@@ -8,7 +8,6 @@ gateway:
   defaultReplicas: 2
   ring: { enabled: true }
   secretsByName: true
-  keepRemovedHistory: true
   resources:
     # A Pod that uses more than it requests is evicted first when its node runs out of memory.
     requests: { memory: 512Mi }

@@ -209,8 +209,8 @@ gateway:
   # with a store. Empty: 7d. All waiting events are copied twice in that time.
   purgeWithin: ""
   # Keep a history until it expires, even if its keepFor or its Ingestor is removed, as by a revert in Git.
-  # `zen-fabric history erase --all-gateways` erases those at once.
-  keepRemovedHistory: false
+  # `zen-fabric history erase --all-gateways` erases those at once. False: such a removal erases the history.
+  keepRemovedHistory: true
   # APIs at which Ingestors of any namespace may register hooks, such as [https://git.example.com]. Unset:
   # https://api.github.com and https://gitlab.com. []: none. See docs/hooks.md.
   hookHosts: null

@@ -14,6 +14,7 @@ mod objects;
 mod platform;
 mod production;
 mod regions;
+mod retention;
 mod rights;
 mod rollback;
 mod store;

@@ -106,8 +106,8 @@ spec:
             {{- with $gateway.purgeWithin }}
             - --journal-purge-within={{ . }}
             {{- end }}
-            {{- if $gateway.keepRemovedHistory }}
-            - --keep-removed-history
+            {{- with include "zen-fabric.removedHistoryFlag" . }}
+            - {{ . }}
             {{- end }}
             {{- if $gateway.secretsByName }}
             - --secrets-by-name

@@ -53,7 +53,7 @@ enum Command {
     /// Send requests again, oldest first: to one Destination, or to the Ingestor's Observations
     #[command(alias = "replay")]
     Resend(ResendArgs),
-    /// Erase now what gateways with --keep-removed-history still have of removed Ingestors, or of a removed keepFor
+    /// Erase now what gateways still have of removed Ingestors, or of a removed keepFor
     Erase {
         /// Print text, or JSON
         #[arg(short, long, value_enum, ignore_case = true, default_value_t = Format::Text)]

@@ -228,7 +228,7 @@ impl Options {
             allowed_brokers: Vec::new(),
             hook_hosts: Vec::new(),
             secrets_by_name: false,
-            keep_removed_history: false,
+            keep_removed_history: true,
             hook_interval: config::Gateway::default().hook_interval,
             namespaces: Vec::new(),
             limits: Limits::default(),

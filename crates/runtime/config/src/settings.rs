@@ -208,7 +208,7 @@ settings! {
         /// resourceNames are enough
         "secrets-by-name" GATEWAY SWITCH => secrets_by_name: bool = false,
         /// Keep an Ingestor's history until it expires, even if output.keepFor or the Ingestor is removed
-        "keep-removed-history" GATEWAY SWITCH => keep_removed_history: bool = false,
+        "keep-removed-history" GATEWAY SWITCH => keep_removed_history: bool = true,
         /// URL of the gateway for senders, without /hooks; default: its own address
         "public-url" GATEWAY "URL" => public_url: Option<String> = None,
         /// Networks of proxies whose X-Forwarded-For is trusted, separated by commas

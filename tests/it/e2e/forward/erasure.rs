@@ -215,8 +215,7 @@ async fn an_erasure_that_could_search_nothing_fails_and_its_record_says_so() {
 
 #[tokio::test]
 async fn a_removed_history_is_erased_also_after_a_restart() {
-    let flags = ["--keep-removed-history"];
-    let mut shop = Shop::start_with(&flags).await;
+    let mut shop = Shop::start_with(&[]).await;
     let spec = json!({ "normalize": null, "output": { "keepFor": "1h" } });
     let ingestors = shop.api::<Ingestor>().await;
     ingestors
@@ -230,7 +229,7 @@ async fn a_removed_history_is_erased_also_after_a_restart() {
     // After its purge, only the history knows whose it is.
     shop.zen("erase -n shop --contains nobody --yes").await.ok();
     shop.dev.kill();
-    shop.dev = Dev::start_with(&shop.dir.path().join("data"), &flags).await;
+    shop.dev = Dev::start(&shop.dir.path().join("data")).await;
 
     let erase = format!("erase --contains {ANN} --yes -n");
     shop.zen(&format!("{erase} default"))

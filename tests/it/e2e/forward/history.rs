@@ -121,7 +121,7 @@ async fn post_number(url: &str, number: u64) -> Option<u16> {
 
 #[tokio::test]
 async fn requests_are_listed_shown_and_searched() {
-    let shop = Shop::start_with(&[]).await;
+    let shop = Shop::start_with(&["--keep-removed-history=false"]).await;
     shop.keeping(json!({ "normalize": null })).await;
     let headers = [
         ("idempotency-key", "one"),
@@ -226,7 +226,7 @@ async fn requests_are_listed_shown_and_searched() {
 
 #[tokio::test]
 async fn a_removed_history_can_come_back_until_it_is_erased() {
-    let shop = Shop::start_with(&["--keep-removed-history"]).await;
+    let shop = Shop::start_with(&[]).await;
     shop.keeping(json!({})).await;
     let remove = async || {
         shop.change(json!({ "output": { "keepFor": null } })).await;

@@ -231,7 +231,7 @@ pub struct Output {
         extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"])
     )]
     pub destinations: Vec<Forward>,
-    /// Time for which gateways keep each request, 1m to 720h, such as `72h`. `zen-fabric history` finds them and sends them again. Only for a webhook or its subscriber. Removing it deletes the kept requests, unless the chart has `gateway.keepRemovedHistory`.
+    /// Time for which gateways keep each request, 1m to 720h, such as `72h`. `zen-fabric history` finds them and sends them again. Only for a webhook or its subscriber. If you remove it, the kept requests stay until they expire, unless the chart's `gateway.keepRemovedHistory` is false.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),

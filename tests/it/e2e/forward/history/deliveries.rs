@@ -129,7 +129,11 @@ async fn attempts_show_with_their_answers_and_outlast_a_kill() {
 
     assert_eq!(shop.files_of_attempts(), 1);
     shop.change(json!({ "output": { "keepFor": null } })).await;
-    until("the attempts are erased", || shop.files_of_attempts() == 0).await;
+    let erase = format!("history erase --data-dir {}", shop.data().display());
+    eventually("the attempts are erased", async || {
+        zen_fabric(&erase).await.code == 0 && shop.files_of_attempts() == 0
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -25,11 +25,7 @@ use crate::{
 };
 
 /// The gateways' settings in the production guide, with room for the aged histories of 5,000 Ingestors.
-const FLAGS: [&str; 3] = [
-    "--secrets-by-name",
-    "--keep-removed-history",
-    "--history-bytes=4GiB",
-];
+const FLAGS: [&str; 2] = ["--secrets-by-name", "--history-bytes=4GiB"];
 
 pub(super) const GATEWAYS: usize = 3;
 
