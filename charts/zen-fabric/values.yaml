@@ -206,8 +206,11 @@ gateway:
   # limit, or take 1/24 of the volume beside the journal. See docs/history.md.
   historyBytes: ""
   # Time after its last delivery within which a payload leaves the journal's files, such as 24h. At least 10s, or 10m
-  # with a store. Empty: 7d. All waiting events are copied twice in that time.
+  # with a store. Empty: 7d. All waiting events are copied twice in that time. If you set it, set deadLetterAge too.
   purgeWithin: ""
+  # Age at which unhandled dead letters are deleted and counted as dropped, such as 30d, or never. Empty: never. Those
+  # that were retried, cancelled or have expired stay for 7 days, or for this age if it is shorter.
+  deadLetterAge: ""
   # Keep a history until it expires, even if its keepFor or its Ingestor is removed, as by a revert in Git.
   # `zen-fabric history erase --all-gateways` erases those at once. False: such a removal erases the history.
   keepRemovedHistory: true

@@ -47,7 +47,8 @@ fn labels_reach_every_object_and_pod() {
 fn later_values_may_be_missing() {
     let later = "commonLabels podLabels podAnnotations jobs teams gateway.trustedCa gateway.extraVolumes \
         gateway.extraVolumeMounts core.extraVolumes core.extraVolumeMounts gateway.service.loadBalancerSourceRanges \
-        gateway.store gateway.serviceAccount gateway.autoscaling gateway.persistence.enabled gateway.defaultReplicas";
+        gateway.store gateway.serviceAccount gateway.autoscaling gateway.persistence.enabled gateway.defaultReplicas \
+        gateway.deadLetterAge";
     let removed = Vec::from_iter(later.split(' ').map(|name| format!("{name}=null")));
     let removed = format!("--set={}", removed.join(","));
     let drill = "--set=drill.enabled=true";

@@ -32,3 +32,32 @@ fn removed_histories_stay_unless_the_user_says_otherwise() {
         assert_eq!(passed(keep, values), expected, "{values}");
     }
 }
+
+#[test]
+#[ignore = "needs helm: make test-ignored"]
+fn dead_letters_have_only_the_age_that_the_user_has_chosen() {
+    let (never, week) = ("--journal-letter-age=3650d", "--journal-letter-age=7d");
+    let flag = "--journal-letter-age";
+    for (values, expected) in [
+        ("", &[never][..]),
+        (r#""deadLetterAge":"never""#, &[never]),
+        (r#""deadLetterAge":"7d""#, &[week]),
+        (r#""purgeWithin":"1h","deadLetterAge":"never""#, &[never]),
+        (r#""purgeWithin":"1h","deadLetterAge":"7d""#, &[week]),
+        (
+            r#""purgeWithin":"1h","extraArgs":["--journal-letter-age=7d"]"#,
+            &[week],
+        ),
+        (
+            r#""deadLetterAge":"never","extraArgs":["--journal-letter-age","7d"]"#,
+            &[flag],
+        ),
+        (r#""extraArgs":["--journal-letter-bytes=1GiB"]"#, &[never]),
+        (
+            r#""extraEnv":[{"name":"ZEN_FABRIC_JOURNAL_LETTER_AGE","value":"7d"}]"#,
+            &[],
+        ),
+    ] {
+        assert_eq!(passed(flag, values), expected, "{values}");
+    }
+}

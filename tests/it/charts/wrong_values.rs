@@ -26,6 +26,8 @@ fn invalid_value_is_named_by_its_path() {
         ("gateway.publicUrl", "hooks.example.com"),
         ("regions.all.local.address", "local.example.com"),
         ("gateway.tenants.replayWindow", "3w"),
+        ("gateway.deadLetterAge", "0d"),
+        ("gateway.deadLetterAge", "forever"),
     ] {
         assert_refused(&format!("--set={path}={value}"), &[&format!(".{path}")]);
     }
@@ -52,6 +54,18 @@ const MISTAKES: &[(&str, &[&str])] = &[
     (
         "gateway.historyBytes=8Gi",
         &["gateway.historyBytes", "leaves the journal less than"],
+    ),
+    (
+        "gateway.purgeWithin=24h",
+        &["`deadLetterAge: 7d`", "`deadLetterAge: never`"],
+    ),
+    (
+        "gateway.extraArgs[0]=--journal-purge-within=24h",
+        &["gateway.deadLetterAge is needed"],
+    ),
+    (
+        "gateway.deadLetterAge=7d,gateway.extraArgs[0]=--journal-letter-age=1d",
+        &["gateway.deadLetterAge", "gateway.extraArgs"],
     ),
     (
         "gateway.persistence.size=512Mi",

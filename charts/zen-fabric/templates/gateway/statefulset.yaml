@@ -106,6 +106,9 @@ spec:
             {{- with $gateway.purgeWithin }}
             - --journal-purge-within={{ . }}
             {{- end }}
+            {{- with include "zen-fabric.letterAgeFlag" . }}
+            - {{ . }}
+            {{- end }}
             {{- with include "zen-fabric.removedHistoryFlag" . }}
             - {{ . }}
             {{- end }}
