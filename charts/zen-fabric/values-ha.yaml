@@ -22,8 +22,6 @@ core:
   resources:
     # A core is added when the others use 70 % of it.
     requests: { cpu: 250m }
-peerTls:
-  builtin: { gatewaySecret: true }
 priorityClass:
   create: true
   value: 1000000

@@ -1,5 +1,5 @@
 # For a first try and for small clusters, such as those at the edge: one gateway and one core. All Pods together request
-# 90m of CPU and 160 MiB of memory.
+# 85m of CPU and 144 MiB of memory.
 #
 #   helm upgrade --install … --values charts/zen-fabric/values-small.yaml
 #

@@ -320,8 +320,8 @@ peerTls:
     # Default: the full name with the suffix -peer-ca.
     secretName: ""
     # Whether gateways share a certificate in the Secret with the suffix -peer-gateway, which a CronJob renews daily.
-    # Their Pods then have no sidecar, and no key of the CA.
-    gatewaySecret: false
+    # False: each gateway's Pod issues its own certificate, and for that holds the key of the CA.
+    gatewaySecret: true
   certManager:
     # Issuer of the kind CA; the name is required in this mode.
     issuer: { name: "", kind: Issuer, group: cert-manager.io }

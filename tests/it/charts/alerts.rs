@@ -47,6 +47,8 @@ const HEALTHY: &[&str] = &[
     r#"store_commit_seconds_bucket{pod="gateway-0",le="1"} 0+100x90"#,
     r#"store_commit_seconds_bucket{pod="gateway-0",le="+Inf"} 0+100x90"#,
     r#"peer_certificate_expires_timestamp_seconds{pod="core-0"} 600000x90"#,
+    r#"peer_certificate_renewal_due_timestamp_seconds{pod="core-0"} 0x90"#,
+    r#"peer_certificate_renewal_due_timestamp_seconds{pod="gateway-0"} 200000x90"#,
     r#"gateway_certificate_expires_timestamp_seconds{pod="gateway-0"} 0x90"#,
     r#"peer_tls_reloads_total{pod="core-0",outcome="refused"} 1x90"#,
     r#"gateway_tls_reloads_total{pod="gateway-0",outcome="refused"} 0x90"#,
@@ -392,6 +394,11 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
             r#"peer_certificate_expires_timestamp_seconds{pod="gateway-0"} 900000x5"#,
             r#"gateway_certificate_expires_timestamp_seconds{pod="gateway-0"} 604800x5"#,
         ],
+        ("pod", "gateway-0"),
+    ),
+    (
+        "ZenFabricCertificateNotRenewed",
+        &[r#"peer_certificate_renewal_due_timestamp_seconds{pod="gateway-0"} 60x5"#],
         ("pod", "gateway-0"),
     ),
     (

@@ -109,7 +109,7 @@ const SETS: &[&[&str]] = &[
     &["load-balancer", "teams", "without-claims"],
     &["store", "store-server"],
     &["platform", "drill"],
-    &["scaled-by-events", "drill"],
+    &["scaled-by-events", "drill", "gateway-sidecar"],
     &["ingress", "network", "monitoring"],
     &["cert-manager", "placement"],
     &["existing-certificates", "ipv6", "sources"],
@@ -168,12 +168,11 @@ fn run_as(world: &World, account: &str, line: &str) -> String {
 
 /// Runs the Job of an installation and then the CronJob, each with its own account.
 fn gateways_get_a_certificate_without_the_key_of_the_ca(world: &World) {
-    let shared = "--set=peerTls.builtin.gatewaySecret=true";
-    let pod = render(&[shared, "--show-only=templates/gateway/statefulset.yaml"]);
+    let pod = render(&["--show-only=templates/gateway/statefulset.yaml"]);
     assert!(pod.contains("zen-fabric-peer-gateway") && !pod.contains("zen-fabric-peer-ca"));
     for template in ["ca", "renewal"] {
         let only = format!("--show-only=templates/peers/{template}.yaml");
-        let manifests = render(&[shared, "--set=fullnameOverride=shared", &only]);
+        let manifests = render(&["--set=fullnameOverride=shared", &only]);
         world.create(&manifests);
     }
     let certify = "certify ca --secret=shared-peer-ca --gateway-secret=shared-peer-gateway";

@@ -76,8 +76,6 @@ pub(super) fn are_those_that_the_page_names(world: &World) {
         "--show-only=templates/drill/rbac.yaml",
         "--show-only=templates/tests/forward.yaml",
         "--show-only=templates/teams/rbac.yaml",
-        "--show-only=templates/peers/renewal.yaml",
-        "--set=peerTls.builtin.gatewaySecret=true",
         "--set=teams.enabled=true,teams.subjects[0].kind=Group,teams.subjects[0].name=developers",
         "--set=gateway.secretNamespaces={team-a}",
         "--set=drill.enabled=true,remediation.enabled=true,tests.forward=true",

@@ -110,13 +110,14 @@ fn a_gateway_without_a_node_stops_an_upgrade(world: &World) {
 }
 
 fn no_job_gives_the_autoscaler_time_to_interfere(world: &World) {
-    let values = format!("{STORE} {AUTOSCALING} --set=gateway.replicas=3");
+    let shared = format!("{STORE} {AUTOSCALING} --set=gateway.replicas=3");
+    // The default of 0.7.0.
+    let values = format!("{shared},peerTls.builtin.gatewaySecret=false");
     install(world, &values);
     set_ready_gateways(world, 3);
     assert!(job_comes_first(world, &values), "the CA is missing");
     create_secret(world, "zen-fabric-peer-ca", "tls.crt=first");
     assert!(!job_comes_first(world, &values));
-    let shared = format!("{values},peerTls.builtin.gatewaySecret=true");
     assert!(job_comes_first(world, &shared));
     set_ready_gateways(world, 0);
     assert!(job_comes_first(world, &values), "no gateway is ready");

@@ -1,10 +1,16 @@
 //! Tests the commands with which an operator checks whether the gateways and cores are healthy, and whether a
 //! gateway can be removed.
 
-use std::{path::Path, process::Command};
+use std::{fs, path::Path, process::Command};
 
+use k8s_openapi::api::core::v1::Secret;
 use rustix::process::Signal;
 use serde_json::Value;
+use zen_fabric::{
+    journal::Millis,
+    ops::time::{Clock as _, SystemClock},
+    peer::{PeerIdentity, Role, ca::Authority},
+};
 
 use super::{
     dev::Dev,
@@ -39,6 +45,38 @@ async fn check_notices_stopped_cores() {
     let stopped = dev.run(&format!("{check} --timeout=2s"), "").await;
     stopped.prints(1, "FAIL");
     stopped.prints(1, "hasn't renewed its Lease for 5s");
+}
+
+#[tokio::test]
+async fn check_fails_until_an_old_shared_certificate_is_renewed() {
+    const THREE_DAYS: i64 = 3 * 86_400_000;
+    let (_dir, dev) = Dev::fresh(&[]).await;
+    let installation = Installation::new(&dev.ready.kubeconfig).await;
+    let folder = installation.certificates("gateway");
+    let (authority, _) = Authority::create(None).unwrap();
+    let identity = PeerIdentity::new("zen-fabric", Role::Gateway, None).unwrap();
+    let old = authority.sign_shared(&identity, Millis(SystemClock.now().0 - THREE_DAYS));
+    authority.write(&folder, &old.unwrap()).unwrap();
+    let mut gateway = installation.gateway("", &[]);
+    let ready: Value = gateway.ready().await;
+    let admin = ready["admin"].as_str().unwrap();
+    let check = format!("check --timeout=1s --metrics-url {admin}");
+    let overdue = dev.run(&check, "").await;
+    overdue.prints(1, "should have been renewed 0.0 days ago");
+    overdue.prints(1, "expires in 27.0 days");
+
+    // What the chart's CronJob and the kubelet do.
+    let renew = "certify ca -n demo --secret=ca --gateway-secret=shared";
+    dev.run(renew, "").await.ok();
+    let secret = dev.api::<Secret>().await.get("shared").await.unwrap();
+    for (name, bytes) in secret.data.unwrap() {
+        fs::write(folder.join(name), bytes.0).unwrap();
+    }
+    eventually("the new certificate passes", async || {
+        let Output { code, out, .. } = dev.run(&check, "").await;
+        code == 0 && out.contains("expires in 30.0 days")
+    })
+    .await;
 }
 
 /// Compiles the library that changes the wall clock for one process; returns its path.

@@ -227,6 +227,11 @@ impl Installation {
         self.dir.path().join(role)
     }
 
+    /// Returns the folder with the certificate of the gateway or of the core.
+    pub(crate) fn certificates(&self, role: &str) -> PathBuf {
+        self.dir.path().join(format!("{role}-pki"))
+    }
+
     /// Starts the gateway or the core with these flags and variables.
     pub(crate) fn start(&self, role: &str, flags: &str, environment: &[(&str, &str)]) -> Process {
         self.start_in(role, &self.data(role), flags, environment)
@@ -240,7 +245,7 @@ impl Installation {
         flags: &str,
         environment: &[(&str, &str)],
     ) -> Process {
-        let file = |name: &str| self.dir.path().join(format!("{role}-pki/{name}"));
+        let file = |name: &str| self.certificates(role).join(name);
         Process::run(role, data, |command| {
             command.arg("--kubeconfig").arg(&self.kubeconfig);
             command.arg("--peer-ca").arg(file("ca.crt"));

@@ -248,7 +248,7 @@ spec:
             summary: "{{`{{ or $labels.journal $labels.pod }} has dead letters: events that could not be processed or forwarded.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdeadletters
         - alert: ZenFabricCertificateExpires
-          # Certificates between Pods last 7 days and are renewed 56 hours before their end. Without TLS for
+          # A Pod's own certificate lasts 7 days, and is renewed 56 hours before its end. Without TLS for
           # senders the second metric is 0.
           expr: |-
             zen_fabric_peer_certificate_expires_timestamp_seconds{ {{- $here -}} } - time() < 48 * 3600
@@ -258,6 +258,14 @@ spec:
           annotations:
             summary: "{{`A certificate of {{ $labels.pod }} wasn't renewed, and ends in {{ humanizeDuration $value }}.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabriccertificateexpires
+        - alert: ZenFabricCertificateNotRenewed
+          # The metric is 0 unless the Pod has the certificate that gateways share.
+          expr: time() - (zen_fabric_peer_certificate_renewal_due_timestamp_seconds{ {{- $here -}} } > 0) > 0
+          for: 10m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{`The shared certificate of {{ $labels.pod }} hasn't been renewed for 3 days or more.`}}"
+            runbook_url: {{ $rules.runbookUrl }}#zenfabriccertificatenotrenewed
         - alert: ZenFabricCertificateNotLoaded
           expr: |-
             increase(zen_fabric_peer_tls_reloads_total{ {{- $here -}} ,outcome="refused"}[1h]) > 0

@@ -4,7 +4,7 @@
 
 {{/* Name of the Secret with the certificate that gateways share. Empty: each gets its own. */}}
 {{- define "zen-fabric.gatewaySecret" -}}
-{{- if and (eq .Values.peerTls.mode "builtin") .Values.peerTls.builtin.gatewaySecret -}}
+{{- if and (eq .Values.peerTls.mode "builtin") (ne (toString .Values.peerTls.builtin.gatewaySecret) "false") -}}
 {{ include "zen-fabric.fullname" . }}-peer-gateway
 {{- end -}}
 {{- end }}

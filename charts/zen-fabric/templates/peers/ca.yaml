@@ -1,8 +1,8 @@
 {{- if eq .Values.peerTls.mode "builtin" }}
 {{- $name := printf "%s-certify" (include "zen-fabric.fullname" .) }}
 {{- $hooks := printf "pre-install,%s" (include "zen-fabric.certifyUpgradeHook" .) }}
-# Before the first Pod starts, this Job makes the CA that its certificate comes from. Where the Secret is
-# there already it changes nothing, so it may run at each upgrade.
+# Before the first Pod starts, this Job makes the CA that its certificate comes from. It keeps a CA that is
+# there already, so it may run at each upgrade. It also issues the certificate that gateways share.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

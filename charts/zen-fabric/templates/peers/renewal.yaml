@@ -1,6 +1,6 @@
 {{- if include "zen-fabric.gatewaySecret" . }}
 {{- $name := printf "%s-renew" (include "zen-fabric.fullname" .) }}
-# Renews the gateways' certificate, which is valid for a week. It can't create a Secret, so it never makes another CA.
+# Renews the gateways' certificate, which is valid for 30 days. It can't create a Secret, so it never makes another CA.
 apiVersion: batch/v1
 kind: CronJob
 metadata:

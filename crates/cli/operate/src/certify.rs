@@ -68,7 +68,8 @@ struct Ca {
     /// Keep the certificate authority in this folder, as tls.crt and tls.key
     #[arg(long, value_name = "DIR", group = "place")]
     out: Option<PathBuf>,
-    /// Also put a new certificate for gateways into this Secret. It is valid for a week, so run this daily
+    /// Also put a new certificate for gateways into this Secret. Run this daily: it is valid for 30 days, and `check`
+    /// fails when it is 3 days old
     #[arg(long, value_name = "NAME", conflicts_with = "out")]
     gateway_secret: Option<String>,
     /// Namespace of the certificate authority's Secret [default: zen-system] [env: `ZEN_FABRIC_NAMESPACE`]

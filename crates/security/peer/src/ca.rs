@@ -4,6 +4,7 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use jiff::{Span, Timestamp, tz::TimeZone};
@@ -19,8 +20,15 @@ use base::{
     disk::{make_dir, write_private},
 };
 
-/// Validity of a peer's certificate. It is renewed long before its end, and useless after a week if stolen.
+/// Validity of a Pod's own certificate. It is renewed long before its end, and useless after a week if stolen.
 pub const LEAF_DAYS: i32 = 7;
+
+/// Validity of the certificate that gateways share. No restart renews it, and its expiry cuts them off from cores and
+/// from each other, so a failing renewal must leave weeks to mend it.
+const SHARED_VALIDITY: Duration = Duration::from_hours(30 * 24);
+
+/// Age at which that certificate's renewal is overdue. It is renewed daily, so two runs may fail unreported.
+const SHARED_RENEWAL_DUE: Duration = Duration::from_hours(3 * 24);
 
 const AUTHORITY_DAYS: i32 = 3_650;
 
@@ -180,6 +188,23 @@ impl Authority {
         self.issue_certificate(&params)
     }
 
+    /// Signs a certificate that several Pods share, and that somebody else renews daily. It says when its renewal is
+    /// overdue, since its beginning is backdated and tells no age.
+    pub fn sign_shared(
+        &self,
+        identity: &PeerIdentity,
+        now: Millis,
+    ) -> Result<CertificateAndKey, Error> {
+        let mut params = leaf_params(identity)?;
+        let since_epoch = Duration::from_millis(now.0.unsigned_abs());
+        params.not_after = rcgen::date_time_ymd(1970, 1, 1) + since_epoch + SHARED_VALIDITY;
+        let due = (since_epoch + SHARED_RENEWAL_DUE).as_secs();
+        let note = format!("{}{due}", expiry::RENEWAL_DUE_PREFIX);
+        let subject = &mut params.distinguished_name;
+        subject.push(DnType::OrganizationalUnitName, note);
+        self.issue_certificate(&params)
+    }
+
     /// Generates a private key, and issues a certificate with these `params` for it.
     fn issue_certificate(&self, params: &CertificateParams) -> Result<CertificateAndKey, Error> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
@@ -298,7 +323,32 @@ pub use crate::compat::ca::*;
 
 #[cfg(test)]
 mod tests {
+    use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+
     use super::*;
+    use crate::Role;
+
+    #[test]
+    fn only_a_shared_certificate_lasts_30_days_and_is_due_after_3() {
+        const DAY: i64 = 86_400;
+        let now = 20_000 * DAY + 1_234;
+        let (authority, _) = Authority::create(None).unwrap();
+        let identity = PeerIdentity::new("f", Role::Gateway, None).unwrap();
+        let times = |pair: CertificateAndKey| {
+            let certificate = CertificateDer::from_pem_slice(pair.certificate.as_bytes()).unwrap();
+            (
+                expiry::renewal_due(&certificate),
+                expiry::ends(&certificate),
+            )
+        };
+        let shared = authority.sign_shared(&identity, Millis(now * 1_000));
+        assert_eq!(
+            times(shared.unwrap()),
+            (Some(now + 3 * DAY), Some(now + 30 * DAY))
+        );
+        let own = authority.sign(&identity, Millis(now * 1_000));
+        assert_eq!(times(own.unwrap()), (None, Some(20_008 * DAY)));
+    }
 
     #[test]
     fn date_after_crosses_months_and_years() {

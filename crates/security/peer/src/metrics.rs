@@ -12,6 +12,8 @@ pub struct Metrics {
     pub(super) connections: IntGauge,
     /// Expiry of the certificate that this process shows its peers, in seconds since the Unix epoch.
     pub(super) expires_at: IntGauge,
+    /// When that certificate should have been renewed, in the same unit. 0: it doesn't say.
+    pub(super) renewal_due_at: IntGauge,
     refused: BTreeMap<Reason, IntCounter>,
     failed: BTreeMap<Reason, IntCounter>,
     pub(super) reloads: IntCounter,
@@ -49,6 +51,11 @@ impl Metrics {
             "When the certificate of this process for its peers ends, as a Unix time",
         )?;
         registry.register(Box::new(expires.clone()))?;
+        let renewal_due = IntGauge::new(
+            "peer_certificate_renewal_due_timestamp_seconds",
+            "When the certificate that gateways share should have been renewed, as a Unix time; 0 for others",
+        )?;
+        registry.register(Box::new(renewal_due.clone()))?;
         // Each series exists from the start.
         let by_reason = |counters: &IntCounterVec| {
             let series = |reason: Reason| (reason, counters.with_label_values(&[reason.label()]));
@@ -58,6 +65,7 @@ impl Metrics {
             accepted,
             connections: open,
             expires_at: expires,
+            renewal_due_at: renewal_due,
             refused: by_reason(&refused),
             failed: by_reason(&failed),
             reloads: reloads.with_label_values(&["loaded"]),

@@ -218,7 +218,7 @@ impl Credentials {
             files,
         };
         credentials.check_usable(&credentials.current.load_full())?;
-        credentials.update_expiry_metric();
+        credentials.update_expiry_metrics();
         Ok(Arc::new(credentials))
     }
 
@@ -277,7 +277,7 @@ impl Credentials {
                 settling.reset();
                 self.current.store(Arc::new(material));
                 self.metrics.reloads.inc();
-                self.update_expiry_metric();
+                self.update_expiry_metrics();
                 info!(certificate = %self.files.certificate.display(), "peer certificate read again");
             }
             Err(error) if settling.record_unusable(Some(digest)) => self.log_unusable_files(&error),
@@ -285,10 +285,13 @@ impl Credentials {
         }
     }
 
-    fn update_expiry_metric(&self) {
-        if let Some(expires_at) = expiry::earliest(&self.current.load().chain) {
+    fn update_expiry_metrics(&self) {
+        let material = self.current.load();
+        if let Some(expires_at) = expiry::earliest(&material.chain) {
             self.metrics.expires_at.set(expires_at);
         }
+        let due_at = material.chain.first().and_then(expiry::renewal_due);
+        self.metrics.renewal_due_at.set(due_at.unwrap_or(0));
     }
 
     fn log_unusable_files(&self, error: &Error) {

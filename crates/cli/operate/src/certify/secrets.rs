@@ -44,7 +44,7 @@ impl FleetSecrets<'_> {
     ) -> Result<PeerIdentity, Failure> {
         let identity =
             PeerIdentity::new(self.fleet, Role::Gateway, None).map_err(Failure::usage)?;
-        let pair = authority.sign(&identity, SystemClock.now())?;
+        let pair = authority.sign_shared(&identity, SystemClock.now())?;
         let data = json!({
             "ca.crt": authority.certificate(), "tls.crt": pair.certificate, "tls.key": *pair.key,
         });

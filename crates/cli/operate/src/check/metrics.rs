@@ -66,6 +66,15 @@ fn overdue_purge(name: &str, text: &str) -> Option<Finding> {
     )))
 }
 
+/// Returns a failure if the gateway `name` has a shared certificate that nothing renews. `now` is in Unix seconds.
+fn overdue_renewal(name: &str, text: &str, now: f64) -> Option<Finding> {
+    let due_at = metric_value(text, "peer_certificate_renewal_due_timestamp_seconds")?;
+    let days = (now - due_at) / 86_400.0;
+    (due_at > 0.0 && days >= 0.0).then(|| Finding::failed(format!(
+        "{name}: the certificate that gateways share should have been renewed {days:.1} days ago, and no restart renews it: read the log of the CronJob whose name ends with -renew, and see the runbook ZenFabricCertificateNotRenewed"
+    )))
+}
+
 /// Returns the URL of a store that a gateway has left without seeing it drained. Version 0.4.0 noted neither.
 fn left_store(text: &str) -> Option<&str> {
     let (_, rest) = text.split_once("\nzen_fabric_store_left{url=\"")?;
@@ -110,6 +119,7 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
             findings.push(finding(is_valid, summary, renew));
         }
     }
+    findings.extend(overdue_renewal(name, text, now));
     if let Some(available) = value("journal_available") {
         findings.push(finding(
             available > 0.0,

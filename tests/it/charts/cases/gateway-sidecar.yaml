@@ -1,0 +1,2 @@
+peerTls:
+  builtin: { gatewaySecret: false }
